@@ -24,6 +24,9 @@
 //!
 //! Source: `docs/spec/operations.md` 1, `docs/spec/quorum-protocol.md` 3.4.
 
+// A test in `tests/usage.rs` sets this, to make the compiler list the fields that the server uses.
+#![cfg_attr(report_uses, deprecated)]
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::process::Command;
 
 use oxkeeper_security::certificate::ClientId;
 use oxkeeper_security::tls::{Scope, TlsSettings};
@@ -211,57 +212,37 @@ fn messages_about_the_stores_of_the_metrics_port_name_its_own_keys() {
     assert_eq!(tls.key_store.unwrap().key, KEY);
 }
 
-/// Adds the code below `path` to `files`, without tests and comments.
-fn add_sources(path: &Path, files: &mut Vec<(PathBuf, String)>) {
-    if path.file_stem().is_some_and(|stem| stem == "tests") {
-        return;
+/// Lists the fields of a full configuration and of its parts, as `Type::field`.
+fn all_fields() -> BTreeSet<String> {
+    let lab = lab();
+    let text = format!("{THREE}{EVERYTHING}").replace('@', lab.data().to_str().unwrap());
+    fs::write(lab.file(), text).unwrap();
+    let dump = format!("{:#?}", lab.load(&[]).unwrap().0);
+    let (mut parents, mut fields) = (Vec::new(), BTreeSet::new());
+    for line in dump.lines() {
+        parents.truncate((line.len() - line.trim_start().len()) / 4);
+        if let (Some(parent), Some((field, _))) = (parents.last(), line.trim().split_once(':')) {
+            fields.insert(format!("{parent}::{field}"));
+        }
+        parents.extend(line.trim_end_matches(" {").rsplit(' ').next());
     }
-    if path.is_dir() {
-        fs::read_dir(path).unwrap().for_each(|entry| add_sources(&entry.unwrap().path(), files));
-    } else if path.extension().is_some_and(|extension| extension == "rs") {
-        let text = fs::read_to_string(path).unwrap();
-        let lines = text.lines().take_while(|line| *line != "mod tests {");
-        let code = lines.filter(|line| !line.trim_start().starts_with("//"));
-        files.push((path.to_owned(), code.map(|line| format!("{line}\n")).collect()));
-    }
+    let parts = ["Config::", "AdminTls::", "PeerLogins::"];
+    fields.retain(|it| parts.iter().any(|part| it.contains(part)) && !it.starts_with("Ensemble"));
+    fields
 }
 
-/// The compiler does not report a public field that is never read, so this looks for `.field` in
-/// the source. It misses a field only if another type has one of the same name that is read.
+/// The compiler does not report a public field that is never used, but it does report each use of a
+/// deprecated one. So this checks the server with `report_uses`, which deprecates this whole crate.
 #[test]
 fn the_server_reads_every_field_of_the_configuration() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (mut parser, mut server) = (Vec::new(), Vec::new());
-    add_sources(&root.join("src"), &mut parser);
-    add_sources(&root.join("../oxkeeper-server/src"), &mut server);
-    add_sources(&root.join("../oxkeeper-backup-store/src"), &mut server);
-    let is_read = |field: &str| {
-        let continues = |c: char| c.is_alphanumeric() || c == '_' || c == '(';
-        let mut after = server.iter().flat_map(|(_, code)| {
-            code.split(&format!(".{field}"))
-                .skip(1)
-                .map(|rest| rest.starts_with(continues))
-                .collect::<Vec<_>>()
-        });
-        after.any(|is_longer| !is_longer)
-    };
-    let mut fields = Vec::new();
-    for (_, code) in &parser {
-        for definition in code.split("\npub struct ").skip(1) {
-            let (name, body) = definition.split_once(' ').unwrap();
-            if name.ends_with("Config") || ["AdminTls", "PeerLogins"].contains(&name) {
-                let lines = body.lines().take_while(|line| *line != "}");
-                fields.extend(
-                    lines
-                        .filter_map(|line| line.strip_prefix("    pub ")?.split_once(':'))
-                        .map(|(field, _)| field),
-                );
-            }
-        }
-    }
+    let args = "clippy --profile quick -p oxkeeper-server -- --cfg report_uses";
+    let output = Command::new(env!("CARGO")).args(args.split(' ')).output().unwrap();
+    let warnings = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{warnings}");
+    let mut fields = all_fields();
     assert!(fields.len() > 100, "{fields:?}");
-    // The server reads the first through `ServerConfig::max_record`. The others are deprecated copies.
-    let unread = ["extra_size", "connection_weight_global", "connection_weight_renew"];
-    fields.retain(|field| !unread.contains(field) && !is_read(field));
-    assert!(fields.is_empty(), "these are parsed and never used: {fields:?}");
+    fields.retain(|field| !warnings.contains(&format!("::{field}`")));
+    // Two are deprecated copies. The server reads the third through `ServerConfig::max_record`.
+    let unread = ["connection_weight_global", "connection_weight_renew", "extra_size"];
+    assert_eq!(fields, unread.map(|field| format!("ClientConfig::{field}")).into());
 }
