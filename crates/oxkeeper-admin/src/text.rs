@@ -1,6 +1,7 @@
 //! Formats the lists and shell words in findings and errors.
 
 use oxkeeper_proto::ServerId;
+pub use oxkeeper_storage::names::quote;
 
 use crate::ensemble::Server;
 
@@ -27,14 +28,5 @@ pub(crate) fn name_list(servers: &[&Server]) -> String {
     match servers.iter().map(|server| server.id).collect::<Option<Vec<_>>>() {
         Some(ids) => server_list(&ids),
         None => join_names(&servers.iter().map(|server| server.name()).collect::<Vec<_>>()),
-    }
-}
-
-/// `word` as a shell reads it back.
-pub fn quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-=+:,@%".contains(c);
-    match !word.is_empty() && word.chars().all(plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', "'\\''")),
     }
 }

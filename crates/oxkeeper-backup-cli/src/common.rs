@@ -1,7 +1,5 @@
 //! Small parts that several subcommands use.
 
-use std::time::SystemTime;
-
 pub use oxkeeper_backup::select::ACTIVE_MS;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Until};
@@ -19,8 +17,7 @@ pub struct Timestamp(pub i64);
 impl Timestamp {
     /// The present time.
     pub fn now() -> Timestamp {
-        let elapsed = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        Timestamp(elapsed.as_millis().try_into().unwrap_or(i64::MAX))
+        Timestamp(oxkeeper_backup_store::wall_ms())
     }
 
     /// The time that has passed since, in ms.

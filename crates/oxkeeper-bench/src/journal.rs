@@ -150,7 +150,7 @@ struct Recorder<W> {
 
 impl<W: Write> Recorder<W> {
     fn ack(&mut self, number: u64) -> Result<(), Failure> {
-        let time_ms = unix_ms();
+        let time_ms = crate::unix_ms();
         let object = json!({ "event": "ack", "number": number, "time_ms": time_ms });
         self.put(format!("ack {number} {time_ms}\n"), &object)
     }
@@ -339,11 +339,6 @@ fn describe(error: &Error) -> String {
 
 fn refused(request: &str, path: &str, error: &Error) -> Failure {
     Failure::new(format!("{request} {path} failed: {}", describe(error)))
-}
-
-fn unix_ms() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as u64)
 }
 
 /// Returns the numbers of the `ack` lines, which may be text or JSON. Other lines are ignored.

@@ -13,3 +13,8 @@
 
 pub mod journal;
 pub mod load;
+
+/// The wall clock, in ms since 1970.
+fn unix_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
+}

@@ -43,9 +43,16 @@ pub fn damaged(log: &str, offset: u64) -> String {
 
 /// A path as one word of a shell command that a message prints.
 pub fn shell_word(path: &str) -> String {
-    let path = if path.starts_with('-') { format!("./{path}") } else { path.to_owned() };
-    let plain = path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+:@,".contains(c));
-    if plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) }
+    if path.starts_with('-') { quote(&format!("./{path}")) } else { quote(path) }
+}
+
+/// Quotes `word` if a shell would otherwise split or expand it.
+pub fn quote(word: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-=+:,@%".contains(c);
+    match !word.is_empty() && word.chars().all(plain) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', "'\\''")),
+    }
 }
 
 /// The zxid in a log's name, or `None` if the name is not a log's.

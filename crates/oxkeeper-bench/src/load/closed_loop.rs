@@ -268,12 +268,8 @@ impl Worker {
             if header.xid == XID_PING || header.xid == XID_NOTIFICATION {
                 continue;
             }
-            let Some(request) = self.outstanding.pop_front().filter(|r| r.xid == header.xid) else {
-                return Err(bad_reply(format!(
-                    "the reply with xid {} is out of order",
-                    header.xid
-                )));
-            };
+            let request = self.outstanding.pop_front().filter(|r| r.xid == header.xid);
+            let request = request.ok_or_else(|| out_of_order(header.xid))?;
             self.last_zxid = self.last_zxid.max(header.zxid);
             self.requests.answered(request.kind, body)?;
             if header.err != 0 {
@@ -295,6 +291,11 @@ impl Worker {
 pub fn has_data(body: &[u8], size: usize) -> bool {
     let prefix = (size as i32).to_be_bytes();
     body.len() == 4 + size + STAT_SIZE && body.starts_with(&prefix)
+}
+
+/// The error for a reply that does not answer the oldest outstanding request.
+pub fn out_of_order(xid: i32) -> io::Error {
+    bad_reply(format!("the reply with xid {xid} is out of order"))
 }
 
 #[cfg(test)]

@@ -409,7 +409,7 @@ async fn plan(args: &BenchArgs) -> Result<Plan, Failure> {
     let connect = args.target.connect()?;
     let root = match &args.root {
         Some(root) => root.clone(),
-        None => format!("/oxkeeper-bench-{:x}-{:x}", std::process::id(), unix_ms()),
+        None => format!("/oxkeeper-bench-{:x}-{:x}", std::process::id(), crate::unix_ms()),
     };
     if !root.starts_with('/') || root.ends_with('/') || root.contains("//") {
         return Err(Failure::usage(format!("--root '{root}' is not a valid znode path"))
@@ -498,7 +498,7 @@ async fn load(args: &BenchArgs, plan: &Arc<Plan>, progress: Progress) -> Result<
         return Err(failure);
     }
     let from_ns = control.clock.now() + plan.warmup.as_nanos() as u64;
-    let began_ms = (unix_ms() + plan.warmup.as_millis()) as u64;
+    let began_ms = crate::unix_ms() + plan.warmup.as_millis() as u64;
     let planned_end = from_ns + plan.duration.as_nanos() as u64;
     control.end_ns.store(planned_end, Relaxed);
     control.from_ns.store(from_ns, Relaxed);
@@ -631,10 +631,6 @@ async fn interrupt() {
 fn cpu_ns() -> u64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
-}
-
-fn unix_ms() -> u128 {
-    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis())
 }
 
 /// A connection needs a file descriptor: take as many as are allowed.

@@ -16,7 +16,7 @@ use oxkeeper_proto::client::{
 use oxkeeper_proto::recording::{Changes, rewrite};
 use oxkeeper_proto::{Decode, Encode, OpCode, Reader};
 
-use super::closed_loop::close;
+use super::closed_loop::{close, out_of_order};
 use super::measure::Kind;
 use super::recording::{Recording, Request, numbered};
 use super::requests::{Template, next_xid};
@@ -197,12 +197,8 @@ impl Player {
             if header.xid == XID_PING || header.xid == XID_NOTIFICATION {
                 continue;
             }
-            let Some(request) = self.outstanding.pop_front().filter(|r| r.xid == header.xid) else {
-                return Err(bad_reply(format!(
-                    "the reply with xid {} is out of order",
-                    header.xid
-                )));
-            };
+            let request = self.outstanding.pop_front().filter(|r| r.xid == header.xid);
+            let request = request.ok_or_else(|| out_of_order(header.xid))?;
             self.last_zxid = self.last_zxid.max(header.zxid);
             if header.err != 0 {
                 self.thread.refused(header.err, now);

@@ -1,6 +1,7 @@
 //! The JSON form of results, watch events and errors. Scripts depend on the keys.
 
 use oxkeeper_cli::Failure;
+use oxkeeper_cli::time::iso;
 use oxkeeper_client::{Error, EventKind, Stat};
 use oxkeeper_files::escape;
 use serde_json::{Value, json};
@@ -39,15 +40,15 @@ pub fn failure(failure: &Failure, cause: Option<&Fail>) -> Value {
 /// Describes a watch event with the same keys as the command `watch`, but without data.
 pub fn event(kind: EventKind, path: &str, zxid: i64) -> Value {
     json!({
-        "time": time(chrono::Utc::now().timestamp_millis()), "event": format::verb(kind),
+        "time": iso(chrono::Utc::now().timestamp_millis()), "event": format::verb(kind),
         "path": path, "zxid": (zxid >= 0).then(|| hex(zxid)),
     })
 }
 
 fn stat_value(stat: &Stat) -> Value {
     json!({
-        "czxid": hex(stat.czxid), "ctime": time(stat.ctime),
-        "mzxid": hex(stat.mzxid), "mtime": time(stat.mtime),
+        "czxid": hex(stat.czxid), "ctime": iso(stat.ctime),
+        "mzxid": hex(stat.mzxid), "mtime": iso(stat.mtime),
         "pzxid": hex(stat.pzxid), "cversion": stat.cversion, "version": stat.version,
         "aversion": stat.aversion, "ephemeral_owner": hex(stat.ephemeral_owner),
         "data_length": stat.data_length, "children": stat.num_children,
@@ -56,11 +57,6 @@ fn stat_value(stat: &Stat) -> Value {
 
 fn hex(number: i64) -> String {
     format!("{number:#x}")
-}
-
-fn time(ms: i64) -> String {
-    let time = chrono::DateTime::from_timestamp_millis(ms).unwrap_or_default();
-    time.to_rfc3339_opts(chrono::SecondsFormat::Millis, true)
 }
 
 /// Converts a result to JSON objects, each of which is printed on its own line.
