@@ -16,6 +16,17 @@ pub enum Level {
     Problem,
 }
 
+impl Level {
+    /// The word for this level in reports.
+    pub fn name(self) -> &'static str {
+        match self {
+            Level::Ok => "ok",
+            Level::Warning => "warning",
+            Level::Problem => "problem",
+        }
+    }
+}
+
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
@@ -58,12 +69,7 @@ impl Finding {
 
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let level = match self.level {
-            Level::Ok => "ok",
-            Level::Warning => "warning",
-            Level::Problem => "problem",
-        };
-        write!(f, "{level:<8} {:<9} {}", self.of, self.what)?;
+        write!(f, "{:<8} {:<9} {}", self.level.name(), self.of, self.what)?;
         match &self.remedy {
             Some(remedy) => write!(f, "\n{:19}-> {remedy}", ""),
             None => Ok(()),

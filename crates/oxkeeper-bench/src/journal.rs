@@ -87,10 +87,7 @@ struct JournalTarget {
 
 /// Runs `journal write` or `journal check`.
 pub fn run(args: JournalArgs) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
+    let runtime = oxkeeper_cli::single_threaded_runtime()?;
     match args.task {
         Task::Write(args) => runtime.block_on(write_until_signal(&args)),
         Task::Check(target) => {

@@ -7,7 +7,7 @@ use clap::Args;
 use oxkeeper_admin::admin_server::AdminAddress;
 use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_host::units::parse_timeout;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::{Failure, ServersArgs};
 
@@ -51,9 +51,17 @@ impl AskArgs {
 /// Runs `future` on a new runtime. A task that still hangs afterwards does not keep the process
 /// alive.
 pub fn block_on<F: Future>(future: F) -> Result<F::Output, Failure> {
-    let runtime = Runtime::new()
-        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
+    let runtime = Runtime::new().map_err(no_runtime)?;
     let output = runtime.block_on(future);
     runtime.shutdown_background();
     Ok(output)
+}
+
+/// Starts a runtime that runs its tasks on the calling thread.
+pub fn single_threaded_runtime() -> Result<Runtime, Failure> {
+    Builder::new_current_thread().enable_all().build().map_err(no_runtime)
+}
+
+fn no_runtime(error: std::io::Error) -> Failure {
+    Failure::new(format!("cannot start the I/O runtime: {error}"))
 }

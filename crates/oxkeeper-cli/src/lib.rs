@@ -41,7 +41,7 @@ pub mod time;
 pub use access::AccessArgs;
 pub use activity::Activity;
 pub use failure::Failure;
-pub use inspect::{AskArgs, block_on};
+pub use inspect::{AskArgs, block_on, single_threaded_runtime};
 pub use outcome::{Format, OutputArgs, Verdict};
 pub use progress::ProgressBar;
 pub use servers::ServersArgs;

@@ -107,7 +107,7 @@ pub fn configured_dir(directory: &Path) -> &Path {
 }
 
 /// The directory of a file.
-pub(crate) fn directory_of(path: &Path) -> &Path {
+pub fn directory_of(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),

@@ -85,7 +85,8 @@ pub fn run(called: &OsStr, words: &[OsString]) -> Option<ExitCode> {
     })
 }
 
-fn end(result: Result<(), Failure>) -> ExitCode {
+/// Prints a failure, and returns the exit code.
+pub(crate) fn end(result: Result<(), Failure>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

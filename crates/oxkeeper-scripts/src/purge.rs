@@ -74,13 +74,7 @@ fn parse_count(text: &str) -> Result<usize, String> {
 
 /// Runs `oxkeeper purge`.
 pub fn run(args: PurgeArgs) -> ExitCode {
-    match purge_and_print(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            errln!("{failure}");
-            failure.code.into()
-        }
-    }
+    crate::links::end(purge_and_print(args))
 }
 
 fn purge_and_print(args: PurgeArgs) -> Result<(), Failure> {

@@ -8,7 +8,6 @@ use clap::{Args, Subcommand};
 use oxkeeper_cli::{Failure, Out, OutputArgs, ProgressBar, Verdict, errln, outln, output};
 use oxkeeper_data::files::{self, Kind};
 use oxkeeper_data::log::{self, DumpOptions, RepairOptions, Repaired};
-use oxkeeper_files::escape;
 use serde::Serialize;
 use serde_json::json;
 
@@ -111,8 +110,7 @@ fn znode_path(text: &str) -> Result<String, String> {
 /// Prints `value` as one line of JSON. Unlike [`Out`], this survives a closed pipe, so the exit
 /// code still gives the verdict.
 pub fn print_json_line(value: &impl Serialize) {
-    let text = serde_json::to_string(value).expect("a report consists of text and numbers");
-    output::print_verbatim(&format!("{}\n", escape::json(&text)));
+    output::print_verbatim(&output::json_line(value));
 }
 
 /// Runs one of the subcommands.

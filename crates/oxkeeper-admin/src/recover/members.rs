@@ -207,7 +207,7 @@ pub fn own_keys(config: &ServerConfig) -> Result<Access, Error> {
 }
 
 /// The address at which this machine reaches a listener of its own.
-pub(crate) fn local_address(listener: &HostPort) -> HostPort {
+pub fn local_address(listener: &HostPort) -> HostPort {
     let host = match listener.host.parse::<IpAddr>() {
         Ok(IpAddr::V4(ip)) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.to_string(),
         Ok(IpAddr::V6(ip)) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.to_string(),

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli::{Failure, errln};
+use oxkeeper_data::files::directory_of;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::{Compression, names};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -51,8 +52,7 @@ impl Destination {
 
     /// The directory that will hold the file.
     pub fn directory(&self) -> PathBuf {
-        let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        if self.is_directory { self.path.clone() } else { parent.unwrap_or(Path::new(".")).into() }
+        if self.is_directory { self.path.clone() } else { directory_of(&self.path).into() }
     }
 
     /// Renames `snapshot`, the state at `zxid`, durably. Returns its new path.

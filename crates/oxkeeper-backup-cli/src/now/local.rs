@@ -2,12 +2,12 @@
 //!
 //! The log may end with proposals that are not committed, so the member is asked how far to read.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_admin::ensemble::{Inspector, Server};
+use oxkeeper_admin::recover::local_address;
 use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::{Until, restore, upload};
 use oxkeeper_cli::{Activity, Failure, block_on, errln};
@@ -63,7 +63,7 @@ impl Member {
         let log_dir = server_directory(log_dir.unwrap_or(&data_dir))?;
         let inspector = args.ask.inspector()?;
         let address = match (settings.filter(|_| !names_servers), &inspector.connect.servers[..]) {
-            (Some(settings), _) => settings.client.map(reachable),
+            (Some(settings), _) => settings.client.as_ref().map(local_address),
             (None, [only]) => Some(only.clone()),
             (None, _) => None,
         };
@@ -172,14 +172,4 @@ impl Member {
             _ => Ok(tree),
         }
     }
-}
-
-/// The address at which this machine reaches a listener of its own.
-fn reachable(listener: HostPort) -> HostPort {
-    let host = match listener.host.parse::<IpAddr>() {
-        Ok(IpAddr::V4(ip)) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.to_string(),
-        Ok(IpAddr::V6(ip)) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.to_string(),
-        _ => listener.host,
-    };
-    HostPort { host, port: listener.port }
 }

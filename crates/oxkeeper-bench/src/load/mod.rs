@@ -313,10 +313,7 @@ impl Plan {
 /// Runs the command and prints its result.
 pub fn run(args: BenchArgs) -> Result<(), Failure> {
     raise_file_limit();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
+    let runtime = oxkeeper_cli::single_threaded_runtime()?;
     let progress = Progress::new(args.progress, args.output);
     match &args.recorded.record {
         Some(file) => runtime.block_on(record(&args, file, progress)),

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::ConvertError;
+use crate::files::directory_of;
 
 /// A file with this prefix marks the file with the rest of its name as unfinished.
 const MARKER: &str = "tmp_";
@@ -100,10 +101,6 @@ fn changelog_end(name: &str) -> Option<u64> {
 
 fn stem(name: &str) -> Option<&str> {
     name.strip_suffix(".zstd").unwrap_or(name).strip_suffix(".bin")
-}
-
-fn directory_of(file: &Path) -> &Path {
-    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 fn names(directory: &Path) -> io::Result<Vec<String>> {

@@ -3,8 +3,6 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use oxkeeper_files::escape;
 use oxkeeper_host::units::count;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn};
@@ -15,7 +13,7 @@ use super::scan::{Ending, scan};
 use crate::Error;
 use crate::java::op_name;
 use crate::progress::Progress;
-use crate::text::{acls, iso_time};
+use crate::text::{acls, base64, iso_time};
 
 /// Selects and formats the transactions of a [`dump()`].
 #[derive(Clone, Copy, Debug)]
@@ -138,7 +136,8 @@ fn put_change(object: &mut Map<String, Value>, txn: &Txn<'_>, error_name: ErrorN
     match txn {
         Txn::Create(create) => {
             put("path", json!(create.path));
-            put("data", base64(create.data));
+            // Null and empty data differ, here as in a znode.
+            put("data", create.data.map(base64).into());
             put("acl", json!(acls(&create.acl)));
             put("ephemeral", json!(create.mode == CreateMode::Ephemeral));
             if let CreateMode::Ttl { ttl_ms } = create.mode {
@@ -148,7 +147,7 @@ fn put_change(object: &mut Map<String, Value>, txn: &Txn<'_>, error_name: ErrorN
         Txn::Delete { path, .. } => drop(put("path", json!(path))),
         Txn::SetData { path, data, version, .. } => {
             put("path", json!(path));
-            put("data", base64(*data));
+            put("data", data.map(base64).into());
             put("version", json!(version));
         }
         Txn::SetAcl { path, acl, version } => {
@@ -178,11 +177,6 @@ fn put_change(object: &mut Map<String, Value>, txn: &Txn<'_>, error_name: ErrorN
             put("error_name", json!(error_name(*code)));
         }
     }
-}
-
-/// Null and empty differ, here as in a znode.
-fn base64(data: Option<&[u8]>) -> Value {
-    data.map_or(Value::Null, |data| Value::String(BASE64.encode(data)))
 }
 
 #[cfg(test)]

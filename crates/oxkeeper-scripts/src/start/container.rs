@@ -315,15 +315,7 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
     let private = format!("oxkeeper-{}", geteuid().as_raw());
     // There are passwords in them.
     let kept = privately(|| files::keep(&layout.conf_dir, &fallbacks(), &private, &generated));
-    let kept = kept.map_err(|error| {
-        (
-            format!(
-                "cannot write the generated configuration: {error}. Mount a writable directory at \
-                 /tmp"
-            ),
-            1,
-        )
-    })?;
+    let kept = kept.map_err(files::unwritable)?;
     if kept.in_memory && layout.jaas.is_some() {
         let text = "cannot write the JAAS file with the users' passwords, because no directory is \
                     writable. Mount a writable directory at /tmp";

@@ -327,6 +327,12 @@ pub fn keep_myid(data_dir: &Path, myid: u32) -> Result<(), String> {
     }
 }
 
+/// The message and the exit code for an error of [`keep`].
+pub fn unwritable(error: impl std::fmt::Display) -> (String, u8) {
+    let advice = "Mount a writable directory at /tmp";
+    (format!("cannot write the generated configuration: {error}. {advice}"), 1)
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::options::tests::options;

@@ -103,15 +103,8 @@ fn prepare(options: &Options) -> Result<Command, (String, u8)> {
     let conf_dir = options.kept_conf_dir();
     // Members that change must be known after a restart: no other place will do.
     let elsewhere = if options.reconfig { Vec::new() } else { fallbacks() };
-    let kept = files::keep(&conf_dir, &elsewhere, &private, &generated).map_err(|error| {
-        (
-            format!(
-                "cannot write the generated configuration: {error}. Mount a writable directory at \
-                 /tmp"
-            ),
-            1,
-        )
-    })?;
+    let kept =
+        files::keep(&conf_dir, &elsewhere, &private, &generated).map_err(files::unwritable)?;
     if kept.in_memory && options.reconfig {
         let text = format!(
             "--reconfig=true stores the member list in {}, which is not writable. Make the data \

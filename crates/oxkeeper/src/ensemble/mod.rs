@@ -96,10 +96,7 @@ pub fn run(args: &EnsembleArgs) -> Result<(), Failure> {
     check_ports(&members)?;
     let tls = members[0].tls.then(|| Certificates::keep(&args.dir)).transpose()?;
     layout::write(&members, tls.as_ref())?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
+    let runtime = oxkeeper_cli::single_threaded_runtime()?;
     let result = runtime.block_on(supervise(members, &args.dir, tls, args.output));
     drop(lock);
     result

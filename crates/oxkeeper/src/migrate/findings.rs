@@ -34,13 +34,12 @@ impl Findings {
     pub fn conclude(self, fine: &str, next: &str, mut document: Value) -> ExitCode {
         let worst = self.all.iter().map(|finding| finding.level).max().unwrap_or(Level::Ok);
         if self.is_json {
-            let object = |Finding { level, of, what, remedy }: &Finding| json!({"level": name(*level), "topic": of, "message": what, "remedy": remedy});
-            document["level"] = name(worst).into();
-            document["findings"] = self.all.iter().map(object).collect();
+            document["level"] = worst.name().into();
+            document["findings"] = json!(self.all);
             output::print(&output::json(&document));
         } else {
             let count = self.all.iter().filter(|finding| finding.level == worst).count();
-            let found = plain_count(count, name(worst));
+            let found = plain_count(count, worst.name());
             let them = if count == 1 { "it" } else { "them" };
             match worst {
                 Level::Ok => outln!("{fine}"),
@@ -51,13 +50,5 @@ impl Findings {
             }
         }
         (worst as u8).into()
-    }
-}
-
-fn name(level: Level) -> &'static str {
-    match level {
-        Level::Ok => "ok",
-        Level::Warning => "warning",
-        Level::Problem => "problem",
     }
 }
