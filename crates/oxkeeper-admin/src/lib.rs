@@ -22,7 +22,9 @@
 //! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper |
 //! | [`recover`] | continues from one member after a majority has lost its data |
 //! | [`local_process`] | finds the process behind an address of this machine |
-//! | [`text`] | formats numbers and lists in messages |
+//! | [`text`] | formats lists and shell words in messages |
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
@@ -34,7 +36,6 @@ pub mod backup;
 pub mod check;
 pub mod diagnosis;
 pub mod ensemble;
-mod error;
 mod finding;
 pub mod four_letter;
 pub mod health;
@@ -46,7 +47,7 @@ pub mod situation;
 pub mod status;
 pub mod text;
 
-pub use error::{Error, ErrorKind};
 pub use finding::{Finding, Level};
 pub use oxkeeper_config::report;
+pub use oxkeeper_data::operation::{Error, ErrorKind};
 pub use oxkeeper_trees::tasks::join_all;

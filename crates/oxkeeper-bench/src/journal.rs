@@ -9,8 +9,9 @@ use std::io::{self, BufRead, Write};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, output, time};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, output};
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode, Event, Reply, Settings};
+use oxkeeper_host::units::parse_timeout;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -73,10 +74,10 @@ struct JournalTarget {
     #[arg(long, default_value = "/journal")]
     path: String,
     /// Session timeout to request
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = parse_timeout)]
     session_timeout: Duration,
     /// Timeout for the first connection of `write`, or for the whole `check`
-    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = parse_timeout)]
     limit: Duration,
     #[command(flatten)]
     output: OutputArgs,
@@ -86,10 +87,7 @@ struct JournalTarget {
 
 /// Runs `journal write` or `journal check`.
 pub fn run(args: JournalArgs) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
+    let runtime = oxkeeper_cli::single_threaded_runtime()?;
     match args.task {
         Task::Write(args) => runtime.block_on(write_until_signal(&args)),
         Task::Check(target) => {
@@ -149,7 +147,7 @@ struct Recorder<W> {
 
 impl<W: Write> Recorder<W> {
     fn ack(&mut self, number: u64) -> Result<(), Failure> {
-        let time_ms = unix_ms();
+        let time_ms = crate::unix_ms();
         let object = json!({ "event": "ack", "number": number, "time_ms": time_ms });
         self.put(format!("ack {number} {time_ms}\n"), &object)
     }
@@ -338,11 +336,6 @@ fn describe(error: &Error) -> String {
 
 fn refused(request: &str, path: &str, error: &Error) -> Failure {
     Failure::new(format!("{request} {path} failed: {}", describe(error)))
-}
-
-fn unix_ms() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as u64)
 }
 
 /// Returns the numbers of the `ack` lines, which may be text or JSON. Other lines are ignored.

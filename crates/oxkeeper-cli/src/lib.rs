@@ -13,10 +13,9 @@
 //! | [`Activity`] | the progress of any work that takes more than two seconds |
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
-//! | [`time`] | durations in arguments, and dates in output |
+//! | [`time`] | dates in output |
 //! | [`point_in_time`] | times and zxids as users type them |
-//! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
-//! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |
+//! | [`signals`] | the signals after which a command cleans up |
 //! | [`error_codes`] | the explanations of client errors and of exit codes |
 //! | [`help`] | the structure of help texts, for man pages and the command reference |
 //!
@@ -27,7 +26,6 @@
 
 mod access;
 mod activity;
-pub mod backup;
 pub mod context;
 pub mod error_codes;
 mod failure;
@@ -38,14 +36,14 @@ pub mod output;
 pub mod point_in_time;
 mod progress;
 pub mod servers;
-pub mod source;
+pub mod signals;
 mod stdout;
 pub mod time;
 
 pub use access::AccessArgs;
 pub use activity::Activity;
 pub use failure::Failure;
-pub use inspect::{AskArgs, block_on};
+pub use inspect::{AskArgs, block_on, single_threaded_runtime};
 pub use outcome::{Format, OutputArgs, Verdict};
 pub use progress::ProgressBar;
 pub use servers::ServersArgs;

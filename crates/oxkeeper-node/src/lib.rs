@@ -18,6 +18,8 @@
 //! | [`start`](mod@start) | assembles a server from a loaded directory |
 //!
 //! This crate uses no socket, thread or clock. It reaches files through [`oxkeeper_storage::Disk`].
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 pub mod backup;
 pub mod founding;

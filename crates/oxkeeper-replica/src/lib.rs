@@ -23,6 +23,8 @@
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
 //! | [`audit`] | events for the audit log |
+//!
+//! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 pub mod activity;
 mod admission;

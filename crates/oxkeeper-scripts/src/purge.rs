@@ -9,9 +9,10 @@ use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
 use clap::Args;
-use oxkeeper_cli::output::{self, counted};
+use oxkeeper_cli::output;
 use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln};
 use oxkeeper_config::properties;
+use oxkeeper_host::units::plain_count;
 use oxkeeper_storage::purge::MIN_RETAIN;
 use oxkeeper_storage::{Dir, Disk, RealDisk, names};
 use serde_json::json;
@@ -73,13 +74,7 @@ fn parse_count(text: &str) -> Result<usize, String> {
 
 /// Runs `oxkeeper purge`.
 pub fn run(args: PurgeArgs) -> ExitCode {
-    match purge_and_print(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            errln!("{failure}");
-            failure.code.into()
-        }
-    }
+    crate::links::end(purge_and_print(args))
 }
 
 fn purge_and_print(args: PurgeArgs) -> Result<(), Failure> {
@@ -126,9 +121,9 @@ fn purge_and_print(args: PurgeArgs) -> Result<(), Failure> {
         let (snapshots, logs) = (removed.snapshots.len(), removed.logs.len());
         outln!(
             "Removed {} from {} and {} from {}.",
-            counted(snapshots, "snapshot"),
+            plain_count(snapshots, "snapshot"),
             request.data_dir.display(),
-            counted(logs, "transaction log"),
+            plain_count(logs, "transaction log"),
             request.log_dir.display()
         );
     }

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output, time};
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output};
 use oxkeeper_client::{Access, HostPort};
-use oxkeeper_http::StatusCode;
+use oxkeeper_host::http::StatusCode;
+use oxkeeper_host::units::parse_timeout;
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
@@ -44,7 +45,7 @@ pub struct ReadyArgs {
     #[arg(long, requires = "port")]
     host: Option<String>,
     /// Maximum time to wait for a server's answer
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
     output: OutputArgs,
@@ -182,7 +183,7 @@ impl Probe {
 fn is_http_ok(server: SocketAddr, path: &str, limit: Duration) -> io::Result<bool> {
     let get = async {
         let stream = TcpStream::connect(server).await?;
-        let response = oxkeeper_http::get(stream, &server.to_string(), path, None).await;
+        let response = oxkeeper_host::http::get(stream, &server.to_string(), path, None).await;
         Ok(response.map_err(io::Error::other)?.status() == StatusCode::OK)
     };
     let runtime = Builder::new_current_thread().enable_all().build()?;

@@ -29,6 +29,8 @@
 //! | `overheard` | servers that accuse each other |
 //! | `trace`, `tell`, `dice` | record, its words, and randomness |
 //! | `run`, `shrink` | one seed; a failing one made smaller |
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 mod backup;
 mod check;

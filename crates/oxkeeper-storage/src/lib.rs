@@ -26,6 +26,8 @@
 //!
 //! This crate never retries a failed write or sync, never writes unless it is called, and leaves
 //! applying transactions to its caller.
+//!
+//! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 pub mod acknowledged;
 pub mod backup_timeline;

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use oxkeeper_backup_cli::source::{Request, SourceArgs};
 use oxkeeper_cli::point_in_time::TimeOrZxid;
-use oxkeeper_cli::source::{Request, SourceArgs};
 use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, outln};
 use oxkeeper_data::compare::Change;
 use oxkeeper_data::files::{self, Kind};
 use oxkeeper_data::snapshot::{self, Difference};
-use oxkeeper_data::text::{count, grouped};
+use oxkeeper_host::units::{count, grouped};
 
 use crate::log::print_json_line;
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use oxkeeper_client::{Client, Error};
-use oxkeeper_data::text::{count, grouped};
+use oxkeeper_host::units::{count, grouped};
 use oxkeeper_trees::compare::{self, Depth, Printer, Side};
 use oxkeeper_trees::keeper::Quirks;
 

@@ -10,11 +10,10 @@ use oxkeeper_admin::text::quote;
 use oxkeeper_backup::replay::{ReplayOptions, abridged_tree_at};
 use oxkeeper_backup::restore::later_sequence_numbers;
 use oxkeeper_backup::{Error, Manifest, Point, abridge};
-use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::{Activity, Failure, errln, time};
 use oxkeeper_data::progress;
-use oxkeeper_data::text::size;
 use oxkeeper_files::escape::field;
+use oxkeeper_host::units::size;
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{NodeId, OwnerKind, Tree};
 use oxkeeper_trees::path::contains;
@@ -23,6 +22,7 @@ use oxkeeper_trees::restore::spool::Spool;
 use oxkeeper_trees::restore::value::summarize;
 
 use super::report::Report;
+use crate::backup::Backup;
 
 /// Maximum number of bytes of long data that each pass keeps in memory.
 pub const MEMORY_BYTES: usize = 8 << 20;

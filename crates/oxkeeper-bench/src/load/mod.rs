@@ -27,8 +27,9 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::admin_server::{AdminAddress, DEFAULT_PORT};
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers, time};
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers};
 use oxkeeper_client::{Access, Hello, Target};
+use oxkeeper_host::units::{parse_size, parse_timeout};
 use serde_json::json;
 
 use self::dataset::Dataset;
@@ -157,7 +158,7 @@ pub struct BenchArgs {
     #[arg(long, value_name = "N", value_parser = positive, conflicts_with_all = ["record", "replay"])]
     rate: Option<usize>,
     /// Size of the data in each znode
-    #[arg(long, short, default_value_t = 100, value_name = "BYTES")]
+    #[arg(long, short, default_value_t = 100, value_name = "BYTES", value_parser = data_size)]
     size: usize,
     /// Number of znodes that reads and writes choose from
     #[arg(long, default_value_t = 1000, value_name = "N", value_parser = znodes)]
@@ -169,16 +170,16 @@ pub struct BenchArgs {
     #[arg(long, default_value_t = 0, value_name = "N")]
     idle_watches: u16,
     /// How long to measure, such as 500ms, 10s or 2m. With --keep, 0s only creates the znodes
-    #[arg(long, short, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, short, default_value = "10s", value_name = "TIME", value_parser = parse_timeout)]
     duration: Duration,
     /// How long to run before measuring
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
     warmup: Duration,
     /// Reconnect if a request or handshake gets no reply within this time
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
     /// Session timeout to request
-    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = parse_timeout)]
     session_timeout: Duration,
     /// Number of client threads
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = positive)]
@@ -312,10 +313,7 @@ impl Plan {
 /// Runs the command and prints its result.
 pub fn run(args: BenchArgs) -> Result<(), Failure> {
     raise_file_limit();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
+    let runtime = oxkeeper_cli::single_threaded_runtime()?;
     let progress = Progress::new(args.progress, args.output);
     match &args.recorded.record {
         Some(file) => runtime.block_on(record(&args, file, progress)),
@@ -408,7 +406,7 @@ async fn plan(args: &BenchArgs) -> Result<Plan, Failure> {
     let connect = args.target.connect()?;
     let root = match &args.root {
         Some(root) => root.clone(),
-        None => format!("/oxkeeper-bench-{:x}-{:x}", std::process::id(), unix_ms()),
+        None => format!("/oxkeeper-bench-{:x}-{:x}", std::process::id(), crate::unix_ms()),
     };
     if !root.starts_with('/') || root.ends_with('/') || root.contains("//") {
         return Err(Failure::usage(format!("--root '{root}' is not a valid znode path"))
@@ -497,7 +495,7 @@ async fn load(args: &BenchArgs, plan: &Arc<Plan>, progress: Progress) -> Result<
         return Err(failure);
     }
     let from_ns = control.clock.now() + plan.warmup.as_nanos() as u64;
-    let began_ms = (unix_ms() + plan.warmup.as_millis()) as u64;
+    let began_ms = crate::unix_ms() + plan.warmup.as_millis() as u64;
     let planned_end = from_ns + plan.duration.as_nanos() as u64;
     control.end_ns.store(planned_end, Relaxed);
     control.from_ns.store(from_ns, Relaxed);
@@ -632,10 +630,6 @@ fn cpu_ns() -> u64 {
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
 
-fn unix_ms() -> u128 {
-    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis())
-}
-
 /// A connection needs a file descriptor: take as many as are allowed.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -656,6 +650,11 @@ fn speed(text: &str) -> Result<f64, String> {
         Ok(speed) if (0.001..=1000.0).contains(&speed) => Ok(speed),
         _ => Err("must be a number from 0.001 to 1000".to_owned()),
     }
+}
+
+fn data_size(text: &str) -> Result<usize, String> {
+    let bytes = i32::try_from(parse_size(text)?).map_err(|_| "must be less than 2GiB")?;
+    Ok(bytes as usize)
 }
 
 fn positive(text: &str) -> Result<usize, String> {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
-use oxkeeper_data::text::count;
+use oxkeeper_host::units::count;
 use oxkeeper_proto::client::ReadRequest;
 use oxkeeper_proto::{OpCode, Reader};
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Instant;
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Operation};
-use oxkeeper_data::text::grouped;
+use oxkeeper_host::units::{duration, grouped};
 
 use super::diff::Diff;
 use super::plan::{COUNTER_CHILD, Plan, Step};
