@@ -178,9 +178,6 @@ impl Restore<'_> {
 fn show(activity: &Activity, event: Event) {
     match event {
         Event::Status(work) => activity.set_message(work),
-        Event::Estimate(work, ms) => {
-            activity.set_message(format!("{work}, {} left", output::time(ms)))
-        }
         Event::Warning(warning) => errln!("warning: {warning}"),
         Event::Completing => errln!(
             "Removing the temporary ACL entries, after creating the children that need them. \

@@ -27,8 +27,6 @@ pub mod value;
 pub enum Event {
     /// Describes the current work.
     Status(String),
-    /// Describes the current work, and estimates the milliseconds that it still takes.
-    Estimate(String, i64),
     /// A sentence about a fault after which the restore goes on.
     Warning(String),
     /// The restore was interrupted, and completes the znodes that have temporary ACL entries.

@@ -194,7 +194,8 @@ impl Progress {
         }
         let share_left = (self.total[1] - self.done[1]) as f64 / self.done[1] as f64;
         let left_ms = self.counting_since.elapsed().as_millis() as f64 * share_left;
-        Event::Estimate(format!("Raising sequence counters: {}", of(1)), left_ms as i64)
+        let left = duration(left_ms as i64);
+        Event::Status(format!("Raising sequence counters: {}, {left} left", of(1)))
     }
 }
 
