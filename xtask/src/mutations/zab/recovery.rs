@@ -99,8 +99,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A history that a SNAP replaces is set aside if it may hold the last copy of a write.",
         edits: &[edit(
             super::LOG_WRITER,
-            "        let differs = self.set_aside_for(&snapshot).map_err(|error| self.poison(error))?;\n",
-            "        let differs = true;\n",
+            "self.set_aside_for(&snapshot, relation).map_err(|error| self.poison(error))?",
+            "true",
         )],
         blind: &[],
         test: Test(
