@@ -40,10 +40,10 @@ impl Copy {
     pub fn edit(&self, edits: &[&[Edit]]) -> Outcome<Edited<'_>> {
         let mut edited = Edited { copy: self, whole: BTreeMap::new() };
         for edit in edits.iter().copied().flatten() {
-            let path = self.tree.join(edit.file);
+            let path = self.tree.join(&edit.file);
             let text = fs::read_to_string(&path)?;
             let broken = apply(&text, edit).map_err(Failure)?;
-            edited.whole.entry(edit.file).or_insert(text);
+            edited.whole.entry(edit.file.clone()).or_insert(text);
             fs::write(&path, broken)?;
         }
         Ok(edited)
@@ -52,8 +52,8 @@ impl Copy {
 
 /// The text with the edit made.
 pub fn apply(text: &str, edit: &Edit) -> Result<String, String> {
-    match text.matches(edit.find).count() {
-        1 => Ok(text.replacen(edit.find, edit.replace, 1)),
+    match text.matches(&edit.find).count() {
+        1 => Ok(text.replacen(&edit.find, &edit.replace, 1)),
         times => Err(format!("{}: {times} times, not once: {}", edit.file, edit.find)),
     }
 }
@@ -62,7 +62,7 @@ pub fn apply(text: &str, edit: &Edit) -> Result<String, String> {
 pub struct Edited<'a> {
     copy: &'a Copy,
     /// The files as they were. (The working tree may have changed since.)
-    whole: BTreeMap<&'static str, String>,
+    whole: BTreeMap<String, String>,
 }
 
 impl Drop for Edited<'_> {

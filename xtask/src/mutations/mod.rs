@@ -5,30 +5,11 @@
 //! production assertions of that rule, so that it shows what the outward checkers find by themselves.
 //! All of it happens in a copy under `target/mutations`; the sources are only read.
 
-mod backup;
-mod backup_retention;
-mod backup_stores;
 mod build;
 mod checkers;
 mod copy;
-mod failover;
-mod founding;
-mod keeper;
-mod large_sessions;
-mod limits;
-mod locks;
-mod node;
-mod order;
-mod replica;
 mod report;
-mod restore;
-mod restore_into;
-mod snapshots;
-mod state;
-mod status;
-mod storage;
-mod timelines;
-mod zab;
+mod table;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -40,97 +21,7 @@ use crate::tools::{Failure, Outcome};
 use build::Workshop;
 use checkers::{Cell, Limits};
 use report::{Report, Row};
-
-/// One rule, and how it is broken.
-pub struct Mutation {
-    /// Short, in words with dashes.
-    pub name: &'static str,
-    /// Numbers of ZooKeeper's bugs that broke this rule.
-    pub bugs: &'static [u32],
-    /// One sentence: what holds.
-    pub rule: &'static str,
-    /// These break it.
-    pub edits: &'static [Edit],
-    /// These take away, on top, the production assertions of this very rule.
-    pub blind: &'static [Edit],
-    /// Fails when the rule is broken.
-    pub test: Test,
-    /// Rules of the simulator (and, by the same names, of the explorer) that should notice; empty if only
-    /// the test can.
-    pub expected: &'static str,
-}
-
-impl Mutation {
-    /// Is it in what the explorer runs?
-    fn is_of_zab(&self) -> bool {
-        let of_zab = |file: &str| file.contains("oxkeeper-zab") || file.contains("oxkeeper-proto");
-        self.edits.iter().all(|edit| of_zab(edit.file))
-    }
-
-    /// The only scope that the explorer needs to look at, if there is one.
-    fn scope(&self) -> Option<&'static str> {
-        zab::SCOPES.iter().find(|(name, _)| *name == self.name).map(|(_, scope)| *scope)
-    }
-}
-
-/// Replaces text that occurs exactly once.
-pub struct Edit {
-    /// Path in the workspace.
-    pub file: &'static str,
-    pub find: &'static str,
-    pub replace: &'static str,
-}
-
-/// [`Edit`] in one line.
-const fn edit(file: &'static str, find: &'static str, replace: &'static str) -> Edit {
-    Edit { file, find, replace }
-}
-
-/// A test: the crate's name without `oxkeeper-`, the module of `tests/it` (or `lib` for a unit
-/// test), and the path of the test in that module.
-pub struct Test(pub &'static str, pub &'static str, pub &'static str);
-
-impl Test {
-    fn is_unit_test(&self) -> bool {
-        self.1 == "lib"
-    }
-
-    /// Identifies the executable that contains this test.
-    fn binary(&self) -> (&'static str, bool) {
-        (self.0, self.is_unit_test())
-    }
-
-    /// The name by which the test binary knows this test.
-    fn full_name(&self) -> String {
-        if self.is_unit_test() { self.2.to_owned() } else { format!("{}::{}", self.1, self.2) }
-    }
-}
-
-/// All rows, by layer.
-fn all() -> impl Iterator<Item = &'static Mutation> {
-    let others = [
-        storage::MUTATIONS,
-        state::MUTATIONS,
-        status::MUTATIONS,
-        replica::MUTATIONS,
-        node::MUTATIONS,
-        order::MUTATIONS,
-        large_sessions::MUTATIONS,
-        limits::MUTATIONS,
-        restore::MUTATIONS,
-        restore_into::MUTATIONS,
-        snapshots::MUTATIONS,
-        backup::MUTATIONS,
-        backup_stores::MUTATIONS,
-        backup_retention::MUTATIONS,
-        failover::MUTATIONS,
-        timelines::MUTATIONS,
-        founding::MUTATIONS,
-        locks::MUTATIONS,
-        keeper::MUTATIONS,
-    ];
-    zab::TABLES.into_iter().chain(others).flatten()
-}
+use table::{Edit, Mutation, Test};
 
 /// Who tries to notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -179,13 +70,17 @@ pub struct MutationsArgs {
 
 /// The chore.
 pub fn run(args: &MutationsArgs) -> Outcome {
-    let mut chosen = args.sample.map_or_else(|| choose(&args.only), |count| Ok(sample(count)))?;
+    let all = table::load()?;
+    let mut chosen = match args.sample {
+        Some(count) => sample(&all, count),
+        None => choose(&all, &args.only)?,
+    };
     if args.list {
         report::list(&chosen);
         return Ok(());
     }
     // Each build also undoes the previous edit, which costs least if both are in the same file.
-    chosen.sort_by_key(|mutation| (mutation.test.binary(), mutation.edits[0].file));
+    chosen.sort_by_key(|&mutation| (mutation.test.binary(), &mutation.edits[0].file));
     let workshop = Workshop::open()?;
     let trials = Trials {
         limits: Limits {
@@ -205,17 +100,18 @@ pub fn run(args: &MutationsArgs) -> Outcome {
     report.end()
 }
 
-fn choose(only: &[String]) -> Outcome<Vec<&'static Mutation>> {
-    if let Some(name) = only.iter().find(|name| !all().any(|known| known.name == name.as_str())) {
+fn choose<'a>(all: &'a [Mutation], only: &[String]) -> Outcome<Vec<&'a Mutation>> {
+    if let Some(name) =
+        only.iter().find(|name| !all.iter().any(|known| known.name == name.as_str()))
+    {
         return Err(Failure(format!("there is no mutation {name}; --list tells them")));
     }
-    Ok(all().filter(|m| only.is_empty() || only.iter().any(|name| name == m.name)).collect())
+    Ok(all.iter().filter(|m| only.is_empty() || only.contains(&m.name)).collect())
 }
 
-fn sample(count: NonZeroUsize) -> Vec<&'static Mutation> {
-    let rows: Vec<_> = all().collect();
+fn sample(rows: &[Mutation], count: NonZeroUsize) -> Vec<&Mutation> {
     let count = count.get().min(rows.len());
-    (0..count).map(|index| rows[index * rows.len() / count]).collect()
+    (0..count).map(|index| &rows[index * rows.len() / count]).collect()
 }
 
 struct Trials<'a> {
@@ -242,7 +138,7 @@ impl Trials<'_> {
             let (program, mut seen) = (self.workshop.test(&rows[0].test), BTreeSet::new());
             for row in rows.iter().filter(|row| seen.insert(row.test.full_name())) {
                 let cell = checkers::named_test(&self.workshop, &self.limits, &program, &row.test);
-                expect_nothing(row.test.2, cell);
+                expect_nothing(&row.test.2, cell);
             }
         }
         if self.wants(Column::Sim) {
@@ -257,11 +153,11 @@ impl Trials<'_> {
         Err(Failure(format!("without any mutation already:\n{}", complaints.join("\n"))))
     }
 
-    fn row(&self, mutation: &'static Mutation) -> Outcome<Row> {
+    fn row<'m>(&self, mutation: &'m Mutation) -> Outcome<Row<'m>> {
         let mut row = Row::new(mutation);
         let explores = self.wants(Column::Explore) && mutation.is_of_zab();
         {
-            let _edited = self.workshop.edit(&[mutation.edits])?;
+            let _edited = self.workshop.edit(&[&mutation.edits])?;
             if self.wants(Column::Test) {
                 let program = self.workshop.test(&mutation.test);
                 row.test =
@@ -271,19 +167,20 @@ impl Trials<'_> {
                 row.sim = checkers::simulator(&self.workshop, &self.limits);
             }
             if explores {
-                row.explore = checkers::explorer(&self.workshop, &self.limits, mutation.scope());
+                row.explore =
+                    checkers::explorer(&self.workshop, &self.limits, mutation.scope.as_deref());
             }
         }
         if self.args.blind && mutation.blind.is_empty() {
             (row.sim_blind, row.explore_blind) = (row.sim.same(), row.explore.same());
         } else if self.args.blind {
-            let _edited = self.workshop.edit(&[mutation.edits, mutation.blind])?;
+            let _edited = self.workshop.edit(&[&mutation.edits, &mutation.blind])?;
             if self.wants(Column::Sim) {
                 row.sim_blind = checkers::simulator(&self.workshop, &self.limits);
             }
             if explores {
                 row.explore_blind =
-                    checkers::explorer(&self.workshop, &self.limits, mutation.scope());
+                    checkers::explorer(&self.workshop, &self.limits, mutation.scope.as_deref());
             }
         }
         Ok(row)

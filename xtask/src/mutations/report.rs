@@ -5,8 +5,8 @@ use super::checkers::Cell;
 use crate::tools::{Failure, Outcome};
 
 /// What all of them have said of one mutation.
-pub struct Row {
-    mutation: &'static Mutation,
+pub struct Row<'a> {
+    mutation: &'a Mutation,
     pub test: Cell,
     pub sim: Cell,
     pub sim_blind: Cell,
@@ -14,8 +14,8 @@ pub struct Row {
     pub explore_blind: Cell,
 }
 
-impl Row {
-    pub fn new(mutation: &'static Mutation) -> Row {
+impl<'a> Row<'a> {
+    pub fn new(mutation: &'a Mutation) -> Row<'a> {
         let [test, sim, sim_blind, explore, explore_blind] = [const { Cell::NotAsked }; 5];
         Row { mutation, test, sim, sim_blind, explore, explore_blind }
     }
@@ -41,17 +41,17 @@ impl Row {
 }
 
 /// The rows so far.
-pub struct Report {
+pub struct Report<'a> {
     markdown: bool,
-    rows: Vec<Row>,
+    rows: Vec<Row<'a>>,
 }
 
 const TITLES: [&str; 7] =
     ["mutation", "bugs", "test", "simulator", "simulator, blind", "explorer", "explorer, blind"];
 const WIDTHS: [usize; 7] = [44, 20, 8, 36, 36, 36, 36];
 
-impl Report {
-    pub fn begin(markdown: bool) -> Report {
+impl<'a> Report<'a> {
+    pub fn begin(markdown: bool) -> Report<'a> {
         let report = Report { markdown, rows: Vec::new() };
         report.line(&TITLES.map(str::to_owned));
         if markdown {
@@ -70,7 +70,7 @@ impl Report {
     }
 
     /// Prints a row, at once.
-    pub fn row(&mut self, row: Row) {
+    pub fn row(&mut self, row: Row<'a>) {
         let bugs: Vec<String> = row.mutation.bugs.iter().map(u32::to_string).collect();
         let [test, sim, sim_blind, explore, explore_blind] =
             row.cells().map(|cell| cell.to_string().replace('|', "/"));
@@ -122,8 +122,8 @@ pub fn list(mutations: &[&Mutation]) {
         }
         let test = &mutation.test;
         println!("    test: oxkeeper-{} {} {}", test.0, test.1, test.2);
-        if !mutation.expected.is_empty() {
-            println!("    expected to notice: {}", mutation.expected);
+        if let Some(expected) = &mutation.expected {
+            println!("    expected to notice: {expected}");
         }
     }
 }

@@ -3,9 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
-use super::{Mutation, all, copy, zab};
+use super::{Mutation, copy, table};
 use crate::tools::root;
+
+fn all() -> impl Iterator<Item = &'static Mutation> {
+    static ALL: LazyLock<Vec<Mutation>> = LazyLock::new(|| table::load().unwrap());
+    ALL.iter()
+}
 
 /// Bugs of ZooKeeper that must be a row and a test here.
 const KNOWN_BUGS: [u32; 30] = [
@@ -19,9 +25,9 @@ fn every_edit_finds_its_text_exactly_once() {
     for mutation in all() {
         let mut files: BTreeMap<&str, String> = BTreeMap::new();
         assert!(!mutation.edits.is_empty(), "{}", mutation.name);
-        for edit in mutation.edits.iter().chain(mutation.blind) {
-            let read = || fs::read_to_string(root().join(edit.file)).unwrap_or_default();
-            let text = files.entry(edit.file).or_insert_with(read);
+        for edit in mutation.edits.iter().chain(&mutation.blind) {
+            let read = || fs::read_to_string(root().join(&edit.file)).unwrap_or_default();
+            let text = files.entry(&edit.file).or_insert_with(read);
             match copy::apply(text, edit) {
                 Ok(edited) if edited != *text => *text = edited,
                 Ok(_) => problems.push(format!("{}: an edit changes nothing", mutation.name)),
@@ -36,7 +42,7 @@ fn every_edit_finds_its_text_exactly_once() {
 fn names_are_unique_and_every_named_test_exists() {
     let mut names = BTreeSet::new();
     for mutation in all() {
-        assert!(names.insert(mutation.name), "{} stands twice", mutation.name);
+        assert!(names.insert(&mutation.name), "{} stands twice", mutation.name);
         assert!(!mutation.rule.is_empty() && mutation.rule.ends_with('.'), "{}", mutation.name);
         assert!(test_text(mutation).is_some(), "{}: no test {}", mutation.name, mutation.test.2);
     }
@@ -44,8 +50,8 @@ fn names_are_unique_and_every_named_test_exists() {
 
 #[test]
 fn scopes_are_of_mutations_that_the_explorer_can_find() {
-    for (name, _) in zab::SCOPES {
-        assert!(all().any(|mutation| mutation.name == name && mutation.is_of_zab()), "{name}");
+    for mutation in all() {
+        assert!(mutation.scope.is_none() || mutation.is_of_zab(), "{}", mutation.name);
     }
 }
 
@@ -56,7 +62,7 @@ fn every_known_bug_is_a_row_whose_test_cites_it() {
         assert!(!rows.is_empty(), "ZOOKEEPER-{bug} has no row");
     }
     for mutation in all() {
-        let Some((doc, bugs)) = test_text(mutation).zip(Some(mutation.bugs)) else { continue };
+        let Some((doc, bugs)) = test_text(mutation).zip(Some(&mutation.bugs)) else { continue };
         for bug in bugs {
             assert!(doc.contains(&bug.to_string()), "{} does not cite {bug}", mutation.test.2);
         }
@@ -81,7 +87,7 @@ fn sources(mutation: &Mutation) -> Vec<PathBuf> {
     if mutation.test.is_unit_test() {
         return below(package.join("src"));
     }
-    let module = package.join("tests/it").join(mutation.test.1);
+    let module = package.join("tests/it").join(&mutation.test.1);
     if module.is_dir() { below(module) } else { vec![module.with_extension("rs")] }
 }
 
