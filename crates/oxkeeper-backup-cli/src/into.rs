@@ -24,8 +24,8 @@ use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_admin::join_all;
 use oxkeeper_backup::restore::restored_later;
 use oxkeeper_backup::{Catalog, Point};
-use oxkeeper_cli::{Activity, Failure, Format, block_on};
-use oxkeeper_client::{Access, Error, perms};
+use oxkeeper_cli::{Activity, Failure, Format, block_on, errln};
+use oxkeeper_client::{Access, ConnectString, Error, perms};
 use oxkeeper_proto::Zxid;
 use oxkeeper_trees::acl::of_anyone;
 use oxkeeper_trees::restore::Event;
@@ -41,6 +41,9 @@ use self::dialog::Dialog;
 use self::report::{Report, Status};
 use self::source::Source;
 use crate::backup::Backup;
+
+/// How long a server may take to report its ensemble id.
+const REPORT_LIMIT: Duration = Duration::from_secs(2);
 
 /// Shows how the servers differ from the backup at `point`, and restores the subtree.
 ///

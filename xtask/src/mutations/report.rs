@@ -84,7 +84,7 @@ impl<'a> Report<'a> {
 
     /// How many were noticed by whom; fails if one was noticed by nothing.
     pub fn end(self) -> Outcome {
-        let caught = |cell: fn(&Row) -> &Cell| {
+        let caught = |cell: for<'r> fn(&'r Row) -> &'r Cell| {
             let asked = self
                 .rows
                 .iter()

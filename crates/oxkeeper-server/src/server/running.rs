@@ -185,7 +185,7 @@ impl Prepared {
         if let Some(zab) = &mut node_settings.zab {
             zab.members.may_found = founding.is_none();
         }
-        let Started { shared, mut node, store, .. } =
+        let Started { shared, node, store, .. } =
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
         let mailbox = Arc::new(Mailbox::default());
         let (election, peers) =

@@ -59,7 +59,7 @@ type Show = fn(&dyn ServerView, &Query) -> Fields;
 #[derive(Clone, Copy)]
 enum Work {
     /// With GET.
-    Query(Show),
+    Look(Show),
     /// With GET, for who has all rights.
     Snapshot,
     Record,
@@ -85,42 +85,42 @@ macro_rules! commands {
     };
 }
 
-use Work::Query;
+use Work::Look;
 
 // Sorted by name.
 commands! {
-    "activity" true Query(show::activity),
-    "configuration" | "conf" | "config" true Query(show::configuration),
-    "connection_stat_reset" | "crst" true Query(show::reset_connections),
-    "connections" | "cons" true Query(show::connections),
-    "dirs" true Query(show::directories),
-    "dump" true Query(show::dump),
-    "environment" | "env" | "envi" false Query(show::environment),
-    "get_trace_mask" | "gtmk" false Query(show::trace_mask),
-    "hash" true Query(show::digests),
-    "initial_configuration" | "icfg" true Query(show::initial_configuration),
-    "is_read_only" | "isro" true Query(show::read_only),
-    "last_snapshot" | "lsnp" true Query(show::last_snapshot),
-    "leader" | "lead" true Query(show::leader),
-    "monitor" | "mntr" true Query(show::monitor),
-    "observer_connection_stat_reset" | "orst" true Query(show::reset_observers),
-    "observers" | "obsr" true Query(show::observers),
+    "activity" true Look(show::activity),
+    "configuration" | "conf" | "config" true Look(show::configuration),
+    "connection_stat_reset" | "crst" true Look(show::reset_connections),
+    "connections" | "cons" true Look(show::connections),
+    "dirs" true Look(show::directories),
+    "dump" true Look(show::dump),
+    "environment" | "env" | "envi" false Look(show::environment),
+    "get_trace_mask" | "gtmk" false Look(show::trace_mask),
+    "hash" true Look(show::digests),
+    "initial_configuration" | "icfg" true Look(show::initial_configuration),
+    "is_read_only" | "isro" true Look(show::read_only),
+    "last_snapshot" | "lsnp" true Look(show::last_snapshot),
+    "leader" | "lead" true Look(show::leader),
+    "monitor" | "mntr" true Look(show::monitor),
+    "observer_connection_stat_reset" | "orst" true Look(show::reset_observers),
+    "observers" | "obsr" true Look(show::observers),
     "record" true Work::Record,
     "restore" | "rest" true Work::Restore,
-    "ruok" true Query(show::nothing),
-    "server_stats" | "srvr" true Query(show::server_stats),
-    "set_trace_mask" | "stmk" false Query(show::set_trace_mask),
+    "ruok" true Look(show::nothing),
+    "server_stats" | "srvr" true Look(show::server_stats),
+    "set_trace_mask" | "stmk" false Look(show::set_trace_mask),
     "shed_connections" | "shed" true Work::ShedConnections,
     "snapshot" | "snap" true Work::Snapshot,
-    "stat_reset" | "srst" true Query(show::reset_server),
-    "stats" | "stat" true Query(show::stats),
-    "system_properties" | "sysp" false Query(show::system_properties),
+    "stat_reset" | "srst" true Look(show::reset_server),
+    "stats" | "stat" true Look(show::stats),
+    "system_properties" | "sysp" false Look(show::system_properties),
     "transfer_leader" true Work::TransferLeader,
-    "voting_view" true Query(show::voting_view),
-    "watch_summary" | "wchs" true Query(show::watch_summary),
-    "watches" | "wchc" true Query(show::watches),
-    "watches_by_path" | "wchp" true Query(show::watches_by_path),
-    "zabstate" false Query(show::zab_state),
+    "voting_view" true Look(show::voting_view),
+    "watch_summary" | "wchs" true Look(show::watch_summary),
+    "watches" | "wchc" true Look(show::watches),
+    "watches_by_path" | "wchp" true Look(show::watches_by_path),
+    "zabstate" false Look(show::zab_state),
 }
 
 /// An answer before it is text.
@@ -232,7 +232,7 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         let error = format!("Unknown command: {name}");
         return error_of(name, &error);
     };
-    let by_post = !matches!(command.work, Query(_) | Work::Snapshot | Work::Record);
+    let by_post = !matches!(command.work, Look(_) | Work::Snapshot | Work::Record);
     if posted != by_post {
         let needed = if by_post { "POST" } else { "GET" };
         let error = format!("The command {name} needs the HTTP method {needed}");
@@ -243,7 +243,7 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         return error_of(name, NOT_SERVING);
     };
     let answer = match command.work {
-        Query(show) => look(http, running, command, show, request.query).await,
+        Look(show) => look(http, running, command, show, request.query).await,
         Work::Snapshot => data::snapshot(http, &running, request).await,
         Work::Record => data::record(&running, request),
         Work::Restore => data::restore(http, &running, request).await,
