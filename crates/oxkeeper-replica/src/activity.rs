@@ -58,7 +58,7 @@ impl Namespace {
     }
 }
 
-/// The namespace of a path; the root is in none.
+/// Returns the first component of `path`, or `None` for the root or a relative path.
 fn namespace(path: &str) -> Option<&str> {
     let name = path.strip_prefix('/')?;
     let name = name.split_once('/').map_or(name, |(name, _)| name);
@@ -160,7 +160,7 @@ impl Operations {
 }
 
 /// Traffic that a connection or the replica has counted and not yet flushed to its [`Namespace`].
-/// It covers one namespace at a time, because consecutive paths usually share theirs.
+/// It covers one namespace at a time, because consecutive paths usually share a namespace.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     namespace: RefCell<Option<Arc<Namespace>>>,
@@ -212,7 +212,7 @@ impl Reads for CountReads<'_> {
     }
 }
 
-/// Counts the changes of transactions, and passes them on.
+/// Counts each znode change as write traffic of its namespace, and forwards it to `changes`.
 pub(crate) struct CountWrites<'a> {
     pub activity: &'a Activity,
     pub tally: &'a Tally,

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use crate::client::Connection;
 use crate::limits::FlowLimits;
 
-/// Bytes that are reserved in each pool. They must be given to [`Admission::release`] once.
+/// One reservation's bytes in each pool. Pass it to [`Admission::release`] exactly once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reservation {
     light: usize,
@@ -111,13 +111,13 @@ impl Admission {
         let mut queue = self.queue.lock();
         queue.push_back(new.clone());
         self.contended.store(true, SeqCst);
-        // A release since the attempt above may have found no waiter.
+        // Try again, because bytes may have been released just before this ticket was queued.
         self.grant(limits, &mut queue);
         *ticket = Some(new);
         None
     }
 
-    /// Gives up a position in the queue, and the bytes if they were granted meanwhile.
+    /// Takes `ticket` out of the queue, or releases its bytes if they were already granted.
     pub fn cancel(&self, limits: &FlowLimits, ticket: &mut Option<Arc<Ticket>>) {
         let Some(ticket) = ticket.take() else { return };
         let mut queue = self.queue.lock();
@@ -129,7 +129,7 @@ impl Admission {
         self.grant(limits, &mut queue);
     }
 
-    /// Returns reserved bytes, and wakes the connections that can be admitted now.
+    /// Releases reserved bytes, and wakes the connections that can be admitted now.
     pub fn release(&self, limits: &FlowLimits, reservation: Reservation) {
         if reservation.light > 0 {
             self.light.fetch_sub(reservation.light, Relaxed);

@@ -66,12 +66,12 @@ const MAX_ID_BYTES: usize = 64 << 10;
 pub struct Progress {
     /// The number of input bytes that were handled, which the caller must discard.
     pub consumed: usize,
-    /// The consumed bytes are a part of a long request instead of whole frames. Call
-    /// [`Client::on_input`] again within a second even without input, so that it notices a stall.
+    /// Whether the input is only a part of a request above `jute.maxbuffer`. If so, call
+    /// [`Client::on_input`] again within a second even without input, to detect a stalled client.
     pub is_partial: bool,
-    /// The connection takes no more input for now: a handshake, back-pressure or full output is in
-    /// the way, or its turn is over. Call [`Client::on_input`] again after taking output, and when
-    /// woken.
+    /// Whether the connection takes no more input for now. The cause is a pending handshake,
+    /// back-pressure, full output, or the need to yield to other tasks. Call [`Client::on_input`]
+    /// again after taking output, and when woken.
     pub paused: bool,
     /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,
@@ -119,18 +119,18 @@ struct Inner {
     lease_timeout_ms: Option<i32>,
     out: Outgoing,
     pending: RequestQueue,
-    /// Present while the read at the front of `pending` is answered over several turns.
+    /// The progress of the first read in `pending`, if that read is answered in several steps.
     unfinished: Option<Box<Unfinished>>,
     /// Present while a request above `jute.maxbuffer` is received and answered.
     long_request: Option<Box<LongRequest>>,
     /// See [`Client::is_closed_by_ending_session`].
     closed_by_ending_session: bool,
-    /// The work of the task since it was last asked to yield.
+    /// Units of [`work`] that the connection's task has done since it was last asked to yield.
     worked: usize,
     /// The position in the admission queue, while the next request waits for capacity.
     ticket: Option<Arc<Ticket>>,
-    /// Holds the bytes of unanswered requests after the connection has ended. The replica keeps the
-    /// client until it has finished them.
+    /// Keeps the bytes of unanswered requests reserved after the connection has ended. The replica
+    /// drops the client, and this reservation with it, once those requests are finished.
     abandoned: Option<Box<Abandoned>>,
     ids: Arc<Vec<Id>>,
     /// The xid of the SASL request whose token the driver is evaluating.
@@ -139,8 +139,8 @@ struct Inner {
     throttled_since_ms: Option<u64>,
     wake: Wake,
     read_only_byte: Option<bool>,
-    /// The features of ClickHouse Keeper that the connection was promised. They change only while
-    /// no request is queued.
+    /// The features of ClickHouse Keeper offered to this connection. The set changes only while no
+    /// request is queued.
     features: Features,
     /// Present if the handshake has asked for 64-bit xids.
     wide_xids: Option<Box<WideXids>>,
@@ -168,11 +168,11 @@ pub struct Client {
 pub trait Connection: Send + Sync {
     /// Makes the connection's task call [`Client::take_output`] and go on with its input.
     ///
-    /// It is also called, from any thread and with locks held, when a request that waited for
-    /// capacity is admitted. It must not call back into the client.
+    /// This method is also called when a request that waited for capacity is admitted. That call
+    /// may come from any thread with locks held, so do not call back into the [`Client`].
     fn wake(&self);
     /// Asks the connection's task to let all other tasks run before it next calls
-    /// [`Client::on_input`]. It is called from within that function.
+    /// [`Client::on_input`]. `on_input` itself calls this method.
     fn end_turn(&self) {}
     /// Takes the client's output, and writes as much as the socket accepts without blocking.
     fn write(&self, client: &Client) -> Written;
@@ -182,7 +182,7 @@ pub trait Connection: Send + Sync {
     }
     /// Frees unused buffer capacity.
     fn shrink(&self) {}
-    /// Frees a buffer that may be so large that the caller should not wait for it.
+    /// Frees a buffer. Freeing a large one is slow, so an implementation may do that elsewhere.
     fn free(&self, _buffer: Vec<u8>) {}
 }
 
@@ -248,10 +248,10 @@ impl Client {
         self.heard_ms.load(Ordering::Relaxed)
     }
 
-    /// Counts as a heartbeat of the session. The driver calls this when it has evidence that the
+    /// Records a heartbeat of the session. The driver calls this when it has evidence that the
     /// client is alive, but back-pressure or a slow link keeps its pings from being parsed.
     pub fn keep_alive(&self, now_ms: u64) {
-        // A connection without a session must ask for one in time, whatever else it sends.
+        // Before a session exists, activity must not extend the deadline for the handshake.
         if self.session() != 0 {
             self.heard_ms.fetch_max(now_ms, Ordering::Relaxed);
         }
@@ -265,7 +265,7 @@ impl Client {
         inner.ticket.is_some() || inner.unfinished.as_ref().is_some_and(|read| read.is_long_read())
     }
 
-    /// How many paths of a setWatches are handled, if one has begun and is not answered yet.
+    /// The number of paths handled by the setWatches in progress, or `None` if there is none.
     pub fn watches_set_so_far(&self) -> Option<usize> {
         match self.inner.lock().unfinished.as_deref()? {
             Unfinished::SetWatches(position) => Some(position.paths()),
@@ -293,7 +293,7 @@ impl Client {
         self.inner.lock().ids.clone()
     }
 
-    /// The features of ClickHouse Keeper that the connection was promised.
+    /// The features of ClickHouse Keeper that were offered to this connection.
     pub fn keeper_features(&self) -> Features {
         self.inner.lock().features
     }
@@ -350,7 +350,7 @@ impl Client {
         inner.wake.set_paused(progress.paused);
         inner.close_if_view_is_lost(self, &state);
         inner.release_stalled_read(shared);
-        // The work of short turns is summed, or a task with endless input would never yield.
+        // Add up the work of all calls. Otherwise a task with endless small inputs never yields.
         inner.worked += turn.spent();
         if turn.is_interrupted() || turn.limit() <= inner.worked {
             inner.worked = 0;
@@ -414,12 +414,12 @@ impl Client {
         inner.is_closing() && !inner.out.has_backlog()
     }
 
-    /// The socket has taken all output of the last [`Self::take_output`], and its buffer is freed.
+    /// Records that the output from the last [`Self::take_output`] was written and freed.
     pub fn output_written(&self) {
         self.inner.lock().out.written();
     }
 
-    /// Whether the connection counts towards the [`budget`], so that closing it would free some.
+    /// Whether the connection's unsent output uses [`budget`] that a close would release.
     pub fn has_large_output(&self) -> bool {
         self.inner.lock().out.is_charged()
     }
@@ -429,7 +429,7 @@ impl Client {
         self.inner.lock().out.is_in_frame()
     }
 
-    /// Whether other connections wait for the memory that a long request of this one holds.
+    /// Whether other connections wait for memory held by this client's oversized multiRead.
     pub fn delays_long_requests(&self) -> bool {
         self.inner.lock().long_request.as_ref().is_some_and(|it| it.share.delays_others())
     }
@@ -472,8 +472,8 @@ impl Client {
         self.inner.lock().is_closing()
     }
 
-    /// Whether the connection is closed because a read between two pipelined writes would have seen
-    /// a part of the ephemerals of an ending session. Source: `docs/spec/large-sessions.md` 3.
+    /// Whether the connection was closed to hide another session's partly deleted ephemerals from a
+    /// read between two pipelined writes. Source: `docs/spec/large-sessions.md` 3.
     pub fn is_closed_by_ending_session(&self) -> bool {
         self.inner.lock().closed_by_ending_session
     }
@@ -532,12 +532,13 @@ impl Client {
         shared.stats.sent.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Makes the connection close when the lease for `timeout_ms` ends. Global sessions need this.
+    /// Makes the connection close if this server is out of contact with the quorum for so long that
+    /// a session with `timeout_ms` could soon expire. Global sessions need this.
     pub(crate) fn require_lease(&self, timeout_ms: i32) {
         self.inner.lock().lease_timeout_ms = Some(timeout_ms);
     }
 
-    /// The timeout given to [`Self::require_lease`], unless the connection is closing.
+    /// The timeout given to [`Self::require_lease`]. `None` if unset or the connection is closing.
     pub(crate) fn lease_timeout_ms(&self) -> Option<i32> {
         let inner = self.inner.lock();
         inner.lease_timeout_ms.filter(|_| !inner.is_closing())
@@ -603,10 +604,10 @@ impl Client {
     }
 }
 
-/// Removes as many watches of a connection that has ended as fit into one turn. Returns true when
-/// none are left.
+/// Removes a bounded number of a closed connection's watches. Returns true when none are left.
 ///
-/// It takes the id because a [`Client`] that is kept also keeps the capacity of its last requests.
+/// The argument is an id, because keeping the [`Client`] alive would also keep the bytes of its
+/// last requests reserved.
 pub fn remove_some_watches(shared: &Shared, connection: WatcherId) -> bool {
     let max_paths = (shared.settings.flow.turn_work / work::WATCH).max(1);
     shared.watches.lock().unregister_some(connection, max_paths)
@@ -651,7 +652,7 @@ impl Inner {
         self.cut_off();
     }
 
-    /// Whether more output follows once the present output is taken, without any further event.
+    /// Whether more output is ready to follow as soon as the current output is taken.
     fn has_more_output(&self) -> bool {
         self.out.has_backlog() || self.pending.is_deferred() && !self.is_closing()
     }
@@ -685,7 +686,8 @@ impl Inner {
         Ok(())
     }
 
-    /// Appends a SASL reply without queuing it. Clients hold back other requests during a login.
+    /// Appends a SASL reply directly to the output. The request queue can be bypassed, because
+    /// clients hold back other requests during a login.
     fn put_sasl_reply(&mut self, xid: i32, err: i32, token: Option<&[u8]>) {
         self.out.put_reply(ReplyHeader { xid, zxid: 0, err }, |out| token.encode(out));
     }

@@ -88,8 +88,8 @@ impl Times {
     }
 }
 
-/// Returns the bucket of a duration. Up to [`SUB_BUCKETS`] µs each value has its own, and above
-/// that the leading bits decide. Upper bounds are inclusive, as Prometheus requires.
+/// Returns the bucket of a duration. Up to [`SUB_BUCKETS`] µs each value has its own bucket, and
+/// above that the leading bits decide. Upper bounds are inclusive, as Prometheus requires.
 fn bucket(us: u64) -> usize {
     let us = us.saturating_sub(1);
     if us < SUB_BUCKETS as u64 {

@@ -13,16 +13,17 @@ use crate::shared::Shared;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct KeeperSettings {
-    /// `oxkeeper.keeperExtensions`.
+    /// `oxkeeper.keeperExtensions`: whether the extensions are offered to clients.
     pub enabled: bool,
     /// `oxkeeper.availabilityZone`.
     pub availability_zone: String,
-    /// `multiRead.maxOps`, if it is set. ClickHouse does not split its requests, so the default of
-    /// that setting does not apply to Keeper's form of multiRead.
+    /// Maximum number of operations in a Keeper multiRead: `multiRead.maxOps`, or `None` (no limit)
+    /// if unset. The usual default is ignored, because ClickHouse does not split its requests.
     pub max_read_ops: Option<i64>,
-    /// `multiRead.maxResponseBytes`, if it is set. Its default does not apply either.
+    /// Maximum reply size of a Keeper multiRead: `multiRead.maxResponseBytes`, or `None` if unset.
+    /// `None` means 1 GiB, and not the setting's usual default.
     pub max_response_bytes: Option<i64>,
-    /// `oxkeeper.keeperRemoveRecursive`.
+    /// `oxkeeper.keeperRemoveRecursive`: whether the feature flags advertise recursive removal.
     pub advertises_remove_recursive: bool,
 }
 
@@ -33,8 +34,9 @@ pub(crate) const MAX_MULTI_READ_BYTES: usize = 128 << 20;
 const MAX_RESPONSE_BYTES: i64 = 1 << 30;
 
 impl KeeperSettings {
-    /// The part of the `served` features that ClickHouse finds in the feature flags. A recursive
-    /// removal must fit into one transaction, and ClickHouse does not always handle its refusal.
+    /// Returns the subset of `served` to advertise to ClickHouse. Recursive removal is left out by
+    /// default: a removal too large for one transaction is refused, and ClickHouse does not always
+    /// handle that error.
     pub fn advertised(&self, served: Features) -> Features {
         match self.advertises_remove_recursive {
             true => served,
@@ -42,8 +44,9 @@ impl KeeperSettings {
         }
     }
 
-    /// Returns the limits of the read `op`, if they differ from those of ZooKeeper's multiRead.
-    /// Only ClickHouse gets larger lists with data, because Oxkeeper's tools rely on their refusal.
+    /// Returns Keeper's limits for the read `op`, or `None` if the usual multiRead limits apply.
+    /// `ListWithData` gets Keeper's limits only for ClickHouse, because Oxkeeper's own tools rely
+    /// on large lists being refused.
     #[inline]
     pub(crate) fn read_limits(&self, dialect: Dialect, op: i32) -> Option<MultiReadLimits> {
         let applies = dialect != Dialect::ZooKeeper && op == OpCode::MultiRead.code()
@@ -67,7 +70,7 @@ impl Default for KeeperSettings {
     }
 }
 
-/// A path below `/keeper` that the server answers itself.
+/// A virtual path below `/keeper`, which the server answers without a znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SystemPath {
     FeatureFlags,
@@ -77,7 +80,7 @@ pub(crate) enum SystemPath {
 }
 
 impl SystemPath {
-    /// The path that the request reads, if the server must answer it without a znode.
+    /// Returns the virtual path that the request reads, or `None` for an ordinary request.
     #[inline]
     pub fn of(shared: &Shared, state: &State, op: i32, body: &[u8]) -> Option<SystemPath> {
         if op != OpCode::GetData.code() || !body.get(4..)?.starts_with(b"/keeper/") {
@@ -96,7 +99,7 @@ impl SystemPath {
         (is_offered && state.tree.lookup(keeper::ROOT).is_none()).then_some(found)
     }
 
-    /// Returns the path's data for the request `xid`, and the features that its reader may use.
+    /// Returns the path's data for the request `xid`, and the features that the client may now use.
     pub fn answer(self, shared: &Shared, xid: i32) -> (Vec<u8>, Features) {
         match self {
             SystemPath::FeatureFlags => {

@@ -1,9 +1,9 @@
 //! The lease: how long a member may serve a session without hearing from the ensemble.
 //!
 //! A client holds its locks for as long as its pings are answered. A member must therefore
-//! disconnect it before the session could expire elsewhere. The replica renews the lease, and
-//! connections check it too, because they answer pings even while the replica task hangs.
-//! Source: `docs/spec/failover.md` 5.
+//! disconnect the client before the session could expire elsewhere. The replica renews the lease,
+//! and connections check the lease too, because they answer pings even while the replica task
+//! hangs. Source: `docs/spec/failover.md` 5.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -15,19 +15,20 @@ const STEPS_PER_TICK: u64 = 20;
 pub const ENDED: &str = "this server has lost contact with the leader or the quorum, and the \
                          session could soon expire there. The client can resume it on another server";
 
-/// The lease of all global sessions that are connected to this server.
+/// Limits how long this server may serve global sessions without hearing from the ensemble.
 #[derive(Debug)]
 pub struct Lease {
     tick_ms: u64,
     /// The latest time at which this server is known to have reached a leader with a quorum. It is
     /// `u64::MAX` if no other server can expire a session.
     confirmed_ms: AtomicU64,
-    /// Whether sessions get their whole timeout from `confirmed_ms`, and not from their last ping.
+    /// Whether the leader counts session timeouts from `confirmed_ms` if this server goes silent.
+    /// If false, each timeout counts from the client's last ping.
     is_extended: AtomicBool,
 }
 
 impl Lease {
-    /// A lease that never ends, as a standalone server has it.
+    /// Creates a lease that never ends, as on a standalone server.
     pub fn unlimited(tick_ms: u64) -> Lease {
         Lease { tick_ms, confirmed_ms: u64::MAX.into(), is_extended: true.into() }
     }
@@ -37,7 +38,7 @@ impl Lease {
         self.confirmed_ms.load(Ordering::Relaxed)
     }
 
-    /// Whether the leader gives the clients of this server their whole timeout if it goes silent.
+    /// Whether, if this server goes silent, the leader gives its clients a full session timeout.
     pub fn is_extended(&self) -> bool {
         self.is_extended.load(Ordering::Relaxed)
     }
@@ -48,17 +49,17 @@ impl Lease {
         self.is_extended.store(is_extended, Ordering::Relaxed);
     }
 
-    /// Ends an unlimited lease, because other servers may expire sessions from `now_ms` on.
+    /// Makes an unlimited lease count from `now_ms`, because other servers may now expire sessions.
     pub fn limit(&self, now_ms: u64) {
         self.confirmed_ms.fetch_min(now_ms, Ordering::Relaxed);
     }
 
     /// How long the lease of a session with this timeout lasts after a renewal, in ms.
     pub fn duration_ms(&self, timeout_ms: i32) -> u64 {
-        // A shorter lease could end between two renewals.
+        // Use at least two ticks, because a shorter lease could end between two renewals.
         let timeout_ms = u64::from(timeout_ms.unsigned_abs()).max(2 * self.tick_ms);
-        // The client needs the rest of its timeout to move to another server. Without the
-        // extension, a third of the timeout may already have passed since its last ping.
+        // The client needs the rest of its timeout to move to another server. If the lease is not
+        // extended, a third of the timeout may already have passed since the last ping.
         let ms = match self.is_extended() {
             true => timeout_ms * 2 / 3,
             false => timeout_ms / 2,

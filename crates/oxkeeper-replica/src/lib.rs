@@ -24,7 +24,7 @@
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
 //! | [`audit`] | events for the audit log |
 //!
-//! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
+//! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
 
 pub mod activity;
 mod admission;

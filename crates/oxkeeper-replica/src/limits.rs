@@ -7,15 +7,17 @@ use oxkeeper_state::serve::MultiReadLimits;
 pub struct LimitSettings {
     /// `jute.maxbuffer`: longest frame in bytes.
     pub max_buffer: usize,
-    /// `globalOutstandingLimit`: above it, a connection with a request in flight is not read.
+    /// `globalOutstandingLimit`: with more requests than this in progress, the server stops reading
+    /// from connections that already have a request pending.
     pub global_outstanding: i64,
-    /// `request_throttle_max_requests`: above it requests wait; 0 is off.
+    /// `request_throttle_max_requests`: with this many in progress, new requests wait; 0 is off.
     pub throttle_max_requests: i64,
     /// `throttled_op_wait_time` in ms: a request that waited longer fails with -127; 0 is off.
     pub throttled_op_wait_ms: u64,
     /// `largeRequestThreshold`: a write above this many bytes counts as large; -1 is off.
     pub large_threshold: i64,
-    /// `largeRequestMaxBytes`: large requests in flight, in bytes, before a connection is closed.
+    /// `largeRequestMaxBytes`: the maximum total size of large requests in flight. A connection
+    /// whose request would exceed it is closed.
     pub large_max_bytes: i64,
     /// `connection_throttle_tokens`; 0 is off.
     pub connection_tokens: i64,
@@ -31,7 +33,7 @@ pub struct LimitSettings {
     pub connection_weight_renewed: i64,
     /// `multiRead.maxOps` and `multiRead.maxResponseBytes`.
     pub multi_read: MultiReadLimits,
-    /// Bytes of unsent output of all connections at which reads with large replies wait.
+    /// Reads with large replies wait once all connections together have this many unsent bytes.
     pub unsent_output_bytes: usize,
 }
 
@@ -61,26 +63,26 @@ impl Default for LimitSettings {
     }
 }
 
-/// Limits of the back-pressure by bytes and by work. A connection that reaches one only waits.
+/// Back-pressure limits on bytes and work. A connection that reaches one is paused, not closed.
 ///
-/// A server has at most `server_bytes + light_server_bytes` and one more request in flight.
+/// A server has at most `server_bytes + light_server_bytes` bytes in flight, plus one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FlowLimits {
-    /// Bytes of writes and syncs in flight on this server at which connections wait their turn.
+    /// New writes and syncs wait once this server has this many bytes of them in flight.
     pub server_bytes: usize,
-    /// Bytes of unanswered requests at which one connection takes no more input.
+    /// A connection takes no more input once its unanswered requests total this many bytes.
     pub connection_bytes: usize,
     /// A connection with at most this many bytes unanswered is light: it does not wait for
     /// `server_bytes`.
     pub light_connection_bytes: usize,
-    /// Bytes that all light connections together may have in flight beyond `server_bytes`.
+    /// Extra bytes beyond `server_bytes`, shared by connections within `light_connection_bytes`.
     pub light_server_bytes: usize,
-    /// Bytes of unread output above which a connection's reads wait. A write also waits while the
-    /// replies to the reads before it are expected to be larger than this.
+    /// A connection's reads wait while its unread output exceeds this many bytes. A write also
+    /// waits while the replies to the reads before it are expected to be larger than this.
     pub output_bytes: usize,
     /// Units of [`work`](oxkeeper_state::serve::work) after which a connection yields to others. A
-    /// read that needs more is answered in steps. A write waits while the reads before it are
-    /// expected to need more, and a connection waits while its multis in flight need more.
+    /// costlier read is answered in steps. A write waits while the reads before it are expected to
+    /// exceed this limit. A connection also waits while its multis in flight exceed the limit.
     pub turn_work: usize,
 }
 

@@ -13,9 +13,10 @@ pub fn has_client_znodes(state: &State) -> bool {
 
 /// Whether `theirs` cannot be a later state of the history that has led to `ours`.
 ///
-/// One common session or top-level znode counts as related, because the end of our log may be
-/// uncommitted. Without any, a later state must have deleted every top-level znode that `ours` ever
-/// had. The stat of its root shows whether it has deleted that many, and late enough.
+/// One common session or top-level znode is enough to count as related, because the end of our log
+/// may be uncommitted. With nothing in common, `theirs` can be a later state only if it has deleted
+/// every top-level znode that `ours` ever had. The root's cversion and pzxid in `theirs` show
+/// whether there were enough deletions, and whether they came late enough.
 pub fn are_unrelated(ours: &State, theirs: &State) -> bool {
     let creation = |state: &State, node| {
         let stat = state.tree.persisted(node);

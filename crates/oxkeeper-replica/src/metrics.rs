@@ -81,8 +81,8 @@ metrics! {
         keeper_connections_total,
         /// Elections through which this member kept its clients connected.
         election_holds_total,
-        /// Connections closed because an election outlasted the hold, or because the outcome of a
-        /// write was unknown afterwards.
+        /// Connections closed because an election outlasted `electionHoldTime`, or because the
+        /// outcome of a write was unknown afterwards.
         election_hold_disconnects_total,
         /// Connections closed because their sessions could soon have expired at another server.
         session_lease_disconnects_total,
@@ -116,7 +116,7 @@ metrics! {
         request_throttle_wait_count,
         /// Bytes of replies, without length prefixes.
         response_bytes,
-        /// REVALIDATE requests that learners have sent to this server, except lease probes.
+        /// REVALIDATE requests that learners have sent to this server, except lease renewals.
         revalidate_count,
         /// Connections closed because no session was made in time.
         sessionless_connections_expired,

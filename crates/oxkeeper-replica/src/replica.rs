@@ -4,7 +4,7 @@
 //! once, and then performs the outputs in order. `docs/internals/write-path.md` follows a request
 //! through these files.
 
-// The parts that hold the replica's state. They cannot reach the replica.
+// These modules hold parts of the replica's state, and have no access to `Replica` itself.
 mod connections;
 mod in_flight;
 mod interface;
@@ -16,7 +16,7 @@ mod timing;
 mod touches;
 mod work;
 
-// The procedures that involve several parts, as methods of `Replica`.
+// These modules add the methods of `Replica` that involve several parts of its state.
 mod apply;
 mod dispatch;
 mod leases;
@@ -72,7 +72,7 @@ pub struct Replica {
     next_session: SessionId,
     touches: Touches,
     leases: Leases,
-    /// The proposals that the sequencer has released, and that are not applied yet.
+    /// The proposals that are ready to be applied to the tree, in zxid order.
     to_apply: Vec<Proposal>,
     /// The state from the leader's snapshot or from a restore, until Zab asks to install it.
     received: Option<Box<State>>,
@@ -208,8 +208,8 @@ impl Replica {
         &self.shared
     }
 
-    /// Identifies the state that the latest `SnapshotToLearner` output must send. The current state
-    /// may differ, because a role that has ended since then applies its uncommitted proposals.
+    /// The id of the state that the latest `SnapshotToLearner` output must send. The current id may
+    /// differ: if the role has ended since that output, uncommitted proposals were applied.
     pub fn stream_state(&self) -> StateId {
         self.stream_state
     }
@@ -280,7 +280,7 @@ impl Replica {
         self.leading.as_ref().map_or(0, |leading| leading.backlog.bytes())
     }
 
-    /// Whether some requests wait for the end of a session, while those of other sessions go on.
+    /// Whether the leader has set requests aside until a session has finished closing.
     pub fn has_parked_requests(&self) -> bool {
         self.leading.as_ref().is_some_and(|leading| !leading.backlog.parked().is_empty())
     }
@@ -295,7 +295,7 @@ impl Replica {
         self.sequencer.outstanding()
     }
 
-    /// The number of syncs and barriers of this server's clients that are not done yet.
+    /// The number of unfinished syncs, both from local clients and sent on their behalf (barriers).
     pub fn pending_syncs(&self) -> usize {
         self.in_flight.pending_syncs()
     }

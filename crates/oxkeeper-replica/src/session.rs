@@ -2,8 +2,7 @@
 //! sessions, and each server tracks its local ones.
 //!
 //! Deadlines are rounded up to buckets of one tick. A session therefore expires up to one tick
-//! later than its timeout after the last heartbeat, and never sooner.
-//! Source: `docs/spec/client-protocol.md` 2.8, 2.9.
+//! late, and never early. Source: `docs/spec/client-protocol.md` 2.8, 2.9.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +28,7 @@ pub enum Owner {
 pub struct Due {
     /// The session's id.
     pub session: SessionId,
-    /// The server that its client is connected to, if that is known.
+    /// The server that the session's client is connected to, if that is known.
     pub owner: Option<Owner>,
     /// The session's timeout, in ms.
     pub timeout_ms: u64,
@@ -44,11 +43,11 @@ struct Session {
     touched_ms: u64,
     /// The session's expiry bucket. The real deadline is later if the client was heard since.
     deadline_ms: u64,
-    /// `None` after a leader change, until the first request or revalidation.
+    /// The client's server. `None` after a leader change, until the first request or revalidation.
     owner: Option<Owner>,
-    /// The session has expired, or a closeSession has been proposed.
+    /// Whether the session has expired, or a closeSession has been proposed.
     closing: bool,
-    /// Its client has asked for the closeSession, so an expiry must not propose another.
+    /// Whether the client has sent closeSession. If so, an expiry must not propose a second close.
     closed_by_client: bool,
 }
 
@@ -58,7 +57,7 @@ pub struct SessionTracker {
     tick_ms: u64,
     sessions: Map<SessionId, Session>,
     buckets: BTreeMap<u64, BTreeSet<SessionId>>,
-    /// Sessions that were resumed since the last reset. Their previous servers may not know that.
+    /// Sessions resumed since the last reset. Their previous servers may not know of the move.
     resumed: BTreeSet<SessionId>,
     /// When to continue a check for expiry that has used up its budget.
     resume_ms: u64,
@@ -168,7 +167,7 @@ impl SessionTracker {
         self.sessions.contains_key(&id)
     }
 
-    /// The owner, if known.
+    /// The server that the session's client is connected to, if known.
     pub fn owner(&self, id: SessionId) -> Option<Owner> {
         self.sessions.get(&id)?.owner
     }
@@ -215,8 +214,9 @@ impl SessionTracker {
     /// may report a later heartbeat, which moves the session to a later bucket instead. The
     /// requests of local clients therefore need not update the tracker.
     ///
-    /// It stops when `budget` is used up, and the rest is due a millisecond later. Checking a
-    /// session costs 1. An expired session costs more, plus 1 for each of its `ephemerals`.
+    /// The check stops when `budget` is used up, and the remaining sessions are due a millisecond
+    /// later. Checking a session costs 1. An expired session costs more, plus 1 for each of its
+    /// `ephemerals`.
     pub fn expired(
         &mut self,
         now_ms: u64,

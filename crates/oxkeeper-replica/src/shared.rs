@@ -72,7 +72,7 @@ pub struct MaintenanceLimits {
     /// Maximum number of sessions that are checked for expiry. A session that has expired counts
     /// as several, and each of its ephemerals as one more.
     pub expiry_checks: usize,
-    /// Maximum number of ephemerals of a session that is closed by a single transaction.
+    /// A session with at most this many ephemerals is closed in a single transaction.
     pub close_at_once: usize,
     /// Maximum number of ephemerals that one step deletes for a session above `close_at_once`.
     pub close_deletions: usize,
@@ -183,7 +183,7 @@ pub enum Service {
 }
 
 /// Identifies a generation of the state. It changes when the whole state is replaced, and when an
-/// uncommitted proposal is applied. A walk over the tree must stop when it changes.
+/// uncommitted proposal is applied. A walk over the tree must stop when the id changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateId(u64);
 
@@ -210,7 +210,7 @@ pub struct Shared {
     pub activity: Activity,
     /// Limits how long sessions are served without contact with the ensemble.
     pub(crate) lease: Lease,
-    /// Monotonic ms at which the current service began.
+    /// When the server last began to serve clients, in monotonic ms.
     serving_since_ms: AtomicU64,
     /// Token bucket in front of new sessions.
     pub connection_throttle: Mutex<ConnectionThrottle>,
@@ -224,10 +224,10 @@ pub struct Shared {
     outstanding: AtomicI64,
     /// Bounds the bytes of writes and syncs in flight.
     pub(crate) admission: Arc<Admission>,
-    /// Whether the leader is this server, or one that serves ClickHouse Keeper's writes. It changes
-    /// only under the write lock.
+    /// Whether the leader supports ClickHouse Keeper's writes, which is true if this server leads.
+    /// The flag changes only under the state's write lock.
     leader_serves_keeper_writes: AtomicBool,
-    /// Whether this server has a leader that closes ending sessions, so that reads may wait for it.
+    /// Whether the leader will finish closing partly closed sessions, so reads may wait for them.
     pub(crate) closes_finish: AtomicBool,
     /// Bounds the unsent output of all connections.
     pub output_budget: Arc<OutputBudget>,
@@ -284,8 +284,8 @@ impl Shared {
         }
     }
 
-    /// Sets the flag and returns its previous value. Taking the state's write lock ensures that no
-    /// connection is still about to advertise the previous value.
+    /// Records whether the leader supports Keeper's writes, and returns the previous value. The
+    /// state's write lock ensures that no connection is about to advertise the previous value.
     pub(crate) fn set_leader_serves_keeper_writes(&self, serves: bool) -> bool {
         let _state = self.state.write();
         self.leader_serves_keeper_writes.swap(serves, Ordering::Relaxed)
@@ -332,7 +332,7 @@ impl Shared {
         self.service.store(service as u8, Ordering::Release);
     }
 
-    /// Monotonic ms at which the current service began; meaningful while there is one.
+    /// When the server last began to serve clients, in monotonic ms. Valid only while it serves.
     pub fn serving_since_ms(&self) -> u64 {
         self.serving_since_ms.load(Ordering::Relaxed)
     }

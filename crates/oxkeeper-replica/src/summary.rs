@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 const SUB_BUCKETS: usize = 8;
 /// The buckets cover values up to 2^36 (two years in ms). Larger values go into the last bucket.
 const OCTAVES: usize = 34;
-/// One bucket for each value below [`SUB_BUCKETS`], and then that many for each power of two.
+/// One bucket for each value below [`SUB_BUCKETS`], then `SUB_BUCKETS` for each power of two.
 const BUCKETS: usize = SUB_BUCKETS * OCTAVES;
 /// The number of parts of the sliding window. [`Summary::rotate`] drops the oldest.
 pub const PARTS: usize = 5;
@@ -16,7 +16,7 @@ pub const PARTS: usize = 5;
 pub struct Summary {
     count: AtomicU64,
     sum: AtomicU64,
-    /// `u64::MAX` before the first value.
+    /// The smallest value, or `u64::MAX` before the first value.
     min: AtomicU64,
     max: AtomicU64,
     /// The part of the window that is written to.
@@ -24,7 +24,7 @@ pub struct Summary {
     window: Box<[[AtomicU64; BUCKETS]; PARTS]>,
 }
 
-/// Values that are recorded in one update. For the quantiles, all of them count as the last one.
+/// Values that are recorded in one update. The quantiles treat every value as equal to `last`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Group {
     count: u64,
@@ -164,8 +164,8 @@ fn clear(part: &[AtomicU64; BUCKETS]) {
     part.iter().for_each(|bucket| bucket.store(0, Ordering::Relaxed));
 }
 
-/// Returns a value's bucket. Values below [`SUB_BUCKETS`] have their own, and above that the
-/// leading bits decide.
+/// Returns a value's bucket. Values below [`SUB_BUCKETS`] each have their own bucket, and above
+/// that the leading bits decide.
 fn bucket(value: u64) -> usize {
     if value < SUB_BUCKETS as u64 {
         return value as usize;

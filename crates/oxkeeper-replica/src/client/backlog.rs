@@ -3,7 +3,8 @@
 //! Reads that precede a write of their session must be answered before that write is applied. The
 //! write is admitted only if their replies are expected to be small, but another session can grow
 //! the znodes in the meantime. Thousands of reads of one such znode would then take gigabytes, so
-//! equal reply bodies are stored once. The distinct ones are bounded by the writes in flight.
+//! equal reply bodies are stored once. The number of distinct bodies is bounded by the writes in
+//! flight.
 
 use std::collections::VecDeque;
 
@@ -45,7 +46,7 @@ impl Backlog {
     /// Moves whole frames to `into` until it is longer than `limit` or the backlog is empty.
     pub fn take(&mut self, into: &mut Vec<u8>, limit: usize) {
         while into.len() <= limit && !self.is_empty() {
-            // A head and its body end at a frame boundary.
+            // Take chunks in pairs, a head and its body, so that `into` ends at a frame boundary.
             self.chunks.drain(..2).for_each(|chunk| into.extend_from_slice(&chunk));
         }
     }

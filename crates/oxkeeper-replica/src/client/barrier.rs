@@ -1,13 +1,14 @@
 //! Holds back the requests of a resumed session until its earlier writes are applied here.
 //!
-//! The replica decides when that is. Source: `docs/spec/client-protocol.md` 3.3.
+//! The replica finds out by sending a sync of its own, called the *barrier*. Source:
+//! `docs/spec/client-protocol.md` 3.3.
 
 use oxkeeper_proto::OpCode;
 
 use super::Client;
 
-/// Whether a request with this operation number is answered before the barrier. These requests
-/// neither read nor change the tree, and the client would give up the connection without a reply.
+/// Whether `op` is answered without waiting for the resumed session's earlier writes. These
+/// operations do not use the tree, and the client would give up the connection without a reply.
 pub(super) fn is_exempt(op: i32) -> bool {
     matches!(OpCode::from_code(op), Some(OpCode::Ping | OpCode::Auth | OpCode::Sasl))
 }

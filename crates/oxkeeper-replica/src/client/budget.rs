@@ -1,10 +1,10 @@
 //! Bounds the memory that the unsent output of all connections takes together.
 //!
-//! Back-pressure bounds the output of one connection, but to no less than one reply, which may have
-//! 64 MiB, and a client may open many connections (CVE-2026-100302). So a connection with at least
-//! `LARGE_OUTPUT` bytes is charged for them until its socket has taken the last one. While the
+//! Back-pressure bounds each connection's output, but always allows one reply of up to 64 MiB, and
+//! a client may open many connections (CVE-2026-100302). So any output of at least `LARGE_OUTPUT`
+//! bytes is *charged* to a server-wide budget until all of it is written to the socket. While the
 //! budget is exhausted, reads with large replies wait, and the driver closes charged connections
-//! that do not read. Small replies never wait for it.
+//! whose clients do not read. Small replies never wait for the budget.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,15 +18,15 @@ use super::input_budget::InputBudget;
 use super::long_reads::LongReadQueue;
 use crate::Map;
 
-/// Output of fewer bytes than this is not charged, which keeps ordinary requests away from a
-/// counter that all threads share.
+/// Output smaller than this many bytes does not count towards the budget. Ordinary requests thus
+/// avoid the budget's counter, which all threads share.
 pub(super) const LARGE_OUTPUT: usize = 64 << 10;
 
 /// The server's budget for unsent output.
 pub struct OutputBudget {
     limit: usize,
     charged: AtomicUsize,
-    /// Connections whose next read waits for the budget. Its lock is taken after all others.
+    /// Connections whose next read waits for the budget. Take this lock after all others.
     waiting: Mutex<Map<WatcherId, Arc<dyn Connection>>>,
     /// The reads whose replies are built in steps.
     pub(super) long_reads: Arc<LongReadQueue>,
@@ -51,12 +51,12 @@ impl OutputBudget {
         })
     }
 
-    /// Bytes at which large replies begin to wait. The last one that is admitted may exceed it.
+    /// The budget in bytes. The last reply that is admitted may push the total above it.
     pub fn limit(&self) -> usize {
         self.limit
     }
 
-    /// Bytes that all connections are charged for.
+    /// The bytes of unsent output that count towards the budget, summed over all connections.
     pub fn charged(&self) -> usize {
         self.charged.load(Ordering::Relaxed)
     }
@@ -66,15 +66,15 @@ impl OutputBudget {
         self.charged() >= self.limit
     }
 
-    /// Raises `charge` to `bytes` and returns true, unless the budget is exhausted. In that case
-    /// `connection` is woken as soon as it is not.
+    /// Raises `charge` to `bytes` and returns true. If the budget is exhausted, returns false
+    /// instead, and wakes `connection` as soon as there is capacity again.
     pub(super) fn reserve(
         self: &Arc<Self>,
         charge: &mut Charge,
         bytes: usize,
         (id, connection): (WatcherId, &Arc<dyn Connection>),
     ) -> bool {
-        // A release takes this lock after it has lowered the sum, so no wake-up is lost.
+        // `release` lowers `charged` before it takes this lock, so no wake-up is lost.
         let mut waiting = self.waiting.lock();
         if self.is_exhausted() {
             waiting.insert(id, connection.clone());
@@ -98,7 +98,7 @@ impl OutputBudget {
     }
 }
 
-/// The bytes of one buffer in an [`OutputBudget`]. Dropping it releases them.
+/// The bytes that one buffer counts towards an [`OutputBudget`]. They are released on drop.
 #[derive(Debug, Default)]
 pub(super) struct Charge {
     bytes: usize,

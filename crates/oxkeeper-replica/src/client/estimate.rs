@@ -12,16 +12,16 @@ const FIXED_BYTES: usize = 100;
 /// The expected cost of a read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Estimate {
-    /// Bytes of its reply.
+    /// The expected size of the reply, in bytes.
     pub bytes: usize,
-    /// Units of [`work`], without copying `bytes`, or `None` if there is no cheap estimate.
+    /// Units of [`work`], excluding copying the reply. `None` if there is no cheap estimate.
     pub work: Option<usize>,
 }
 
 /// Estimates a read in constant time, or returns `None` if that is not possible.
 ///
-/// `largest_write` is the size of the largest write that the read waits for. That write may be
-/// what the read returns.
+/// `largest_write` is the size of the largest write that the read waits for. The reply may contain
+/// that write's data.
 pub(super) fn of_read(
     state: &State,
     op: i32,

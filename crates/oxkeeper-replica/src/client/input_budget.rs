@@ -1,7 +1,7 @@
 //! Bounds the memory of all requests above `jute.maxbuffer`, which are Keeper's multiReads.
 //!
-//! A request is charged for the bytes that have arrived, until it is answered. While the sum is at
-//! the limit, only the oldest request is received further, so one of them can always finish.
+//! A request's bytes count from their arrival until the request is answered. While the total is at
+//! the limit, the server keeps receiving only the oldest request, so that one can always finish.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,25 +10,26 @@ use parking_lot::Mutex;
 
 use super::Connection;
 
-/// The total bytes of long requests at which all but the oldest wait.
+/// Memory budget in bytes for all requests above `jute.maxbuffer`. Once it is used up, the server
+/// pauses receiving such requests, except the oldest one and those within [`MODERATE_REQUEST`].
 const LIMIT: usize = 64 << 20;
-/// A request of up to this many bytes waits only at twice [`LIMIT`], so that the longest requests
-/// cannot keep it waiting.
+/// A request of up to this many bytes is paused only when the total reaches twice [`LIMIT`]. This
+/// keeps the largest requests from starving smaller ones.
 const MODERATE_REQUEST: usize = 16 << 20;
 
-/// The server's budget for long requests. Its lock is taken after all others.
+/// The memory budget for requests above `jute.maxbuffer`. Take this lock after all others.
 #[derive(Default)]
 pub(super) struct InputBudget(Mutex<Shares>);
 
 #[derive(Default)]
 struct Shares {
-    /// The bytes of each request by order of arrival, and their sum.
+    /// The bytes received so far for each request, keyed by order of arrival.
     bytes: BTreeMap<u64, usize>,
     total: usize,
     waiting: BTreeMap<u64, Arc<dyn Connection>>,
 }
 
-/// The bytes of one request in the [`InputBudget`]. Dropping it releases them.
+/// The bytes that one request counts towards the [`InputBudget`]. They are released on drop.
 pub(super) struct Share {
     budget: Arc<InputBudget>,
     number: u64,
@@ -47,8 +48,8 @@ impl InputBudget {
 }
 
 impl Share {
-    /// Charges `bytes` more. Returns false if they must wait; `connection` is then woken when
-    /// another request has ended.
+    /// Adds `bytes` to this request's share. If the budget is used up, returns false instead, and
+    /// wakes `connection` when another request ends.
     pub fn grow(&self, bytes: usize, connection: &Arc<dyn Connection>) -> bool {
         let mut shares = self.budget.0.lock();
         if self.limit <= shares.total && shares.bytes.keys().next() != Some(&self.number) {

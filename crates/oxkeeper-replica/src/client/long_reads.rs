@@ -1,4 +1,4 @@
-//! Limits how many long reads are in progress on a server.
+//! Limits the number of concurrent *long reads*: reads so costly that they are answered in steps.
 //!
 //! Each long read holds a growing reply, and makes every create and delete a little more expensive.
 //! So only a few run at a time, and the others wait in the order of their arrival.
@@ -26,7 +26,7 @@ pub(super) struct QueuePosition {
 }
 
 impl LongReadQueue {
-    /// Appends a connection. If it may not run yet, it is woken when it may.
+    /// Queues a connection's read. If the read must wait, the connection is woken once it may run.
     pub fn join(self: &Arc<Self>, connection: &Arc<dyn Connection>) -> QueuePosition {
         let mut queue = self.0.lock();
         let number = queue.last_key_value().map_or(0, |(last, _)| last + 1);

@@ -13,11 +13,11 @@ use super::statistics::FrameSizes;
 use crate::limits::FlowLimits;
 use crate::shared::Shared;
 
-/// A client with this many bytes of [unpaced](Outgoing::unpaced_len) output is a slow reader. The
-/// output of all slow readers together is bounded.
+/// A client is a slow reader once it leaves this many bytes of [unpaced](Outgoing::unpaced_len)
+/// output, such as notifications, unread. The output of all slow readers together is bounded.
 pub const SLOW_READER_BYTES: usize = 1 << 20;
-/// A client with more bytes of unpaced output than this is closed. Twice `jute.maxbuffer` applies
-/// instead if that is more.
+/// A client is closed if its unsent output that back-pressure cannot limit, such as notifications,
+/// exceeds this many bytes. The limit is raised to twice `jute.maxbuffer` if that is larger.
 const MAX_UNPACED_BYTES: usize = 64 << 20;
 /// Bytes of a reply before its body: the length prefix, xid, zxid and error code.
 pub(super) const REPLY_HEAD: usize = 20;
@@ -35,17 +35,17 @@ pub(super) struct Outgoing {
     typical_bytes: usize,
     /// How many of `bytes` are replies to reads that back-pressure has let through.
     paced: usize,
-    /// Output that precedes `bytes`. It is never empty.
+    /// Older output that must be sent before `bytes`. An empty backlog is stored as `None`.
     backlog: Option<Box<Backlog>>,
     /// Bytes that were reserved for the next reply.
     reserved: usize,
-    /// Bytes by which replies were shorter than their reservations. A refused multiRead has still
-    /// cost the time and memory for them, so they count as output until the output is taken.
+    /// Bytes that were reserved for replies but not used. They count as output until the output is
+    /// taken, because a refused multiRead has a short reply but still costs the time and memory.
     dropped: usize,
     /// The share of this output in the budget.
     charge: Charge,
     taken: Taken,
-    /// Present while a read is answered in steps.
+    /// The notifications held back while a read is answered in steps. `None` at other times.
     held: Option<Box<Held>>,
 }
 
@@ -63,7 +63,8 @@ struct Held {
 #[derive(Debug, Default)]
 struct Taken {
     charge: Charge,
-    /// Its [unpaced](Outgoing::unpaced_len) bytes, if it is charged.
+    /// The bytes of this output that back-pressure does not bound, such as notifications (see
+    /// [`Outgoing::unpaced_len`]). 0 if the output is too small to count towards the budget.
     unpaced: usize,
 }
 
@@ -97,12 +98,12 @@ impl Outgoing {
         granted
     }
 
-    /// Cancels the last [`Self::reserve`], because its reply is not built now.
+    /// Cancels the last [`Self::reserve`], because the reply will not be built yet.
     pub fn cancel_reservation(&mut self) {
         self.reserved = 0;
     }
 
-    /// Charges for a reply of `bytes` that was just appended, in place of what was reserved for it.
+    /// Replaces the last reservation in the budget with the appended reply's real size, `bytes`.
     pub fn settle(&mut self, shared: &Shared, bytes: usize) {
         self.dropped += std::mem::take(&mut self.reserved).saturating_sub(bytes);
         self.charge.set(&shared.output_budget, self.queued());
@@ -131,8 +132,8 @@ impl Outgoing {
         self.backlog.as_ref().map_or(0, |backlog| backlog.stored_bytes())
     }
 
-    /// Moves the output to the backlog. Its last `bytes` are the reply to `request`, whose body is
-    /// stored only if an equal request has not had the same reply.
+    /// Moves the output to the backlog. The last `bytes` of the output are the reply to `request`.
+    /// If an equal request has had the same reply, the two replies share one stored body.
     pub fn move_to_backlog(&mut self, shared: &Shared, request: (i32, Box<[u8]>), bytes: usize) {
         self.record_sizes(shared);
         let before = self.backlog_bytes();
@@ -166,7 +167,7 @@ impl Outgoing {
             > MAX_UNPACED_BYTES.max(shared.settings.limits.max_buffer.saturating_mul(2))
     }
 
-    /// Swaps the bytes into `into`, which must be empty. A backlog is taken first, in parts.
+    /// Moves the output to `into`, which must be empty. A backlog is taken first, in parts.
     pub fn take(&mut self, into: &mut Vec<u8>) {
         debug_assert!(into.is_empty());
         self.written();
@@ -190,7 +191,7 @@ impl Outgoing {
         (self.measured, self.paced, self.dropped) = (0, 0, 0);
     }
 
-    /// Drops the output. The part that the writer has taken is still in memory, and stays charged.
+    /// Drops the output. What the writer has already taken is still in memory, and in the budget.
     pub fn discard(&mut self) {
         let taken = Taken { charge: std::mem::take(&mut self.taken.charge), unpaced: 0 };
         *self = Outgoing { taken, ..Outgoing::default() };
@@ -228,8 +229,8 @@ impl Outgoing {
         self.held.get_or_insert_default();
     }
 
-    /// Puts the held notifications into the output, before its last `before_last` bytes. Those
-    /// must not have been measured yet.
+    /// Inserts the held notifications `before_last` bytes before the end of the output.
+    /// [`Self::measure`] must not have counted those last bytes yet.
     pub fn release_notifications(&mut self, before_last: usize) {
         if let Some(held) = self.held.take() {
             let at = self.bytes.len() - before_last;
@@ -270,7 +271,7 @@ impl Outgoing {
         self.held.as_ref().is_some_and(|held| held.is_in_frame)
     }
 
-    /// Adds notification frames to those that are held.
+    /// Queues notification frames to be sent when the current read ends.
     pub fn hold(&mut self, notifications: &[u8]) {
         self.held.get_or_insert_default().bytes.extend_from_slice(notifications);
     }

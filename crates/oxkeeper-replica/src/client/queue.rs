@@ -25,7 +25,7 @@ pub(super) enum Pending {
     /// A sync that the replica is handling. `body` is the path that its reply echoes.
     Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },
     /// A read that waits for earlier requests. `expected` estimates the size of its reply, and
-    /// `work` its cost. Both are 0 until a write or sync follows it.
+    /// `work` its cost. Both are 0 until a write or sync is about to be queued after the read.
     Read { header: RequestHeader, body: Box<[u8]>, expected: usize, work: usize },
     /// An error reply that waits for earlier replies.
     Failed { xid: i32, code: ErrorCode, close: bool },
@@ -59,7 +59,7 @@ impl Pending {
         }
     }
 
-    /// The number of znodes, if it is a multi or a recursive removal.
+    /// The number of znodes in a multi or a recursive removal, or 0 for other requests.
     fn parts(&self) -> usize {
         if let Pending::Write { parts, .. } = self { *parts as usize } else { 0 }
     }
@@ -114,13 +114,13 @@ impl Totals {
     }
 }
 
-/// Requests in order of arrival. The front is in flight, unless the queue is being drained or is
-/// [deferred](Self::defer).
+/// A connection's unanswered requests, oldest first. The first one is a write or sync in flight,
+/// unless the queue is being drained or is [deferred](Self::defer).
 #[derive(Debug, Default)]
 pub(super) struct RequestQueue {
     requests: VecDeque<Waiting>,
     totals: Totals,
-    /// Bytes of the largest write or sync since the queue last had none.
+    /// The size in bytes of the largest write or sync queued since `totals.in_flight` was last 0.
     largest_write: usize,
     deferred: bool,
 }
@@ -139,8 +139,9 @@ impl RequestQueue {
         self.totals.bytes
     }
 
-    /// Whether the connection must wait before it takes another request. The operations of its
-    /// multis are limited because the replica prepares, and later applies, all of them in one step.
+    /// Whether the connection must wait before it takes another request. Operations in queued
+    /// multis are limited too, because the replica prepares, and later applies, all of them in one
+    /// step.
     pub fn is_full(&self, limits: &FlowLimits) -> bool {
         MAX_REQUESTS <= self.requests.len()
             || limits.connection_bytes <= self.totals.bytes
@@ -211,8 +212,9 @@ impl RequestQueue {
         self.requests.push_front(waiting);
     }
 
-    /// Whether all queued reads are expected to fit into the output and into one turn. Reads are
-    /// estimated here, so that those which no write follows cost nothing.
+    /// Whether the queued reads are expected to stay within the limits on output and work. The
+    /// estimates are made only here, when a write or sync follows, so other reads do not pay for
+    /// them.
     pub fn replies_fit(&mut self, state: &State, limits: &FlowLimits) -> bool {
         let newest_first = self.requests.iter_mut().rev().map(|waiting| &mut waiting.request);
         for request in newest_first.take_while(|request| !request.is_in_flight()) {
@@ -220,7 +222,8 @@ impl RequestQueue {
                 break;
             }
             if state.has_ending_sessions() && matches!(request, Pending::Read { .. }) {
-                // The read may have to wait for an ending session, so no write may follow it yet.
+                // The read may have to wait until a closing session's ephemerals are deleted, so no
+                // write may be queued after the read yet.
                 return false;
             }
             if let Pending::Read { header, body, expected: expected @ 0, work } = request {

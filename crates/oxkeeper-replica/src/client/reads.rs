@@ -1,7 +1,7 @@
 //! Answers one read: at once, or over several [turns](super::turn) if it is costly.
 //!
-//! An unfinished read stays at the front of the connection's queue, which is deferred, so no later
-//! request of the connection is taken. Notifications of changes are held back meanwhile:
+//! An unfinished read stays at the front of the connection's queue, and the connection takes no
+//! further request. Notifications of changes are held back meanwhile:
 //!
 //! | read | takes effect | held notifications are sent |
 //! |---|---|---|
@@ -43,8 +43,8 @@ impl ReadRequest<'_> {
         dialect.streams(self.header.op) && self.header.op != OpCode::FilteredList.code()
     }
 
-    /// Whether the reply would show an ephemeral of an ending session. In read-only mode, or under
-    /// a leader that does not close the session, the read shows the tree as it is.
+    /// Whether the read must wait because it would show an ephemeral of a session that is being
+    /// closed in steps. False in read-only mode, or under a leader that does not finish the close.
     #[inline]
     pub fn waits_for_close(&self) -> bool {
         self.state.has_ending_sessions()
@@ -57,15 +57,15 @@ impl ReadRequest<'_> {
 #[derive(Debug)]
 pub(super) enum Unfinished {
     SetWatches(WatchesPosition),
-    /// A long read that has not begun.
+    /// A read that will be answered in steps, and waits for its turn among such reads.
     Queued(QueuePosition),
-    /// A long read, and the share of its reply in the budget for output.
+    /// A read that is being answered in steps. `charge` counts its reply in the output budget.
     Running {
         read: LongRead,
         charge: Charge,
         _position: QueuePosition,
     },
-    /// A long read of ClickHouse Keeper.
+    /// A ClickHouse Keeper read that is answered in steps. Its reply may be sent in parts.
     Stream(Box<Stream>),
 }
 
@@ -84,8 +84,8 @@ impl Inner {
         bytes
     }
 
-    /// Works on a read as far as the turn and the budget for output allow. Returns whether its
-    /// reply was appended. If not, the read must be the next one that is passed here.
+    /// Continues a read as far as the work limit and the output budget allow. Returns true if the
+    /// reply is complete. After false, the next call must pass the same read again.
     pub(super) fn try_read(&mut self, request: ReadRequest<'_>, turn: &mut Turn) -> bool {
         let header = request.header;
         let sets_watches = [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code);
@@ -123,7 +123,7 @@ impl Inner {
     ) -> bool {
         let mut limit = turn.limit();
         if request.is_unpredictable(self.dialect()) && request.shared.output_budget.is_exhausted() {
-            // Nothing is reserved for the reply, so it must be too small to be charged.
+            // No output budget is reserved for this reply, so keep it below `LARGE_OUTPUT`.
             limit = limit.min(work::copy(LARGE_OUTPUT));
         }
         let (served, bytes) = self.serve(request, from, limit, turn);
@@ -139,7 +139,7 @@ impl Inner {
                 self.out.hold_notifications();
                 Some(Unfinished::SetWatches(position))
             }
-            // The task may be able to answer at once what is too costly for the replica.
+            // Leave the read to the connection's task, whose higher work limit may be enough.
             Served::TooCostly if !turn.of_task => None,
             Served::TooCostly => {
                 let queue = &request.shared.output_budget.long_reads;
@@ -151,7 +151,7 @@ impl Inner {
         false
     }
 
-    /// Returns how far the read has come, and the number of bytes appended.
+    /// Runs the read within the work `limit`. Returns its progress and the bytes appended.
     fn serve(
         &mut self,
         request: ReadRequest<'_>,
@@ -214,7 +214,7 @@ impl Inner {
             return false;
         }
         if !is_small && !shared.output_budget.reserve(&mut charge, LARGE_OUTPUT, waiter) {
-            // It gives up its position, so that reads with small replies do not wait behind it.
+            // Drop `position`, so that reads with small replies do not wait behind this read.
             return false;
         }
         self.out.hold_notifications();

@@ -28,8 +28,8 @@ use super::{Client, ConnectionPhase, Inner};
 use crate::shared::Shared;
 
 impl Client {
-    /// Answers the applied write `xid` and the reads after it. If the outcome is `SessionMoved`, it
-    /// closes the connection instead.
+    /// Answers the applied write `xid` and the reads queued after it. If the outcome is
+    /// `SessionMoved`, closes the connection instead.
     pub(crate) fn complete(
         &self,
         shared: &Shared,
@@ -97,7 +97,7 @@ impl Client {
         self.decide(shared, state, xid, Pending::Failed { xid, code, close: false }, now_us);
     }
 
-    /// Answers the closeSession `xid` of a local session in order. It needs no transaction.
+    /// Answers a local session's closeSession `xid` after earlier requests, without a transaction.
     pub(crate) fn end(&self, shared: &Shared, state: &State, xid: i32, now_us: u64) {
         self.decide(shared, state, xid, Pending::Ended { xid }, now_us);
     }
@@ -130,9 +130,9 @@ fn is_session_moved(outcome: &Outcome) -> bool {
 }
 
 impl Inner {
-    /// Closes the connection because the result of `request` arrived before that of an earlier
-    /// request. The replica answers in order, so this is a bug, and debug builds panic. A release
-    /// build keeps serving, because a client could otherwise use the bug to end the server.
+    /// Closes the connection because the result of `request` arrived before the result of an
+    /// earlier request. The replica answers in order, so this is a bug, and debug builds panic. A
+    /// release build keeps serving, because a client could otherwise use the bug to end the server.
     fn out_of_order(&mut self, client: &Client, request: std::fmt::Arguments<'_>) {
         tracing::error!(
             "Closing {client:?}: {request} was completed out of order. This is a bug in Oxkeeper"
@@ -141,14 +141,14 @@ impl Inner {
         debug_assert!(false, "{request} of {client:?} was completed out of order");
     }
 
-    /// Like [`Self::drain_in_turn`], in a short turn of its own.
+    /// Calls [`Self::drain_in_turn`] with the replica's lower work limit.
     pub(super) fn drain(&mut self, client: &Client, shared: &Shared, state: &State, now_us: u64) {
         let turn = &mut Turn::of_replica(&shared.settings.flow);
         self.drain_in_turn(client, shared, state, now_us, turn);
     }
 
-    /// Answers the requests at the front of the queue that are not in flight, or defers them until
-    /// the client has read or the next turn. Nothing follows the reply that ends a connection.
+    /// Answers queued requests up to the first write or sync in flight. If the output is full or
+    /// `turn` is used up, the rest is deferred. Stops after a reply that closes the connection.
     pub(super) fn drain_in_turn(
         &mut self,
         client: &Client,
@@ -265,7 +265,7 @@ impl Inner {
 }
 
 impl Outgoing {
-    /// Whether the budget lets a read be answered now; if not, `client` is woken when it does.
+    /// Whether the output budget allows this read now. If not, the client is woken later to retry.
     pub(super) fn admits_read(&mut self, request: ReadRequest<'_>, dialect: Dialect) -> bool {
         let ReadRequest { client, shared, state, header: RequestHeader { op, .. }, body } = request;
         let bytes = match OpCode::from_code(op) {
@@ -275,7 +275,7 @@ impl Outgoing {
                 shared.settings.limits.multi_read.estimate_reply(state, body)
             }
             _ if !shared.output_budget.is_exhausted() => return true,
-            // It is answered at once only if it is small. Otherwise it waits as a long read.
+            // Reserve nothing. If the reply turns out large, `begin_long_read` makes it wait.
             _ if request.is_unpredictable(dialect) => 0,
             // A reconnecting client must not wait, and these replies are about the request's size.
             Some(OpCode::SetWatches | OpCode::SetWatches2 | OpCode::WhoAmI) => 0,

@@ -82,12 +82,14 @@ impl Batch<'_> {
                 }
                 Ok(Some(frame)) => {
                     if !inner.pending.is_empty() && self.reads_system_path(inner, frame) {
-                        // This read enables Keeper's features, but only for later requests.
+                        // This read may enable Keeper's features, which must not affect the
+                        // requests already queued. Wait until those are answered.
                         progress.paused = true;
                         break;
                     }
                     if goes_to_replica(inner, frame) {
-                        // Reads cannot be deferred once a write follows them, so they must fit now.
+                        // Queued reads cannot be postponed once a write follows them. So the write
+                        // waits unless the reads fit the limits on output and work.
                         if !inner.pending.replies_fit(self.state, flow) {
                             progress.paused = true;
                             break;
@@ -114,7 +116,7 @@ impl Batch<'_> {
             }
         }
         if !keeps_ticket {
-            // A connection that waits for something else must not hold capacity meanwhile.
+            // The connection is not waiting for admission, so free its capacity for others.
             self.shared.admission.cancel(flow, &mut inner.ticket);
         }
         progress.login = self.login.take();
@@ -167,7 +169,7 @@ impl Batch<'_> {
             ConnectionPhase::Closing => Some(false),
             _ if inner.pending.is_deferred() => Some(true),
             _ if inner.pending.is_empty() => inner.out.is_full(flow).then_some(true),
-            // Each connection can always have one request in flight.
+            // Throttle only if a request is pending, so each connection can always have one.
             _ => {
                 let throttled =
                     limits.throttle_max_requests > 0 && outstanding >= limits.throttle_max_requests;
@@ -307,7 +309,7 @@ impl Batch<'_> {
             OpClass::Write | OpClass::Leader | OpClass::Close => {
                 return self.write(inner, header.xid, op, body);
             }
-            // Only the server may ask for it (CVE-2026-79993). Apache ZooKeeper sends no reply.
+            // Clients may not send this (CVE-2026-79993). Like Apache ZooKeeper, send no reply.
             OpClass::Internal if op == OpCode::DeleteContainer => {
                 tracing::warn!(
                     "Closing {:?}: it sent deleteContainer, which only the server itself may use",

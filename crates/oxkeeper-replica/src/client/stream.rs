@@ -9,16 +9,16 @@ use super::reads::{ReadRequest, Unfinished};
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
 
-/// A reply is sent in parts if it would fill the connection's output more than this many times.
+/// A reply is sent in parts if it is larger than this multiple of `FlowLimits::output_bytes`.
 const WHOLE_REPLY_OUTPUTS: usize = 4;
 
-/// A long read of ClickHouse Keeper, and its share of the server's limits.
+/// A ClickHouse Keeper read that is answered in steps, and its share of the server's limits.
 #[derive(Debug)]
 pub(super) struct Stream {
     read: KeeperStream,
     charge: Charge,
-    /// A large read gives up its position, so that a slow client does not delay other long reads.
-    /// From then on its charge alone bounds the number of such reads.
+    /// The read's slot among the concurrent long reads. A large read releases the slot (`None`), so
+    /// that a slow client does not delay other reads. Only the output budget limits such reads.
     position: Option<QueuePosition>,
 }
 

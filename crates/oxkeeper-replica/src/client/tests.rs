@@ -117,7 +117,8 @@ fn request(frames: &mut Vec<u8>, xid: i32, op: OpCode, body: impl FnOnce(&mut Ve
     });
 }
 
-/// The replica holds the watches and notifies a client, while that client's login needs them.
+/// A login that needs the watch lock must not deadlock with a replica that holds this lock and
+/// notifies the same client.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "it is about two threads")]
 fn a_login_does_not_stop_the_replica() {

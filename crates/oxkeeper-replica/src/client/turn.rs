@@ -1,25 +1,27 @@
-//! Bounds the work that is done for one connection while the state is locked.
+//! Limits how much work one connection may do at a time, so that it cannot starve other clients.
 //!
-//! A connection's task works in turns. When a turn has spent [`FlowLimits::turn_work`], the task
-//! releases the lock and lets all other tasks run before it continues. So a deep pipeline gets the
-//! same share as any other busy connection, and delays a single request by a few turns.
+//! A *turn* is one stretch of request handling under the state's lock. After
+//! [`FlowLimits::turn_work`] units of work, the connection's task unlocks and yields to all other
+//! tasks. A client that pipelines many requests thus gets the same share as any other busy client,
+//! and delays another client's request by only a few turns.
 //!
-//! The replica answers reads too, those that waited for a write. It does so for many connections
-//! under the write lock, so it does less for each, and leaves the rest to the connection's task.
+//! The replica task also answers reads, if they were queued behind a write. It serves many
+//! connections under the write lock, so its turns are shorter. Each connection's task does the
+//! rest.
 
 use crate::limits::FlowLimits;
 
-/// The replica's turn for a connection is this many times shorter than the task's.
+/// The replica task's work limit for one connection is `turn_work` divided by this.
 const REPLICA_DIVISOR: usize = 8;
 
-/// The work of one turn, in the units of [`oxkeeper_state::serve::work`].
+/// The work that one connection may do before it yields, in [`oxkeeper_state::serve::work`] units.
 #[derive(Debug)]
 pub(super) struct Turn {
     limit: usize,
     spent: usize,
-    /// Whether this is a turn of the connection's task. No other may answer a read in steps.
+    /// True in the connection's task. False in the replica, which may not answer a read in steps.
     pub of_task: bool,
-    /// Whether work is left that waits for nothing but the next turn.
+    /// Whether the turn ended with work left that can continue in the next turn.
     interrupted: bool,
 }
 
@@ -33,8 +35,8 @@ impl Turn {
         Turn { limit, spent: 0, of_task: false, interrupted: false }
     }
 
-    /// The most work that one read may do. It does not depend on what was spent, so that a read is
-    /// answered in the same way anywhere in a pipeline. A turn can therefore take twice its limit.
+    /// The most work that one read may do. Work already spent is not deducted, so that a read
+    /// behaves the same anywhere in a pipeline. A whole turn can therefore cost twice this limit.
     pub fn limit(&self) -> usize {
         self.limit
     }

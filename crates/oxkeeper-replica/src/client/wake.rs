@@ -26,13 +26,13 @@ pub enum Written {
 pub struct Wake {
     /// Whether the replica will wake the task or write the output at the end of its batch.
     due: bool,
-    /// The task does not take input until it is woken.
+    /// Whether the task has stopped taking input until it is woken.
     paused: bool,
 }
 
 impl Wake {
-    /// Records a change from outside the task. Returns true if no wake-up is pending yet, so that
-    /// the caller must wake the task or write the output.
+    /// Records a change from outside the task. Returns true if no wake-up is pending yet. The
+    /// caller must then wake the task or write the output.
     #[must_use]
     pub fn claim(&mut self) -> bool {
         !std::mem::replace(&mut self.due, true)

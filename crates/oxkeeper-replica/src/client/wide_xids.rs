@@ -29,7 +29,7 @@ fn short(xid: i64) -> i32 {
 }
 
 impl WideXids {
-    /// Returns the short xid of a request.
+    /// Returns the 32-bit xid to use inside the server, and remembers `xid` for the reply.
     pub fn narrow(&mut self, xid: i64, op: i32) -> i32 {
         // The reply to a ping has a fixed xid.
         if short(xid) >= 0 && op != OpCode::Ping.code() {
@@ -47,8 +47,8 @@ impl WideXids {
         at.and_then(|at| self.unanswered.remove(at)).unwrap_or(xid.into())
     }
 
-    /// Rewrites output in place, because a frame may have many megabytes. The output may begin and
-    /// end within the body of a frame.
+    /// Widens the xids in `out` to 64 bits. This works in place, because a frame may have many
+    /// megabytes. `out` may begin and end within the body of a frame.
     pub fn widen(&mut self, out: &mut Vec<u8>) {
         let int = |out: &[u8], at: usize| i32::from_be_bytes([0, 1, 2, 3].map(|it| out[at + it]));
         let (mut frames, mut at) = (Vec::new(), self.rest_of_frame);

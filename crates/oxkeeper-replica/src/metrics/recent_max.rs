@@ -16,8 +16,8 @@ const MAX_DURATION_US: u64 = (1 << DURATION_BITS) - 1;
 /// changes nothing, so several monitoring systems see the same value.
 #[derive(Debug, Default)]
 pub struct RecentMax {
-    /// The number of a period in the high bits, and its longest duration in the low bits. A later
-    /// period therefore compares greater, and replaces the earlier one that used the slot.
+    /// Each slot has a period's number in the high bits, and the period's longest duration in the
+    /// low bits. A later period thus compares greater, and replaces the slot's earlier period.
     slots: [AtomicU64; PERIODS],
 }
 

@@ -23,7 +23,8 @@ use crate::client::Client;
 /// Maximum number of transactions that are applied under one write lock. It bounds the wait of
 /// reads.
 const SLICE: usize = 64;
-/// A slice also ends once it has this many bytes, because one multi can change thousands of znodes.
+/// A run of transactions under one write lock also ends at this many bytes, because one multi can
+/// change thousands of znodes.
 const SLICE_BYTES: usize = 256 << 10;
 /// Prefetching into the CPU cache pays off only for slices with more transactions than this.
 const PREFETCH_THRESHOLD: usize = 4;
@@ -97,8 +98,8 @@ impl Replica {
         self.to_apply = proposals;
     }
 
-    /// Applies all proposals that Zab has released, because a snapshot must contain them. During
-    /// an election they may be uncommitted, so the waiting clients are disconnected first.
+    /// Applies all proposals that Zab has released, because a snapshot must contain them. During an
+    /// election the proposals may be uncommitted, so the waiting clients are disconnected first.
     pub(super) fn apply_before_snapshot(&mut self, now: Now) {
         if self.holds_clients() && !self.to_apply.is_empty() {
             self.stop_serving(now);
@@ -151,7 +152,7 @@ impl Replica {
                 let outcome = match (error_override, outcome) {
                     (Some(code), Outcome::Failed(_)) => Outcome::Failed(code.code()),
                     (_, outcome) if is_keeper_write(request.op) => {
-                        // If it does not match the request, the transaction belongs to an earlier
+                        // A transaction that does not match the request belongs to an earlier
                         // connection of the session.
                         let moved = Outcome::Failed(ErrorCode::SessionMoved.code());
                         keeper_outcome(request.op, &request.body, &payload.txn, outcome)
@@ -230,8 +231,8 @@ impl Replica {
         outcome
     }
 
-    /// Handles the beginning of a close in steps. The client must lose its connection before it
-    /// loses a lock, unless it has asked for the close and waits for the reply.
+    /// Handles the start of a large session's close in steps. The client is disconnected before its
+    /// ephemerals (its locks) disappear, unless it is waiting for its own closeSession.
     fn on_session_ending(&mut self, session: SessionId) {
         if !self.in_flight.of(session).any(InFlight::closes_session) {
             self.disconnect_session(session);

@@ -61,8 +61,8 @@ pub(super) struct Connections {
     current: Map<SessionId, Arc<Client>>,
     /// Learner: the unanswered REVALIDATE packets of each session, oldest first.
     revalidations: Map<SessionId, Vec<Revalidation>>,
-    /// Learner: the connections from the previous role that have not passed a barrier in this one,
-    /// with their waiting requests.
+    /// Learner: the connections kept through a leader change, with their queued requests. Each must
+    /// complete a sync with the new leader (its *barrier*) before those requests run.
     before_barrier: Map<WatcherId, Vec<ClientWork>>,
     moves: Moves,
     /// The connections to wake at the end of the batch.
@@ -74,9 +74,9 @@ pub(super) struct Connections {
 /// The session moves that this server has seen during its current role.
 #[derive(Debug, Default)]
 struct Moves {
-    /// Learner: its open connections whose sessions have moved to another server.
+    /// Learner: the open connections whose sessions have moved to another server.
     stale: BTreeSet<WatcherId>,
-    /// Observer master: the owners of the sessions that were resumed through it.
+    /// Observer master: the server that owns each session that was resumed through this master.
     owners: Map<SessionId, Owner>,
     records: MoveRecords,
 }
@@ -88,9 +88,9 @@ pub(super) enum Revalidation {
     Client { client: Arc<Client>, timeout_ms: i32 },
     /// An observer that this follower serves.
     Observer(LinkId),
-    /// A connection that has ended. Its reply is discarded instead of resuming a later connection.
-    /// That connection's own REVALIDATE would still be in flight, and could take the session back
-    /// after the client has moved to another server.
+    /// A connection that has ended. The leader's reply is discarded, and must not resume a later
+    /// connection. The later connection's own REVALIDATE would still be in flight, and could take
+    /// the session back after the client has moved to another server.
     Gone,
 }
 
@@ -98,9 +98,9 @@ pub(super) enum Revalidation {
 pub(super) enum Barrier {
     /// The request may go on.
     Passed(ClientWork),
-    /// The request was queued, and the caller must send the barrier for this connection.
+    /// The request was queued. The caller must send a sync (the barrier) for this connection.
     Needed(Arc<Client>),
-    /// The request was queued behind a barrier that is in flight.
+    /// The request was queued behind the connection's barrier, a sync that is already in flight.
     Pending,
 }
 
@@ -140,7 +140,7 @@ impl Connections {
         self.current.remove(&session)
     }
 
-    /// Forgets a connection that has ended. Returns whether it was its session's current one.
+    /// Forgets a closed connection. Returns true if it was its session's current connection.
     pub fn remove(&mut self, client: &Client) -> bool {
         self.open.remove(&client.id);
         self.moves.stale.remove(&client.id);
@@ -188,7 +188,7 @@ impl Connections {
         self.revalidations.entry(session).or_default().push(recipient);
     }
 
-    /// Removes the session's oldest revalidation. The leader replies to each one, in order.
+    /// Removes the session's oldest pending REVALIDATE, which the leader's next reply answers.
     pub fn end_revalidation(&mut self, session: SessionId) -> Option<Revalidation> {
         let mut waiting = self.revalidations.remove(&session)?;
         let oldest = waiting.remove(0);
@@ -211,12 +211,12 @@ impl Connections {
         })
     }
 
-    /// Makes the connection's next write or sync wait for a barrier.
+    /// Makes the connection's next write or sync wait for a sync with the leader (a barrier).
     pub fn require_barrier(&mut self, client: &Client) {
         self.before_barrier.insert(client.id, Vec::new());
     }
 
-    /// Queues the request if its connection has yet to pass a required barrier.
+    /// Queues the request if its connection must first sync with the new leader (the barrier).
     pub fn check_barrier(&mut self, work: ClientWork) -> Barrier {
         let Some(waiting) = self.before_barrier.get_mut(&work.client.id) else {
             return Barrier::Passed(work);
@@ -235,7 +235,7 @@ impl Connections {
         self.before_barrier.remove(&connection).unwrap_or_default()
     }
 
-    /// Gives up all required barriers, and returns the requests that waited for one.
+    /// Cancels all required barrier syncs, and returns the requests that waited for them.
     pub fn take_work_before_barriers(&mut self) -> impl Iterator<Item = ClientWork> + use<> {
         std::mem::take(&mut self.before_barrier).into_values().flatten()
     }
@@ -250,7 +250,7 @@ impl Connections {
         self.moves.stale.contains(&client.id)
     }
 
-    /// Observer master: the owner of a session that was resumed through it.
+    /// Observer master: the server that owns `session`, if it was resumed through this master.
     pub fn owner(&self, session: SessionId) -> Option<Owner> {
         self.moves.owners.get(&session).copied()
     }
@@ -268,8 +268,8 @@ impl Connections {
     }
 
     /// Forgets all moves, because the role ends and the next leader does not know the owners.
-    /// Returns the sessions that the caller must disconnect: those that have moved away, and those
-    /// whose move to this server may be missing from the next leader's history.
+    /// Returns the sessions that the caller must disconnect: sessions that have moved away, and
+    /// sessions whose move to this server may be missing from the next leader's history.
     pub fn forget_moves(&mut self, last_applied: Zxid) -> Vec<SessionId> {
         let Moves { stale, records, owners: _ } = std::mem::take(&mut self.moves);
         let stale = stale.iter().filter_map(|connection| self.open.get(connection));
@@ -291,8 +291,8 @@ impl Connections {
         slow_readers::disconnect_slowest(shared, &self.open).iter().for_each(|it| self.wake(it));
     }
 
-    /// Ensures that a write's reply does not wait for many watchers, even if its own connection is
-    /// already queued as one of them.
+    /// If many watchers must be woken, wakes `client` first, so that the reply to its write is not
+    /// delayed. This applies even if `client` is already queued as a watcher.
     pub fn wake_before_watchers(&mut self, client: &Arc<Client>) {
         if MAX_NOTIFIED_FIRST < self.notified.len() {
             self.woken.push(client.clone());

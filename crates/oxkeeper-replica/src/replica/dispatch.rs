@@ -63,7 +63,7 @@ impl Replica {
         let leading = self.leading.as_mut().filter(|it| it.must_queue(&work, is_congested, shared));
         let Some(leading) = leading else { return self.run(now, work, out) };
         if let Some(session) = work.resumed_session() {
-            // The client is alive now, however long its handshake has to wait.
+            // The handshake proves that the client is alive, so count it as a heartbeat right away.
             leading.tracker.touch(session, None, now.mono_ms);
         }
         if let Err(link) = leading.backlog.push(work) {
@@ -97,7 +97,7 @@ impl Replica {
                 self.fail_throttled(now, link, session, cxid, out)
             }
             Work::Expire(session) => {
-                // The client's own closeSession may have waited in the backlog before the expiry.
+                // Skip the expiry if the client's own closeSession has run in the meantime.
                 if self.tracker().is_some_and(|tracker| tracker.is_expiring(session)) {
                     self.propose_close(now, session, 0, out);
                 }
@@ -132,7 +132,7 @@ impl Replica {
         }
     }
 
-    /// Runs the parked closeSession requests that the limits on concurrent closes now allow.
+    /// Runs the postponed closeSession requests that the limits on concurrent closes now allow.
     pub(super) fn release_parked_closes(&mut self, now: Now, out: &mut Vec<Output>) {
         while let (is_congested, Some(leading)) = (self.is_congested(), &mut self.leading)
             && let Some(work) = leading.next_parked_work(is_congested, &self.shared)

@@ -20,10 +20,10 @@ use crate::client::Client;
 pub(super) const SYNC_ROOT: Bytes = Bytes::from_static(b"\0\0\0\x01/");
 /// Maximum number of empty request queues kept for reuse, to save allocations.
 const MAX_SPARE_QUEUES: usize = 128;
-/// A queue with a larger capacity is freed instead, so that a burst does not pin memory.
+/// A queue with a larger capacity is freed, not reused, so that a burst does not pin memory.
 const MAX_SPARE_QUEUE_CAPACITY: usize = 16;
 
-/// A request that waits for its transaction, for the leader's SYNC, or for its turn.
+/// A request that waits for its transaction, for the leader's SYNC, or for earlier replies.
 #[derive(Debug)]
 pub(super) struct InFlight {
     pub xid: i32,
@@ -37,7 +37,7 @@ pub(super) enum InFlightKind {
     Connect { timeout_ms: i32 },
     /// A request that becomes a transaction.
     Write(Write),
-    /// A sync. It is done once more than `number` syncs of this server are done.
+    /// A sync. `number` is its position among all syncs of this server, which complete in order.
     Sync { number: u64 },
     /// A request whose answer is known without a transaction.
     Decided(Answer),
@@ -53,15 +53,16 @@ pub(super) struct Write {
     pub request: ClientRequest,
 }
 
-/// Which transactions with the session and xid of a write can answer it.
+/// Restricts which transaction may answer a write, in addition to matching its session and xid.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Awaits {
-    /// Any such transaction. A learner does not know the zxid, and relies on the invariant of
-    /// [`super::connections`]. A leader uses it for a closeSession that joins a close in steps.
+    /// Any transaction with the write's session and xid. A learner does not know the zxid, and
+    /// relies on the invariant of [`super::connections`]. A leader uses this variant for a
+    /// closeSession whose session is already being closed in steps.
     Any,
-    /// This zxid or a later one. Earlier transactions were proposed before the write.
+    /// A transaction with at least this zxid. Earlier ones were proposed before the write.
     From(Zxid),
-    /// None, because the write was not proposed. It waits for the next leader or for a disconnect.
+    /// No transaction: the write was not proposed, and waits for the next leader or a disconnect.
     Nothing,
 }
 
@@ -71,19 +72,19 @@ pub(super) struct PendingSync {
     pub session: SessionId,
     /// On a standalone server, the sync is done when this zxid is applied.
     pub after: Option<Zxid>,
-    /// The connection whose barrier this sync is. It is `None` for a client's own sync.
+    /// The connection whose requests wait for this internal sync. `None` if a client sent the sync.
     pub barrier_of: Option<WatcherId>,
 }
 
 impl InFlight {
-    /// Whether the transaction with this header, which is of the same session, answers the request.
+    /// Whether the transaction answers this request. `header` must belong to the same session.
     fn is_answered_by(&self, header: &TxnHeader) -> bool {
         match &self.kind {
             // The session is new, so it has no other transactions.
             InFlightKind::Connect { .. } => true,
             InFlightKind::Write(write) => {
-                // Servers use cxid 0 to expire a session and to make a local session global. A
-                // client may use xid 0 as well.
+                // The xid alone is ambiguous, so compare the kind too. A client may use xid 0,
+                // which servers also use to expire a session or to make a local session global.
                 let opens = header.kind == OpCode::CreateSession.code();
                 let closes = header.kind == OpCode::CloseSession.code();
                 let failed = header.kind == OpCode::Error.code();
@@ -99,7 +100,7 @@ impl InFlight {
         }
     }
 
-    /// Whether the request waits for nothing but its turn.
+    /// Whether the request can be answered as soon as all earlier requests are.
     fn is_ready(&self, syncs_done: u64) -> bool {
         match self.kind {
             InFlightKind::Connect { .. } | InFlightKind::Write(_) => false,
@@ -118,7 +119,7 @@ impl InFlight {
         let action = match kind {
             InFlightKind::Connect { timeout_ms } => Action::CreateSession { timeout_ms },
             InFlightKind::Write(write) => Action::Write { xid, request: write.request },
-            // The connection has kept the path for the reply, and the leader ignores it.
+            // Any path will do: the leader ignores it, and the connection has kept the real one.
             InFlightKind::Sync { .. } => Action::Sync { xid, body: SYNC_ROOT },
             InFlightKind::Decided(answer) => Action::Decided { xid, answer },
         };
@@ -129,13 +130,13 @@ impl InFlight {
 /// All requests in flight.
 #[derive(Debug, Default)]
 pub(super) struct RequestQueues {
-    /// The requests of each session that has any, oldest first.
+    /// Each session's unanswered requests, oldest first. Empty queues are removed.
     queues: Map<SessionId, VecDeque<InFlight>>,
     /// Empty queues, kept for reuse.
     spare_queues: Vec<VecDeque<InFlight>>,
     /// The syncs and barriers that are not done yet, oldest first.
     syncs: VecDeque<PendingSync>,
-    /// The number of syncs that are done, which is also the number of the first one in `syncs`.
+    /// The count of completed syncs, and thus the sequence number of the first entry in `syncs`.
     syncs_done: u64,
 }
 
@@ -163,7 +164,8 @@ impl RequestQueues {
         })
     }
 
-    /// If the transaction answers a request, removes the requests before it and that request.
+    /// Finds the request that the transaction answers. Removes and returns the session's earlier
+    /// requests and that request, or returns `None` if no request matches.
     pub fn take_answered(&mut self, header: &TxnHeader) -> Option<(Vec<InFlight>, InFlight)> {
         let queue = self.queues.get_mut(&header.client_id)?;
         let position = queue.iter().position(|request| request.is_answered_by(header))?;
@@ -175,7 +177,7 @@ impl RequestQueues {
         Some((earlier, answered))
     }
 
-    /// Removes the session's oldest request if it waits for nothing.
+    /// Removes and returns the session's oldest request, if that request can be answered now.
     pub fn pop_ready(&mut self, session: SessionId) -> Option<InFlight> {
         let queue = self.queues.get_mut(&session)?;
         let request = queue.pop_front_if(|request| request.is_ready(self.syncs_done))?;

@@ -74,7 +74,7 @@ pub enum Input {
     },
     /// A connection has ended.
     Disconnected(Arc<Client>),
-    /// Transfers leadership to this member, or with `None` to the most up-to-date one.
+    /// Transfers leadership to the given member. `None` picks the most up-to-date member.
     Handover(Option<ServerId>),
     /// Replaces the state on all members. [`super::Replica::restored`] reports the progress.
     Restore(Box<State>),
@@ -91,11 +91,12 @@ pub enum Output {
     Disk(DiskRequest),
     /// A request to read old proposals from the log, in parallel with the disk queue.
     ReadLog(LogRead),
-    /// The membership has changed to this one.
+    /// Reports the ensemble's new membership.
     Members(Box<Membership>),
     /// Wakes a connection, because it has output or may process more input.
     Wake(Arc<Client>),
-    /// Wakes a connection that has watch notifications, after those of [`Output::Wake`] have run.
+    /// Wakes a connection that has watch notifications. The connections woken by [`Output::Wake`]
+    /// run first.
     Notify(Arc<Client>),
 }
 

@@ -37,13 +37,13 @@ pub(super) struct Leading {
     pub backlog: Backlog,
     pub closes: Closes,
     pub reaper: Reaper,
-    /// The zxid of the newest move record that this leader has proposed.
+    /// The zxid of this leader's newest proposal that logs a session's move to another server.
     pub last_move: Option<Zxid>,
 }
 
 impl Leading {
-    /// Takes over all global sessions, each with a full timeout, and the closes that an earlier
-    /// leader has begun.
+    /// Creates the leader's state. Every global session gets a full timeout. Session closes that an
+    /// earlier leader has begun are continued.
     pub fn new(shared: &Shared, config: &ReplicaConfig, zab: Option<&Zab>, now_ms: u64) -> Leading {
         let state = shared.state.read();
         let mut tracker = SessionTracker::new(shared.settings.tick_ms);
@@ -121,7 +121,8 @@ impl Leading {
         if self.tracker.next_deadline().is_none_or(|deadline| now_ms < deadline) {
             return Vec::new();
         }
-        // A client whose write waits for the end of another session can neither ping nor reconnect.
+        // A client whose write waits for another session to close can neither ping nor reconnect,
+        // so count that client as alive.
         let writes_wait = self.backlog.waits_for_close();
         let heard = |due: Due| match writes_wait && self.backlog.has_work_of(due.session) {
             true => Some(now_ms),
@@ -146,14 +147,15 @@ impl Leading {
             && self.backlog.applies_to(work)
     }
 
-    /// Whether the work waits for the end of a session, or must follow other work that does.
+    /// Whether `work` must wait for a session to close, directly or behind other waiting work.
     fn is_blocked(&self, work: &Work, shared: &Shared) -> bool {
         self.backlog.parked().precedes(work)
             || self.closes.blocks(work, &self.prepare, shared)
             || self.closes.exceeds_limits(work, shared)
     }
 
-    /// Removes the oldest work in the backlog that may run now. Blocked work before it is parked.
+    /// Removes the oldest work in the backlog that may run now. Older work that waits for a session
+    /// to close is set aside (parked).
     pub fn next_work(&mut self, shared: &Shared, zab: Option<&Zab>) -> Option<Work> {
         loop {
             let oldest = self.backlog.oldest()?;
@@ -168,8 +170,8 @@ impl Leading {
         }
     }
 
-    /// Removes the oldest parked work if the limits on concurrent closes now allow it. This avoids
-    /// checking thousands of other parked closes again, as [`Backlog::unpark`] would.
+    /// Removes the oldest parked (postponed) work, if the limits on concurrent closes now allow it.
+    /// Unlike [`Backlog::unpark`], this does not recheck thousands of other parked closes.
     pub fn next_parked_work(&mut self, is_congested: bool, shared: &Shared) -> Option<Work> {
         let oldest = self.backlog.parked().oldest()?;
         if self.closes.exceeds_limits(oldest, shared) {

@@ -25,17 +25,17 @@ use messages::{Probe, probe_reply, quorum_age_of};
 /// The state that the replica needs to renew its lease and to notice its end.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
-    /// Learner: the probes of this role that the leader has not answered, oldest first.
+    /// Learner: this role's unanswered lease renewal requests (probes), oldest first.
     probes: VecDeque<ProbeSender>,
-    /// Learner: when it sent its last probe, in ms.
+    /// Learner: when this server last asked to renew its lease, in ms.
     probed_ms: u64,
     /// Learner: see [`Probe::leader_ms`].
     leader_ms: u64,
-    /// No connection with a global session has a shorter timeout than this.
+    /// A lower bound on the timeouts of the global sessions connected here, if there are any.
     shortest_timeout_ms: Option<i32>,
 }
 
-/// The origin of an unanswered probe.
+/// The sender of an unanswered probe, which is a request to renew a lease.
 #[derive(Debug, PartialEq, Eq)]
 enum ProbeSender {
     /// This server sent the probe.
@@ -45,7 +45,7 @@ enum ProbeSender {
 }
 
 impl Leases {
-    /// Learner: whether one of its own probes is unanswered.
+    /// Learner: whether this server's own request to renew its lease is still unanswered.
     fn is_lagging(&self) -> bool {
         self.probes.iter().any(|sender| matches!(sender, ProbeSender::Own { .. }))
     }
@@ -119,16 +119,18 @@ impl Replica {
         }
     }
 
-    /// Learner: when it reports its sessions, unless a ping asks for them first.
+    /// Learner: when to report the active sessions if no PING from the leader asks for them first.
+    /// `None` if this server may not report unasked.
     pub(super) fn next_report_ms(&self) -> Option<u64> {
         self.zab().filter(|zab| zab.may_report_unsolicited())?;
-        // Pings normally come after a quarter of a tick, which is often enough for a long lease.
+        // The leader normally pings four times per tick, which is enough for an extended lease.
+        // With a shorter lease or a lagging link, report more often.
         let relies_on_pings = self.shared.lease.is_extended() && !self.leases.is_lagging();
         let per_tick = if relies_on_pings { 3 } else { 8 };
         Some(self.leases.probed_ms + self.shared.settings.tick_ms.div_ceil(per_tick))
     }
 
-    /// Answers a learner's probe, or forwards it if this server is an observer master.
+    /// Answers a learner's request to renew its lease. An observer master forwards it instead.
     pub(super) fn on_probe(&mut self, now: Now, link: LinkId, data: &Bytes, out: &mut Vec<Output>) {
         if !self.is_leader() {
             return self.forward_probe(now, ProbeSender::Observer(link), data.clone(), out);
@@ -158,7 +160,7 @@ impl Replica {
         self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, reply), out);
     }
 
-    /// Learner: handles the leader's answer to the oldest probe.
+    /// Learner: handles the leader's answer to the oldest lease renewal request.
     pub(super) fn on_probe_reply(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
         match self.leases.probes.pop_front() {
             Some(ProbeSender::Own { sent_ms }) => {
@@ -172,8 +174,8 @@ impl Replica {
         }
     }
 
-    /// Learner: handles an answer on the election port. That port repeats its last message on each
-    /// new connection, so only a grant for an unanswered probe of this role counts.
+    /// Learner: handles a lease renewal from the election port. That port repeats its last message
+    /// on each new connection, so only a grant for an unanswered probe of this role counts.
     pub(super) fn on_grant(&mut self, from: ServerId, grant: Grant) {
         let is_current = |zab: &Zab| zab.leader() == Some(from) && zab.epoch() == grant.epoch;
         if self.zab().is_some_and(is_current)
@@ -185,7 +187,8 @@ impl Replica {
     }
 
     fn renew_learner_lease(&self, probe_ms: u64, age_ms: Option<u64>) {
-        // The leader cannot notice that an observer behind a master has gone silent.
+        // An observer behind an observer master gets no extended lease, because the leader cannot
+        // notice when that observer goes silent.
         let is_extended = age_ms.is_some() && !self.is_behind_master();
         self.shared.lease.renew(probe_ms.saturating_sub(age_ms.unwrap_or(0)), is_extended);
     }
@@ -195,15 +198,16 @@ impl Replica {
         self.shared.lease.end_ms(timeout_ms) <= now.mono_ms
     }
 
-    /// Whether a handshake for a global session should fail at once, so that the client tries
-    /// another server. In a new role, the answer to the first probe may still be on its way.
+    /// Whether this server has lost contact with the quorum. A global session's handshake then
+    /// fails at once, so that the client tries another server. A new role gets one lease duration
+    /// of grace, because its first renewal may still be on its way.
     pub(super) fn is_out_of_contact(&self, now: Now, timeout_ms: i32) -> bool {
         let serving_ms = now.mono_ms.saturating_sub(self.shared.serving_since_ms());
         self.lease_has_ended(now, timeout_ms)
             && self.shared.lease.duration_ms(timeout_ms) <= serving_ms
     }
 
-    /// Makes the connection of a global session depend on the lease.
+    /// Makes a global session's connection close when this server's lease ends.
     pub(super) fn require_lease(&mut self, client: &Client, timeout_ms: i32) {
         client.require_lease(timeout_ms);
         let shortest_ms = self.leases.shortest_timeout_ms.get_or_insert(i32::MAX);

@@ -1,4 +1,5 @@
-//! The proposals that a leader makes without a request: expiry, reaping and closes in steps.
+//! The leader's background work: expiring sessions, deleting container and TTL znodes, and closing
+//! large sessions in steps.
 
 use std::sync::atomic::Ordering;
 
@@ -10,7 +11,7 @@ use super::proposals::Requester;
 use super::work::Work;
 use super::{Now, Output, Replica};
 
-/// A step of a close is retried after this time if the leader cannot propose it now.
+/// The retry delay when the leader cannot propose the next step of closing a large session.
 const CLOSE_RETRY_MS: u64 = 10;
 
 impl Replica {
@@ -29,13 +30,13 @@ impl Replica {
             self.reap_containers(now, out);
         }
         if let Some(leading) = &mut self.leading {
-            // The step itself runs in `finish`, which also schedules the next one.
+            // Only clear the timer here. `finish` runs the close step and schedules the next one.
             leading.closes.next_ms.take_if(|at_ms| *at_ms <= now.mono_ms);
         }
     }
 
-    /// Whether this server decides about session expiry now. A leader that a reconfiguration has
-    /// removed does not: it cannot propose the closeSession, so it would reject a live session.
+    /// Whether this server may expire sessions now. False for a leader removed by a reconfig: it
+    /// cannot propose the closeSession, so it would reject a session that is still alive.
     fn expires_sessions(&self) -> bool {
         self.proposes() && !self.zab().is_some_and(Zab::is_retiring)
     }
@@ -72,7 +73,7 @@ impl Replica {
             && let Some(path) = leading.reaper.next_candidate(&self.config, now.mono_ms)
         {
             budget -= 1;
-            // A znode that has got children or new data meanwhile is refused, and uses no zxid.
+            // If the znode has gained children or new data, the delete is refused and uses no zxid.
             let op = OpCode::DeleteContainer.code();
             if let Ok(Some(zxid)) = self.propose(now, Requester::SERVER, op, &path.to_bytes(), out)
                 && let Some(leading) = &mut self.leading
@@ -87,8 +88,8 @@ impl Replica {
         }
     }
 
-    /// Runs the work that has waited for finished closes, and proposes one step of the others.
-    /// Call it after the committed transactions are applied.
+    /// Runs the work that waited for sessions that are now closed, and proposes the next step for a
+    /// session that is still closing. Call this after the committed transactions are applied.
     pub(super) fn continue_closes(&mut self, now: Now, out: &mut Vec<Output>) {
         let Some(leading) = self.leading.as_mut().filter(|it| !it.closes.is_idle()) else { return };
         let state = self.shared.state.read();
@@ -106,7 +107,8 @@ impl Replica {
         }
     }
 
-    /// Returns when the next step is due, or `None` if it must wait for a commit.
+    /// Proposes one step of closing a large session. Returns when the next step is due, or `None`
+    /// if that step must wait for a commit.
     fn propose_close_step(
         &mut self,
         now: Now,

@@ -70,11 +70,11 @@ impl Replica {
         self.zab_input(now, Forward(revalidate_packet(data)), out);
     }
 
-    /// Records the move at an observer master before it sends REVALIDATE. After that packet, the
+    /// Observer master: records a session's move before sending REVALIDATE. After that packet, the
     /// leader accepts every write of the session from this link. The master must therefore already
-    /// stop the writes of earlier connections, both its own and those of its observers.
+    /// stop the writes of earlier connections, whether they are local or on an observer.
     fn begin_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) {
-        // An attempt to resume a local session of another server fails, and leaves it where it is.
+        // Only global sessions move. Resuming another server's local session fails without effect.
         if self.shared.state.read().session(session).is_some() {
             self.disconnect_session(session);
             self.move_session(now, session, to, out);
@@ -115,7 +115,7 @@ impl Replica {
                 return;
             }
             self.move_session(now, session, Owner::Learner(link), out);
-            // The client has left this server, if it was here.
+            // The client is now at the learner, so close any connection that it still has here.
             self.disconnect_session(session);
         }
         let reply = revalidate_reply(RevalidateReply { session, valid }, self.last_move());
@@ -142,7 +142,7 @@ impl Replica {
         let is_ending = self.shared.state.read().is_ending(session);
         match recipient {
             Revalidation::Gone => {}
-            // Apache ZooKeeper and earlier releases report an ending session as valid.
+            // Apache ZooKeeper and earlier releases report a partly closed session as valid.
             Revalidation::Client { client, .. } if is_ending => self.refuse(&client),
             Revalidation::Client { client, timeout_ms } if valid => {
                 self.move_session(now, session, Owner::Local, out);
@@ -162,9 +162,10 @@ impl Replica {
 
 // Step 2: stopping the writes of the old connection.
 impl Replica {
-    /// Leader: proposes a move record, if they are enabled. None is needed if the session keeps its
-    /// owner or leaves the leader, because that server closes the earlier connection itself.
-    /// Returns false if this leader can propose nothing more. The session must then not be resumed.
+    /// Leader: proposes a transaction that logs the session's move, if move records are enabled. No
+    /// record is needed if the session stays on its server or leaves the leader, because the old
+    /// server then closes the old connection itself. Returns false if this leader can propose
+    /// nothing more. The session must then not be resumed.
     fn log_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) -> bool {
         let from = self.tracker().and_then(|tracker| tracker.owner(session));
         if !self.zab().is_some_and(|zab| zab.leader_capabilities().move_records)
@@ -204,7 +205,7 @@ impl Replica {
         }
     }
 
-    /// The links of the learners that understand TURNED.
+    /// The links of the learners that understand TURNED, the notice that a session has moved.
     fn links_that_track_moves(&self) -> Vec<LinkId> {
         let learners = self.zab().into_iter().flat_map(Zab::learners);
         learners.filter(|it| it.capabilities.moved_sessions).map(|it| it.link).collect()
@@ -227,7 +228,7 @@ impl Replica {
         self.zab_input(now, ToLearner(link, packet), out);
     }
 
-    /// Handles the data of a TURNED packet: these sessions have moved away from this learner.
+    /// Handles a TURNED packet, which lists the `sessions` that have moved away from this learner.
     pub(super) fn on_sessions_moved(&mut self, now: Now, sessions: &Bytes, out: &mut Vec<Output>) {
         decode_turned(sessions).for_each(|session| self.on_session_left(session));
         for link in self.links_that_track_moves() {
@@ -235,7 +236,7 @@ impl Replica {
         }
     }
 
-    /// A session has moved away from this server. Its connection here may only read from now on.
+    /// Handles a session's move to another server. Its connection here may only read from now on.
     pub(super) fn on_session_left(&mut self, session: SessionId) {
         self.connections.mark_stale(session);
         if self.config.audit.is_none() {
@@ -245,8 +246,8 @@ impl Replica {
         self.in_flight.of(session).for_each(|request| self.connections.close(&request.client));
     }
 
-    /// Observer master: returns true if the request must not reach the leader, because it is a
-    /// write of a session that has left the observer that forwards it.
+    /// Observer master: returns true if the request must not reach the leader. This applies to a
+    /// write that an observer forwards after the session has moved away from that observer.
     pub(super) fn drops_late_write(
         &mut self,
         now: Now,
@@ -276,7 +277,7 @@ impl Replica {
     }
 }
 
-// Step 3: the barrier.
+// Step 3: the barrier, a sync that makes the new connection wait for the session's earlier writes.
 impl Replica {
     /// Serves an existing session on a new connection. The handshake is answered at once.
     pub(super) fn resume_session(
@@ -287,7 +288,7 @@ impl Replica {
         timeout_ms: i32,
         out: &mut Vec<Output>,
     ) {
-        // A local session has written only through this server.
+        // A local session writes only through this server, so `in_flight` has all its open writes.
         let may_have_writes =
             !self.local_sessions.contains(session) || self.in_flight.contains(session);
         let needs_barrier = may_have_writes && self.serving.service() == Service::Full;
@@ -296,7 +297,8 @@ impl Replica {
         if client.session() != session {
             return;
         }
-        // The next leader knows only the timeout with which the session was created.
+        // A future leader knows only the session's original timeout, so the lease must use that
+        // timeout if it is shorter.
         let logged_ms = self.shared.state.read().session(session);
         if let Some(logged_ms) = logged_ms.filter(|ms| *ms < timeout_ms) {
             self.require_lease(client, logged_ms);
@@ -310,9 +312,9 @@ impl Replica {
         self.submit_sync(now, client, SERVER_CXID, &SYNC_ROOT, Some(client.id), out);
     }
 
-    /// Prepares the connections of the previous role for the new leader. Unanswered barriers are
-    /// sent again. On a learner, the other connections need a barrier before their next write or
-    /// sync, because the leader sends TURNED for all missed moves before it answers a barrier.
+    /// Prepares the connections kept through a leader change. Unanswered barriers (internal syncs)
+    /// are sent again. On a learner, every other connection needs a barrier before its next write
+    /// or sync, because the leader reports all missed session moves before it answers a barrier.
     pub(super) fn renew_barriers(&mut self, now: Now, out: &mut Vec<Output>) {
         let clients: Vec<_> = self.connections.sessions().map(|(_, it)| it.clone()).collect();
         for client in clients {
@@ -324,7 +326,7 @@ impl Replica {
         }
     }
 
-    /// Lets a connection whose barrier is done go on with its input.
+    /// Lets a resumed connection continue, now that the session's earlier writes are applied.
     pub(super) fn release_connection(&mut self, session: SessionId, connection: WatcherId) {
         if let Some(client) =
             self.connections.current(session).filter(|it| it.id == connection).cloned()

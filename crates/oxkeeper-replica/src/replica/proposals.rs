@@ -63,8 +63,9 @@ impl Replica {
         match leading.tracker.check(session, Owner::Local) {
             Ok(()) => {}
             Err(_) if is_local => {}
-            // The session is closing, and the connection is closed when that is applied. Until
-            // then the write stays queued, so that no later request is answered before it.
+            // The session is closing, and the connection is closed when the closeSession is
+            // applied. Until then the write stays queued, so that no later request is answered
+            // before it.
             Err(ErrorCode::SessionExpired) if leading.tracker.contains(session) => {
                 return self.in_flight.push(session, write(Awaits::Nothing, request));
             }
@@ -82,7 +83,7 @@ impl Replica {
                 self.submit(now, proposal, out);
                 self.propose_repeated_deletes(now, out);
             }
-            // This leader proposes nothing more, so the write waits for the next one.
+            // This leader proposes nothing more, so the write waits for the next leader.
             Ok(None) if self.connections.is_current(&client) => {
                 self.in_flight.push(session, write(Awaits::Nothing, request));
             }
@@ -120,8 +121,8 @@ impl Replica {
             // A closeSession is accepted even from a server that the session has left.
             leading.tracker.set_closing(session);
         } else if check.any == Err(ErrorCode::SessionMoved) {
-            // With any other result, the transaction could answer a write with the same xid on the
-            // session's current connection.
+            // Always fail with `SessionMoved`. Any other result could be taken as the answer to a
+            // write with the same xid on the session's current connection.
             return self.propose_error(now, session, cxid, ErrorCode::SessionMoved, out);
         }
         let from = Requester { session, cxid, ids: request.ids(), check };
@@ -130,8 +131,8 @@ impl Replica {
         }
     }
 
-    /// Whether the id could be that of another server's local session. Its top byte is the id of
-    /// the server that created it.
+    /// Whether `session` could be a local session of another server. The top byte of a session id
+    /// identifies the server that created the session.
     fn may_be_local_elsewhere(&self, session: SessionId) -> bool {
         self.makes_local_sessions() && (session >> 56) as u8 != self.shared.settings.server as u8
     }
@@ -205,8 +206,9 @@ impl Replica {
         leading.prepare_request(&request, check, &self.shared, zab, &self.config.ensemble).map(Some)
     }
 
-    /// Proposes the explicit deletes that follow a closeSession whose list of ephemerals did not
-    /// fit into its record. It stops when the queues are full, and other writes wait for the rest.
+    /// Proposes explicit deletes after a closeSession whose list of ephemerals did not fit into its
+    /// record. Stops when the queues are full. Other writes wait until all the deletes are
+    /// proposed.
     pub(super) fn propose_repeated_deletes(&mut self, now: Now, out: &mut Vec<Output>) {
         while self.leading.as_ref().is_some_and(|leading| leading.prepare.has_repeated_deletes())
             && self.proposes()

@@ -95,8 +95,8 @@ impl Replica {
         }
     }
 
-    /// Carries out the effects on the tree and the clients, and passes the other outputs of Zab on
-    /// to the driver, in order.
+    /// Handles Zab's outputs in order. Effects on the tree and the clients are carried out here,
+    /// and the other outputs are passed on to the driver.
     pub(super) fn perform(
         &mut self,
         mut zab_out: Vec<oxkeeper_zab::Output>,
@@ -141,7 +141,8 @@ impl Replica {
             }
             DiskRequest::Replacing(relation) => {
                 // After a digest mismatch, this tree may have data that the leader lacks, even if
-                // the ensemble ids are equal. It must be set aside like a foreign history.
+                // the ensemble ids are equal. Set the data aside as if it came from another
+                // ensemble.
                 if self.shared.state.read().first_digest_mismatch().is_some() {
                     *relation = HistoryRelation::Foreign;
                 }

@@ -50,7 +50,7 @@ impl Replica {
         let needs_upgrade = is_local && makes_ephemeral(op, &request.body);
         let is_refused = needs_upgrade && !self.upgrade_session(now, &client, out);
         if matches!(self.serving, Serving::No) {
-            // The proposal that makes the session global has ended the role and closed the client.
+            // Proposing the session's upgrade has ended this server's role and closed the client.
             return;
         }
         if self.is_leader() {
@@ -68,9 +68,10 @@ impl Replica {
         let packet = request_packet(forwarded, Some(request.ids.clone()));
         if !request.closes_session() && self.connections.is_stale(&client) {
             self.disconnect_session(session);
-            // The leader would fail the write with `SessionMoved`, which also closes the session's
-            // new connection if that has the same xid in flight. The write is forwarded only with
-            // `electionHoldTime=0`, which promises the same zxids as Apache ZooKeeper.
+            // The session has moved, so the leader would fail the write with `SessionMoved`. That
+            // error would also close the session's new connection if it has the same xid in flight.
+            // So drop the write, except with `electionHoldTime=0`, which promises the same zxids as
+            // Apache ZooKeeper.
             if self.zab().is_some_and(|zab| zab.failover().hold_ms > 0) {
                 return;
             }
@@ -118,7 +119,7 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         if self.serving.is_read_only() {
-            // The connection answers syncs itself in this mode, unless the server is shutting down.
+            // In read-only mode the connection answers syncs itself, except during shutdown.
             return self.connections.close(&client);
         }
         let kind = InFlightKind::Sync { number: self.in_flight.next_sync_number() };
@@ -153,7 +154,7 @@ impl Replica {
         }
     }
 
-    /// Completes the oldest sync of an ensemble member. Everything committed must be applied.
+    /// Completes an ensemble member's oldest sync. Apply all committed transactions first.
     pub(super) fn on_sync_done(&mut self, now: Now, out: &mut Vec<Output>) {
         let Some(sync) = self.in_flight.pop_sync_if(|_| true) else {
             tracing::warn!(
@@ -172,8 +173,8 @@ impl Replica {
         }
     }
 
-    /// Completes the syncs of a standalone server whose earlier writes are applied. Call it before
-    /// any later write is applied.
+    /// Standalone server: completes each sync whose preceding writes are all applied. Call this
+    /// before any later write is applied.
     pub(super) fn finish_standalone_syncs(&mut self, now: Now, state: &State) {
         let is_done = |sync: &PendingSync| sync.after.is_some_and(|it| it <= state.last_zxid());
         while let Some(sync) = self.in_flight.pop_sync_if(is_done) {
@@ -194,8 +195,8 @@ impl Replica {
 
     /// Removes and returns the request that this transaction answers, if this server submitted it.
     ///
-    /// Call it before the transaction is applied to `state`: it first answers the session's earlier
-    /// requests, and the reads after those must not see the transaction.
+    /// Call this before the transaction is applied to `state`. The session's earlier requests are
+    /// answered here, and the reads queued behind them must not see the transaction.
     pub(super) fn take_in_flight(
         &mut self,
         now: Now,
@@ -210,22 +211,22 @@ impl Replica {
                 // prove that the leader has processed this request.
                 self.connections.close(&request.client);
             } else {
-                // The leader received an earlier sync before this write. Everything that the sync
-                // waits for is therefore applied, even if its SYNC packet has not arrived.
+                // If the request is a sync, the leader received it before this write. All that the
+                // sync waits for is thus applied, even if its SYNC packet has not arrived.
                 self.answer(now, state, session, request);
             }
         }
         Some(answered)
     }
 
-    /// Answers the requests at the front of the session's queue that only wait for their turn.
+    /// Answers the session's requests in order, until one still waits for its result.
     pub(super) fn answer_in_turn(&mut self, now: Now, state: &State, session: SessionId) {
         while let Some(request) = self.in_flight.pop_ready(session) {
             self.answer(now, state, session, request);
         }
     }
 
-    /// Answers a request that was taken from the front of its queue without a transaction.
+    /// Answers a dequeued request for which there is no transaction.
     fn answer(&mut self, now: Now, state: &State, session: SessionId, request: InFlight) {
         let InFlight { xid, client, kind } = request;
         match kind {
@@ -251,7 +252,7 @@ impl Replica {
     }
 }
 
-/// Whether the request of this transaction came from a server that its session had left.
+/// Whether the transaction, or any part of a multi, failed with `SessionMoved`.
 fn reports_moved_session(txn: &Txn<'_>) -> bool {
     match txn {
         Txn::Error(code) => *code == ErrorCode::SessionMoved.code(),

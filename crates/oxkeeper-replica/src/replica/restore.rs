@@ -29,8 +29,8 @@ impl Replica {
     /// Replaces the tree, if this server is standalone or leads. Every later zxid is in an epoch
     /// above all zxids of the new tree, because applications use zxids as fencing tokens.
     ///
-    /// While one restore is in progress, another is dropped, and [`Replica::restored`] goes on to
-    /// report the first.
+    /// While one restore is in progress, a second restore is ignored. [`Replica::restored`] keeps
+    /// reporting the first.
     pub(super) fn restore(&mut self, now: Now, mut state: Box<State>, out: &mut Vec<Output>) {
         if matches!(self.restored, Restored::Waiting | Restored::Saving) {
             tracing::info!("Ignoring a restore, because another one is in progress");
@@ -57,7 +57,7 @@ impl Replica {
         out.push(Output::Disk(DiskRequest::SaveSnapshot));
     }
 
-    /// Replaces the state with the received one, which continues at `zxid`.
+    /// Replaces the state with `self.received`, and sets its last zxid to `zxid`.
     pub(super) fn install_snapshot(&mut self, now: Now, zxid: Zxid) {
         self.apply_committed(now);
         let mut state =
@@ -79,7 +79,8 @@ impl Replica {
     }
 
     pub(super) fn replace_state(&mut self, now: Now, state: State) {
-        // Clients would miss the changes between the two states, and the new one may not be exact.
+        // Disconnect the clients. They would miss the changes between the two states, and the new
+        // state may come from a fuzzy snapshot.
         if !matches!(self.serving, Serving::No) {
             self.stop_serving(now);
         }

@@ -1,9 +1,9 @@
-//! Begins and ends the service for clients when the role changes. Only this file changes the
-//! [`Serving`] state, and creates or drops [`Leading`].
+//! Starts and stops serving clients when this server gains or loses its role as leader or learner.
+//! No other file changes the [`Serving`] state, and no other file creates or drops [`Leading`].
 //!
-//! A leadership transfer and an election keep clients connected in the same way. New requests wait
-//! for the next leader. Unanswered requests are queued again before them, as soon as it is certain
-//! that they were not committed. Only that moment differs:
+//! Clients stay connected through a leadership transfer or an election, and their new requests wait
+//! for the next leader. Requests that the old leader left unanswered are requeued ahead of the new
+//! requests, once they are known to be uncommitted. That moment differs between the two cases:
 //!
 //! - In a transfer it is the end of the old role, because the leader has committed all proposals.
 //! - In an election it is the start of the next role. Until then nothing is applied, so clients
@@ -40,11 +40,11 @@ impl Replica {
     pub(super) fn start_serving(&mut self, now: Now, epoch: Option<u32>, leading: bool) {
         self.end_hold(now);
         let mut state = self.shared.state.write();
-        // A role starts to serve only with a complete history.
+        // The tree is no longer fuzzy, because a role starts to serve only with a complete history.
         state.mark_exact();
         if let Some(epoch) = epoch {
-            // The leader reports the start of the epoch as its zxid. A client that has seen this
-            // zxid must be accepted here too, because no earlier transaction is missing.
+            // Advance to the start of the epoch, which the leader reports as its zxid, so that a
+            // client that has seen this zxid is accepted here. No earlier transaction is missing.
             let start = Zxid::new(epoch, 0).max(state.last_zxid());
             state.set_last_zxid(start);
         }
@@ -115,8 +115,8 @@ impl Replica {
         }
     }
 
-    /// Sets whether reads wait for ending sessions. Under a leader that does not finish their
-    /// closes, or without a leader, such reads would wait forever.
+    /// Sets whether reads wait for sessions that are being closed in steps. Pass false if there is
+    /// no leader that finishes such closes, or the reads would wait forever.
     fn defer_reads_for_closes(&mut self, defer: bool) {
         // The lock ensures that no connection is about to defer a read because of the old value.
         let state = self.shared.state.write();
@@ -207,7 +207,8 @@ impl Replica {
         }
     }
 
-    /// Applies the history of the role that begins, and ends the hold if there is one.
+    /// Applies the new role's history. If clients were kept connected through the election (a
+    /// *hold*), requeues their unanswered requests.
     fn end_hold(&mut self, now: Now) {
         let held = self.holds_clients();
         if let Serving::Waiting { hold, .. } = &mut self.serving {
@@ -228,7 +229,7 @@ impl Replica {
         }
     }
 
-    /// Puts the requests that the last leader has not answered before those that are waiting.
+    /// Requeues the requests that the last leader left unanswered, ahead of newer requests.
     fn requeue_unanswered(&mut self, now: Now) {
         let mut unanswered = Vec::new();
         for (session, requests) in self.in_flight.take_all() {
@@ -255,7 +256,8 @@ impl Replica {
             return;
         }
         if self.is_behind_master() {
-            // An observer master cannot tell which sessions have moved since the last role ended.
+            // Disconnect all clients, because this observer's master cannot report which sessions
+            // have moved since the last role ended.
             return self.close_clients(Serving::Full);
         }
         let waiting = std::mem::replace(&mut self.serving, Serving::Full).take_paused_work();
@@ -307,14 +309,15 @@ impl Replica {
         }
     }
 
-    /// When read-only mode begins if no leader is found. It requires an exact tree.
+    /// When read-only mode begins if no leader is found. `None` if the mode cannot begin, for
+    /// example because the tree is still fuzzy.
     pub(super) fn read_only_from_ms(&self) -> Option<u64> {
         let waits = self.config.ensemble.read_only_mode && matches!(self.serving, Serving::No);
         let since_ms = self.times.looking_since_ms.filter(|_| waits && self.has_exact_tree())?;
         Some(since_ms + READ_ONLY_AFTER_MS.max(self.shared.settings.tick_ms))
     }
 
-    /// Times elections, and ends read-only mode when a leader is elected or the tree is not exact.
+    /// Times elections, and ends read-only mode when a leader is elected or the tree is fuzzy.
     pub(super) fn note_election(&mut self, now: Now) {
         let Some(state) = self.zab().map(Zab::state) else { return };
         let is_elected = self.times.update(state, now.mono_ms, &self.shared.metrics);
@@ -323,8 +326,8 @@ impl Replica {
         }
     }
 
-    /// Whether the tree is the state after one zxid, rather than that of a fuzzy snapshot whose
-    /// overlapping transactions are still missing.
+    /// Whether the tree is exactly the state after some zxid. False if the tree comes from a fuzzy
+    /// snapshot, and transactions that overlap the snapshot are still missing.
     fn has_exact_tree(&self) -> bool {
         self.zab().is_none_or(Zab::has_exact_tree) && self.shared.state.read().is_exact()
     }

@@ -7,8 +7,8 @@ use oxkeeper_zab::{Proposal, Zab};
 
 use super::MAX_IDLE_CAPACITY;
 
-/// Requests wait while more bytes of proposals than this lack a quorum or are not on disk. It is
-/// small enough for a slow disk to write it well within `syncLimit`.
+/// Requests wait while the proposals that lack a quorum or are not on disk exceed this many bytes.
+/// Even a slow disk can write this amount well within `syncLimit`.
 const MAX_PROPOSED_BYTES: usize = 32 << 20;
 
 /// Commits proposals, either on a standalone server or through Zab in an ensemble.
@@ -67,7 +67,7 @@ pub(super) struct Standalone {
 }
 
 impl Standalone {
-    /// Continues after `last_zxid`.
+    /// Creates a sequencer whose first proposal follows `last_zxid`.
     pub fn new(last_zxid: Zxid) -> Self {
         Standalone { proposed: last_zxid, pending: VecDeque::new(), bytes: 0 }
     }

@@ -19,7 +19,7 @@ use crate::shared::Service;
 
 /// During an election, a voter disconnects its clients if it cannot reach a quorum after this time.
 const CONNECT_MS: u64 = 200;
-/// A connection is held for at most its session timeout divided by this.
+/// During an election, a client stays connected for at most its session timeout divided by this.
 const TIMEOUT_DIVISOR: u64 = 3;
 
 /// The serving state. In the last three variants the server is *paused*: clients stay connected
@@ -31,7 +31,7 @@ pub(super) enum Serving {
     No,
     /// There has been no leader for a while, and only read-only clients are served.
     ReadOnly,
-    /// All requests are served. A leader with `leaderServes=no` serves only those of its learners.
+    /// All requests are served. A leader with `leaderServes=no` serves only forwarded requests.
     Full,
     /// This leader commits its last proposals before a leadership transfer or a restore.
     Draining(Vec<ClientWork>),
@@ -43,7 +43,7 @@ pub(super) enum Serving {
 }
 
 impl Serving {
-    /// Whether the server has an established role, so that all that it applies is committed.
+    /// Whether the server has an established role, in which it applies only committed proposals.
     pub fn has_role(&self) -> bool {
         match self {
             Serving::Full | Serving::Draining(_) | Serving::Resuming(_) => true,
@@ -89,9 +89,10 @@ impl Serving {
 /// The additional deadlines for clients that are kept connected through an election.
 #[derive(Debug)]
 pub(super) struct Hold {
-    /// When [`CONNECT_MS`] will have passed. It is `None` afterwards.
+    /// The deadline for reaching a quorum (see [`CONNECT_MS`]), or `None` once it has passed.
     connected_by_ms: Option<u64>,
-    /// The deadlines of sessions whose timeout is too short for the whole hold, latest first.
+    /// When to disconnect each session whose timeout is too short to wait out the election. Sorted
+    /// with the latest deadline first.
     short_sessions: Vec<(u64, SessionId)>,
 }
 
@@ -111,7 +112,7 @@ impl Hold {
         short.into_iter().chain(self.connected_by_ms).min()
     }
 
-    /// Removes and returns a session that must not be held any longer.
+    /// Removes and returns a session whose client must not wait for the election any longer.
     pub fn pop_overdue(&mut self, now_ms: u64) -> Option<SessionId> {
         self.short_sessions.pop_if(|(ms, _)| *ms <= now_ms).map(|(_, session)| session)
     }

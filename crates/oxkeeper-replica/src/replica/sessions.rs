@@ -162,8 +162,8 @@ impl Replica {
         }
         let read_only = self.serving.is_read_only();
         client.establish(&self.shared, session, timeout_ms, read_only, now.mono_ms);
-        // A connection that has just ended ignores `establish`, so its timeout is still zero. It
-        // must not become current, or that timeout would be reported to the leader.
+        // A connection that has just ended ignores `establish`, so its timeout is still zero. Do
+        // not make it the session's connection, or that zero would be reported to the leader.
         if client.session() == session {
             self.connections.set_current(client);
             if is_global {
@@ -179,9 +179,10 @@ impl Replica {
         self.connections.wake(client);
     }
 
-    /// Reports that a session has expired, but only once its close is committed. Before that, it
-    /// just closes the connection, and the client retries. Another leader could still keep the
-    /// session, and a client that had started a new one would then find its own old lock.
+    /// Tells the client that its session has expired, if the session's close is committed.
+    /// Otherwise only closes the connection, and the client retries. An uncommitted close may be
+    /// lost in a leader change, and a client that had started a new session would then find its own
+    /// old lock.
     pub(super) fn refuse_once_closed(
         &mut self,
         now: Now,
@@ -209,8 +210,8 @@ impl Replica {
         }
     }
 
-    /// Saves the last heartbeat of a connection that is no longer current. Until now, expiry checks
-    /// and reports to the leader have read it from the connection itself.
+    /// Saves the last heartbeat of a connection that no longer serves its session. Expiry checks
+    /// and reports to the leader can no longer read the heartbeat from the connection.
     fn save_last_heartbeat(&mut self, client: &Client) {
         if self.local_sessions.contains(client.session()) {
             self.local_sessions.touch(client.session(), None, client.heard_ms());
@@ -231,7 +232,7 @@ impl Replica {
         self.leading.as_mut().is_some_and(|it| it.tracker.touch(session, timeout_ms, at_ms))
     }
 
-    /// Ends a local session at its client's request, unless it has another connection by now.
+    /// Ends a local session at its client's request, unless the session has a newer connection.
     pub(super) fn end_local_session(&mut self, session: SessionId, client: &Client) {
         if self.connections.current(session).is_none_or(|current| current.id == client.id) {
             self.local_sessions.remove(session);

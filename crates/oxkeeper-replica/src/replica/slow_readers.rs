@@ -1,8 +1,8 @@
 //! Limits the memory of clients that do not read their watch notifications fast enough.
 //!
 //! Back-pressure bounds the replies to reads, but it cannot hold back notifications. One client may
-//! leave a lot of such output unread (`client/output.rs`). A few dozen of them would take all
-//! memory, so when their sum is too large, those with the most are closed.
+//! leave a lot of such output unread (`client/output.rs`). A few dozen such clients would take all
+//! memory, so above a total limit the clients with the most unread output are closed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,8 +14,8 @@ use crate::client::Client;
 use crate::client::output::SLOW_READER_BYTES;
 use crate::shared::Shared;
 
-/// The limit on the unread output of all slow clients together. It is checked each time that this
-/// many more bytes were queued for them. Twice `jute.maxbuffer` is allowed if that is more.
+/// Maximum unread bytes of all slow clients together, raised to twice `jute.maxbuffer` if that is
+/// larger. The total is checked whenever another `LIMIT` bytes have been queued for slow clients.
 pub const LIMIT: usize = 128 << 20;
 
 /// The unread bytes of the slow clients among `clients`, which count towards [`LIMIT`].

@@ -17,7 +17,7 @@ pub(super) struct Touches {
     /// The timeouts of active sessions without a connection here. Either the connection has ended,
     /// or it belongs to an observer that this follower serves.
     unconnected: Map<SessionId, i32>,
-    /// Encoded touches that did not fit into the last PING reply.
+    /// Encoded session heartbeats that did not fit into the last PING reply.
     unsent: Bytes,
     /// The next report covers the activity since this time.
     pub since_ms: u64,

@@ -70,13 +70,13 @@ impl ClientRequest {
 pub(super) enum Answer {
     /// A reply without a body, with this code.
     Code(ErrorCode),
-    /// The reply to the closeSession of a local session. The session ends when it is sent.
+    /// The reply to the closeSession of a local session. The session ends when the reply is sent.
     EndLocalSession,
 }
 
 impl Work {
-    /// Decodes a learner's request. Any other packet, and a malformed one, is returned as the
-    /// error, because it never waits.
+    /// Decodes a learner's REQUEST or REVALIDATE. Other packets and malformed packets are never
+    /// queued, so they are handed back in `Err`.
     pub fn from_learner(link: LinkId, packet: Packet) -> Result<Work, Packet> {
         if packet.known_kind() == Some(PacketKind::Request) {
             let forwarded = Forwarded::decode(link, packet);

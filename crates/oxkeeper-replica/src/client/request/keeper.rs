@@ -1,4 +1,4 @@
-//! The parts of taking a request that concern ClickHouse Keeper's extensions.
+//! Request parsing for ClickHouse Keeper's extensions.
 //!
 //! Source: `docs/spec/keeper-extensions.md` 1, 5.
 
@@ -17,7 +17,7 @@ use crate::client::{ConnectionPhase, Inner};
 use crate::keeper::{MAX_MULTI_READ_BYTES, SystemPath};
 
 impl Inner {
-    /// Whether the connection may use `op`. If not, the operation is unknown to it.
+    /// Whether the connection may use `op`. If not, `op` is treated as an unknown operation.
     #[inline]
     pub(super) fn may_send(&self, op: OpCode) -> bool {
         match op {
@@ -29,8 +29,8 @@ impl Inner {
     }
 }
 
-/// Returns the frame at the start of `buf`, or `Some(None)` while it is incomplete. Returns `None`
-/// if it is longer than [`MAX_MULTI_READ_BYTES`] or is not a multiRead.
+/// Parses a frame above `jute.maxbuffer` at the start of `buf`. Returns `Some(None)` while the
+/// frame is incomplete, and `None` if it exceeds [`MAX_MULTI_READ_BYTES`] or is not a multiRead.
 #[cold]
 fn long_request<'b>(inner: &Inner, buf: &'b [u8]) -> Option<Option<&'b [u8]>> {
     let frame = next_frame(buf, MAX_MULTI_READ_BYTES).ok()?;
@@ -71,7 +71,8 @@ impl Batch<'_> {
         is_due.then(|| Handshake::of(frame)).flatten()
     }
 
-    /// Applies and removes Keeper's flags of a handshake. The error says why it is refused.
+    /// Applies ClickHouse Keeper's handshake flags, and returns the handshake without them. An
+    /// error is the reason to refuse the connection.
     pub(super) fn plain_handshake<'b>(
         &self,
         inner: &mut Inner,
@@ -98,7 +99,7 @@ impl Batch<'_> {
         }
     }
 
-    /// Whether `frame` reads a path that the server answers itself.
+    /// Whether `frame` reads a virtual path below `/keeper`, which has no znode.
     pub(super) fn reads_system_path(&self, inner: &Inner, frame: &[u8]) -> bool {
         split_request(inner, frame)
             .is_ok_and(|(_, op, body)| SystemPath::of(self.shared, self.state, op, body).is_some())
@@ -124,8 +125,9 @@ impl Batch<'_> {
         inner.stats.answered(zxid, self.now_ms(), 0);
     }
 
-    /// Returns the operation as the leader must see it, and its cost. A multi with Keeper's writes
-    /// gets its own opcode, because the leader must refuse them in the multis of other clients.
+    /// Returns the opcode to send to the leader, and the write's cost. A multi with Keeper-only
+    /// writes becomes `KeeperMulti`, because the leader must refuse such writes in an ordinary
+    /// multi.
     #[inline]
     pub(super) fn classify_write(
         &mut self,

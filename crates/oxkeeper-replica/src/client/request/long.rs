@@ -10,24 +10,24 @@ use super::{Batch, split_request};
 use crate::client::input_budget::Share;
 use crate::client::{Inner, Progress};
 
-/// A client is closed if its long request stalls for this long while other long requests wait. This
-/// is half of the time for which ClickHouse waits for a reply.
+/// A client is closed if it stops sending an oversized request for this long while other such
+/// requests wait for memory. The value is half of ClickHouse's timeout for a reply.
 const STALL_LIMIT_MS: u64 = 5000;
 
-/// A long request, from its first bytes until it is answered.
+/// A request above `jute.maxbuffer`, from its first bytes until it is answered.
 pub(in crate::client) struct LongRequest {
     pub share: Share,
     header: RequestHeader,
     /// The body so far. It moves to the queue when it is complete.
     body: Vec<u8>,
     missing: usize,
-    /// When the server began to take its bytes, and when it last took some. Both start again after
-    /// the request has waited for the budget.
+    /// When the server took the request's first bytes, and its latest bytes. Reset to `None` when
+    /// the request has to wait for the memory budget.
     times_ms: Option<(u64, u64)>,
 }
 
 impl Inner {
-    /// Whether the next input continues a long request.
+    /// Whether the next input continues a request above `jute.maxbuffer`.
     pub(super) fn is_in_long_request(&self) -> bool {
         self.long_request.as_ref().is_some_and(|request| request.missing > 0)
     }
@@ -47,8 +47,8 @@ impl Inner {
 }
 
 impl Batch<'_> {
-    /// Begins a long request, if the incomplete frame that follows in `buf` is one.
-    /// [`Self::next_request`] has checked its length and its operation.
+    /// Starts to receive the next, incomplete frame of `buf` in parts, if the frame exceeds
+    /// `jute.maxbuffer`. [`Self::next_request`] has already checked its length and operation.
     pub(super) fn begin_long_request(
         &mut self,
         inner: &mut Inner,
@@ -62,7 +62,7 @@ impl Batch<'_> {
         }
         let Ok((xid, op, body)) = split_request(inner, frame) else { return };
         if progress.consumed > 0 {
-            // One call takes either whole frames or a part of one.
+            // One `on_input` call takes whole frames or a partial frame, never both.
             self.turn.interrupt();
         }
         if progress.consumed > 0 || !inner.pending.is_empty() {

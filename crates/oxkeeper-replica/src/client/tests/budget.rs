@@ -133,7 +133,7 @@ fn a_waiting_read_is_never_answered_after_the_server_has_stopped_serving() {
 }
 
 /// A refused multiRead costs as much as its size limit, although its reply is short. A batch of
-/// them must not hold the state's lock for the sum of their times.
+/// such reads must therefore not run under a single hold of the state's lock.
 #[test]
 fn a_refused_multi_read_fills_the_output_like_the_reply_that_it_dropped() {
     let shared = server();

@@ -12,7 +12,7 @@ use crate::limits::FlowLimits;
 const TURN_WORK: usize = 400;
 const NOTIFICATION: i32 = -1;
 
-/// A server on which `/a` has this many children.
+/// Creates a server on which `/a` has `children` child znodes.
 fn server(children: usize) -> Shared {
     let flow = FlowLimits { turn_work: TURN_WORK, ..FlowLimits::DEFAULT };
     let (shared, _) = connected_to(ClientPortSettings { flow, ..Default::default() });
@@ -20,7 +20,7 @@ fn server(children: usize) -> Shared {
     shared
 }
 
-/// Creates a znode, and gives all notifications of that to `watcher`.
+/// Creates a znode, and sends the resulting notifications to `watcher`.
 fn create(shared: &Shared, watcher: Option<&Peer>, path: &str) {
     let (mut state, mut watches) = (shared.state.write(), shared.watches.lock());
     let txn = Txn::Create(CreateTxn {

@@ -1,8 +1,8 @@
 //! Back-pressure at a leader or standalone server: requests wait while too many bytes are queued.
 //!
 //! The leader cannot stop reading a learner's link, because the link also carries the ACKs that
-//! drain its queues. It keeps the requests instead, unprepared and in arrival order, together with
-//! the syncs after them. Source: `docs/spec/client-protocol.md` 16.
+//! drain the leader's queues. The leader keeps the requests instead, unprepared and in arrival
+//! order, together with the syncs after them. Source: `docs/spec/client-protocol.md` 16.
 
 mod parked;
 
@@ -29,10 +29,10 @@ const ENTRY_BYTES: usize = 256;
 #[derive(Debug, Default)]
 pub struct Backlog {
     entries: VecDeque<Entry>,
-    /// Older entries that wait for the end of a session. `bytes` and `sessions` include them.
+    /// Older entries, set aside until a session has closed. `bytes` and `sessions` include them.
     parked: Parked,
     bytes: usize,
-    /// The number of entries of each session that has any.
+    /// The number of entries per session. Sessions without entries are removed.
     sessions: Map<SessionId, usize>,
     /// Whether the oldest entry waits for the end of a session, and nothing may overtake it.
     pub is_stalled: bool,
@@ -68,7 +68,7 @@ impl Backlog {
         &self.parked
     }
 
-    /// The oldest work that is not parked.
+    /// The oldest work, ignoring entries that were set aside in `parked`.
     pub fn oldest(&self) -> Option<&Work> {
         self.entries.front().map(|entry| &entry.work)
     }
@@ -83,7 +83,7 @@ impl Backlog {
         self.is_stalled || !self.parked.is_empty()
     }
 
-    /// Whether the work makes a proposal, or would overtake an entry that it must follow.
+    /// Whether `work` is subject to queuing: it makes a proposal, or must follow a queued entry.
     pub fn applies_to(&self, work: &Work) -> bool {
         let (class, session, _) = classify(work);
         match class {
@@ -97,7 +97,7 @@ impl Backlog {
     ///
     /// # Errors
     ///
-    /// Above [`DISCONNECT_BYTES`], it returns the link of the learner that must be disconnected.
+    /// If the backlog exceeds [`DISCONNECT_BYTES`], returns the link of the learner to disconnect.
     pub fn push(&mut self, mut work: Work) -> Result<(), LinkId> {
         let (class, session, mut bytes) = classify(&work);
         if let Some(link) = work.link().filter(|_| DISCONNECT_BYTES < self.bytes) {
@@ -140,7 +140,7 @@ impl Backlog {
         self.parked.push(self.entries.pop_front().expect("the backlog has an oldest entry"));
     }
 
-    /// Returns the parked entries to the front, where each is checked again.
+    /// Moves the entries that waited for a session to close back to the front, to be checked again.
     pub fn unpark(&mut self) {
         self.parked.take().into_iter().rev().for_each(|entry| self.entries.push_front(entry));
     }
@@ -164,7 +164,8 @@ fn count_down<K: Eq + std::hash::Hash>(counts: &mut Map<K, usize>, key: K) {
     }
 }
 
-/// Returns the class of the work, the session whose handshakes must wait for it, and its size.
+/// Returns the work's class, session and size in bytes. A handshake that resumes the returned
+/// session must wait for this work.
 fn classify(work: &Work) -> (Class, Option<SessionId>, usize) {
     match work {
         Work::Client(ClientWork { client, action }) => match action {
@@ -175,7 +176,7 @@ fn classify(work: &Work) -> (Class, Option<SessionId>, usize) {
             }
             Action::Sync { body, .. } => (Class::Ordered, Some(client.session()), body.len()),
             Action::Decided { .. } => (Class::Ordered, Some(client.session()), 0),
-            // A client that reconnects must not wait for its own disconnection.
+            // No session, so that a reconnecting client does not wait for its own disconnect.
             Action::Disconnect => (Class::Ordered, None, 0),
         },
         Work::Forwarded(forwarded) => {
@@ -188,7 +189,7 @@ fn classify(work: &Work) -> (Class, Option<SessionId>, usize) {
             (Class::Resume, Some(*session), packet.data.as_ref().map_or(0, |data| data.len()))
         }
         Work::Throttled { session, .. } => (Class::Write, Some(*session), 0),
-        // An attempt to resume an expired session fails without waiting.
+        // No session, so that an attempt to resume the expired session fails without waiting.
         Work::Expire(_) => (Class::Session, None, 0),
     }
 }

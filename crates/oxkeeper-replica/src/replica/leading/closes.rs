@@ -16,32 +16,33 @@ use oxkeeper_zab::{Proposal, Zab};
 use crate::replica::work::{Action, ClientWork, Work};
 use crate::shared::Shared;
 
-/// The delay between marking a session as ending and deleting its first ephemerals. It lets writes
-/// that learners have already forwarded commit first. A pipelined read between two such writes
-/// cannot wait for the close, so it must run before any ephemeral is deleted.
+/// The delay between marking a session as ending and deleting its first ephemerals. Writes that
+/// learners have already forwarded can commit in this time. A pipelined read between two such
+/// writes cannot wait for the close, so the read must run before any ephemeral is deleted.
 const START_DELAY_MS: u64 = 10;
 /// Maximum number of delete steps that are proposed and not applied. It bounds how long they can
 /// delay a client's write.
 const MAX_STEPS_IN_FLIGHT: usize = 3;
-/// The steps are this many times larger while writes wait for the close, which then ends sooner.
+/// Each step deletes this many times more ephemerals while writes wait, to finish the close sooner.
 const URGENT_FACTOR: usize = 4;
-/// Maximum number of sessions that end in steps at the same time, because each request is checked
-/// against all of them. Further sessions keep all their ephemerals until their turn.
+/// Maximum number of sessions whose ephemerals are being deleted in steps at the same time. The
+/// limit exists because every request is checked against each such session. Other large sessions
+/// wait to close, and keep all their ephemerals meanwhile.
 const MAX_ENDING_SESSIONS: usize = 16;
-/// A closeSession waits while those in flight delete more than `close_at_once / IN_FLIGHT_DIVISOR`
-/// ephemerals in total.
+/// A new closeSession waits while the closeSession transactions in flight delete more than
+/// `close_at_once / IN_FLIGHT_DIVISOR` ephemerals in total.
 const IN_FLIGHT_DIVISOR: usize = 8;
 
 /// The sessions that this leader or standalone server is closing in steps.
 #[derive(Debug, Default)]
 pub struct Closes {
     sessions: BTreeMap<SessionId, Close>,
-    /// The zxids of the proposals of these closes that are not applied yet.
+    /// The zxids of the delete steps that are proposed and not applied yet.
     in_flight: VecDeque<Zxid>,
-    /// The ordinary closeSession transactions in flight that delete ephemerals: the last zxid, and
-    /// their total number of ephemerals. It is cleared when that zxid is applied.
+    /// The last zxid and the total number of ephemerals of the single-transaction closes in flight.
+    /// Closes without ephemerals do not count. Reset to `None` when that zxid is applied.
     at_once: Option<(Zxid, usize)>,
-    /// When the next step is due. Without a time it waits for a commit.
+    /// When the next step is due, or `None` if the step waits for a commit.
     pub next_ms: Option<u64>,
 }
 
@@ -55,8 +56,8 @@ struct Close {
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// The transaction that makes the session ending is proposed. Until it is applied, the tree may
-    /// lack some of the ephemerals, so no write can be checked against them.
+    /// The transaction that marks the session as ending is proposed but not applied. The tree may
+    /// still lack some of the session's ephemerals, so no write can be checked against them yet.
     Beginning,
     Deleting {
         cursor: CloseCursor,
@@ -70,7 +71,7 @@ enum Stage {
 
 /// The effect of newly applied transactions on the work that waits for a close.
 pub enum Progress {
-    /// A close in steps has finished.
+    /// A session whose ephemerals were deleted in steps is now closed.
     SessionClosed,
     /// All ordinary closeSession transactions are applied, so further ones may be proposed.
     LimitsFreed,
@@ -94,8 +95,8 @@ pub enum Step {
     Close { cxid: i32 },
 }
 
-/// Whether the transaction is one of the steps before the closeSession of an ending session.
-/// Call it before the transaction is applied to `state`.
+/// Whether the transaction deletes a batch of a session's ephemerals ahead of its closeSession.
+/// Call this before the transaction is applied to `state`.
 pub fn is_step(state: &State, header: &TxnHeader) -> bool {
     header.cxid == SERVER_CXID
         && header.kind == OpCode::Multi.code()
@@ -112,9 +113,9 @@ impl Closes {
         self.sessions.is_empty() && self.at_once.is_none()
     }
 
-    /// Begins a close in steps if the session is large and all members support it. The caller must
-    /// submit the returned transaction in place of the closeSession `request`. With `None`, the
-    /// closeSession goes ahead, and its ephemerals count towards [`Self::exceeds_limits`].
+    /// Starts to close the session in steps, if it has many ephemerals and all members support
+    /// that. Returns the transaction to submit in place of the closeSession `request`. `None` means
+    /// an ordinary closeSession, whose ephemerals count towards [`Self::exceeds_limits`].
     pub fn begin(
         &mut self,
         request: &WriteRequest<'_>,
@@ -150,25 +151,25 @@ impl Closes {
         })
     }
 
-    /// Continues a close that an earlier leader, or this server before a restart, has begun.
+    /// Continues a session's close that was interrupted by a leader change or a restart.
     pub fn take_over(&mut self, session: SessionId) {
         self.sessions.insert(session, Close { cxid: None, stage: Stage::Beginning });
     }
 
-    /// Attaches a client's repeated closeSession to a close that this leader has taken over, so
-    /// that the close answers it. Returns false if the session has no such close.
+    /// Makes a close that this leader has taken over answer the client's resent closeSession
+    /// `cxid`. Returns false if the session has no such close.
     pub fn attach_request(&mut self, session: SessionId, cxid: i32) -> bool {
         let close = self.sessions.get_mut(&session).filter(|close| close.cxid.is_none());
         close.map(|close| close.cxid = Some(cxid)).is_some()
     }
 
-    /// Whether the work must not be prepared before a close in steps has finished.
+    /// Whether `work` must wait for a session whose ephemerals are being deleted in steps.
     pub fn blocks(&self, work: &Work, prepare: &Prepare, shared: &Shared) -> bool {
         if self.sessions.is_empty() {
             return false;
         }
         let sees = |op, body| prepare.write_sees_ending(&shared.state.read(), op, body);
-        // A transaction of the session itself would overtake its closeSession.
+        // A closing session's own writes must wait, or they would overtake its closeSession.
         let is_ending = |session| self.sessions.contains_key(&session);
         let lacks_request =
             |session| self.sessions.get(&session).is_some_and(|close| close.cxid.is_none());

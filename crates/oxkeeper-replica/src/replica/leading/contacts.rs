@@ -13,8 +13,8 @@ use crate::shared::ClientPortSettings;
 /// The leader's record of when it was in contact with each learner, and with a quorum.
 #[derive(Debug, Default)]
 pub struct Contacts {
-    /// When the last probe arrived on each link, in ms. A closed link stays for a while,
-    /// because its learner may not have noticed the close.
+    /// When the last lease renewal request (probe) arrived on each link, in ms. A closed link stays
+    /// for a while, because its learner may not have noticed the close.
     granted: BTreeMap<LinkId, u64>,
     /// The recent periods in which no quorum answered, as their start and end, in ms.
     quorum_gaps: BTreeMap<u64, u64>,
@@ -37,7 +37,7 @@ impl Contacts {
         }
     }
 
-    /// Drops the grants and gaps that can no longer delay the expiry of any session.
+    /// Drops the lease renewals and quorum gaps that can no longer delay a session's expiry.
     fn forget_old(&mut self, now_ms: u64, settings: &ClientPortSettings) {
         let keep_ms = u64::from(settings.max_session_timeout_ms.unsigned_abs()) + settings.tick_ms;
         for contacts in [&mut self.granted, &mut self.quorum_gaps] {
@@ -45,8 +45,8 @@ impl Contacts {
         }
     }
 
-    /// If a lease may have ended while the session's client was alive, returns the later time from
-    /// which the session's timeout counts instead of its last heartbeat.
+    /// Returns a later start for the session's timeout, if its server may have lost its lease and
+    /// disconnected the live client. With `None`, the timeout counts from the last heartbeat.
     pub fn timeout_start_ms(&self, due: &Due, tick_ms: u64) -> Option<u64> {
         // Clients ping after a third of the timeout, and give up a connection after two thirds.
         let alive_until_ms = due.touched_ms + due.timeout_ms * 2 / 3;

@@ -2,15 +2,15 @@
 //!
 //! A quorum can commit without that follower. If the leader went on at the quorum's pace, the
 //! follower's queues would overflow and it would be disconnected, so the leader holds requests back
-//! while it is far behind. Small proposals are not counted: an ordinary workload never waits for a
-//! minority.
+//! while the follower is far behind. Small proposals are not counted: an ordinary workload never
+//! waits for a minority.
 
 use std::collections::VecDeque;
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_zab::{Proposal, Zab};
 
-/// A proposal is large if it exceeds the queue limit divided by this, which is 16 KiB by default.
+/// A proposal is large if it exceeds `queue_limit / LARGE_PER_QUEUE` bytes (16 KiB by default).
 const LARGE_PER_QUEUE: usize = 1 << 15;
 
 /// The large proposals of the current leader that some follower has not acknowledged.
@@ -38,7 +38,7 @@ impl FollowerLag {
     /// Records a new proposal.
     pub fn proposed(&mut self, proposal: &Proposal, queue_limit: usize, now_ms: u64) {
         self.proposed = proposal.zxid;
-        // The follower's queues use the same measure, so the allowed lag always fits into them.
+        // Count bytes as the follower's queues do, so that the allowed lag always fits into them.
         let bytes = proposal.queued_bytes();
         if queue_limit / LARGE_PER_QUEUE < bytes {
             self.bytes += bytes;

@@ -20,8 +20,8 @@ const NS_PER_MINUTE: u64 = 60_000 * NS_PER_MS;
 /// A late step catches up on at most this much lost time. Timers are usually a few
 /// milliseconds late, but a long stall must not be followed by a burst.
 const MAX_CATCH_UP_NS: u64 = 10 * NS_PER_MS;
-/// After the deletions of this many full steps, the reaper waits until they are applied. Clients'
-/// writes therefore never queue behind more of them, however slow the disks are.
+/// The reaper pauses after proposing this many full steps of deletions, until they are applied.
+/// This bounds the deletions ahead of a client's write, however slow the disks are.
 const MAX_STEPS_IN_FLIGHT: usize = 4;
 
 /// The progress of the current pass. In the default value, no pass is scheduled.
@@ -29,13 +29,13 @@ const MAX_STEPS_IN_FLIGHT: usize = 4;
 pub struct Reaper {
     /// When the next step is due.
     pub next_ms: Option<u64>,
-    /// The rest of the search, unless it is complete.
+    /// Where the search for znodes to delete continues, or `None` if no search is in progress.
     search: Option<ReapSearch>,
     /// Paths that were found and not proposed yet.
     candidates: VecDeque<String>,
     /// Monotonic time from which `znode.container.maxPerMinute` allows the next deletion, in ns.
     allowed_ns: u64,
-    /// The number of deletions proposed since all earlier ones were seen to be applied.
+    /// The number of deletions proposed since the reaper last found all its deletions applied.
     in_flight: usize,
     /// The zxid of the last deletion that was proposed.
     last_zxid: Zxid,

@@ -1,30 +1,31 @@
-//! The encodings of a probe and of its answers. Source: `docs/spec/failover.md` 1.
+//! Encodes lease renewal requests (probes) and their answers. Source: `docs/spec/failover.md` 1.
 
 use oxkeeper_proto::quorum::{Notification, RevalidateReply, RevalidateRequest};
 use oxkeeper_proto::{Decode, Encode, Epoch, Reader, ServerId, SessionId, Zxid};
 
-/// The session id in a probe. No server gives it to a client.
+/// The session id that marks a REVALIDATE as a lease renewal request. No client gets this id.
 pub const PROBE_SESSION: SessionId = i64::MIN;
-/// The state of a notification that carries a [`Grant`]. Other servers ignore unknown states.
+/// The `state` that marks an election notification as a [`Grant`]. Servers that do not know this
+/// value ignore the notification.
 const GRANTING: i32 = 101;
 
 /// A learner's request to confirm that its earlier packets have reached a leader with a quorum.
 #[derive(Clone, Copy, Debug)]
 pub struct Probe {
-    /// The learner.
+    /// The learner that sent the probe.
     pub server: ServerId,
-    /// When it sent the probe, in ms on its own clock.
+    /// When the learner sent the probe, in ms on its own clock.
     pub sent_ms: u64,
-    /// The newest [`Grant::leader_ms`] that it has received in this role, or 0.
+    /// The newest [`Grant::leader_ms`] that the learner has received in this role, or 0.
     pub leader_ms: u64,
-    /// Whether it is connected to the leader itself, and not to an observer master.
+    /// Whether the learner is connected to the leader itself, and not to an observer master.
     pub is_direct: bool,
     /// Whether an earlier probe is unanswered. The leader then also sends a [`Grant`].
     pub is_lagging: bool,
 }
 
 impl Probe {
-    /// The data of the REVALIDATE.
+    /// Encodes the probe as the data of a REVALIDATE packet.
     pub fn to_bytes(self) -> Vec<u8> {
         let mut data = RevalidateRequest { session: PROBE_SESSION, timeout_ms: 0 }.to_bytes();
         for number in [self.server, self.sent_ms.cast_signed(), self.leader_ms.cast_signed()] {
@@ -49,7 +50,8 @@ impl Probe {
     }
 }
 
-/// Encodes the answer to a probe. A quorum followed the leader `age_ms` before the probe arrived.
+/// Encodes the answer to a probe. `age_ms` is the time from the leader's last confirmed contact
+/// with a quorum to the probe's arrival.
 pub fn probe_reply(age_ms: u64) -> Vec<u8> {
     let mut data = RevalidateReply { session: PROBE_SESSION, valid: false }.to_bytes();
     // Other REVALIDATE replies have the zxid of a move record in this position.
@@ -58,23 +60,23 @@ pub fn probe_reply(age_ms: u64) -> Vec<u8> {
     data
 }
 
-/// Reads the age in a [`probe_reply`]. Apache ZooKeeper and Oxkeeper 0.2.0 send none.
+/// Reads `age_ms` from a [`probe_reply`]. `None` from Apache ZooKeeper and Oxkeeper 0.2.0.
 pub fn quorum_age_of(data: &[u8]) -> Option<u64> {
     let mut reader = Reader::new(data);
     RevalidateReply::decode(&mut reader).ok()?;
     reader.long().and_then(|_| reader.long()).ok().map(i64::cast_unsigned)
 }
 
-/// The answer to a probe on the election port, where it does not wait behind proposals.
+/// The leader's answer to a [`Probe`], sent on the election port to avoid waiting behind proposals.
 #[derive(Clone, Copy, Debug)]
 pub struct Grant {
     /// The leader's epoch.
     pub epoch: Epoch,
-    /// The [`Probe::sent_ms`] of the probe that it answers.
+    /// The [`Probe::sent_ms`] of the probe that this grant answers.
     pub probe_ms: u64,
-    /// The same age as in [`probe_reply`].
+    /// The time from the leader's last confirmed contact with a quorum to the probe's arrival.
     pub age_ms: u64,
-    /// When the leader sent it, in ms on the leader's clock.
+    /// When the leader sent this grant, in ms on the leader's clock.
     pub leader_ms: u64,
 }
 

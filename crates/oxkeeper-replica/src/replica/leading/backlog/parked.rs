@@ -14,11 +14,11 @@ use super::{Class, Entry, classify, count_down};
 use crate::Map;
 use crate::replica::work::Work;
 
-/// Entries that were taken from the front of the backlog, oldest first.
+/// Backlog entries that are set aside until a session has closed, oldest first.
 #[derive(Debug, Default)]
 pub struct Parked {
     entries: VecDeque<Entry>,
-    /// The number of entries in each sequence that has any.
+    /// The number of parked entries per sequence. Sequences without entries are removed.
     sequences: Map<Sequence, usize>,
 }
 
