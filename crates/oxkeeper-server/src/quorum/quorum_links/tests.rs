@@ -76,14 +76,7 @@ impl SnapshotSink for Counts {
 }
 
 fn link(port: u16) -> (LeaderLink, UnboundedReceiver<LeaderEvent<Counts>>) {
-    link_to(at(port), None)
-}
-
-fn link_to(
-    address: HostPort,
-    met_at: Option<IpAddr>,
-) -> (LeaderLink, UnboundedReceiver<LeaderEvent<Counts>>) {
-    link_to_any(vec![address], met_at)
+    link_to_any(vec![at(port)], None)
 }
 
 fn link_to_any(
@@ -462,7 +455,7 @@ async fn of_several_addresses_those_that_are_no_good_keep_no_learner_away() {
 async fn a_leader_whose_name_does_not_resolve_is_reached_where_it_was_met() {
     let _leader = TcpListener::bind("127.0.0.1:21320").await.unwrap();
     let name = HostPort { host: "no-such-host.invalid".to_owned(), port: 21320 };
-    let (_link, mut learner) = link_to(name, Some(IpAddr::from([127, 0, 0, 1])));
+    let (_link, mut learner) = link_to_any(vec![name], Some(IpAddr::from([127, 0, 0, 1])));
     let LeaderEvent::Connected { address } = next(&mut learner).await else { panic!() };
     assert_eq!(address.to_string(), "127.0.0.1:21320");
 }
