@@ -32,7 +32,7 @@ const LEN: usize = 2 * SLOT;
 pub struct Watermark {
     /// Increases with each write, so the record with the higher number is the newer one.
     sequence: u64,
-    /// Everything up to here was durable and may have been acknowledged.
+    /// All transactions up to this zxid were durable and may have been acknowledged.
     pub zxid: Zxid,
     /// currentEpoch at the time of the write, or 0 without that file. If currentEpoch is higher
     /// now, another program has used the directory, and may have truncated the log legitimately.
@@ -119,8 +119,8 @@ impl<D: Disk> WatermarkWriter<D> {
         self.watermark
     }
 
-    /// Raises the watermark to `zxid`, which must be durable in the log, without a sync. It never
-    /// goes down, so a lost tail stays known until the leader has sent all of it again.
+    /// Raises the watermark to `zxid` without a sync. The log must be durable up to `zxid`. A lower
+    /// `zxid` is ignored, so lost transactions stay detectable until the leader has resent them.
     pub fn advance(&mut self, zxid: Zxid) -> Result<(), DiskError> {
         if zxid <= self.watermark.zxid {
             return Ok(());
@@ -183,8 +183,8 @@ impl<D: Disk> WatermarkSync<D> {
         Ok(WatermarkSync(Arc::new(Mutex::new(Synced { file, durable: [0; LEN] }))))
     }
 
-    /// Syncs the watermark if it has changed, and returns whether it had. Call it about once a
-    /// second. An error must end the process, like any failed sync.
+    /// Syncs the watermark and returns true, or returns false if it is unchanged. Call this about
+    /// once a second. An error must end the process, like any failed sync.
     pub fn sync(&self) -> Result<bool, StorageError> {
         let mut synced = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut bytes = [0; LEN];

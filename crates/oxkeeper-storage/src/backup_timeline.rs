@@ -1,12 +1,12 @@
 //! The file `backup-timeline`, which names the timeline that holds this server's backup.
 //!
-//! Without it, a server that starts would take an emptied store or a missing mount for a new
-//! backup. Source: `docs/spec/storage-formats.md` 10.12.
+//! Without this file, a starting server could not tell a new backup from an emptied store or a
+//! missing mount. Source: `docs/spec/storage-formats.md` 10.12.
 
 use crate::disk::{Dir, Disk, DiskError};
 use crate::text_file::{self, Content};
 
-/// Name of the file, next to the logs.
+/// Name of the file that stores a [`BackupTimeline`], in the log directory.
 pub const BACKUP_TIMELINE: &str = "backup-timeline";
 const TITLE: &str = "oxkeeper backup-timeline 1";
 
@@ -15,7 +15,7 @@ const TITLE: &str = "oxkeeper backup-timeline 1";
 pub struct BackupTimeline {
     /// The random id of the timeline.
     pub id: String,
-    /// The URL of the store.
+    /// The URL of the store that holds the backup.
     pub url: String,
     /// The mount point of the file system that holds the store, if the store is a folder.
     pub mount: Option<String>,

@@ -108,7 +108,7 @@ impl<R: Read> SnappyReader<R> {
         SnappyReader { source, started: false, compressed: Vec::new(), block: Vec::new(), used: 0 }
     }
 
-    /// Loads the next block; false at the end of the stream.
+    /// Decompresses the next block. Returns false at the end of the stream.
     fn next_block(&mut self) -> io::Result<bool> {
         if !self.started {
             let mut header = [0; 16];
@@ -175,7 +175,7 @@ pub enum Compressor {
 }
 
 impl Compressor {
-    /// An empty stream.
+    /// Creates a compressor for a new stream.
     pub fn new(compression: Compression) -> Self {
         match compression {
             Compression::None => Compressor::Plain(Vec::new()),

@@ -1,10 +1,10 @@
 //! The rule for log continuity, which the loader, DIFFs and backups share.
 //!
 //! Within an epoch, zxids are consecutive, so a missing record is obvious. A new epoch counts from
-//! 1 again, which hides how the previous one ended. The file `seams` therefore stores the zxid that
-//! precedes each recent log. Only [`TxnLog`](crate::TxnLog) has written the logs listed there, and
-//! it never skips a transaction, so they have no gap at a change of epoch either. Source:
-//! `docs/spec/storage-formats.md` 7.2 and 10.5.
+//! 1 again, which hides how the previous epoch ended. The file `seams` therefore stores the zxid
+//! that precedes each recent log. The logs listed there have no internal gap either, even at a
+//! change of epoch, because their only writer, [`TxnLog`](crate::TxnLog), never skips a
+//! transaction. Source: `docs/spec/storage-formats.md` 7.2 and 10.5.
 
 use std::collections::BTreeMap;
 
@@ -20,16 +20,16 @@ use crate::{StorageError, names};
 /// Name of the file that stores [`PreviousZxids`], in the log directory.
 pub const SEAMS: &str = "seams";
 const TITLE: &str = "oxkeeper seams 1";
-/// Maximum number of logs that the file describes. Every log roll rewrites the file, so its length
-/// must not grow with the number of logs. An older log is treated like one of Apache ZooKeeper.
+/// Maximum number of logs listed in `seams`. Every log roll rewrites that file, so it must stay
+/// small. An older, unlisted log is treated as if Apache ZooKeeper had written it.
 const MAX_ENTRIES: usize = 4096;
-/// Maximum number of entries of purged logs that one log roll drops. Each costs a system call.
+/// Maximum number of purged logs that one log roll drops from `seams`. Each costs a system call.
 const MAX_DROPPED_PER_ROLL: usize = 64;
 
 /// Whether a log record directly follows a given transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Continuity {
-    /// No transaction is missing between them.
+    /// No transaction is missing between the given transaction and the record.
     Proven,
     /// The record begins an epoch, and nothing shows how the previous epoch ended. The caller must
     /// find other evidence, such as a digest.
@@ -44,7 +44,7 @@ pub enum Continuity {
 pub struct PreviousZxids(BTreeMap<Zxid, Zxid>);
 
 impl PreviousZxids {
-    /// Reads the file; `None` if it is damaged.
+    /// Reads the file `seams`. Returns an empty map if it is missing, and `None` if it is damaged.
     pub fn read<D: Disk>(disk: &D) -> Result<Option<PreviousZxids>, DiskError> {
         Ok(match text_file::read(disk, Dir::Logs, SEAMS, TITLE)? {
             Content::Missing => Some(PreviousZxids::default()),
@@ -56,8 +56,8 @@ impl PreviousZxids {
         })
     }
 
-    /// Reads the file while a server may be running. The result is empty if the file is damaged, or
-    /// if another program has used the directory since and may have replaced the logs.
+    /// Reads `seams` while a server may be running. Returns an empty map if the file is damaged, or
+    /// if another program used the directory after Oxkeeper and may have replaced the logs.
     pub fn read_current<D: Disk>(disk: &D) -> Result<PreviousZxids, StorageError> {
         let epoch = current_epoch(disk)?.unwrap_or(0);
         Ok(match acknowledged::read(disk)? {
@@ -73,9 +73,9 @@ impl PreviousZxids {
         self.0.contains_key(&first)
     }
 
-    /// Notes that `first` follows `previous`, forgets some purged logs, and writes the file. It is
-    /// durable after the next sync of the directory. The work does not depend on the number of
-    /// logs.
+    /// Records that the new log starting at `first` follows the zxid `previous`. Also drops some
+    /// entries of purged logs, and rewrites `seams`, which is durable after the next directory
+    /// sync. The cost does not depend on the number of logs.
     pub fn begin_file<D: Disk>(
         &mut self,
         disk: &D,
@@ -127,7 +127,7 @@ impl PreviousZxids {
     /// Decides whether `record`, the first of its epoch, directly follows `previous`.
     pub(crate) fn across_epochs(&self, previous: Zxid, record: &LogRecord<'_>) -> Continuity {
         if record.previous_in_file.is_none() && record.file_zxid < record.zxid {
-            // Every writer names a log after its first record, so that record is missing.
+            // A log is named after its first record, so the record `file_zxid` is missing.
             return Continuity::Gap(Some(record.file_zxid));
         }
         let Some(before_file) = self.0.get(&record.file_zxid) else { return Continuity::Unproven };

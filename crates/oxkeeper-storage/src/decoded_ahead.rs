@@ -1,6 +1,6 @@
 //! Decodes a large snapshot on a second thread, while the caller's thread feeds the sink.
 //!
-//! The sink receives the same items, and the first error is the same, as with one thread.
+//! The sink receives the same items as with a single thread, and the same error is reported.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 
@@ -31,8 +31,8 @@ enum Item {
     Node { path_len: usize, data_len: Option<usize>, acl: i64, stat: StatPersisted, digest: u64 },
 }
 
-/// Records which znode the sink refused. Used as the sink of a second pass, it refuses that znode
-/// again, which reveals its offset in the file.
+/// Identifies the znode that the sink refused. To find the znode's file offset, the snapshot is
+/// read again with this value as the sink, which fails at the same znode.
 pub(crate) struct Refused {
     /// Number of znodes before the refused one.
     nodes: u64,

@@ -2,8 +2,8 @@
 //! one disk request, which saves about a third of the time. A snapshot leaves no dirty pages that
 //! would delay the log's next write.
 //!
-//! Direct writes must be aligned to blocks, in the file and in memory. The last write is therefore
-//! buffered, and its partly filled block is written again together with the next bytes.
+//! Direct writes must be aligned to blocks, in the file and in memory. The bytes of the last write
+//! therefore stay in memory, and the next write repeats their partly filled final block.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -26,15 +26,15 @@ pub(crate) struct DirectFile {
     buffer: Vec<u8>,
     base: usize,
     /// The file range of the last write, whose blocks are still in `buffer`. The next write starts
-    /// at its end, or within its trailing zeros. No other handle may change this range until
-    /// [`DirectFile::write`] has returned false, or stale bytes would be written back.
+    /// at the end of the range, or in its trailing zeros. No other handle may change the range
+    /// until [`DirectFile::write`] has returned false, or stale bytes would be written back.
     last: Option<RangeInclusive<u64>>,
     /// Zeros for [`DirectFile::zero`], with one extra block for alignment.
     zeros: Vec<u8>,
 }
 
 impl DirectFile {
-    /// Direct writes are implemented for Linux only.
+    /// Returns `None`, because direct writes are implemented for Linux only.
     #[cfg(not(target_os = "linux"))]
     pub(crate) fn open(_path: &Path, _durable: bool) -> Option<DirectFile> {
         None
@@ -80,7 +80,7 @@ impl DirectFile {
         Ok(true)
     }
 
-    /// Writes `len` zeros to unused space at `offset`. Returns false if it cannot do so directly.
+    /// Writes `len` zeros to unused space at `offset`. Returns false if direct I/O is impossible.
     pub(crate) fn zero(&mut self, offset: u64, len: usize) -> io::Result<bool> {
         if !offset.is_multiple_of(BLOCK as u64) || !len.is_multiple_of(BLOCK) || len > MAX_WRITE {
             return Ok(false);
@@ -121,7 +121,7 @@ fn write_blocks(file: &File, blocks: &[u8], offset: u64) -> io::Result<bool> {
             // After a short write, the next call reports the cause, usually a full disk.
             Ok(written) => done += written,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            // This disk's blocks are larger than ours.
+            // The disk requires a larger alignment than `BLOCK`.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput && done == 0 => {
                 return Ok(false);
             }

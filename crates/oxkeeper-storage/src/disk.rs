@@ -25,12 +25,12 @@ pub struct DiskError {
     pub op: &'static str,
     /// The file or directory.
     pub path: String,
-    /// Why it failed.
+    /// The underlying I/O error.
     pub source: Arc<io::Error>,
 }
 
 impl DiskError {
-    /// An error of `op` on `path`.
+    /// Creates the error for a failed operation `op` on `path`.
     pub fn new(op: &'static str, path: impl Into<String>, source: io::Error) -> Self {
         DiskError { op, path: path.into(), source: Arc::new(source) }
     }
@@ -59,14 +59,14 @@ pub trait DiskFile: Send {
     fn set_len(&self, len: u64) -> Result<(), DiskError>;
     /// Makes the bytes and the length durable (fdatasync). Returns how long that took.
     fn sync(&self) -> Result<Duration, DiskError>;
-    /// Writes `bytes` at `offset`, bypassing the page cache if the file supports it. They still
-    /// need [`DiskFile::sync`]. Up to 4 KiB after them may be zeroed, so no data may follow, and
-    /// the file may grow by that much.
+    /// Writes `bytes` at `offset`, bypassing the page cache if possible. The write is durable only
+    /// after [`DiskFile::sync`]. It may add up to 4 KiB of zero padding, which can grow the file,
+    /// so the file must hold no data after the written range.
     fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         self.write_at(bytes, offset)
     }
-    /// Writes `bytes` at `offset` durably, and returns how long the disk took. Up to 4 KiB after
-    /// them may be zeroed, so no data may follow.
+    /// Writes `bytes` at `offset` durably, and returns how long the disk took. The write may add up
+    /// to 4 KiB of zero padding, so the file must hold no data after the written range.
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
         self.write_at(bytes, offset)?;
         self.sync()
@@ -91,8 +91,8 @@ pub trait Disk: Clone + Send {
     fn list(&self, dir: Dir) -> Result<Vec<String>, DiskError>;
     /// Opens an existing file for reading.
     fn open(&self, dir: Dir, name: &str) -> Result<Self::File, DiskError>;
-    /// Opens an existing file for reading and writing. A file that this user may only read is first
-    /// replaced by a copy, which handles that were opened earlier do not see.
+    /// Opens an existing file for reading and writing. If this user may only read the file, a
+    /// writable copy replaces it first. Handles opened earlier still refer to the original.
     fn open_for_write(&self, dir: Dir, name: &str) -> Result<Self::File, DiskError>;
     /// Creates a file, or empties an existing one.
     fn create(&self, dir: Dir, name: &str) -> Result<Self::File, DiskError>;
@@ -100,13 +100,13 @@ pub trait Disk: Clone + Send {
     fn rename(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError>;
     /// Removes a file.
     fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError>;
-    /// Makes all earlier changes of a directory's names durable.
+    /// Persists all earlier file creations, renames and removals in `dir`.
     fn sync_dir(&self, dir: Dir) -> Result<(), DiskError>;
     /// Removes the `initialize` marker from dataLogDir, and returns whether it existed.
     fn take_initialize(&self) -> Result<bool, DiskError>;
-    /// Gives a file the second name `to`, which must not exist, in the same directory. The two
-    /// names may share their bytes, so neither may be changed in place afterwards. The default
-    /// copies.
+    /// Hard-links or copies `from` to `to` in the same directory. `to` must not exist. The two
+    /// files may share their bytes, so neither may be changed in place afterwards. The default
+    /// implementation copies.
     fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
         copy_file(self, dir, from, to)
     }
@@ -164,7 +164,7 @@ pub(crate) fn copy_bytes(
     target.sync().map(drop)
 }
 
-/// Replaces a small file by syncing it as `temporary` and renaming it. Until the next
+/// Replaces the small file `name`: writes and syncs `temporary`, then renames it. Until the next
 /// [`Disk::sync_dir`], a crash leaves either the old or the new contents.
 pub(crate) fn replace_file<D: Disk>(
     disk: &D,

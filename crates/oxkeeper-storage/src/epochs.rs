@@ -1,4 +1,4 @@
-//! acceptedEpoch and currentEpoch. Source: `docs/spec/storage-formats.md` 10.1.
+//! The files acceptedEpoch and currentEpoch. Source: `docs/spec/storage-formats.md` 10.1.
 
 mod prepared;
 
@@ -12,11 +12,11 @@ use crate::log_writer::TxnLog;
 
 const ACCEPTED: &str = "acceptedEpoch";
 const CURRENT: &str = "currentEpoch";
-/// The file of [`EpochFiles::announce_current`]. Apache ZooKeeper leaves the same file if it
-/// crashes between writing currentEpoch and renaming it.
+/// The file that [`EpochFiles::announce_current`] writes. Apache ZooKeeper leaves the same file if
+/// it crashes between writing currentEpoch and renaming it.
 const CURRENT_TMP: &str = "currentEpoch.tmp";
-/// Temporary name of a new currentEpoch. It differs from [`CURRENT_TMP`], because a restart needs
-/// that file until the rename is durable.
+/// Temporary name under which a new currentEpoch is written. [`CURRENT_TMP`] cannot be reused for
+/// this, because a restart needs its contents until the new currentEpoch is durable.
 const CURRENT_NEW: &str = "currentEpoch.new";
 /// Maximum number of bytes read from an epoch file. No valid epoch is longer.
 const LIMIT: usize = 64;
@@ -53,7 +53,7 @@ impl<D: Disk> EpochFiles<D> {
     /// created with the epoch of `last`. Files that contradict the history or each other are an
     /// error, because a server that forgot an epoch could follow an old leader.
     pub fn load(&self, last: Zxid) -> Result<Epochs, StorageError> {
-        // A database that was never synced has zxid -1 and no epoch yet.
+        // A server that no leader has synchronized has zxid -1, which counts as epoch 0.
         let of_history = last.max(Zxid::ZERO).epoch();
         let current = match self.read(CURRENT)? {
             None => {
@@ -65,8 +65,8 @@ impl<D: Disk> EpochFiles<D> {
         };
         let accepted = match self.read(ACCEPTED)? {
             None => {
-                // Apache ZooKeeper uses the history's epoch, and then fails if currentEpoch is
-                // higher. But a server has always accepted its current epoch.
+                // A server has always accepted its current epoch, so use at least that. Apache
+                // ZooKeeper uses only the history's epoch, and fails if currentEpoch is higher.
                 let accepted = of_history.max(current);
                 self.save_accepted(accepted)?;
                 accepted
@@ -81,8 +81,8 @@ impl<D: Disk> EpochFiles<D> {
         Ok(Epochs { accepted, current })
     }
 
-    /// Saves acceptedEpoch. A learner does so before it sends ACKEPOCH, and a leader once a quorum
-    /// has reported its epochs.
+    /// Saves acceptedEpoch. A learner calls this before it sends ACKEPOCH. A leader calls this once
+    /// a quorum has reported its epochs.
     pub fn save_accepted(&self, epoch: Epoch) -> Result<(), StorageError> {
         if !prepared::install(&self.disk, ACCEPTED, epoch)? {
             replace_file(&self.disk, Dir::Snapshots, "acceptedEpoch.tmp", ACCEPTED, &text(epoch))?;
@@ -90,8 +90,8 @@ impl<D: Disk> EpochFiles<D> {
         Ok(self.disk.sync_dir(Dir::Snapshots)?)
     }
 
-    /// Saves currentEpoch. A learner does so once its history is durable and before it acknowledges
-    /// NEWLEADER, and a leader once a quorum has sent ACKEPOCH.
+    /// Saves currentEpoch. A learner calls this once its history is durable, before it acknowledges
+    /// NEWLEADER. A leader calls this once a quorum has sent ACKEPOCH.
     ///
     /// It first syncs `log` and resets the watermark, so that no transaction beyond the end of
     /// `log` counts as acknowledged.
@@ -102,7 +102,7 @@ impl<D: Disk> EpochFiles<D> {
 
     /// Saves currentEpoch at startup, when no log is open yet.
     fn write_current(&self, epoch: Epoch) -> Result<(), StorageError> {
-        // The watermark goes first, because it is ignored if its epoch is below currentEpoch.
+        // Raise the watermark's epoch first: startup ignores a watermark older than currentEpoch.
         acknowledged::raise_epoch(&self.disk, epoch)?;
         self.write(epoch)
     }
@@ -112,21 +112,23 @@ impl<D: Disk> EpochFiles<D> {
             replace_file(&self.disk, Dir::Snapshots, CURRENT_NEW, CURRENT, &text(epoch))?;
         }
         self.disk.sync_dir(Dir::Snapshots)?;
-        // The announced epoch is no longer needed.
+        // The new currentEpoch is durable, so the file from `announce_current` is obsolete.
         Ok(ignore_missing(self.disk.remove(Dir::Snapshots, CURRENT_TMP))?)
     }
 
-    /// Writes `epoch` to `currentEpoch.tmp` before transactions of that epoch are logged. After a
-    /// crash before [`Self::save_current`], that file lets [`Self::load`] accept them.
+    /// Writes `epoch` to `currentEpoch.tmp` before transactions of that epoch are logged. If the
+    /// server crashes before [`Self::save_current`], this file lets [`Self::load`] accept a log
+    /// that is ahead of currentEpoch.
     pub fn announce_current(&self, epoch: Epoch) -> Result<(), StorageError> {
-        // An earlier announcement may still be needed, until this one is complete.
+        // Replace the file atomically, because a restart may still need its previous contents.
         let temporary = format!("{CURRENT_TMP}.tmp");
         replace_file(&self.disk, Dir::Snapshots, &temporary, CURRENT_TMP, &text(epoch))?;
         Ok(self.disk.sync_dir(Dir::Snapshots)?)
     }
 
-    /// Announces `epoch` before a snapshot of that epoch is published, unless currentEpoch or an
-    /// earlier announcement covers it. A standalone server has no epoch files, and gets none.
+    /// Calls [`Self::announce_current`], unless the current or announced epoch is at least `epoch`.
+    /// Call this before publishing a snapshot of `epoch`. Does nothing on a standalone server,
+    /// which has no epoch files.
     pub fn cover(&self, epoch: Epoch) -> Result<(), StorageError> {
         let Some(current) = current_epoch(&self.disk)? else { return Ok(()) };
         let announced = match self.read(CURRENT_TMP) {
@@ -142,9 +144,9 @@ impl<D: Disk> EpochFiles<D> {
     fn take_over_temporary(&self, current: Epoch, last: Zxid) -> Result<Epoch, StorageError> {
         match self.read(CURRENT_TMP) {
             Err(error @ StorageError::Disk(_)) => Err(error),
-            // Use the history's epoch, not the announced one: a history that ends before the
-            // announced epoch must not win an election against one that reaches it. This is safe,
-            // because a log that has the first record of an epoch also has all earlier ones.
+            // Use the epoch of the last zxid. The announced epoch may be higher, and would let this
+            // server win an election against a server that really has reached that epoch. The last
+            // zxid's epoch is safe: a log with a record of an epoch also has all earlier records.
             //
             // currentEpoch 0 stays, because it tells peers that no leader has synced this server.
             Ok(Some(epoch)) if last.epoch() <= epoch && current == 0 => Ok(0),

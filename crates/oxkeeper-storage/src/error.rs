@@ -15,7 +15,7 @@ const REPLACE_MEMBER_DATA: &str = "If this server is a member of an ensemble who
 /// Why a record of a log cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LogProblem {
-    /// Shorter than the 16-byte header.
+    /// The file is shorter than the 16-byte header.
     #[error("the file has only {len} bytes, but the header of a log takes 16")]
     ShortHeader {
         /// Length of the file.
@@ -50,7 +50,7 @@ pub enum LogProblem {
         /// The maximum length, which follows from `jute.maxbuffer`.
         limit: usize,
     },
-    /// The record is complete but its bytes are not those that were written.
+    /// The record is complete, but its payload does not match its checksum.
     #[error("the record's checksum is {stored:#x}, but its contents give {computed:#010x}")]
     Checksum {
         /// The checksum field.
@@ -64,7 +64,7 @@ pub enum LogProblem {
     /// The payload is not a transaction.
     #[error("the record cannot be decoded: {0}")]
     Record(DecodeError),
-    /// The state refused the transaction.
+    /// The database refused to apply the transaction.
     #[error("the transaction cannot be applied: {0}")]
     Apply(String),
 }
@@ -127,7 +127,7 @@ pub enum SnapshotProblem {
     Checksum {
         /// The checksum field.
         stored: u64,
-        /// Adler-32 of everything before.
+        /// Adler-32 of all bytes before the checksum field.
         computed: u32,
     },
     /// The sections after the znodes have an unexpected length.
@@ -150,10 +150,10 @@ pub enum SnapshotProblem {
         /// The maximum length, which follows from `jute.maxbuffer`.
         limit: usize,
     },
-    /// The state refused the snapshot after all of it was read.
+    /// The database refused the snapshot after reading all of it.
     #[error("{0}")]
     State(String),
-    /// The state refused a znode.
+    /// The database refused a znode.
     #[error("a znode is invalid: {0}")]
     Node(String),
     /// The compressed stream is damaged.
@@ -164,13 +164,13 @@ pub enum SnapshotProblem {
 /// What is wrong with an epoch file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EpochProblem {
-    /// Not a decimal number.
+    /// The file does not hold a decimal number.
     #[error("it contains {found:?}, but a decimal number was expected")]
     NotANumber {
-        /// First line, shortened.
+        /// The first line of the file, shortened.
         found: String,
     },
-    /// The history reaches into an epoch that this server has not entered.
+    /// The last zxid on disk has a higher epoch than currentEpoch.
     #[error(
         "it says epoch {current}, but the last transaction on disk, {last}, is of the later epoch \
          {}", .last.epoch()
@@ -181,7 +181,7 @@ pub enum EpochProblem {
         /// Last zxid of the loaded history.
         last: Zxid,
     },
-    /// acceptedEpoch below currentEpoch.
+    /// acceptedEpoch is lower than currentEpoch.
     #[error("it says {accepted}, but it must not be lower than currentEpoch, which says {current}")]
     AcceptedBehindCurrent {
         /// acceptedEpoch.
@@ -213,7 +213,7 @@ pub enum StorageError {
     Log {
         /// Path of the file.
         file: String,
-        /// Where the record (or header) starts.
+        /// The byte offset of the bad record or header in `file`.
         offset: u64,
         /// The problem that was found.
         problem: LogProblem,
@@ -228,16 +228,16 @@ pub enum StorageError {
     Hole {
         /// Path of the file with the record after the hole.
         file: String,
-        /// Where that record starts.
+        /// The byte offset in `file` of the record after the hole.
         offset: u64,
-        /// Its zxid.
+        /// The zxid of the record after the hole.
         found: Zxid,
-        /// The zxid before the hole: of the last record, or of the snapshot.
+        /// The zxid of the last record or snapshot before the hole.
         previous: Zxid,
         /// A transaction that is known to have preceded `found`, but is not in the history.
         known: Option<Zxid>,
     },
-    /// The newest snapshots cannot be used, and the log does not reach from an older one to them.
+    /// The newest snapshots are unusable, and an older snapshot plus the log cannot replace them.
     #[error(
         "{snapshot} cannot be used: {why}. The logs cannot replace it: replayed from {base}, they \
          reach only {reached}, and {}. The server does not start from {reached}, because that \
@@ -251,13 +251,13 @@ pub enum StorageError {
         snapshot: String,
         /// Why the snapshot cannot be used.
         why: String,
-        /// The zxid in its name.
+        /// The zxid in the name of the unusable snapshot.
         zxid: Zxid,
-        /// Where the replay began: the older snapshot, or 0.
+        /// The zxid of the older snapshot from which the replay began, or 0 if there was none.
         base: Zxid,
         /// The last zxid up to which the log is proven to be complete.
         reached: Zxid,
-        /// The record that comes next, if one does.
+        /// The zxid of the first record after `reached`, or `None` if the log ends there.
         next: Option<Zxid>,
     },
     /// Acknowledged transactions are gone from the end of the history.
@@ -363,8 +363,7 @@ fn gap(reached: Zxid, next: Option<Zxid>, zxid: Zxid) -> String {
 }
 
 impl StorageError {
-    /// The process exit code that operators know for this failure
-    /// (`docs/spec/operations.md` 9.1).
+    /// Returns the process exit code for this failure (`docs/spec/operations.md` 9.1).
     pub fn exit_code(&self) -> i32 {
         match self {
             StorageError::Directory { .. } => 3,

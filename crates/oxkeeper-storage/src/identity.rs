@@ -28,8 +28,8 @@ use crate::text_file::{self, Content};
 pub const ENSEMBLE: &str = "ensemble";
 /// Name of the file that requests a recovery. Removing it withdraws the request.
 pub const RECOVERY_REQUEST: &str = "recover";
-/// Age at which a request for recovery expires, in ms. A survivor that is started much later must
-/// not overrule an ensemble that has been rebuilt in another way.
+/// Age at which a recovery request expires, in ms. Otherwise, a server that is started much later
+/// could replace the data of an ensemble that has since been rebuilt in another way.
 pub const RECOVERY_EXPIRES_MS: u64 = 24 * 60 * 60 * 1000;
 
 const ENSEMBLE_TITLE: &str = "oxkeeper ensemble 1";
@@ -38,7 +38,7 @@ const REQUEST_TITLE: &str = "oxkeeper recover 1";
 /// The contents of the file `ensemble`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stored {
-    /// The directory has no id yet.
+    /// The file does not exist, so the directory has no ensemble id yet.
     Missing,
     /// The file is damaged, or has a format that this release does not know.
     Damaged,
@@ -101,7 +101,7 @@ pub enum RecoveryRequest {
 }
 
 impl RecoveryRequest {
-    /// The epoch of a pending request.
+    /// Returns the epoch that the recovery must exceed, or `None` if no request is pending.
     pub fn pending(self) -> Option<Epoch> {
         match self {
             RecoveryRequest::Pending(above) => Some(above),
@@ -140,13 +140,14 @@ pub fn remove_request<D: Disk>(disk: &D) -> Result<(), StorageError> {
     Ok(remove_durably(disk, Dir::Snapshots, RECOVERY_REQUEST)?)
 }
 
-/// Requests a recovery from the server of `snapshot_dir` (`<dataDir>/version-2`), which may be
-/// running. The ensemble will continue in a higher epoch than `above`.
+/// Writes a recovery request into `snapshot_dir` (`<dataDir>/version-2`). The server may be
+/// running. The recovered ensemble will continue in a higher epoch than `above`.
 pub fn request_recovery(snapshot_dir: &Path, above: Epoch) -> Result<(), StorageError> {
     write_request(&unlocked(snapshot_dir)?, wall_clock_ms(), above)
 }
 
-/// The epoch of the request in `snapshot_dir`, unless the request is completed or has expired.
+/// Reads the recovery request in `snapshot_dir`, and returns the epoch that the recovery must
+/// exceed. Returns `None` if the request is absent, completed, expired or unreadable.
 pub fn requested_recovery(snapshot_dir: &Path) -> Option<Epoch> {
     let request = unlocked(snapshot_dir).and_then(|disk| read_request(&disk, wall_clock_ms()));
     request.ok()?.pending()

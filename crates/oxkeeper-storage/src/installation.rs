@@ -7,9 +7,9 @@
 //! ```
 //!
 //! The marker file `adopting` is durable before the snapshot gets its final name, and is removed
-//! last. A startup that finds the marker finishes removing the old files. It removes only the
-//! marker if the snapshot is missing or damaged, or if another program has used the directory
-//! since. Source: `docs/spec/storage-formats.md` 10.6.
+//! last. A startup that finds the marker finishes removing the old files. Startup keeps the old
+//! files and just removes the marker if the snapshot is missing or damaged, or if another program
+//! has used the directory in the meantime. Source: `docs/spec/storage-formats.md` 10.6.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ pub(crate) struct Installation {
 }
 
 impl Installation {
-    /// Writes the marker durably. Next, publish the snapshot and call [`Installation::finish`].
+    /// Durably writes the marker file. Next, publish `snapshot` and call [`Installation::finish`].
     pub fn begin<D: Disk>(disk: &D, snapshot: &CompleteSnapshot<D>) -> Result<Self, StorageError> {
         let (name, zxid) = (snapshot.name(), snapshot.zxid());
         let obsolete = obsolete_files(disk, &name, zxid)?;
@@ -55,8 +55,8 @@ impl Installation {
         Ok(Installation { snapshot: name, zxid, obsolete })
     }
 
-    /// Removes the old history and the marker. The caller must have published the snapshot, and set
-    /// the watermark to its zxid.
+    /// Removes the old logs and snapshots, then the marker file. The caller must have published the
+    /// new snapshot, and set the durable watermark to the snapshot's zxid.
     pub fn finish<D: Disk>(&self, disk: &D) -> Result<(), StorageError> {
         // After a crash, the snapshot's name may be visible but not yet durable.
         disk.sync_dir(Dir::Snapshots)?;
@@ -71,8 +71,8 @@ impl Installation {
             } else {
                 unsynced.insert(dir);
             }
-            // Once a log begins at or before the snapshot, the remaining files are older and are
-            // never replayed. There may be many thousands, so they share one sync.
+            // After the first log that begins at or before the snapshot, removal order is
+            // irrelevant: older files are never replayed. They may be thousands, so sync only once.
             order_matters &= names::log_zxid(name).is_none_or(|first| self.zxid < first);
         }
         unsynced.into_iter().try_for_each(|dir| disk.sync_dir(dir))?;
@@ -83,7 +83,7 @@ impl Installation {
     }
 
     /// Returns the installation that a crash interrupted, if its snapshot was published and nothing
-    /// has been written since. Otherwise it removes only the marker.
+    /// has been written since. Otherwise removes any marker file and returns `None`.
     pub fn interrupted<D: Disk>(disk: &D) -> Result<Option<Self>, StorageError> {
         let installation = match text_file::read(disk, Dir::Snapshots, ADOPTING, TITLE)? {
             Content::Missing => return Ok(None),
@@ -100,7 +100,7 @@ impl Installation {
         let [epoch, installed, obsolete @ ..] = lines else { return Ok(None) };
         let Some((snapshot, fingerprint)) = installed.split_once(' ') else { return Ok(None) };
         let Some(zxid) = names::snapshot_zxid(snapshot) else { return Ok(None) };
-        // In a later epoch, a new log may have reused one of the listed names.
+        // If the epoch has changed, a new log may have reused a name in `obsolete`.
         if *epoch != format!("epoch {}", current_epoch(disk)?.unwrap_or(0)) {
             return Ok(None);
         }
@@ -117,15 +117,16 @@ impl Installation {
     }
 }
 
-/// Removes the marker durably.
+/// Durably removes the marker file `adopting`.
 pub(crate) fn remove_marker<D: Disk>(disk: &D) -> Result<(), DiskError> {
     ignore_missing(disk.remove(Dir::Snapshots, ADOPTING))?;
     disk.sync_dir(Dir::Snapshots)
 }
 
-/// Lists all snapshots and logs except `kept`, in a safe order for removal: newer snapshots, logs
-/// from newest to oldest, and older snapshots. Apache ZooKeeper ignores the marker, so it must find
-/// `kept` as the newest snapshot before any log is removed, and no gap in the log after it.
+/// Lists all snapshots and logs except `kept` in removal order: newer snapshots, logs from newest
+/// to oldest, then older snapshots. The order makes a crash safe even for Apache ZooKeeper, which
+/// ignores the marker file: `kept` becomes the newest snapshot before any log is removed, and the
+/// log after `kept` never has a gap.
 fn obsolete_files<D: Disk>(disk: &D, kept: &str, zxid: Zxid) -> Result<Vec<String>, StorageError> {
     let mut snapshots = snapshot_files(disk)?;
     snapshots.retain(|(_, name)| name != kept);

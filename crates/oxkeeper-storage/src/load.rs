@@ -80,18 +80,18 @@ pub struct Loaded<T> {
     pub database: T,
     /// The snapshot that was loaded, or `None` if the directory has no complete one.
     pub snapshot: Option<SnapshotInfo>,
-    /// The last zxid of the history, or -1 for an empty server that must not vote until synced.
+    /// The last zxid on disk, or -1 for an empty server, which must not vote until synchronized.
     pub last_zxid: Zxid,
     /// Whether the caller must write a snapshot now, because the database is new or was built from
     /// logs alone.
     pub needs_snapshot: bool,
-    /// Up to [`LoadOptions::recent`] of the last transactions, in order and proven to have no gap.
+    /// The last transactions, in order and with no gap. At most [`LoadOptions::recent`] are kept.
     pub recent: Vec<LoggedTxn>,
     /// The log is proven to be complete from this zxid to `last_zxid`. Pass it to
     /// [`read_range`](crate::read_range).
     pub contiguous_from: Zxid,
-    /// The last zxid that was acknowledged or written but is missing. If it is set, this member
-    /// must not vote until a leader has synchronized it. Only [`OnLostTail::Report`] sets it.
+    /// The highest zxid that was written but is now missing. If set, this member must not vote
+    /// until a leader has synchronized it. Always `None` except under [`OnLostTail::Report`].
     pub lost_tail: Option<Zxid>,
     /// Number of transactions replayed.
     pub replayed: u64,
@@ -99,7 +99,7 @@ pub struct Loaded<T> {
     pub warnings: Vec<String>,
 }
 
-/// Loads the history of `disk` into a database. `make` creates one for each snapshot that is tried.
+/// Loads a snapshot and the log from `disk`. `make` creates a database for each snapshot tried.
 ///
 /// Afterwards, everything that was loaded is durable, even if the previous process had not synced
 /// it. Temporary files, an unfinished snapshot installation and an empty or torn newest log are
@@ -140,9 +140,9 @@ pub fn load<D: Disk, T: Database>(
 /// Loads the file `snapshot` into `database`, and replays the log up to `until`, or slightly beyond
 /// (see [`Until::overshot`]). `skipped` names the newer snapshots that are not used, newest first.
 ///
-/// Gaps are detected as in [`load`], and the log must lead past the skipped snapshots. A lost tail
-/// is an error regardless of [`LoadOptions::on_lost_tail`], unless the replay stops at a record
-/// after the bound. An interrupted snapshot installation is ignored.
+/// Gaps are detected as in [`load`], and the log must reach the skipped snapshots. If the replay
+/// reads to the end of the log, transactions missing there are an error, regardless of
+/// [`LoadOptions::on_lost_tail`]. An interrupted snapshot installation is ignored.
 pub fn load_until(
     disk: &ReadOnlyDisk,
     options: &LoadOptions,
@@ -169,8 +169,8 @@ struct LogMetadata {
 }
 
 impl LogMetadata {
-    /// Reads both files, and removes them if another program has used the directory since. That
-    /// program may have truncated the log legitimately, and reused the name of a listed log.
+    /// Reads the files `acknowledged` and `seams`. Removes them if another program used the
+    /// directory after Oxkeeper: it may have legitimately truncated the log or reused a log's name.
     fn read<D: Disk>(
         disk: &D,
         epoch: Epoch,
@@ -178,7 +178,7 @@ impl LogMetadata {
     ) -> Result<Self, StorageError> {
         let found = acknowledged::read(disk)?;
         if let Found::Intact(_) = found {
-            // The previous process may not have synced the watermark, and this one relies on it.
+            // Sync the watermark before relying on it: the previous process may have skipped that.
             disk.open(Dir::Logs, acknowledged::ACKNOWLEDGED)?.sync()?;
         }
         let watermark = match found {
@@ -215,7 +215,7 @@ impl LogMetadata {
     }
 }
 
-/// Fails if logs or snapshots are in each other's directory, as after a change of the settings.
+/// Fails if a log is in the snapshot directory or vice versa, as after a change of the settings.
 fn check_directories<D: Disk>(disk: &D) -> Result<(), StorageError> {
     if disk.one_directory() {
         return Ok(());
@@ -269,7 +269,7 @@ struct Base<T> {
 }
 
 impl<T: Database> Base<T> {
-    /// Applies the log to the database. The caller must still check the end of the history.
+    /// Applies the log to the database. The caller must check the returned [`EndOfHistory`].
     fn replay<'a, D: Disk>(
         &mut self,
         disk: &'a D,
@@ -408,7 +408,7 @@ fn newest_snapshot<D: Disk, T: Database>(
     Ok(None)
 }
 
-/// Whether `error` means a damaged snapshot, rather than an I/O error or too low a limit.
+/// Returns true for a damaged snapshot, and false for an I/O error or an exceeded length limit.
 fn is_damage(error: &StorageError) -> bool {
     match error {
         StorageError::Snapshot { problem, .. } => {

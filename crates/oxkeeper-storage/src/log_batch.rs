@@ -11,7 +11,7 @@ use crate::log_reader::{LogReader, LogRecord};
 
 /// Payload bytes in a batch. It is small enough for the allocator to reuse the memory.
 const BATCH_BYTES: usize = 48 << 10;
-/// Number of batches that are read before a second thread is started. Most logs are shorter.
+/// Number of batches read on the caller's thread before a reader thread starts. Most logs fit.
 const INLINE_BATCHES: usize = 64;
 /// Maximum number of batches in the channel between the two threads.
 const MAX_QUEUED_BATCHES: usize = 16;
@@ -106,7 +106,7 @@ impl Batch {
     }
 }
 
-/// Passes the records of `reader` to `apply` in order, until `apply` breaks or either one fails.
+/// Passes batches from `reader` to `apply` in order. Stops at an error or when `apply` breaks.
 pub(crate) fn for_each_batch<D: Disk>(
     reader: &mut LogReader<D>,
     mut apply: impl FnMut(Batch) -> Result<ControlFlow<()>, StorageError>,

@@ -5,9 +5,9 @@
 //! record:                 adler32(payload): i64  length: i32  payload  0x42
 //! ```
 //!
-//! `docs/spec/storage-formats.md` 4.1 distinguishes the end of a file from damage. In addition, a
-//! wrong checksum in the newest file is no damage if sectors of the record were never written. Such
-//! a record belongs to a batch that was never acknowledged; see [`EndOfLog::Torn`].
+//! `docs/spec/storage-formats.md` 4.1 distinguishes the end of a file from damage. In the newest
+//! log, a record with a wrong checksum also counts as the end if some of its sectors were never
+//! written. Such a record belongs to a batch that was never acknowledged; see [`EndOfLog::Torn`].
 
 use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 
@@ -48,13 +48,13 @@ pub fn put_record(out: &mut Vec<u8>, payload: &[u8]) {
 pub enum EndOfLog {
     /// The file ends after a record.
     EndOfFile,
-    /// Zeros follow.
+    /// Zeros follow the last record.
     Padding,
     /// The file ends inside a record.
     Truncated,
-    /// A record without its end byte.
+    /// The last record lacks the end byte [`RECORD_END`].
     NoEndByte,
-    /// A record with sectors of zeros, in the newest file, near the end of what was written.
+    /// A crash interrupted a write: a record near the end of the newest log has all-zero sectors.
     Torn,
 }
 
@@ -72,7 +72,7 @@ pub enum Step<'a> {
     Record {
         /// The record's offset in the file.
         offset: u64,
-        /// Its payload.
+        /// The encoded transaction.
         payload: &'a [u8],
     },
     /// There are no more records. Further calls return the same value.
@@ -86,7 +86,7 @@ pub struct RecordAsIs<'a> {
     pub offset: u64,
     /// The checksum field.
     pub checksum: u64,
-    /// Its payload.
+    /// The encoded transaction, not verified against `checksum`.
     pub payload: &'a [u8],
     /// The byte that should be [`RECORD_END`], or `None` if the file ends before it.
     pub end: Option<u8>,
@@ -95,10 +95,10 @@ pub struct RecordAsIs<'a> {
 /// Reads one log file from its start.
 pub struct LogFile<F> {
     file: F,
-    /// Whether it is the newest log: only there can a batch be torn.
+    /// True for the newest log, the only file in which a crash can leave a partly written batch.
     newest: bool,
     pub(crate) limit: usize,
-    /// Bytes of the file from `buf_offset`.
+    /// Buffered bytes of the file, starting at the file offset `buf_offset`.
     buf: Vec<u8>,
     buf_offset: u64,
     /// Where the next record starts.
@@ -135,7 +135,7 @@ impl<F: DiskFile> LogFile<F> {
         self.file.path()
     }
 
-    /// Where the next record starts, or where the records end.
+    /// Returns the byte offset of the next record, or of the end of the last record.
     pub fn position(&self) -> u64 {
         self.position
     }
@@ -145,12 +145,12 @@ impl<F: DiskFile> LogFile<F> {
         self.problem_at(self.position, problem)
     }
 
-    /// An error at `offset`.
+    /// Creates an error at the byte `offset` of this file.
     pub fn problem_at(&self, offset: u64, problem: LogProblem) -> StorageError {
         StorageError::Log { file: self.file.path().to_owned(), offset, problem }
     }
 
-    /// The next record or the end.
+    /// Returns the next record, or the reason why there is none.
     pub fn step(&mut self) -> Result<Step<'_>, StorageError> {
         match self.find_record()? {
             Err(end) => Ok(Step::End(end)),
@@ -179,7 +179,7 @@ impl<F: DiskFile> LogFile<F> {
         self.position = offset;
     }
 
-    /// The payload of a record that the last [`LogFile::step`] gave.
+    /// Returns the payload of the record that the last [`LogFile::step`] read.
     pub(crate) fn payload_at(&self, offset: u64, len: usize) -> &[u8] {
         let start = (offset - self.buf_offset) as usize + RECORD_HEAD;
         &self.buf[start..start + len]
@@ -286,8 +286,8 @@ impl<F: DiskFile> LogFile<F> {
         &self.buf[(self.position - self.buf_offset) as usize..]
     }
 
-    /// Makes `wanted` bytes from the present position available, fewer only at the end of the file.
-    /// Returns how many there are.
+    /// Buffers at least `wanted` bytes from the current position, unless the file ends earlier.
+    /// Returns the number of bytes available.
     pub(crate) fn have(&mut self, wanted: usize) -> Result<usize, StorageError> {
         let mut have = self.ahead().len();
         if have < wanted && !self.file_end_seen {
@@ -304,8 +304,8 @@ impl<F: DiskFile> LogFile<F> {
         Ok(have)
     }
 
-    /// Whether the current record can belong to the last batch, the only one that a crash can tear.
-    /// It can if the file has only zeros beyond the maximum length of a batch.
+    /// Returns true if the file's nonzero data ends within one maximum batch of the current record.
+    /// The record may then belong to the last batch, which a crash can leave partly written.
     fn near_the_end(&self, len: usize) -> Result<bool, StorageError> {
         let mut offset = self.position + (len + RECORD_OVERHEAD + BATCH_LIMIT + self.limit) as u64;
         let mut chunk = vec![0; CHUNK];

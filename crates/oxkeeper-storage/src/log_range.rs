@@ -11,9 +11,9 @@ use crate::load::LoggedTxn;
 use crate::log_reader::{LogReader, files_from, log_files};
 use crate::snapshot_reader::newest_valid;
 
-/// Whether a DIFF from the learner's zxid `from` is cheaper than a snapshot. The logs after the one
-/// that contains `from` may be up to `factor` (`snapshotSizeFactor`) times as large as the newest
-/// snapshot. A factor of 0 means no limit, and a negative one forbids such DIFFs.
+/// Whether a DIFF from the learner's zxid `from` is cheaper than a snapshot. The total size of the
+/// logs that follow the log containing `from` must not exceed `factor` (`snapshotSizeFactor`) times
+/// the newest snapshot's size. A factor of 0 means no limit, and a negative factor returns false.
 pub fn log_diff_allowed<D: Disk>(disk: &D, from: Zxid, factor: f64) -> Result<bool, StorageError> {
     if factor < 0.0 {
         return Ok(false);
@@ -33,8 +33,8 @@ pub fn log_diff_allowed<D: Disk>(disk: &D, from: Zxid, factor: f64) -> Result<bo
 /// A piece of the log without holes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSpan {
-    /// The last transaction that the learner shares with this server. It is below the requested
-    /// start if this history lacks the learner's last transaction.
+    /// The last zxid that the learner shares with this server. It is lower than the learner's last
+    /// zxid if this server lacks that transaction.
     pub base: Zxid,
     /// The records after `base`, in order.
     pub proposals: Vec<LoggedTxn>,
@@ -42,9 +42,9 @@ pub struct LogSpan {
 
 /// Reads the records with `from` < zxid <= `to`. The log must be synced up to `to`.
 ///
-/// Returns `None` if the log does not cover the range, may have a gap in it, or has more than
-/// `max_bytes` in it. The learner then needs a snapshot. Zxids alone cannot rule out a gap at a
-/// change of epoch, such as the one that a leader's snapshot leaves.
+/// Returns `None` if the range is not fully in the log, may have a gap, or exceeds `max_bytes`. The
+/// learner then needs a snapshot. Zxids alone cannot rule out a gap at a change of epoch.
+/// Installing a leader's snapshot, for example, leaves such a gap.
 ///
 /// The log is known to have been complete from `proven_from`, although a purge may have removed
 /// files since. Pass [`Loaded::contiguous_from`](crate::Loaded::contiguous_from), or the zxid of a
@@ -58,15 +58,15 @@ pub fn read_range<D: Disk>(
     max_bytes: usize,
 ) -> Result<Option<LogSpan>, StorageError> {
     let previous_zxids = PreviousZxids::read(disk)?.unwrap_or_default();
-    // Also read the records before `from`, because one of them may be the last shared one.
+    // Also read the records before `from`, to find the last zxid that the learner shares.
     let mut reader = LogReader::new(disk.clone(), from, record_limit)?;
     reader.include_earlier();
     // The history contains `proven_from` even if the log does not. Zxid 0 is excluded, because a
     // learner also sends it to ask for a snapshot.
     let mut base = Some(proven_from).filter(|zxid| Zxid::ZERO < *zxid && *zxid <= from);
     let mut previous = base;
-    // Whether `previous` was found in the log. If not, a purge may also have removed its
-    // successors, so `proven_from` says nothing about the next epoch.
+    // True if `previous` was read from the log. Otherwise a purge may have removed the records
+    // after `previous`, so `proven_from` cannot rule out a gap before the next epoch.
     let mut in_log = false;
     let mut proposals = Vec::new();
     let mut bytes = 0;
@@ -92,7 +92,7 @@ pub fn read_range<D: Disk>(
         let joined = match continuity {
             Continuity::Proven => true,
             Continuity::Unproven => proven_from <= before && (in_log || zxid.is_next(before)),
-            // This overrides `proven_from`, because a file may have been lost since then.
+            // A gap counts even after `proven_from`: a log may have been lost after that proof.
             Continuity::Gap(_) => false,
         };
         if !joined || bytes > max_bytes {

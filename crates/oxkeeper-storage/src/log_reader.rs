@@ -30,17 +30,18 @@ pub fn files_from(files: Vec<(Zxid, String)>, from: Zxid) -> Vec<(Zxid, String)>
 pub struct LogRecord<'a> {
     /// The zxid in the payload's header.
     pub zxid: Zxid,
-    /// Path of the file.
+    /// Path of the log file that holds the record.
     pub file: &'a str,
-    /// Where the record starts in it.
+    /// The byte offset at which the record starts in `file`.
     pub offset: u64,
     /// The payload, checksum verified.
     pub payload: &'a [u8],
     /// The zxid in the name of the file.
     pub file_zxid: Zxid,
-    /// The highest zxid among the earlier records read from this file, even if not returned.
+    /// The highest zxid read from `file` before this record, including skipped records. `None` for
+    /// the first record read from `file`.
     pub previous_in_file: Option<Zxid>,
-    /// Name of the file read before this one, and where its records ended.
+    /// The name of the log that was read before `file`, and the offset at which its records end.
     pub previous_file: Option<&'a (String, u64)>,
 }
 
@@ -49,11 +50,11 @@ pub struct LogRecord<'a> {
 pub struct Unfinished {
     /// Name of the file.
     pub name: String,
-    /// Where its records end.
+    /// The byte offset at which the last complete record ends.
     pub offset: u64,
     /// How the last record is incomplete.
     pub end: EndOfLog,
-    /// Whether it is the newest file.
+    /// Whether this file is the newest log.
     pub newest: bool,
 }
 
@@ -67,7 +68,7 @@ pub struct LogReader<D: Disk> {
     disk: D,
     from: Zxid,
     limit: usize,
-    /// Files not yet opened, last first.
+    /// The logs that are not opened yet, newest first.
     left: Vec<(Zxid, String)>,
     current: Option<Current<D::File>>,
     /// The highest zxid read.
@@ -82,7 +83,7 @@ struct Current<F> {
     file_zxid: Zxid,
     name: String,
     file: LogFile<F>,
-    /// The highest zxid read from it.
+    /// The highest zxid read from `file` so far.
     last: Option<Zxid>,
 }
 
@@ -118,8 +119,8 @@ impl<D: Disk> LogReader<D> {
         self.from = Zxid(i64::MIN);
     }
 
-    /// Moves to the record at `offset`, if the first file is named after `file_zxid`. Call it
-    /// before the first record is read.
+    /// Skips to the record at `offset` in the reader's first log. Skips nothing if that log is not
+    /// named after `file_zxid`. Call this before the first record is read.
     pub fn skip_to(&mut self, file_zxid: Zxid, offset: u64) -> Result<(), StorageError> {
         if self.current.is_none()
             && self.open_next()?
@@ -158,7 +159,7 @@ impl<D: Disk> LogReader<D> {
         }
     }
 
-    /// Offset and payload length of the next record of any zxid.
+    /// Returns the offset and payload length of the next record, without filtering by zxid.
     fn advance(&mut self) -> Result<Option<(u64, usize)>, StorageError> {
         loop {
             if self.current.is_none() && !self.open_next()? {
@@ -181,7 +182,7 @@ impl<D: Disk> LogReader<D> {
         }
     }
 
-    /// Opens the next file; false if there is none.
+    /// Opens the next log. Returns false if no log is left.
     fn open_next(&mut self) -> Result<bool, StorageError> {
         let Some((file_zxid, name)) = self.left.pop() else { return Ok(false) };
         let file = self.disk.open(Dir::Logs, &name)?;
@@ -191,7 +192,7 @@ impl<D: Disk> LogReader<D> {
         Ok(true)
     }
 
-    /// Name of the newest file and the offset where its records end. Known after the last record.
+    /// Returns the newest log's name and the end offset of its records, or `None` until it is read.
     pub fn newest_end(&self) -> Option<&(String, u64)> {
         self.ended.as_ref().filter(|_| self.left.is_empty() && self.current.is_none())
     }
@@ -201,7 +202,7 @@ impl<D: Disk> LogReader<D> {
         self.empty_newest.as_deref()
     }
 
-    /// The files that ended with an unfinished record so far.
+    /// Lists the logs read so far that end with an incomplete record.
     pub fn unfinished(&self) -> &[Unfinished] {
         &self.unfinished
     }
@@ -210,9 +211,9 @@ impl<D: Disk> LogReader<D> {
 /// Rewrites and syncs the last batch of the newest log, whose records end at `end`. With
 /// `truncate`, it also removes the bytes after `end`, which would stop a later reader.
 ///
-/// The previous process may not have synced that batch. After a failed sync, it may be only in the
-/// page cache, and a new sync alone would not write it. It must be durable before the server votes
-/// or leads with it.
+/// The batch must be durable before the server votes or leads, but the previous process may not
+/// have synced it. A sync alone is not enough: after a failed sync, the kernel keeps the pages in
+/// its cache but does not write them again.
 pub(crate) fn sync_tail<D: Disk>(
     disk: &D,
     name: &str,

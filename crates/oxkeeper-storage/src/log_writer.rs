@@ -40,7 +40,7 @@ const PREALLOCATE_AHEAD: u64 = 4 << 20;
 /// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does
 /// not pin memory. Writing such a batch takes far longer than allocating it again.
 const MAX_KEPT_BATCH: usize = 8 << 20;
-/// Name of a file that is being prepared.
+/// Temporary name of the next log file, until its first record is written.
 const SPARE: &str = "tmp-next-log";
 
 /// How the log is written.
@@ -48,8 +48,8 @@ const SPARE: &str = "tmp-next-log";
 pub struct LogOptions {
     /// `preAllocSize`: the maximum preallocation in KiB. Zero or less turns it off.
     pub preallocate_kib: i64,
-    /// `forceSync`. If false, records are acknowledged without a sync and do not raise the
-    /// [watermark](crate::acknowledged), because the operator accepts losing them in a crash.
+    /// `forceSync`. If false, the operator accepts losing records in a crash. Records are then
+    /// acknowledged without a sync, and do not raise the [watermark](crate::acknowledged).
     pub force_sync: bool,
     /// Maximum length of a payload, in bytes. It should equal the limit of the readers.
     pub record_limit: usize,
@@ -101,7 +101,7 @@ struct Open<F> {
     file: F,
     /// Where the next record goes.
     position: u64,
-    /// Zeros are written up to here.
+    /// The file offset at which the preallocated zeros end.
     zeroed: u64,
 }
 
@@ -109,8 +109,8 @@ impl<D: Disk> TxnLog<D> {
     /// Continues the history that ends at `last`. Call it after [`load`](crate::load::load) and, in
     /// an ensemble, after loading the [epochs](crate::EpochFiles::load). It opens no log file yet.
     ///
-    /// It durably raises the [watermark](crate::acknowledged) to `last`, with which the server will
-    /// vote. With `forceSync=no` it does not, because older files may never have been synced.
+    /// Durably raises the [watermark](crate::acknowledged) to `last`, because the server will vote
+    /// with that zxid. `forceSync=no` skips this step, as older logs may never have been synced.
     pub fn open(disk: D, options: LogOptions, last: Zxid) -> Result<Self, StorageError> {
         let mut previous_zxids = PreviousZxids::read(&disk)?.unwrap_or_default();
         previous_zxids.prune(&disk)?;
@@ -151,7 +151,7 @@ impl<D: Disk> TxnLog<D> {
     }
 
     /// Queues a payload. Fails without any change if the zxid would leave a gap or go backwards, or
-    /// if the record could not be read back.
+    /// if the payload is too long or has a wrong header.
     pub fn append(&mut self, zxid: Zxid, payload: &[u8]) -> Result<(), StorageError> {
         self.check_poison()?;
         if payload.len() > self.options.record_limit {
@@ -204,8 +204,8 @@ impl<D: Disk> TxnLog<D> {
         Ok(Synced { zxid: self.synced, records, bytes, took })
     }
 
-    /// Prepares the next file or preallocates one step, to speed up later syncs. Call it while
-    /// nothing is queued. Returns false if there was nothing to do.
+    /// Creates the next log file or preallocates more space, to speed up later syncs. Call this
+    /// while no records are queued. Returns false if there was nothing to do.
     pub fn prepare(&mut self) -> Result<bool, StorageError> {
         self.check_poison()?;
         self.prepare_step().map_err(|error| self.poison(error.into()))
@@ -256,8 +256,8 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Publishes a leader's snapshot, removes all other snapshots and logs, and continues this log
-    /// after it. Queued records are discarded. Returns the snapshot's name.
+    /// Publishes a leader's snapshot, and removes all other snapshots and logs. Queued records are
+    /// discarded, and the log continues after the snapshot's zxid. Returns the snapshot's name.
     ///
     /// The old history is [set aside](crate::set_aside) first, unless the snapshot is known to
     /// contain it. Nothing is removed if the log ends at the snapshot's zxid and there is no
@@ -276,14 +276,14 @@ impl<D: Disk> TxnLog<D> {
         installed.map_err(|error| self.poison(error))
     }
 
-    /// Sets the history aside if need be. Returns whether there is evidence that `snapshot` belongs
-    /// to a different history.
+    /// Preserves the logs and snapshots as a set-aside entry, unless `snapshot` makes that
+    /// needless. Returns true if there is evidence that `snapshot` belongs to a different history.
     fn set_aside_for(
         &mut self,
         snapshot: &CompleteSnapshot<D>,
         relation: HistoryRelation,
     ) -> Result<bool, StorageError> {
-        // A set-aside entry hard-links the current file, so later records need a new one.
+        // Close the current log: `set_aside` may hard-link it, after which it must not change.
         if let Some(open) = self.file.take().filter(|_| !self.options.force_sync) {
             open.file.sync()?;
         }
@@ -364,7 +364,7 @@ impl<D: Disk> TxnLog<D> {
         self.parts.push(len);
         for end in std::mem::take(&mut self.parts) {
             let new_position = open.position + (end - start) as u64;
-            // Preallocated zeros are written together with the last part.
+            // Newly preallocated zeros go into the same write as the last part of the batch.
             let mut bytes = start..end;
             if end == len && should_preallocate && new_position > open.zeroed {
                 let zeroed = new_position.next_multiple_of(step);
@@ -391,8 +391,8 @@ impl<D: Disk> TxnLog<D> {
         Ok(took)
     }
 
-    /// Gives the prepared file its final name. One directory sync makes both that name and the new
-    /// entry in `seams` durable, before any record of the file is acknowledged.
+    /// Renames the preallocated spare file to `log.<zxid>`. One directory sync persists both the
+    /// rename and the log's entry in the file `seams`, before any of its records is acknowledged.
     fn begin_file(&mut self) -> Result<Open<D::File>, DiskError> {
         let open = match self.spare.take() {
             Some(open) => open,

@@ -19,11 +19,11 @@ use crate::tail::{self, StrandedRecords};
 pub struct LostTail {
     /// Path of the newest log, or of the log directory if there is no log.
     pub file: String,
-    /// Where its records end.
+    /// The byte offset in `file` at which the readable records end.
     pub offset: u64,
     /// A description of the bytes at `offset`.
     pub found: String,
-    /// The last transaction that is left.
+    /// The zxid of the last readable transaction.
     pub last: Zxid,
     /// The last transaction that is known to have been written.
     pub to: Zxid,
@@ -48,12 +48,12 @@ impl fmt::Display for LostTail {
     }
 }
 
-/// The facts from which a lost tail is detected after a replay.
+/// The state after a replay, used to detect transactions missing from the end of the log.
 pub(crate) struct EndOfHistory<'a, D: Disk> {
     pub disk: &'a D,
     pub options: &'a LoadOptions,
     pub reader: LogReader<D>,
-    /// The watermark, unless another program has used the directory since it was written.
+    /// The durable watermark. `None` if it is missing, damaged, or outdated by another program.
     pub watermark: Option<Watermark>,
     /// currentEpoch.
     pub epoch: u32,
@@ -62,8 +62,8 @@ pub(crate) struct EndOfHistory<'a, D: Disk> {
 }
 
 impl<D: Disk> EndOfHistory<'_, D> {
-    /// Makes the end of the log durable, and handles a loss according to [`OnLostTail`]. Returns
-    /// the last lost zxid if the loss is to be reported.
+    /// Makes the end of the log durable, and handles lost transactions according to [`OnLostTail`].
+    /// Returns the highest lost zxid, but only under [`OnLostTail::Report`].
     pub fn recover(&self, warnings: &mut Vec<String>) -> Result<Option<Zxid>, StorageError> {
         let stranded = self.find_stranded()?;
         let lost = self.lost_to(stranded.as_ref());
@@ -89,7 +89,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
         tail::find_stranded(file, *end, self.last, self.options.record_limit)
     }
 
-    /// Returns the last zxid that is known to have been written, if the history ends before it.
+    /// Returns the highest zxid that was written but is now missing, or `None` if no loss is known.
     fn lost_to(&self, stranded: Option<&StrandedRecords>) -> Option<Zxid> {
         // An empty server may have zxid -1, which must not make a watermark of 0 look like a loss.
         let last = self.last.max(Zxid::ZERO);
@@ -100,9 +100,9 @@ impl<D: Disk> EndOfHistory<'_, D> {
         acknowledged.max(stranded.map(|stranded| stranded.last))
     }
 
-    /// Whether `stranded` can be the rest of an unacknowledged batch that a power loss tore. That
-    /// requires a valid watermark, and records that end within the length of one batch. The caller
-    /// must check that the watermark is not above the last readable transaction.
+    /// Whether the `stranded` records may belong to an unacknowledged batch that a power loss
+    /// interrupted. True if the watermark is valid and they end within one batch length of the
+    /// damage. The caller must check that the watermark is not above the last readable transaction.
     fn is_torn(&self, stranded: &StrandedRecords) -> bool {
         let batch = (BATCH_LIMIT + self.options.record_limit + RECORD_OVERHEAD) as u64;
         let end = self.reader.newest_end().map_or(0, |(_, end)| *end);
@@ -212,8 +212,8 @@ impl<D: Disk> EndOfHistory<'_, D> {
         }
     }
 
-    /// Makes the end of the newest log durable. It removes a torn record, which would stop a later
-    /// reader, and with `torn` also the intact records that remain of a torn batch.
+    /// Makes the end of the newest log durable, and removes a partly written record, which would
+    /// stop a later reader. If `torn` is true, also removes the rest of the partly written batch.
     fn make_durable(&self, torn: bool) -> Result<(), StorageError> {
         let Some((name, end)) = self.reader.newest_end() else { return Ok(()) };
         let torn_record = self

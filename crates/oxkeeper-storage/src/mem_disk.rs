@@ -93,7 +93,7 @@ impl MemDisk {
         directory.durable.insert(name.to_owned(), inode);
     }
 
-    /// Returns the visible contents of a file.
+    /// Returns the contents of a file, including unsynced writes, or `None` if it does not exist.
     pub fn bytes(&self, dir: Dir, name: &str) -> Option<Vec<u8>> {
         let mut inner = self.lock();
         let inode = *inner.directory(dir).visible.get(name)?;
@@ -114,7 +114,7 @@ impl MemDisk {
         if powered { Ok(()) } else { Err(no_power(op, self.path(dir, name))) }
     }
 
-    /// Removes the name `from` of the file `name` and adds the name `to`, in one atomic change.
+    /// Looks up the file `name`, then atomically unlinks it as `from` and links it as `to`.
     fn relink(
         &self,
         op: &'static str,
@@ -268,8 +268,8 @@ impl MemFile {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 
-    /// Pads a direct write to whole blocks. Returns their offset and bytes, or `None` if not
-    /// direct.
+    /// Pads a write to whole blocks, and returns the aligned offset and the padded bytes. Returns
+    /// `None` if this file does not imitate `O_DIRECT`.
     fn in_blocks(&self, bytes: &[u8], offset: u64) -> Result<Option<(u64, Vec<u8>)>, DiskError> {
         let inner = self.lock("write")?;
         if !inner.blocks || !self.created {

@@ -12,14 +12,14 @@ use crate::pinned_logs::BACKUP_HOLD;
 
 /// Name prefix of unfinished files. Both Oxkeeper and Apache ZooKeeper ignore them when loading.
 pub const TEMPORARY: &str = "tmp-";
-/// Name prefix of an unfinished snapshot of a state that came from the leader.
+/// Name prefix of a snapshot from the leader that is still being written.
 pub const TEMPORARY_INSTALL: &str = "tmp-adopted-";
 /// Name prefix of the files that save the truncated end of a damaged log. They are never loaded.
 pub const DAMAGED: &str = "damaged.";
 /// Name prefix of the files of a history that was [set aside](crate::set_aside).
 pub const SET_ASIDE: &str = "set-aside.";
 
-/// Whether Apache ZooKeeper could have this file too, unlike Oxkeeper's temporary and extra files.
+/// Returns false for Oxkeeper's temporary and extra files, which Apache ZooKeeper does not have.
 pub fn is_common(name: &str) -> bool {
     !name.starts_with(TEMPORARY)
         && !name.starts_with(SET_ASIDE)

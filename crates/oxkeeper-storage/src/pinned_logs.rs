@@ -14,7 +14,7 @@ use oxkeeper_proto::Zxid;
 use crate::disk::{Dir, Disk, DiskError, ignore_missing};
 use crate::text_file::{self, Content};
 
-/// Name of the file, next to the logs.
+/// Name of the file that stores [`PinnedLogs`], in the log directory.
 pub const BACKUP_HOLD: &str = "backup-hold";
 const TITLE: &str = "oxkeeper backup-hold 1";
 
@@ -23,7 +23,7 @@ const TITLE: &str = "oxkeeper backup-hold 1";
 pub struct PinnedLogs {
     /// This transaction and all later ones are kept.
     pub from: Zxid,
-    /// The pin is ignored once the logs that are kept only for the backup exceed this many bytes.
+    /// Maximum bytes of logs kept only for the backup. Above this size, a purge ignores `from`.
     pub limit: u64,
 }
 
@@ -39,7 +39,8 @@ impl PinnedLogs {
         Ok(from.zip(limit).map(|(from, limit)| PinnedLogs { from: Zxid(from), limit }))
     }
 
-    /// Writes the file without a directory sync. A crash may restore the old one, which pins more.
+    /// Writes `backup-hold` without a directory sync. A crash may restore the previous version,
+    /// which only keeps more logs.
     pub fn write<D: Disk>(&self, disk: &D) -> Result<(), DiskError> {
         let lines = [format!("from {:x}", self.from), format!("limit {}", self.limit)];
         text_file::write(disk, Dir::Logs, BACKUP_HOLD, TITLE, &lines)

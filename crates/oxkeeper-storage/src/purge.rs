@@ -25,9 +25,9 @@ pub struct Purged {
     pub logs: Vec<String>,
 }
 
-/// Keeps the newest `retain` valid snapshots (at least 3) and all that is needed to start from the
-/// oldest of them; removes the rest. Removes nothing if there is no valid snapshot. Logs that a
-/// backup has not uploaded yet stay, within the limit of its [`PinnedLogs`].
+/// Removes old snapshots and logs. Keeps the newest `retain` valid snapshots (at least 3), and the
+/// logs needed to start from any of them. Removes nothing if there is no valid snapshot. Also keeps
+/// the logs that a backup has not uploaded yet, up to [`PinnedLogs::limit`].
 ///
 /// Takes no lock, so neither a TRUNC nor the installation of a snapshot may run meanwhile. A server
 /// uses a [`Purger`] instead.
@@ -64,7 +64,7 @@ fn purge_if<D: Disk>(
 struct Plan {
     snapshots: VecDeque<String>,
     logs: VecDeque<String>,
-    /// The backup's pin at the time when `logs` was chosen.
+    /// The logs that a backup still needed when this plan was made.
     pin: Option<PinnedLogs>,
 }
 
@@ -87,7 +87,7 @@ impl Plan {
         let Some(oldest) = oldest.filter(|_| has_intact) else { return Ok(Plan::default()) };
         let older = snapshots.into_iter().filter(|(zxid, _)| *zxid < oldest).rev();
         let logs = log_files(disk)?;
-        // The last log that begins at or below the oldest snapshot has the records after it.
+        // Replay from snapshot `oldest` starts in the last log that begins at or below its zxid.
         let needed = first_needed(&logs, oldest);
         let pin = PinnedLogs::read(disk)?;
         let pinned = count_pinned(disk, pin, &logs[..(needed + 1).min(logs.len())])?;
@@ -117,8 +117,8 @@ impl Plan {
         max_bytes: u64,
         purged: &mut Purged,
     ) -> Result<(), StorageError> {
-        // Snapshots go first: an old snapshot must not outlive the records after it. That includes
-        // one that an interrupted purge has removed without a sync.
+        // A snapshot must not outlive the logs that it needs, so persist all snapshot removals
+        // before removing a log. An interrupted purge may have left such a removal unsynced.
         if self.snapshots.is_empty() && !self.logs.is_empty() && purged.logs.is_empty() {
             disk.sync_dir(Dir::Snapshots)?;
         }
@@ -139,8 +139,8 @@ impl Plan {
                 break;
             }
         }
-        // Sync even after an error. A snapshot installation may follow, and a power loss must not
-        // bring back a file that the installation did not see.
+        // Sync even after an error. Otherwise a power loss could bring a removed file back after a
+        // snapshot installation, which only cleans up the files that it sees.
         if files > 0 {
             disk.sync_dir(dir)?;
         }
@@ -153,7 +153,7 @@ fn first_needed(logs: &[(Zxid, String)], zxid: Zxid) -> usize {
     logs.iter().take_while(|(first, _)| *first <= zxid).count().saturating_sub(1)
 }
 
-/// The number of logs that a backup still needs before the last one of `logs`.
+/// Counts the `logs` that a backup needs, excluding the newest. Returns 0 above the pin's limit.
 fn count_pinned<D: Disk>(
     disk: &D,
     pin: Option<PinnedLogs>,

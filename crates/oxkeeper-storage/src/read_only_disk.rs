@@ -30,14 +30,14 @@ type Names = HashMap<(Dir, String), Option<String>>;
 
 /// A file of a [`ReadOnlyDisk`].
 pub struct ReadOnlyFile {
-    /// `None` for a file that was created through this disk, which is always empty.
+    /// The real file. `None` for a file from [`Disk::create`], which always reads as empty.
     file: Option<RealFile>,
     path: String,
     listener: Option<ReadListener>,
 }
 
 impl ReadOnlyDisk {
-    /// Opens existing directories: the configured ones, without `version-2`.
+    /// Opens the existing `dataDir` and `dataLogDir`. Pass the paths without `version-2`.
     pub fn open(data_dir: &Path, log_dir: &Path) -> Result<Self, StorageError> {
         let disk = RealDisk::open_unlocked(data_dir, log_dir)?;
         Ok(ReadOnlyDisk { disk, names: Arc::default(), logs: None, listener: None })

@@ -69,7 +69,7 @@ impl RealDisk {
         Self::with_locks(data_dir, log_dir, false)
     }
 
-    /// Uses exactly these directories, without `version-2`, checks or locks.
+    /// Uses the given paths as they are. Does not append `version-2`, check them or lock them.
     pub(crate) fn at(snapshots: &Path, logs: &Path, syncs_directories: bool) -> Self {
         RealDisk(Arc::new(Directories {
             snapshots: snapshots.to_owned(),
@@ -135,22 +135,22 @@ impl RealDisk {
         Ok(())
     }
 
-    /// Replaces a file that this user may only read by a copy that it may write. The copy is
-    /// durable before it gets the name, so a crash leaves the same bytes under that name.
+    /// Replaces a file that this user may only read with a writable copy. The copy is synced before
+    /// it is renamed to `name`, so a crash cannot change the file's contents.
     fn take_over(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
         let original = self.open(dir, name)?;
         let found = original.file.metadata().map_err(original.failed("inspect"))?;
-        // A start removes the temporary files that a crash has left.
+        // The prefix makes startup remove this copy if a crash leaves it behind.
         let temporary = format!("{TEMPORARY}copy-{name}");
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
         let copy = self.open_with("create", dir, &temporary, &options)?;
         let mut mode = (found.mode() & 0o666) | 0o600;
         if fchown(&copy.file, None, Some(found.gid())).is_err() {
-            // The copy has a different group, which gets no more rights than other users had.
+            // The copy has a different group. Limit that group to the permissions of "others".
             mode &= 0o606 | ((mode & 0o006) << 3);
         }
-        // Some file systems have no modes.
+        // Ignore a failure, because some file systems have no permission bits.
         let _ = copy.file.set_permissions(Permissions::from_mode(mode));
         copy_bytes(&original, &copy, 0..found.len())
             .and_then(|()| self.rename(dir, &temporary, name))
@@ -209,7 +209,7 @@ fn prepare(directory: &Path, autocreate: bool) -> Result<(), StorageError> {
     check_directory(directory)
 }
 
-/// Creates `directory` and its missing parents, each one's name synced into its parent.
+/// Creates `directory` and its missing parents, and syncs the parent of each new directory.
 fn create_durably(directory: &Path) -> Result<(), StorageError> {
     if directory.as_os_str().is_empty() || directory.is_dir() {
         return Ok(());
@@ -300,8 +300,8 @@ impl Disk for RealDisk {
         if self.0.syncs_directories {
             return Ok(());
         }
-        // Syncing the file under its new name is the only way left to make that name durable. The
-        // errors that mean "not supported" are the same as for a directory.
+        // This volume cannot sync directories, so the only way to persist the rename is to sync the
+        // file. An unsupported file sync gives the same errors as an unsupported directory sync.
         match volume::sync_if_supported(&target) {
             // Another thread has already renamed or removed the file.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -323,14 +323,14 @@ impl Disk for RealDisk {
 
     fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
         let directory = self.directory(dir);
-        // If `from` is a symbolic link, the file that it points to is the one to keep.
+        // Resolve symbolic links, so that the hard link preserves the data itself.
         let source = directory.join(from).canonicalize();
         match source.and_then(|source| fs::hard_link(source, directory.join(to))) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 Err(DiskError::new("link", self.path(dir, to), error))
             }
-            // File systems without hard links refuse with many different codes.
+            // Copy after any other error: no single code means "hard links are unsupported".
             Err(_) => copy_file(self, dir, from, to),
         }
     }
@@ -349,7 +349,7 @@ impl Disk for RealDisk {
     }
 }
 
-/// Returns false if the file system cannot sync a directory.
+/// Syncs `directory`. Returns false if the file system does not support that.
 fn sync_directory(directory: &Path) -> Result<bool, DiskError> {
     volume::sync_if_supported(directory)
         .map_err(|error| DiskError::new("sync directory", directory.display().to_string(), error))

@@ -1,8 +1,8 @@
 //! Applies the log on top of a snapshot, and checks it for missing transactions.
 //!
-//! If the [continuity rule](crate::continuity) leaves a change of epoch unproven, the replay checks
-//! the digest that the leader put into the record. If that decides nothing either, the record is
-//! accepted as in Apache ZooKeeper, and the change of epoch is remembered as unproven.
+//! The [continuity rule](crate::continuity) cannot always rule out a gap at a change of epoch. The
+//! replay then checks the tree digest in the new epoch's first record. If the digest is also
+//! inconclusive, the record is accepted as in Apache ZooKeeper, and the possible gap is recorded.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -22,20 +22,20 @@ use crate::tail;
 
 /// Number of transactions whose znodes the database may prefetch together.
 const PREFETCH_COUNT: usize = 64;
-/// Maximum number of transactions that are applied after the bound; see [`Until::overshot`].
+/// Maximum number of transactions applied after the target zxid; see [`Until::overshot`].
 const PROOF_TRANSACTIONS: u8 = 2;
 
-/// The bound of [`load_until`](crate::load::load_until), and what the replay found beyond it.
+/// The target zxid of [`load_until`](crate::load::load_until), and what the replay found after it.
 #[derive(Debug)]
 pub struct Until {
     zxid: Zxid,
     /// Whether the database is at exactly `zxid`.
     is_reached: bool,
-    /// The first transaction after the bound.
+    /// The first transaction after the target zxid, or `None` if the replay saw none.
     pub next: Option<TxnHeader>,
-    /// The number of transactions after the bound that were applied. If the bound lies between two
-    /// epochs, the replay enters the new one, whose digests can reveal a missing end of the old
-    /// one. The database is then past the bound, and the caller must load it again.
+    /// The number of transactions applied after the target zxid. If the target lies between two
+    /// epochs, the replay continues into the new epoch, whose digests can reveal that the end of
+    /// the old epoch is missing. If this is not 0, the caller must load the database again.
     pub overshot: u8,
 }
 
@@ -45,7 +45,7 @@ impl Until {
         Until { zxid, is_reached: false, next: None, overshot: 0 }
     }
 
-    /// Notes the next transaction, and returns whether the replay ends without applying it.
+    /// Records `header` as the next transaction. Returns true if the replay must stop before it.
     fn stops_at(&mut self, header: TxnHeader) -> bool {
         if header.zxid <= self.zxid.0 {
             self.is_reached = header.zxid == self.zxid.0;
@@ -75,18 +75,18 @@ pub(crate) struct Replay<'a> {
     snapshots: Vec<Zxid>,
     /// Last zxid of the history so far.
     pub last: Zxid,
-    /// Whether the replay has stopped at its bound, before the end of the log.
+    /// Whether the replay has stopped at its target zxid, before the end of the log.
     pub stopped: bool,
     /// Number of transactions applied.
     pub replayed: u64,
     /// The log is proven to be complete from this zxid to `last`.
     pub contiguous_from: Zxid,
-    /// The first unproven change of epoch.
+    /// The first change of epoch at which a gap could not be ruled out.
     pub unproven: Option<Unproven>,
-    /// Whether the last digest that could be compared was equal. An empty tree counts as equal.
+    /// Whether the last compared digest matched the tree. Initially true if the tree began empty.
     digests_agree: bool,
-    /// The error to return if the next digest differs. It is set at an unproven change of epoch
-    /// whose first record has no digest to compare.
+    /// The error to return if the next digest does not match the tree. Set when a gap before a new
+    /// epoch is possible, and the epoch's first record has no digest to compare.
     suspected_hole: Option<StorageError>,
     /// The most recent batches. Their first `recent_skipped` records precede a possible gap.
     recent: VecDeque<Batch>,
@@ -95,7 +95,7 @@ pub(crate) struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    /// Starts after the snapshot with zxid `last`. `snapshots` are the newer, skipped ones.
+    /// Starts after the snapshot at `last`. `snapshots` has the zxids of newer, skipped snapshots.
     pub fn new(
         options: &'a LoadOptions,
         previous_zxids: PreviousZxids,
@@ -210,15 +210,16 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Examines an unproven change of epoch, after its first `record` has been applied. Returns
-    /// whether the record's digest proves continuity, and fails if there is evidence of a gap.
+    /// Checks for a gap before `record`, which begins an epoch and has just been applied. Returns
+    /// true if its digest rules out a gap, and false if undecided. Fails on evidence of a gap.
     fn prove_epoch_change<D: Disk>(
         &mut self,
         disk: &D,
         record: &LogRecord<'_>,
         digest: DigestCheck,
     ) -> Result<bool, StorageError> {
-        // Digests do not cover sessions, so an equal one is no proof across a skipped snapshot.
+        // A matching digest rules out a gap, unless a skipped snapshot lies between the two
+        // records. That snapshot may hold session changes, which digests do not cover.
         if digest == DigestCheck::Equal && !self.had_snapshot_before(record.zxid) {
             return Ok(true);
         }
@@ -243,8 +244,8 @@ impl<'a> Replay<'a> {
         Ok(false)
     }
 
-    /// Whether a skipped snapshot lies between `last` and `next`. It either holds a transaction
-    /// that the log lacks, or came from a leader whose history differed from this log.
+    /// Whether a skipped snapshot lies between `self.last` and `next`. Such a snapshot holds a
+    /// transaction that the log lacks, or came from a leader whose history differed from this log.
     fn had_snapshot_before(&self, next: Zxid) -> bool {
         self.snapshots.iter().any(|zxid| self.last < *zxid && *zxid < next)
     }

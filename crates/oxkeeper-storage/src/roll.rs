@@ -5,7 +5,7 @@
 pub enum Roll {
     /// Continue with the current file.
     No,
-    /// Begin a new file, no snapshot.
+    /// Begin a new log file without taking a snapshot.
     Log,
     /// Begin a new file and take a snapshot, if none is being taken.
     LogAndSnapshot,

@@ -1,5 +1,5 @@
-//! History that a TRUNC or a SNAP replaces is set aside, because it may hold the last copy of
-//! committed writes. Source: `docs/spec/storage-formats.md` 10.9.
+//! Preserves ("sets aside") the logs and snapshots that a TRUNC or SNAP replaces, because they may
+//! hold the last copy of committed writes. Source: `docs/spec/storage-formats.md` 10.9.
 //!
 //! ```text
 //! set-aside.<n>.note             why and when; the entry exists once this file does
@@ -8,8 +8,8 @@
 //! set-aside.<n>.incomplete       the note, while the entry is being made or removed
 //! ```
 //!
-//! The files are hard links, so an entry needs no free space, and it is complete and durable before
-//! the first file of the history is changed. No server, purge or tool takes these names for logs or
+//! The files are hard links, so an entry needs no free space. An entry is complete and durable
+//! before any live file is changed. No server, purge or tool mistakes these files for logs or
 //! snapshots. [`extract`] turns an entry into a data directory.
 
 mod evidence;
@@ -34,16 +34,16 @@ use crate::snapshot_reader::{looks_valid, snapshot_files};
 
 const NOTE: &str = "note";
 const INCOMPLETE: &str = "incomplete";
-/// Maximum number of routine entries from TRUNCs. They share most of their files.
+/// Maximum number of TRUNC entries with no sign of lost writes. They share most of their files.
 const MAX_ROUTINE_TRUNCS: usize = 2;
-/// Maximum number of routine entries from SNAPs. Each holds a whole tree.
+/// Maximum number of SNAP entries with no sign of lost writes. Each holds a whole tree.
 const MAX_ROUTINE_SNAPS: usize = 1;
-/// Of the entries that need attention, this many of the oldest and of the newest are kept.
+/// Pruning keeps the oldest N and the newest N entries that show signs of lost writes.
 const MAX_ATTENTION_AT_EACH_END: usize = 4;
-/// Number of snapshots in a routine entry: the newest, and one in case that is damaged.
+/// Snapshots per entry with no sign of lost writes: the newest, and a fallback in case of damage.
 const ROUTINE_SNAPSHOTS: usize = 2;
 
-/// One history that was set aside.
+/// The logs and snapshots that were preserved before one TRUNC or SNAP.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Entry {
@@ -61,13 +61,13 @@ pub struct Entry {
     pub time_ms: Option<i64>,
     /// The operation that replaced the history; `None` if the note is unreadable.
     pub cause: Option<Cause>,
-    /// The zxid of the leader's snapshot, or the one to which the log was truncated.
+    /// The zxid of the leader's snapshot (SNAP), or the zxid that the log was truncated to (TRUNC).
     pub replaced_by: Zxid,
     /// How this history was related to the one that replaced it.
     pub relation: HistoryRelation,
-    /// Why the new history probably lacks committed writes; `None` for a routine entry.
+    /// Why the new history probably lacks committed writes, or `None` if nothing suggests that.
     pub evidence: Option<Evidence>,
-    /// Identifies the history, so that a repeated attempt does not set it aside twice.
+    /// A checksum of the history, so that a retried TRUNC or SNAP does not create a second entry.
     fingerprint: u32,
 }
 
@@ -77,7 +77,7 @@ impl Entry {
         self.evidence.is_some()
     }
 
-    /// Says in a clause, without a full stop, why the entry is kept.
+    /// Returns why the entry is kept, as a clause without a full stop.
     pub fn reason(&self) -> &'static str {
         self.evidence.map_or("nothing suggests that a committed write was lost", Evidence::explain)
     }
@@ -120,7 +120,7 @@ pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<()
     Ok(sync_both(target)?)
 }
 
-/// The paths of the files that an entry's note lists and that are not there.
+/// Returns the paths of the files that entry `number` should have but lacks.
 pub fn missing_files<D: Disk>(disk: &D, number: u64) -> Result<Vec<String>, StorageError> {
     let names = Names::read(disk)?;
     let listed = Note::read(disk, &name_of(number, NOTE))?.map(|note| note.files);
@@ -128,7 +128,7 @@ pub fn missing_files<D: Disk>(disk: &D, number: u64) -> Result<Vec<String>, Stor
     Ok(missing.map(|(name, _)| disk.path(dir_of(name), &name_of(number, name))).collect())
 }
 
-/// Removes an entry for good. After a crash it is either whole or not listed.
+/// Permanently removes an entry. After a crash, the entry is either complete or not listed.
 pub fn remove<D: Disk>(disk: &D, number: u64) -> Result<(), StorageError> {
     let (note, incomplete) = (name_of(number, NOTE), name_of(number, INCOMPLETE));
     ignore_missing(disk.rename(Dir::Snapshots, &note, &incomplete))?;
@@ -148,12 +148,13 @@ pub(crate) fn remove_incomplete<D: Disk>(disk: &D) -> Result<(), StorageError> {
     numbers.filter(|number| names.has(*number, INCOMPLETE)).try_for_each(|n| remove(disk, n))
 }
 
-/// Whether an entry may share the bytes of the log `name`, which then must not change in place.
+/// Whether a set-aside entry may hard-link the log `name`. Such a log must not change in place.
 pub(crate) fn shares_log<D: Disk>(disk: &D, name: &str) -> Result<bool, DiskError> {
     Ok(disk.list(Dir::Logs)?.iter().filter_map(|file| parse(file)).any(|(_, file)| file == name))
 }
 
-/// Sets the history aside, durably, unless `replacement` is known to lose nothing of it.
+/// Durably preserves the current logs and snapshots as an entry. Returns `None`, and does nothing,
+/// if `replacement` is known to lose no transaction.
 ///
 /// The caller must not append to any existing log afterwards.
 pub(crate) fn keep<D: Disk>(
@@ -165,9 +166,9 @@ pub(crate) fn keep<D: Disk>(
     let Survey { last, evidence, fingerprint } = survey;
     let entries = list(disk)?;
     let has_it_already = |entry: &&Entry| {
-        // A crash between this function and the replacement makes the leader ask again.
+        // The leader repeats a TRUNC or SNAP if this server crashed just after making the entry.
         let repeated = (entry.last, entry.fingerprint) == (last, fingerprint);
-        // A snapshot follows each TRUNC, and replaces the rest of the same history.
+        // A SNAP follows each TRUNC. The TRUNC's entry already has what that SNAP replaces.
         let truncated = entry.cause == Some(Cause::Trunc) && entry.replaced_by == last;
         (repeated || truncated && cause == Cause::Snap)
             && (entry.needs_attention() || evidence.is_none())
@@ -241,11 +242,11 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
     }
 }
 
-/// Removes the entries beyond the limits. Routine entries and those that need attention are
-/// counted apart, so the former never push out the latter.
+/// Removes the entries that exceed the limits. Entries that show signs of lost writes have their
+/// own limit, so routine entries never displace them.
 fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
-    // The first history that was replaced without ensemble ids to compare is never pruned as
-    // routine, because nothing proves that the new history contains it.
+    // `Unknown` means that no ensemble ids could be compared. The first such entry is exempt from
+    // routine pruning, because nothing proves that the new history contains its writes.
     let first_unknown = entries.iter().find(|entry| entry.relation == HistoryRelation::Unknown);
     let is_routine = |entry: &&Entry| !entry.needs_attention() && Some(*entry) != first_unknown;
     for (cause, kept) in [(Cause::Trunc, MAX_ROUTINE_TRUNCS), (Cause::Snap, MAX_ROUTINE_SNAPS)] {
@@ -295,7 +296,7 @@ fn without_note<D: Disk>(disk: &D, number: u64) -> Result<Option<Entry>, Storage
     }))
 }
 
-/// The files of all entries in both directories, as pairs of entry number and inner name.
+/// The files of all entries. Each `set-aside.<number>.<name>` is stored as `(number, name)`.
 struct Names(BTreeSet<(u64, String)>);
 
 impl Names {

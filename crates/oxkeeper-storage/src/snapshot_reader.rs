@@ -23,7 +23,7 @@ const END: [u8; 5] = [0, 0, 0, 1, b'/'];
 const SEAL: usize = 13;
 const LONG: usize = 8;
 const DIGEST: usize = 20;
-/// Maximum number of bytes examined after the first seal. Old digest sections vary in length.
+/// Maximum number of bytes examined after the body's checksum. Old digest sections vary in length.
 const TAIL_LIMIT: usize = 256;
 
 pub use oxkeeper_proto::snapshot::SnapshotDigest;
@@ -35,9 +35,9 @@ pub struct SnapshotInfo {
     pub name: String,
     /// The zxid in the file name. The snapshot contains every transaction up to it.
     pub zxid: Zxid,
-    /// Digest section, if there is one of a known version.
+    /// The tree digest, or `None` if the snapshot has no digest of a known version.
     pub digest: Option<SnapshotDigest>,
-    /// Last zxid section, if there is one.
+    /// The last zxid applied when writing ended, or `None` if the snapshot does not record it.
     pub last_zxid: Option<Zxid>,
     /// Length of the uncompressed stream.
     pub len: u64,
@@ -228,7 +228,7 @@ impl<R: Read> Stream<'_, R> {
         StorageError::Snapshot { file: self.label.to_owned(), offset: self.offset, problem }
     }
 
-    /// Reads more; the window grows if it is full. False at the end of the stream.
+    /// Reads more bytes into `buf`, growing it if needed. Returns false at the end of the stream.
     fn more(&mut self) -> Result<bool, StorageError> {
         if self.ended {
             return Ok(false);
@@ -263,7 +263,7 @@ impl<R: Read> Stream<'_, R> {
         Ok(&self.buf[self.start..self.end.min(self.start + len)])
     }
 
-    /// Counts `len` bytes of the window as used.
+    /// Consumes `len` buffered bytes, and adds them to the checksum.
     fn advance(&mut self, len: usize) {
         self.adler.write(&self.buf[self.start..self.start + len]);
         self.start += len;
@@ -301,7 +301,7 @@ impl<R: Read> Stream<'_, R> {
         }
     }
 
-    /// Reads a seal and verifies its checksum against all preceding bytes.
+    /// Reads the checksum and "/" that end a section. The checksum must match all preceding bytes.
     fn seal(&mut self) -> Result<(), StorageError> {
         let computed = self.adler.finish();
         let window = self.window(SEAL)?;
@@ -316,7 +316,8 @@ impl<R: Read> Stream<'_, R> {
         Ok(())
     }
 
-    /// Reads the body's seal and the optional sections, which only their total length identifies.
+    /// Verifies the body's checksum, and reads the optional sections. They have no tags, so the
+    /// remaining length decides which sections are present.
     fn sections(mut self) -> Result<SnapshotInfo, StorageError> {
         self.seal()?;
         let len = self.window(TAIL_LIMIT)?.len();

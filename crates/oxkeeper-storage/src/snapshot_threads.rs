@@ -17,7 +17,7 @@ use crate::snapshot_writer::SnapshotWriter;
 /// Maximum number of chunks that wait for the other thread.
 const MAX_WAITING: usize = 2;
 
-/// Like [`read_stream`], but decodes on other threads while this one produces `chunks`.
+/// Like [`read_stream`], but decodes on other threads while the calling thread produces `chunks`.
 pub fn read_chunks(
     chunks: impl Iterator<Item = Vec<u8>>,
     label: &str,
@@ -35,7 +35,7 @@ pub fn read_chunks(
     })
 }
 
-/// Writes `chunks` to the body of a snapshot on another thread, while this one produces them.
+/// Writes `chunks` to a snapshot's body on another thread, while the calling thread produces them.
 pub fn write_chunks<D: Disk>(
     chunks: impl Iterator<Item = Vec<u8>>,
     writer: &mut SnapshotWriter<D>,
@@ -43,7 +43,7 @@ pub fn write_chunks<D: Disk>(
     consume(chunks, |received| received.into_iter().try_for_each(|chunk| writer.write(&chunk)))
 }
 
-/// Passes `chunks` to `consumer` on another thread, until either of them ends.
+/// Runs `consumer` on another thread, and sends it `chunks` until they run out or it returns.
 fn consume<T: Send>(
     mut chunks: impl Iterator<Item = Vec<u8>>,
     consumer: impl FnOnce(Receiver<Vec<u8>>) -> T + Send,
@@ -51,7 +51,7 @@ fn consume<T: Send>(
     let (sender, received) = sync_channel(MAX_WAITING);
     std::thread::scope(|threads| {
         let consumer = threads.spawn(|| consumer(received));
-        // A consumer that has ended early returns the reason.
+        // A send fails only if the consumer has ended early. `join` then returns the reason.
         let _ = chunks.try_for_each(|chunk| sender.send(chunk));
         drop(sender);
         consumer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))

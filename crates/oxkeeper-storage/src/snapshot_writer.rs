@@ -14,14 +14,14 @@ use crate::snapshot_reader::SnapshotDigest;
 pub const HEADER: [u8; 16] = *b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff";
 /// Output is buffered until it has this many bytes.
 const WRITE_SIZE: usize = 256 << 10;
-/// Bytes written between two syncs. Without direct writes, the kernel would otherwise flush the
-/// whole snapshot at the end, and delay the syncs of the log.
+/// Bytes written between two syncs. Where direct writes are unavailable, a single final sync would
+/// flush the whole snapshot at once, and delay the syncs of the log.
 const SYNC_EVERY: u64 = 8 << 20;
 
 /// The optional sections after the znodes (`docs/spec/storage-formats.md` 6.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sections {
-    /// With `digest.enabled`: the digest, and the zxid after which the tree had it.
+    /// The tree digest and the zxid at which it was computed. Set only with `digest.enabled`.
     pub digest: Option<SnapshotDigest>,
     /// With `serializeLastProcessedZxid.enabled`: the last zxid applied when writing ended. Apache
     /// ZooKeeper can read this section only if the file also has a digest.
@@ -83,7 +83,7 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(writer)
     }
 
-    /// Adds bytes of the body (`oxkeeper_proto::snapshot`), in any pieces.
+    /// Appends bytes of the body (`oxkeeper_proto::snapshot`). The body may be split anywhere.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         self.adler.write(bytes);
         self.compressor.push(bytes);
@@ -180,8 +180,8 @@ impl<D: Disk> std::fmt::Debug for CompleteSnapshot<D> {
 }
 
 impl<D: Disk> CompleteSnapshot<D> {
-    /// Gives the snapshot its final name, and returns that name. Every transaction that it may
-    /// contain, even one after its zxid, must be in the log by now.
+    /// Gives the snapshot its final name, and returns that name. The log must already hold every
+    /// transaction that the snapshot may contain, including transactions after the snapshot's zxid.
     pub fn publish(mut self) -> Result<String, StorageError> {
         self.0.publish().map_err(StorageError::SnapshotWrite)
     }
@@ -209,7 +209,7 @@ impl<D: Disk> CompleteSnapshot<D> {
 
 impl<D: Disk> Drop for SnapshotWriter<D> {
     fn drop(&mut self) {
-        // Best effort: a leftover is removed at the next start, and nobody reads it.
+        // Ignore a failure: the temporary file is never loaded, and the next startup removes it.
         if self.file.take().is_some() {
             let _ = self.disk.remove(Dir::Snapshots, &self.temporary);
         }

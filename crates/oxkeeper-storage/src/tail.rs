@@ -16,10 +16,10 @@ const TXN_HEADER: usize = 32;
 /// Maximum number of leading zero bytes in a record: the upper half of its 8-byte checksum field,
 /// and three bytes of the Adler-32 in the lower half.
 const ZEROS: usize = 7;
-/// The search gives up after checksumming this many bytes of false candidates. Only data that was
-/// crafted to look like records comes near the limit.
+/// The search gives up after checksumming this many bytes that turn out not to be records. Only
+/// data that was crafted to look like records comes near the limit.
 const CHECKSUM_BUDGET: usize = 256 << 20;
-/// A candidate that is more epochs than this ahead of the last record is not believed.
+/// The search ignores a record that is more than this many epochs ahead of the last readable one.
 const NEAR_EPOCHS: u32 = 1 << 16;
 /// Size of one read, in bytes.
 const CHUNK: usize = 1 << 20;
@@ -37,8 +37,9 @@ pub struct StrandedRecords {
     pub end: u64,
 }
 
-/// Searches a log for intact records with zxids above `last`, starting at `end`, where its records
-/// appear to end. `limit` is the maximum payload length. It makes one pass and skips zeros quickly.
+/// Searches a log for intact records with zxids above `last`. The search starts at `end`, the
+/// offset where the log appears to end. It makes one pass and skips zeros quickly. `limit` is the
+/// maximum payload length.
 pub fn find_stranded<F: DiskFile>(
     file: F,
     end: u64,
@@ -92,7 +93,8 @@ fn next_intact<F: DiskFile>(
     }
 }
 
-/// Returns how many bytes can be skipped, and the payload length if a record may start there.
+/// Finds the next possible record in `bytes`. Returns the number of bytes to skip, and the record's
+/// payload length, or `None` if no record was found.
 fn next_candidate(bytes: &[u8], limit: usize) -> (usize, Option<usize>) {
     let mut at = 0;
     while at + RECORD_OVERHEAD + TXN_HEADER <= bytes.len() {

@@ -3,7 +3,7 @@
 use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small, replace_file};
 use crate::names::TEMPORARY;
 
-/// A file above this many bytes counts as damaged. A typical line has about 30.
+/// A file above this many bytes counts as damaged. A typical line has about 30 bytes.
 const LIMIT: usize = 4 << 20;
 const CHECKSUM: &str = "crc32 ";
 

@@ -51,7 +51,7 @@ pub(crate) fn truncate<D: Disk>(
     let cause = Cause::Trunc;
     set_aside::keep(disk, &Replacement { cause, zxid, snapshot: None, relation, record_limit })?;
 
-    // Lower the watermark first, or a crash would make the truncation look like a lost tail.
+    // Lower the watermark first, or a restart after a crash would report the records as lost.
     let acknowledged = watermark.watermark();
     watermark.set(acknowledged.zxid.min(zxid), acknowledged.epoch)?;
     let mut removed = Vec::new();
@@ -114,7 +114,7 @@ fn truncate_file<D: Disk>(
     }
     let file = disk.open_for_write(Dir::Logs, name)?;
     if set_aside::shares_log(disk, name)? && last_byte(&file, end)?.is_some() {
-        // A set-aside entry keeps the whole file, and the history goes on with a shorter copy.
+        // A set-aside entry hard-links this log and needs all of it, so swap in a truncated copy.
         let temporary = format!("{TEMPORARY}{name}");
         copy_bytes(&file, &disk.create(Dir::Logs, &temporary)?, 0..end)?;
         disk.rename(Dir::Logs, &temporary, name)?;

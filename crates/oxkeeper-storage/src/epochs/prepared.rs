@@ -2,9 +2,9 @@
 //!
 //! Saving an epoch takes two fsyncs: one of the new file, and one of the directory after the
 //! rename. The next epoch is almost always the present one plus one, so its files are written and
-//! synced in advance, as `tmp-acceptedEpoch.<epoch>` and `tmp-currentEpoch.<epoch>`. A file gets
-//! such a name only when its content is durable, and never changes afterwards. No server takes it
-//! for an epoch file, and a start removes it. Source: `docs/spec/storage-formats.md` 10.1.
+//! synced in advance, as `tmp-acceptedEpoch.<epoch>` and `tmp-currentEpoch.<epoch>`. A prepared
+//! file gets that name only once its content is durable, and never changes afterwards. No server
+//! reads it as an epoch file, and startup removes it. Source: `docs/spec/storage-formats.md` 10.1.
 
 use oxkeeper_proto::Epoch;
 
@@ -33,7 +33,8 @@ pub(super) fn install<D: Disk>(disk: &D, name: &str, epoch: Epoch) -> Result<boo
     }
 }
 
-/// Prepares the files of the next epoch, in parallel with the log thread. A directory has only one.
+/// Writes the next epoch's files in advance, in parallel with the log thread. A directory must have
+/// only one preparer.
 #[derive(Debug)]
 pub struct EpochPreparer<D: Disk> {
     files: EpochFiles<D>,
@@ -47,8 +48,8 @@ impl<D: Disk> EpochPreparer<D> {
         EpochPreparer { files: EpochFiles::new(disk), prepared: None }
     }
 
-    /// Writes the files of the next epoch unless they exist. Call it about once a second. It does
-    /// nothing without epoch files, or while the server is between two epochs.
+    /// Writes the files of the next epoch unless they exist. Call this about once a second. Does
+    /// nothing if acceptedEpoch and currentEpoch are missing or differ.
     ///
     /// # Errors
     ///
@@ -58,10 +59,10 @@ impl<D: Disk> EpochPreparer<D> {
         let earlier = self.prepared.replace(next).filter(|earlier| *earlier != next);
         for name in [ACCEPTED, CURRENT] {
             if let Some(earlier) = earlier {
-                // This file remains if its epoch was skipped. If removal fails, startup removes it.
+                // If epoch `earlier` was skipped, its file is left. Startup retries the removal.
                 let _ = self.files.disk.remove(Dir::Snapshots, &prepared_name(name, earlier));
             }
-            // The log thread removes temporary files when it loads the history again.
+            // The temporary file may vanish: the log thread removes it when reloading the history.
             ignore_missing(self.write(&prepared_name(name, next), next))?;
         }
         Ok(())
@@ -78,8 +79,8 @@ impl<D: Disk> EpochPreparer<D> {
         if !disk.open(Dir::Snapshots, name).is_err_and(|error| error.is_not_found()) {
             return Ok(());
         }
-        // If descriptors or permissions are lacking, nothing was written. That is no error, because
-        // an election also works without the prepared file.
+        // Ignore a failure to create the file, such as a lack of descriptors or permissions.
+        // Nothing was written, and an election also works without the prepared file.
         let Ok(file) = disk.create(Dir::Snapshots, UNSYNCED) else { return Ok(()) };
         file.write_at(&text(epoch), 0)?;
         file.sync()?;

@@ -36,7 +36,7 @@ pub(super) struct Faults {
     write: Option<u64>,
     sync: Option<u64>,
     read: Option<u64>,
-    /// Counts down the changes until the power fails. At 0 it has failed.
+    /// The number of disk changes until the power fails. `Some(0)` means that it has failed.
     crash_point: Option<u64>,
     full: bool,
     pub lie: Option<Lie>,
@@ -110,7 +110,7 @@ impl Inner {
         }
     }
 
-    /// Performs the write at a wrong position if that fault is due, and returns whether it was.
+    /// If a misdirected write is due, writes `bytes` to a wrong position and returns true.
     pub(super) fn misdirected(
         &mut self,
         path: &str,
@@ -219,13 +219,14 @@ impl MemDisk {
         inode.durable[offset] ^= mask;
     }
 
-    /// Sets whether the disk is full. If so, creations fail, and writes fail after half their
-    /// bytes.
+    /// Sets whether the disk is full. On a full disk, creating a file fails, and each write fails
+    /// after half of its bytes.
     pub fn set_full(&self, full: bool) {
         self.lock().faults.full = full;
     }
 
-    /// Makes syncs report success falsely. `None` ends that, and makes all synced changes durable.
+    /// Makes syncs only pretend to persist the files that `lie` selects. `None` restores real
+    /// syncs, and persists the changes that earlier syncs skipped.
     pub fn set_lie(&self, lie: Option<Lie>) {
         let mut inner = self.lock();
         inner.faults.lie = lie;
@@ -236,9 +237,9 @@ impl MemDisk {
         }
     }
 
-    /// Shifts the `nth` next write of a log or snapshot, including temporary ones, by `sectors` of
-    /// 512 bytes. It lands in the same file if `file` is 0, and otherwise in another log or
-    /// snapshot. Nothing is written at the intended offset, and no file grows.
+    /// Shifts the `nth` next write to a log or snapshot (temporary files included) by `sectors` *
+    /// 512 bytes. The write goes to the intended file if `file` is 0, and otherwise to another log
+    /// or snapshot. Nothing is written at the intended offset, and no file grows.
     pub fn misdirect_write(&self, nth: u64, sectors: i64, file: usize) {
         self.lock().faults.misdirection = Some(Misdirection { nth, sectors, file });
     }
@@ -256,7 +257,7 @@ impl MemDisk {
         }
     }
 
-    /// Returns the value of [`MemDisk::set_lie`].
+    /// Returns which files the disk only pretends to sync; see [`MemDisk::set_lie`].
     pub fn lie(&self) -> Option<Lie> {
         self.lock().faults.lie
     }
@@ -267,7 +268,7 @@ impl MemDisk {
         inner.faults.misdirection.is_some() || inner.faults.tears_sectors
     }
 
-    /// Returns the current names of the intended and the actual targets of misdirected writes.
+    /// Lists the files that misdirected writes have missed or hit, under their current names.
     pub fn misdirected(&self) -> Vec<(Dir, String)> {
         let inner = self.lock();
         let logs = inner.logs.visible.iter().map(|(name, inode)| (Dir::Logs, name, inode));

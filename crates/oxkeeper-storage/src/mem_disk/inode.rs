@@ -74,7 +74,7 @@ impl Directory {
         self.pending.push(change);
     }
 
-    /// Returns a copy in which the visible contents are durable.
+    /// Returns a copy of this directory, as if all its changes had been synced.
     pub fn seen(&self) -> Directory {
         let (visible, durable) = (self.visible.clone(), self.visible.clone());
         Directory { visible, durable, ..Directory::default() }
@@ -87,7 +87,7 @@ impl Directory {
         self.durable.clone_from(&self.visible);
     }
 
-    /// Syncs the directory, but only pretends to for the names that `lies` selects.
+    /// Persists the pending changes. Changes to names that match `lies` only appear to be synced.
     pub fn sync_except(&mut self, lies: impl Fn(&str) -> bool) {
         let lied = |name: &Option<String>| name.as_deref().is_some_and(&lies);
         for change in std::mem::take(&mut self.pending) {
@@ -100,7 +100,7 @@ impl Directory {
         self.reported = self.pending.len();
     }
 
-    /// Makes the changes durable that a sync has falsely reported as durable.
+    /// Persists the changes that `sync_except` only pretended to sync.
     pub fn persist_reported(&mut self) {
         let reported = std::mem::take(&mut self.reported);
         self.pending.drain(..reported).for_each(|change| change.apply(&mut self.durable));
@@ -136,12 +136,13 @@ impl Inode {
         Inode { visible: bytes.to_vec(), durable: bytes.to_vec(), ..Inode::default() }
     }
 
-    /// Returns a copy in which the visible contents are durable.
+    /// Returns a copy of this file, as if all its writes had been synced.
     pub fn seen(&self) -> Inode {
         Inode { unreadable: self.unreadable, ..Inode::durable(&self.visible) }
     }
 
-    /// Simulates a power loss, which tears sectors if `within` is set. `choose(n)` is below `n`.
+    /// Simulates a power loss. If `within` is true, sectors may be left partly written. `choose(n)`
+    /// must return a number below `n`.
     pub fn crash(&mut self, within: bool, choose: &mut dyn FnMut(u64) -> u64) {
         let pending = std::mem::take(&mut self.pending);
         self.reported = 0;
@@ -159,7 +160,7 @@ impl Inode {
         self.persist_reported();
     }
 
-    /// Pretends to sync the pending writes. If the length was set, the sync is real.
+    /// Pretends to sync the pending writes. Really syncs them if a `SetLen` is pending too.
     pub fn sync_falsely(&mut self) {
         if self.pending.iter().any(|change| matches!(change, Change::SetLen(_))) {
             return self.keep_all();
@@ -167,7 +168,7 @@ impl Inode {
         self.reported = self.pending.len();
     }
 
-    /// Makes the changes durable that a sync has falsely reported as durable.
+    /// Persists the first `reported` pending changes, which a sync has already claimed are durable.
     pub fn persist_reported(&mut self) {
         let reported = std::mem::take(&mut self.reported);
         self.pending.drain(..reported).for_each(|change| change.apply(&mut self.durable));
@@ -224,7 +225,7 @@ impl Inode {
         }
     }
 
-    /// Makes random sectors durable. Each includes the effects of earlier writes to that sector.
+    /// Persists random sectors of `pending`. A persisted sector includes all earlier writes to it.
     fn keep_sectors(&mut self, pending: &[Change], torn: bool, choose: &mut dyn FnMut(u64) -> u64) {
         let mut seen = self.durable.clone();
         for change in pending {

@@ -1,9 +1,9 @@
 //! A purge that runs in parallel with the log thread, in small steps.
 //!
-//! Appends, log rolls and periodic snapshots only add files, so they never invalidate the choice of
-//! a purge and never wait for it. A TRUNC or the installation of a leader's snapshot may remove the
-//! snapshots that the purge relies on. The log thread therefore suspends the purge around them, and
-//! the purge chooses its files again afterwards.
+//! Appends, log rolls and periodic snapshots only add files, so they never conflict with a purge or
+//! wait for one. A TRUNC or the installation of a leader's snapshot may remove the snapshots that
+//! the purge relies on. The log thread therefore suspends the purge during these two operations,
+//! and the purge chooses its files again afterwards.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -14,8 +14,8 @@ use crate::error::StorageError;
 /// A step ends once it has removed this many bytes, because freeing blocks occupies the disk.
 const MAX_STEP_BYTES: u64 = 4 << 20;
 
-/// Starts the purges of a running server, and keeps them apart from changes of its history. Clones
-/// share their state.
+/// Starts the purges of a running server, and suspends them while the history is truncated,
+/// replaced or loaded. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct Purger<D> {
     disk: D,
@@ -36,8 +36,8 @@ impl<D: Disk> Purger<D> {
         Purger { disk, suspensions: Arc::default() }
     }
 
-    /// A purge that keeps the same files as [`purge`](super::purge). Nothing is touched before its
-    /// first step.
+    /// Creates a job that keeps the same files as [`purge`](super::purge). No I/O happens until
+    /// [`PurgeJob::step`] is called.
     pub fn job(&self, retain: usize) -> PurgeJob<D> {
         PurgeJob { purger: self.clone(), retain, plan: None, purged: Purged::default() }
     }
@@ -50,7 +50,7 @@ impl<D: Disk> Purger<D> {
         *suspensions = Suspensions { count: suspensions.count + 1, active: true };
     }
 
-    /// Lets purges continue. Do not call it if the change of the history has failed halfway.
+    /// Lets purges continue. Do not call this after a TRUNC or SNAP that has failed halfway.
     pub fn resume(&self) {
         self.lock().active = false;
     }
@@ -74,14 +74,14 @@ pub enum PurgeStep {
 pub struct PurgeJob<D> {
     purger: Purger<D>,
     retain: usize,
-    /// The files to remove, and the state of the suspensions when they were chosen.
+    /// The files to remove, and `Purger::suspensions` at planning time, to detect a stale plan.
     plan: Option<(Plan, Suspensions)>,
     purged: Purged,
 }
 
 impl<D: Disk> PurgeJob<D> {
-    /// Chooses the files to remove, or removes up to `max_files` of them, or does nothing while
-    /// purges are suspended.
+    /// Runs one step, which either chooses the files to remove or removes up to `max_files` of
+    /// them. Does nothing while purges are suspended.
     ///
     /// # Errors
     ///
@@ -103,11 +103,11 @@ impl<D: Disk> PurgeJob<D> {
                 false => PurgeStep::More,
             });
         }
-        // Listing a large directory takes long, and the log thread must not wait for it.
+        // Unlock, so that the log thread does not wait while a large directory is listed.
         drop(suspensions);
         self.plan = match Plan::new(disk, self.retain, |_| true) {
             Ok(plan) => Some((plan, now)),
-            // A change of the history has removed a file that was listed.
+            // A concurrent TRUNC or SNAP may have removed a listed file. The next step plans again.
             Err(_) if *self.purger.lock() != now => None,
             Err(error) => return Err(error),
         };

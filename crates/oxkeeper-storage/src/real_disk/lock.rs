@@ -49,7 +49,7 @@ impl DirectoryLock {
     }
 
     fn acquire(&mut self, directory: &Path) -> io::Result<()> {
-        // Lock the directory too, because a server of another user may be unable to open the file.
+        // Lock the directory too: a server of another user may be unable to open the lock file.
         let of_directory = self.lock_file(File::open(directory)?);
         let path = directory.join(LOCK_FILE);
         let create = || File::options().create(true).truncate(false).write(true).open(&path);
@@ -103,10 +103,10 @@ impl Drop for DirectoryLock {
     }
 }
 
-/// Whether an Oxkeeper server is known to be using `directory`, which is a `version-2`.
+/// Whether an Oxkeeper server is known to be using the `version-2` directory `directory`.
 pub fn is_locked(directory: &Path) -> bool {
     let path = directory.join(LOCK_FILE);
-    // A lock that is granted ends when the file is closed.
+    // If this probe gets the lock, closing the file releases it again.
     let is_held = |file: File| flock(&file, NonBlockingLockShared) == Err(Errno::WOULDBLOCK);
     let connect = |name| UnixDatagram::unbound()?.connect_addr(&name);
     path.is_file()
@@ -122,7 +122,7 @@ fn socket_name(directory: &Path) -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name(format!("oxkeeper-lock-{}-{}", found.dev(), found.ino()))
 }
 
-/// Only Linux has abstract sockets.
+/// Always fails, because only Linux has abstract sockets.
 #[cfg(not(target_os = "linux"))]
 fn socket_name(_directory: &Path) -> io::Result<SocketAddr> {
     Err(ErrorKind::Unsupported.into())

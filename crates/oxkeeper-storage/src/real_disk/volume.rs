@@ -19,7 +19,7 @@ pub enum Limitation {
     NoLocks,
     /// `fsync` of a directory is not supported, as on some SMB and FUSE mounts.
     NoDirectorySync,
-    /// A file cannot have a second name.
+    /// Hard links are not supported.
     NoHardLinks,
 }
 
@@ -64,7 +64,7 @@ pub(super) fn sync_if_supported(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Syncs a directory above `version-2`, which the server may be allowed to write but not to read.
+/// Syncs an ancestor of `version-2`. Skips the sync if the server may not read that directory.
 pub(super) fn sync_parent(directory: &Path) -> io::Result<()> {
     match sync_if_supported(directory) {
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
@@ -72,20 +72,20 @@ pub(super) fn sync_parent(directory: &Path) -> io::Result<()> {
     }
 }
 
-/// Tries each file operation of a server on two small files in `directory`, and removes them.
-/// A server that is running there ignores these files.
+/// Tries every file operation that a server needs on two small test files in `directory`, and then
+/// removes the files. A server that is running there ignores them.
 ///
 /// # Errors
 ///
 /// Returns the first failure that would also stop a server.
 pub fn probe(directory: &Path) -> Result<Vec<Limitation>, DiskError> {
     let disk = RealDisk::at(directory, directory, super::sync_directory(directory)?);
-    // A process id would not be unique among containers.
+    // Use a random name, because a process id is not unique among containers.
     let unique = RandomState::new().hash_one(0);
     let names = [1, 2].map(|number| format!(".oxkeeper-check-{unique:x}-{number}"));
     let found = try_operations(&disk, &names);
     for name in names {
-        // The files are left only after a failure, which is the one to report.
+        // Files remain only if the probe failed. Report that failure, not a cleanup error.
         let _ = fs::remove_file(directory.join(name));
     }
     found

@@ -1,9 +1,9 @@
 //! Decides whether a history that is about to be replaced must be set aside, and whether there is
 //! evidence that the new history lacks committed writes.
 //!
-//! A server does not record which transactions were committed, and under
-//! [`HistoryRelation::Unknown`] equal zxids need not mean equal transactions. So the evidence is
-//! circumstantial. Without any, the history becomes a routine entry that later ones push out.
+//! The evidence is circumstantial: a server does not record which transactions were committed, and
+//! under [`HistoryRelation::Unknown`] equal zxids need not mean equal transactions. A history
+//! without such evidence becomes a routine entry, which is pruned as newer entries are added.
 
 use std::collections::BTreeSet;
 
@@ -20,18 +20,19 @@ use crate::log_reader::LogReader;
 use crate::snapshot_reader::{newest_valid, read_in_order};
 use crate::snapshot_writer::Fingerprint;
 
-/// `oxkeeper recover` continues at least this many epochs above the history that it overrules.
+/// `oxkeeper recover` raises the epoch by at least this much, so such a jump indicates a recovery.
 const RECOVERY_EPOCH_GAP: Epoch = 1000;
-/// A leader without a quorum steps down long before its uncommitted proposals span this time.
+/// Proposals that span more than this time cannot all be uncommitted, because a leader without a
+/// quorum steps down much sooner.
 const MAX_UNCOMMITTED_SPAN_MS: i64 = 10 * 60 * 1000;
 
 /// A TRUNC or SNAP that is about to happen.
 #[derive(Clone, Copy)]
 pub(crate) struct Replacement<'a> {
     pub cause: Cause,
-    /// Where the new history ends.
+    /// The last zxid of the new history.
     pub zxid: Zxid,
-    /// The present file name of the leader's snapshot, for a SNAP.
+    /// The temporary file name of the leader's snapshot, or `None` for a TRUNC.
     pub snapshot: Option<&'a str>,
     pub relation: HistoryRelation,
     pub record_limit: usize,
@@ -45,7 +46,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Examines the history on `disk`. `None` if it is empty or the replacement contains all of it.
+    /// Examines the history on `disk`. Returns `None` if it is empty or fully contained in `new`.
     pub fn of<D: Disk>(disk: &D, new: &Replacement<'_>) -> Result<Option<Survey>, StorageError> {
         let mut old = OldHistory::read(disk, new)?;
         let last = old.last;
@@ -58,7 +59,8 @@ impl Survey {
         }
         let old_epoch = last.max(Zxid::ZERO).epoch().max(current_epoch(disk)?.unwrap_or(0));
         let new_epoch = new.zxid.max(Zxid::ZERO).epoch().max(accepted_epoch(disk)?);
-        // A snapshot named after the start of an epoch has no transaction of that epoch.
+        // A snapshot whose zxid has counter 0 holds no transaction of that epoch, so it may be
+        // ahead of the new history in name only.
         let only_named_later = old.snapshot.counter() == 0
             && (new.relation == HistoryRelation::Same || old.snapshot_changed <= new.zxid);
         let evidence = if foreign {
@@ -66,14 +68,15 @@ impl Survey {
         } else if new_epoch.saturating_sub(old_epoch) >= RECOVERY_EPOCH_GAP && last != new.zxid {
             Some(Evidence::Recovered)
         } else if old.tail.looks_committed || new.zxid < old.snapshot && !only_named_later {
-            // A snapshot holds applied transactions, and only committed ones are applied.
+            // An old snapshot beyond `new.zxid` counts, as snapshots hold only committed writes.
             Some(Evidence::CommittedTail)
         } else if new.relation == HistoryRelation::Unknown && old.is_unrelated_to(disk, new)? {
             Some(Evidence::UnrelatedTree)
         } else {
             None
         };
-        // Within one ensemble an epoch has one leader, whose later state contains its earlier one.
+        // In one ensemble, an epoch has one leader. A later zxid of the same epoch therefore
+        // implies all of the old history.
         let continued = last <= new.zxid && last.max(Zxid::ZERO).epoch() == new.zxid.epoch();
         if new.relation == HistoryRelation::Same && continued && evidence.is_none() {
             return Ok(None);
@@ -83,7 +86,7 @@ impl Survey {
     }
 }
 
-/// The epoch of the leader that asks for the replacement, or 0.
+/// Reads acceptedEpoch, the epoch of the leader that sent the TRUNC or SNAP. Returns 0 if unknown.
 fn accepted_epoch<D: Disk>(disk: &D) -> Result<Epoch, StorageError> {
     match read_small(disk, Dir::Snapshots, "acceptedEpoch", 16) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).trim().parse().unwrap_or(0)),
@@ -98,10 +101,10 @@ struct OldHistory {
     last: Zxid,
     /// Zxid of the newest snapshot.
     snapshot: Zxid,
-    /// The highest zxid in the stats that were read from that snapshot.
+    /// The highest `mzxid` or `pzxid` among the znodes read from the newest snapshot.
     snapshot_changed: Zxid,
     has_records: bool,
-    /// Whether the snapshot has a znode of a client.
+    /// Whether the snapshot has a znode besides the root and the `/zookeeper` subtree.
     has_znodes: bool,
     /// The latest time of any transaction or znode seen.
     time_ms: i64,
@@ -126,15 +129,15 @@ impl OldHistory {
             result => result?,
         }
         let Some((_, name)) = snapshot else { return Ok(old) };
-        // Read the whole snapshot only if no log supplies the latest time, or if the snapshot is
-        // ahead of the new history, so that its latest change matters.
+        // Scanning all znodes is needed in two cases only: to find the latest timestamp if the log
+        // has no records, and to find the latest change if the snapshot is ahead of `new`.
         let is_ahead = new.zxid < old.snapshot;
         let whole = (!old.has_records || is_ahead) && new.relation == HistoryRelation::Unknown;
         let read = visit(disk, &name, new.record_limit, |node| {
             let changed = Zxid(node.stat.mzxid.max(node.stat.pzxid));
             old.snapshot_changed = old.snapshot_changed.max(changed);
             if is_root(&node.path) {
-                // The root of a fuzzy snapshot may count creates that this history never got.
+                // In a fuzzy snapshot, the root's `cversion` may include creates after `old.last`.
                 if Zxid(node.stat.pzxid) <= old.last {
                     old.root_creates = old.root_creates.max(node.stat.cversion);
                 }
@@ -183,8 +186,8 @@ impl OldHistory {
         }
     }
 
-    /// Whether the leader's snapshot contradicts this history. Usually its first znode is one that
-    /// this history created, which ends the search.
+    /// Whether the leader's snapshot contradicts this history. The scan stops at a znode that this
+    /// history created, which is usually the first client znode in the snapshot.
     fn is_unrelated_to<D: Disk>(
         &self,
         disk: &D,
@@ -192,14 +195,14 @@ impl OldHistory {
     ) -> Result<bool, StorageError> {
         let Some(name) = new.snapshot else { return Ok(false) };
         let (mut shared, mut zxid_reused) = (false, false);
-        // The root's count of creates, less those that happened after this history ended.
+        // Counts the top-level znodes that the leader's history had created up to `self.last`.
         let mut earlier_root_creates = 0_i64;
         let read = visit(disk, name, new.record_limit, |node| {
             let created = Zxid(node.stat.czxid);
             if is_root(&node.path) {
                 earlier_root_creates += i64::from(node.stat.cversion);
             } else if is_system(&node.path) {
-                // Every ensemble has these.
+                // System znodes prove nothing, because every ensemble has them.
             } else if created <= self.last {
                 shared = node.stat.ctime <= self.time_ms;
                 zxid_reused |= !shared;
@@ -213,10 +216,10 @@ impl OldHistory {
     }
 }
 
-/// The transactions above the zxid where the new history ends.
+/// A summary of the old log's transactions that lie after the last zxid of the new history.
 #[derive(Default)]
 struct Tail {
-    /// Epoch and time of the first one.
+    /// The epoch and the timestamp (ms) of the first transaction in the tail.
     first: Option<(Epoch, i64)>,
     /// The sessions that were created in the tail and have no other transaction yet.
     new_sessions: BTreeSet<i64>,
@@ -230,14 +233,15 @@ impl Tail {
         }
         let (session, time_ms) = (payload.header.client_id, payload.header.time_ms);
         let (epoch, since) = *self.first.get_or_insert((zxid.epoch(), time_ms));
-        // A leader proposes only after a quorum has committed the earlier epochs in its log.
+        // A second epoch proves a commit: a leader commits earlier epochs before it proposes.
         self.looks_committed =
             epoch < zxid.epoch() || time_ms.saturating_sub(since) > MAX_UNCOMMITTED_SPAN_MS;
         if let Txn::CreateSession { .. } = payload.txn {
             self.new_sessions.insert(session);
         } else if self.new_sessions.remove(&session) {
-            // A client writes only after its session is committed. The exceptions are an expiry,
-            // and the ephemeral create (or its error) that upgrades a local session.
+            // A client writes only after its session is committed, so this write proves a commit.
+            // Exceptions: an expiry, and an ephemeral create (or its error) that upgrades a local
+            // session.
             self.looks_committed |= match &payload.txn {
                 Txn::Create(create) => create.mode != CreateMode::Ephemeral,
                 Txn::CloseSession { .. } | Txn::Multi(_) | Txn::Error(_) => false,
@@ -251,8 +255,8 @@ impl Tail {
     }
 }
 
-/// Shows the znodes of a snapshot to `look` until it returns false. Returns false if the snapshot
-/// is damaged before that point.
+/// Calls `look` for each znode of a snapshot, until `look` returns false. The result is false if
+/// damage in the snapshot ended the scan.
 fn visit<D: Disk>(
     disk: &D,
     name: &str,

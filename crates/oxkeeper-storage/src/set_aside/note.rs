@@ -13,7 +13,7 @@ const TITLE: &str = "oxkeeper set-aside 1";
 /// The operation that replaced a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// The leader had the log truncated.
+    /// A TRUNC from the leader truncated the log.
     Trunc,
     /// A snapshot from the leader, or from a restore, was installed.
     Snap,
@@ -41,7 +41,7 @@ pub enum Evidence {
     CommittedTail,
     /// The znodes of the leader's snapshot cannot have grown out of the old history.
     UnrelatedTree,
-    /// The note is missing, damaged or of a later version, so the worst is assumed.
+    /// The entry's note is missing, damaged or in a newer format, so lost writes are assumed.
     UnreadableNote,
 }
 
@@ -68,17 +68,17 @@ impl Evidence {
     }
 }
 
-/// The contents of a note.
+/// The contents of `set-aside.<n>.note`, which says why and when the entry was made.
 pub(super) struct Note {
     pub cause: Cause,
-    /// Where the new history ends.
+    /// The last zxid of the new history.
     pub zxid: Zxid,
     pub relation: HistoryRelation,
     pub evidence: Option<Evidence>,
     pub last: Zxid,
     pub fingerprint: u32,
     pub time_ms: Option<i64>,
-    /// Original names and lengths.
+    /// The original name and the length in bytes of each preserved file.
     pub files: Vec<(String, u64)>,
 }
 
