@@ -12,5 +12,6 @@ mod member;
 mod points;
 mod restore;
 mod retention;
+mod ruled_store;
 mod timeline_choice;
 mod upload;

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 
 use oxkeeper_backup::select::Refusal;
-use oxkeeper_backup::store::{Listing, MemoryStore, Pending};
+use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::Role;
-use oxkeeper_backup::{Catalog, Store, StoreError, Until};
+use oxkeeper_backup::{Catalog, Until};
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::CreateMode;
 use oxkeeper_storage::log_reader::log_files;
@@ -14,6 +14,7 @@ use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{Dir, Disk, names, purge};
 
 use crate::member::*;
+use crate::ruled_store::{Ruled, refuse_if};
 
 #[test]
 fn every_transaction_can_be_restored_across_epochs_snapshots_and_indexes() {
@@ -189,73 +190,6 @@ fn a_damaged_local_snapshot_is_not_uploaded() {
     assert_eq!(tree(&store, Until::End).unwrap().state.digest(), member.server.state.digest());
 }
 
-/// A store that is gone.
-struct Gone;
-
-fn fail<T: 'static>() -> Pending<T> {
-    Box::pin(std::future::ready(Err(StoreError::Failed("gone".to_owned()))))
-}
-
-impl Store for Gone {
-    fn put(&self, _: &str, _: Vec<u8>) -> Pending<()> {
-        fail()
-    }
-
-    fn create(&self, _: &str, _: Vec<u8>) -> Pending<()> {
-        fail()
-    }
-
-    fn get(&self, _: &str) -> Pending<Vec<u8>> {
-        fail()
-    }
-
-    fn list(&self, _: &str) -> Pending<Listing> {
-        fail()
-    }
-
-    fn delete(&self, _: Vec<String>) -> Pending<()> {
-        fail()
-    }
-}
-
-/// A store to which another uploader adds its first objects after a number of reads.
-struct Overtaken {
-    store: MemoryStore,
-    reads_left: Cell<usize>,
-    added: MemoryStore,
-}
-
-impl Overtaken {
-    fn read(&self) -> &MemoryStore {
-        if self.reads_left.replace(self.reads_left.get().saturating_sub(1)) == 0 {
-            self.store.objects.borrow_mut().extend(self.added.objects.borrow().clone());
-        }
-        &self.store
-    }
-}
-
-impl Store for Overtaken {
-    fn put(&self, _: &str, _: Vec<u8>) -> Pending<()> {
-        fail()
-    }
-
-    fn create(&self, _: &str, _: Vec<u8>) -> Pending<()> {
-        fail()
-    }
-
-    fn get(&self, name: &str) -> Pending<Vec<u8>> {
-        self.read().get(name)
-    }
-
-    fn list(&self, folder: &str) -> Pending<Listing> {
-        self.read().list(folder)
-    }
-
-    fn delete(&self, _: Vec<String>) -> Pending<()> {
-        fail()
-    }
-}
-
 #[test]
 fn a_timeline_that_begins_while_it_is_read_is_not_damaged() {
     let added = MemoryStore::default();
@@ -264,8 +198,16 @@ fn a_timeline_that_begins_while_it_is_read_is_not_damaged() {
         // The folder of a timeline appears before its first manifest.
         let store = MemoryStore::default();
         store.objects.borrow_mut().insert("timeline-1/manifests/.partial".to_owned(), Vec::new());
-        let store = Overtaken { store, reads_left: Cell::new(reads), added: added.clone() };
-        let catalog = Catalog::read(&store).unwrap();
+        // Another uploader adds its first objects after `reads` reads.
+        let reads_left = Cell::<usize>::new(reads);
+        let overtaken = Ruled(&store, |kind: &str, _: &str| {
+            refuse_if(matches!(kind, "put" | "create" | "delete"))?;
+            if reads_left.replace(reads_left.get().saturating_sub(1)) == 0 {
+                store.objects.borrow_mut().extend(added.objects.borrow().clone());
+            }
+            Ok(())
+        });
+        let catalog = Catalog::read(&overtaken).unwrap();
         assert!(catalog.unreadable.is_empty(), "after {reads} reads: {:?}", catalog.unreadable);
     }
 }
@@ -275,8 +217,9 @@ fn a_purge_keeps_what_is_not_uploaded_up_to_the_limit() {
     for (limit, ranges) in [(u64::MAX, 1), (1_000, 2)] {
         let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
         member.work(&store, 3, 2);
+        let gone = Ruled(&store, |_: &str, _: &str| refuse_if(true));
         for _ in 0..8 {
-            member.work(&Gone, 1, 5);
+            member.work(&gone, 1, 5);
             member.server.snapshot();
         }
         assert!(member.uploader.status().error.is_some());
