@@ -24,6 +24,5 @@ mod restore;
 mod rules;
 mod scenarios;
 mod slow_snapshots;
-mod sync_order;
 mod syncs;
 mod wire;

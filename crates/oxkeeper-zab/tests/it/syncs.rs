@@ -1,4 +1,5 @@
 //! A leader answers a sync only after confirming that no other leader has replaced it.
+//! It answers after the writes that came before the sync and before those that came later.
 
 use bytes::Bytes;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
@@ -6,9 +7,7 @@ use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_zab::{Effect, Forwarded, Input, Output};
 
 use crate::common::alone::{Alone, config, to_learner};
-use crate::common::{proposal, request};
-
-const TICK_MS: u64 = 200;
+use crate::common::{TICK_MS, proposal, request};
 
 fn sync() -> Packet {
     request(OpCode::Sync.code(), 7)
@@ -157,4 +156,38 @@ fn a_decoded_request_has_the_same_effect_as_its_packet() {
             assert_eq!(out.is_empty(), link == 9);
         }
     }
+}
+
+#[test]
+fn a_sync_that_waits_for_a_quorum_is_done_before_a_later_write_commits() {
+    let mut server = serving();
+    server.now += TICK_MS + 1;
+    server.input(Input::Sync(sync()));
+    // This sync comes after the ping, so the ACK below does not count as the ping's answer for it.
+    server.now += 1;
+    server.input(Input::Sync(sync()));
+    server.input(Input::Propose(proposal(2, 1)));
+    server.input(Input::Flushed(Zxid::new(2, 1)));
+    let name = |output: &Output| match output {
+        Output::Replica(Effect::SyncDone) => Some("sync"),
+        Output::Replica(Effect::Apply(_)) => Some("write"),
+        _ => None,
+    };
+    let order: Vec<_> = server.ack(1, Zxid::new(2, 1)).iter().filter_map(name).collect();
+    assert_eq!(order, ["sync", "sync", "write"]);
+}
+
+#[test]
+fn a_draining_leader_does_not_answer_a_sync_after_a_write_that_it_drops() {
+    let mut server = serving();
+    server.input(Input::Propose(proposal(2, 1)));
+    server.input(Input::Handover(Some(2)));
+    let out = server.learner_says(1, Packet::bare(PacketKind::Handover, Zxid::ZERO));
+    assert!(out.iter().any(|output| matches!(output, Output::Replica(Effect::Drain))));
+    server.learner_says(1, request(OpCode::SetData.code(), 7));
+    server.learner_says(1, sync());
+    server.input(Input::Flushed(Zxid::new(2, 1)));
+    let sent = to_learner(&server.ack(1, Zxid::new(2, 1)), 1);
+    let kinds: Vec<_> = sent.into_iter().map(|(kind, _)| kind).collect();
+    assert_eq!(kinds, [PacketKind::Commit, PacketKind::Handover]);
 }
