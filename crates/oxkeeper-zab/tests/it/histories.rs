@@ -46,16 +46,14 @@ fn a_leader_steps_down_for_a_promise_only_on_evidence() {
     leader.input(Input::LearnerClosed(2));
 
     // A vote for another server says nothing about the learner's own history.
-    let notification = vote(ServerState::Looking, 2, Zxid::new(1, 1), 9, 1);
-    leader.input(Input::Notified { from: 1, notification });
+    leader.notify(1, vote(ServerState::Looking, 2, Zxid::new(1, 1), 9, 1));
     leader.info(3, 1, 7);
     assert!(leader.zab.serving());
     leader.input(Input::LearnerClosed(3));
 
     // The learner's own history is newer.
     for (zxid, epoch) in [(Zxid::new(7, 1), 7), (Zxid::new(2, 9), 2)] {
-        let notification = vote(ServerState::Looking, 1, zxid, 10, epoch);
-        leader.input(Input::Notified { from: 1, notification });
+        leader.notify(1, vote(ServerState::Looking, 1, zxid, 10, epoch));
         let refused = leader.zab.refused_newer_histories();
         leader.info(4, 1, 7);
         assert!(leader.zab.serving());
@@ -64,8 +62,7 @@ fn a_leader_steps_down_for_a_promise_only_on_evidence() {
     }
 
     // A reported history is used once, so a learner that reconnects must have voted again.
-    let notification = vote(ServerState::Looking, 1, Zxid::new(1, 1), 11, 1);
-    leader.input(Input::Notified { from: 1, notification });
+    leader.notify(1, vote(ServerState::Looking, 1, Zxid::new(1, 1), 11, 1));
     leader.info(5, 1, 7);
     assert!(!leader.zab.serving());
     let why = leader.zab.last_loss().expect("a reason");
@@ -78,8 +75,7 @@ fn a_leader_steps_down_for_a_promise_only_on_evidence() {
 fn a_leader_to_be_accuses_nobody_of_a_newer_history() {
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
     leader.info(1, 2, 1);
-    let notification = vote(ServerState::Looking, 1, Zxid::new(1, 4), 9, 1);
-    leader.input(Input::Notified { from: 1, notification });
+    leader.notify(1, vote(ServerState::Looking, 1, Zxid::new(1, 4), 9, 1));
     leader.info(2, 1, 7);
     assert_eq!(leader.zab.state(), ServerState::Leading);
     assert_eq!(leader.zab.refused_newer_histories(), 0);

@@ -21,8 +21,7 @@ fn server(voted: &[ServerId], lenient: bool) -> Alone {
 /// The empty server `from` votes for server 3. Returns the resulting state of server 3.
 fn supported_by_an_empty(server: &mut Alone, from: ServerId) -> ServerState {
     for (leader, zxid, epoch) in [(from, Zxid::ZERO, 0), (3, Zxid::new(1, 1), 1)] {
-        let notification = vote(ServerState::Looking, leader, zxid, 1, epoch);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(ServerState::Looking, leader, zxid, 1, epoch));
     }
     server.timeout();
     server.zab.state()
@@ -33,11 +32,9 @@ fn the_vote_of_a_member_that_lost_its_data_elects_no_leader() {
     let mut server = server(&[1, 2, 3], false);
     assert_eq!(supported_by_an_empty(&mut server, 2), ServerState::Looking);
     // The empty member's vote does not count in the state FOLLOWING either.
-    let notification = vote(ServerState::Following, 3, Zxid::new(1, 1), 1, 1);
-    server.input(Input::Notified { from: 2, notification });
+    server.notify(2, vote(ServerState::Following, 3, Zxid::new(1, 1), 1, 1));
     assert_eq!(server.zab.state(), ServerState::Looking);
-    let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
-    server.input(Input::Notified { from: 1, notification });
+    server.notify(1, vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1));
     server.timeout();
     assert_eq!(server.zab.state(), ServerState::Leading, "server 1 has not forgotten");
 }
@@ -91,8 +88,7 @@ fn an_operator_can_let_the_votes_of_empty_members_count() {
 #[test]
 fn an_epoch_is_not_acknowledged_by_a_member_that_lost_its_data() {
     let mut server = server(&[1, 2, 3], false);
-    let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
-    server.input(Input::Notified { from: 1, notification });
+    server.notify(1, vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1));
     server.timeout();
     server.info(1, 2, 0);
     server.input(Input::AcceptedEpochSaved(2));
@@ -111,8 +107,7 @@ fn a_leader_with_a_short_tick_waits_for_the_next_dial_of_a_member_with_data() {
     config.members.voted = Voted::new(BTreeSet::from([1, 2, 3]), false);
     (config.tick_ms, config.init_limit) = (20, 100);
     let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
-    let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
-    server.input(Input::Notified { from: 1, notification });
+    server.notify(1, vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1));
     server.timeout();
     server.info(1, 2, 0);
     server.input(Input::AcceptedEpochSaved(2));

@@ -104,8 +104,7 @@ fn without_the_one_that_has_all_there_is_no_quorum() {
 fn what_a_learner_has_lost_it_must_acknowledge_again() {
     let mut leader = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
     for from in [1, 2] {
-        let notification = vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1);
-        leader.input(Input::Notified { from, notification });
+        leader.notify(from, vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1));
     }
     leader.timeout();
     for id in [1, 2, 4] {
@@ -183,8 +182,7 @@ fn a_member_with_a_lost_tail_asks_for_a_leader_and_proposes_none() {
     assert!(asked >= 2 * 8, "it asks {asked} times");
     // The member does not lead even if all others name it as their leader.
     for from in [2, 3] {
-        let notification = vote(ServerState::Following, 1, Zxid::new(1, 1), 1, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(ServerState::Following, 1, Zxid::new(1, 1), 1, 1));
     }
     assert_eq!(server.zab.leader(), None);
 }
@@ -203,8 +201,7 @@ fn a_single_voter_does_not_elect_itself() {
 fn a_member_with_a_lost_tail_votes_from_the_ack_of_new_leader_on() {
     let mut server = Alone::lost(1, 3);
     for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-        let notification = vote(state, 3, Zxid::new(1, 3), 7, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(state, 3, Zxid::new(1, 3), 7, 1));
     }
     let ask = || Input::Notified {
         from: 2,
@@ -236,8 +233,7 @@ fn a_member_with_a_lost_tail_votes_from_the_ack_of_new_leader_on() {
 fn in_the_same_epoch_it_waits_for_its_log_too() {
     let mut server = Alone::lost(1, 3);
     for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-        let notification = vote(state, 3, Zxid::new(1, 3), 7, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(state, 3, Zxid::new(1, 3), 7, 1));
     }
     server.input(Input::LeaderConnected);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(1, 0));
@@ -258,8 +254,7 @@ fn in_the_same_epoch_it_waits_for_its_log_too() {
 fn once_its_log_is_back_it_votes_even_if_the_leader_dies_before_the_end_of_the_synchronization() {
     let mut server = Alone::lost(1, 3);
     for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-        let notification = vote(state, 3, Zxid::new(1, 4), 7, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(state, 3, Zxid::new(1, 4), 7, 1));
     }
     server.input(Input::LeaderConnected);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
@@ -285,8 +280,7 @@ fn once_its_log_is_back_it_votes_even_if_the_leader_dies_before_the_end_of_the_s
 fn once_a_snapshot_is_durable_it_votes_whatever_becomes_of_the_leader() {
     let mut server = Alone::lost(1, 3);
     for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-        let notification = vote(state, 3, Zxid::new(1, 2), 7, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(state, 3, Zxid::new(1, 2), 7, 1));
     }
     server.input(Input::LeaderConnected);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
@@ -306,8 +300,7 @@ fn once_a_snapshot_is_durable_it_votes_whatever_becomes_of_the_leader() {
 fn a_truncation_in_the_synchronization_does_not_make_it_whole() {
     let mut server = Alone::lost(1, 3);
     for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-        let notification = vote(state, 3, Zxid::new(1, 0), 7, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(state, 3, Zxid::new(1, 0), 7, 1));
     }
     server.input(Input::LeaderConnected);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
@@ -348,8 +341,7 @@ fn a_lost_tail_delays_an_election_only_by_the_quiet_period() {
     let start = server.now;
     let ask = |zxid| vote(ServerState::Looking, NO_VOTE, zxid, 9, 1);
     server.input(Input::Notified { from: 1, notification: ask(Zxid::new(1, 1)) });
-    let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
-    server.input(Input::Notified { from: 2, notification });
+    server.notify(2, vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1));
     while server.zab.leader().is_none() {
         server.input(Input::Notified { from: 1, notification: ask(Zxid::new(1, 1)) });
         server.timeout();
@@ -364,7 +356,6 @@ fn notifications_without_a_vote_do_not_delay_resending() {
     let mut server = Alone::new(config(3, 3, 0), 1, 1, &[(1, 1)]);
     let due = server.zab.next_timeout().expect("a deadline");
     server.now += 100;
-    let notification = vote(ServerState::Looking, NO_VOTE, Zxid::new(1, 1), 9, 1);
-    server.input(Input::Notified { from: 1, notification });
+    server.notify(1, vote(ServerState::Looking, NO_VOTE, Zxid::new(1, 1), 9, 1));
     assert_eq!(server.zab.next_timeout(), Some(due));
 }

@@ -204,8 +204,7 @@ fn a_change_that_only_the_new_voter_has_logged_does_not_delay_the_election() {
         let proposed = version(0x1_0000_0002, &[1, 2]);
         settings.members = Membership::dynamic(version(0x1_0000_0000, &[1]), Some(proposed));
         let mut server = Alone::new(settings, 1, 1, &[(1, 1)]);
-        let notification = vote(ServerState::Looking, NO_VOTE, Zxid::new(1, logged), 1, 1);
-        server.input(Input::Notified { from: 2, notification });
+        server.notify(2, vote(ServerState::Looking, NO_VOTE, Zxid::new(1, logged), 1, 1));
         server.timeout();
         server.timeout();
         assert_eq!(server.zab.leader(), leader);

@@ -40,8 +40,7 @@ fn an_election_does_not_wait_for_a_connection_that_ends_after_all_others_agree()
     for peer in [1, 3] {
         server.input(Input::ElectionLink { peer, up: true });
     }
-    let notification = vote(ServerState::Looking, 2, Zxid::new(1, 1), 1, 1);
-    server.input(Input::Notified { from: 1, notification });
+    server.notify(1, vote(ServerState::Looking, 2, Zxid::new(1, 1), 1, 1));
     assert_eq!(server.zab.leader(), None, "3 may know better");
     server.input(Input::ElectionLink { peer: 3, up: false });
     assert_eq!(server.zab.leader(), Some(2));
@@ -148,15 +147,7 @@ fn a_leader_tolerates_proposal_acks_around_the_ack_of_new_leader() {
     assert!(!closes(&out, 1));
 
     // With five voters, the first follower waits after its ACK until a second completes the quorum.
-    let mut server = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
-    for from in [1, 2] {
-        let notification = vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1);
-        server.input(Input::Notified { from, notification });
-    }
-    server.timeout();
-    server.info(1, 1, 1);
-    server.info(2, 2, 1);
-    server.input(Input::AcceptedEpochSaved(2));
+    let mut server = Alone::leader_of_two(config(5, 5, 0));
     server.ack_epoch(1, Zxid::new(1, 1), Some(1));
     server.ack_epoch(2, Zxid::new(1, 1), Some(1));
     server.input(Input::CurrentEpochSaved(2));
@@ -260,8 +251,7 @@ fn a_leader_counts_its_own_log_only_after_its_flush() {
 fn acknowledgements_end_where_the_log_is_truncated() {
     let mut server = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
     for from in [1, 2] {
-        let notification = vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1));
     }
     server.timeout();
     for id in [1, 2, 3] {
@@ -341,10 +331,8 @@ fn after_snap_new_leader_is_acknowledged_only_when_the_snapshot_is_saved() {
 #[test]
 fn a_joiner_compares_only_leader_and_epoch_of_servers_that_have_a_leader() {
     let mut server = Alone::new(config(1, 3, 0), 0, 0, &[]);
-    let notification = vote(ServerState::Following, 3, Zxid::new(1, 4), 5, 2);
-    server.input(Input::Notified { from: 2, notification });
-    let notification = vote(ServerState::Leading, 3, Zxid::new(1, 3), 9, 2);
-    server.input(Input::Notified { from: 3, notification });
+    server.notify(2, vote(ServerState::Following, 3, Zxid::new(1, 4), 5, 2));
+    server.notify(3, vote(ServerState::Leading, 3, Zxid::new(1, 3), 9, 2));
     assert_eq!(server.zab.leader(), Some(3));
 }
 
@@ -353,12 +341,10 @@ fn a_joiner_compares_only_leader_and_epoch_of_servers_that_have_a_leader() {
 fn a_joiner_follows_only_a_leader_it_has_heard() {
     let mut server = Alone::new(config(1, 5, 0), 0, 0, &[]);
     for from in [2, 3, 4] {
-        let notification = vote(ServerState::Following, 5, Zxid::ZERO, 1, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(ServerState::Following, 5, Zxid::ZERO, 1, 1));
     }
     assert_eq!(server.zab.leader(), None);
-    let notification = vote(ServerState::Leading, 5, Zxid::ZERO, 1, 1);
-    server.input(Input::Notified { from: 5, notification });
+    server.notify(5, vote(ServerState::Leading, 5, Zxid::ZERO, 1, 1));
     assert_eq!(server.zab.leader(), Some(5));
 }
 
@@ -369,8 +355,7 @@ fn a_late_and_worse_vote_is_answered_with_the_better_one() {
     let mut server = Alone::new(config(1, 3, 0), 1, 1, &[(1, 1), (1, 2)]);
     (0..4).for_each(|_| _ = server.timeout());
     server.now += 200;
-    let notification = vote(ServerState::Looking, 2, Zxid::new(1, 1), 1, 1);
-    let out = server.input(Input::Notified { from: 2, notification });
+    let out = server.notify(2, vote(ServerState::Looking, 2, Zxid::new(1, 1), 1, 1));
     let told = out.iter().find_map(|output| match output {
         Output::Election(ElectionRequest::Notify { to: 2, notification }) => Some(notification),
         _ => None,
@@ -382,10 +367,8 @@ fn a_late_and_worse_vote_is_answered_with_the_better_one() {
 #[test]
 fn the_own_vote_counts_beside_that_of_a_leader() {
     let mut server = Alone::new(config(1, 3, 0), 0, 0, &[]);
-    let notification = vote(ServerState::Looking, 3, Zxid::ZERO, 1, 0);
-    server.input(Input::Notified { from: 3, notification });
-    let notification = vote(ServerState::Leading, 3, Zxid::ZERO, 1, 0);
-    server.input(Input::Notified { from: 3, notification });
+    server.notify(3, vote(ServerState::Looking, 3, Zxid::ZERO, 1, 0));
+    server.notify(3, vote(ServerState::Leading, 3, Zxid::ZERO, 1, 0));
     assert_eq!(server.zab.leader(), Some(3));
 }
 

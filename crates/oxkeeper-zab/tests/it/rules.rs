@@ -46,8 +46,7 @@ fn a_leader_to_whom_no_quorum_turns_waits_a_little_at_first_and_as_long_as_it_ma
         }
         lasted.push(leader.now - began);
         while leader.zab.state() != ServerState::Leading {
-            let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), round, 1);
-            leader.input(Input::Notified { from: 2, notification });
+            leader.notify(2, vote(ServerState::Looking, 3, Zxid::new(1, 1), round, 1));
             leader.timeout();
         }
     }
@@ -61,15 +60,7 @@ fn five_and_an_observer() -> Alone {
 }
 
 fn with_new_leader_sent(config: Config) -> Alone {
-    let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
-    for from in [1, 2] {
-        let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
-        server.input(Input::Notified { from, notification });
-    }
-    server.timeout();
-    server.info(1, 1, 1);
-    server.info(2, 2, 1);
-    server.input(Input::AcceptedEpochSaved(2));
+    let mut server = Alone::leader_of_two(config);
     server.ack_epoch(1, Zxid::new(1, 1), Some(1));
     server.ack_epoch(2, Zxid::new(1, 1), Some(1));
     server.input(Input::CurrentEpochSaved(2));
@@ -136,8 +127,7 @@ fn a_commit_that_skips_a_proposal_ends_the_role() {
 #[test]
 fn a_newer_epoch_beats_a_longer_log() {
     let mut server = Alone::new(config(3, 3, 0), 2, 1, &[(1, 1), (1, 2), (1, 3)]);
-    let notification = vote(ServerState::Looking, 1, Zxid::new(1, 2), 1, 2);
-    server.input(Input::Notified { from: 1, notification });
+    server.notify(1, vote(ServerState::Looking, 1, Zxid::new(1, 2), 1, 2));
     server.timeout();
     assert_eq!(server.zab.leader(), Some(1));
 }
@@ -170,8 +160,7 @@ fn whom_server_3_supports(members: Membership) -> Option<ServerId> {
     let config = Config { members, ..config(3, 3, 0) };
     let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
     for from in [1, 2] {
-        let notification = vote(ServerState::Looking, 2, Zxid::new(1, 1), 1, 1);
-        server.input(Input::Notified { from, notification });
+        server.notify(from, vote(ServerState::Looking, 2, Zxid::new(1, 1), 1, 1));
     }
     server.timeout();
     server.zab.leader()

@@ -5,7 +5,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState};
 use oxkeeper_zab::{Input, LinkId, Lost, Output, PortRequest};
 
-use crate::common::alone::{Alone, closes, config, to_leader, to_learner, vote};
+use crate::common::alone::{Alone, closes, config, to_leader, to_learner};
 
 /// Ticks of 200 ms; initLimit 10, syncLimit 5.
 const INIT_MS: u64 = 2_000;
@@ -165,15 +165,7 @@ fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
 /// A synchronized learner has nothing to send while the leader waits for its quorum.
 #[test]
 fn a_member_that_has_acknowledged_is_not_closed_while_another_gets_its_snapshot() {
-    let mut server = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
-    for from in [1, 2] {
-        let notification = vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1);
-        server.input(Input::Notified { from, notification });
-    }
-    server.timeout();
-    server.info(1, 1, 1);
-    server.info(2, 2, 1);
-    server.input(Input::AcceptedEpochSaved(2));
+    let mut server = Alone::leader_of_two(config(5, 5, 0));
     server.ack_epoch(1, Zxid::new(1, 1), Some(1));
     server.ack_epoch(2, Zxid::new(0, 7), Some(0));
     server.input(Input::CurrentEpochSaved(2));

@@ -51,6 +51,10 @@ impl Alone {
         out
     }
 
+    pub fn notify(&mut self, from: ServerId, notification: Notification) -> Vec<Output> {
+        self.input(Input::Notified { from, notification })
+    }
+
     pub fn timeout(&mut self) -> Vec<Output> {
         self.now = self.zab.next_timeout().expect("a deadline");
         let mut out = Vec::new();
@@ -66,8 +70,7 @@ impl Alone {
     /// Makes this server a learner of server 3, up to its first packet.
     pub fn follow(mut self) -> Alone {
         for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-            let notification = vote(state, 3, self.zab.applied(), 7, self.zab.epoch().into());
-            self.input(Input::Notified { from, notification });
+            self.notify(from, vote(state, 3, self.zab.applied(), 7, self.zab.epoch().into()));
         }
         assert_eq!(self.zab.leader(), Some(3));
         self.input(Input::LeaderConnected);
@@ -112,11 +115,24 @@ impl Alone {
     /// Elects this server, which must be server 3.
     pub fn lead(mut self) -> Alone {
         let (zxid, epoch) = (self.zab.applied(), self.zab.epoch().into());
-        let notification = vote(ServerState::Looking, 3, zxid, 1, epoch);
-        self.input(Input::Notified { from: 2, notification });
+        self.notify(2, vote(ServerState::Looking, 3, zxid, 1, epoch));
         self.timeout();
         assert_eq!(self.zab.state(), ServerState::Leading);
         self
+    }
+
+    /// A leader that servers 1 and 2 have elected. It has announced epoch 2 on links 1 and 2.
+    pub fn leader_of_two(config: Config) -> Alone {
+        let me = config.me;
+        let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
+        for from in [1, 2] {
+            server.notify(from, vote(ServerState::Looking, me, Zxid::new(1, 1), 1, 1));
+        }
+        server.timeout();
+        server.info(1, 1, 1);
+        server.info(2, 2, 1);
+        server.input(Input::AcceptedEpochSaved(2));
+        server
     }
 
     pub fn learner_says(&mut self, link: LinkId, packet: Packet) -> Vec<Output> {
@@ -241,8 +257,7 @@ impl Alone {
         server.input(Input::TruncateFailed);
         server.timeout();
         for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-            let notification = vote(state, 3, zxid, 9, peer_epoch);
-            server.input(Input::Notified { from, notification });
+            server.notify(from, vote(state, 3, zxid, 9, peer_epoch));
         }
         assert_eq!(server.zab.leader(), Some(3));
         server.input(Input::LeaderConnected);
