@@ -66,15 +66,19 @@ impl World {
         self.create(path, Some(b"data"), Acl::open_unsafe(), CreateMode::Persistent);
     }
 
-    fn serve(&self, xid: i32, op: i32, body: &[u8]) -> Vec<u8> {
-        let context = ReadContext {
+    fn context(&self) -> ReadContext<'_> {
+        ReadContext {
             watcher: WATCHER,
             session: SESSION,
             ids: &self.ids,
             settings: &self.settings,
             limits: self.multi_read,
             reads: &(),
-        };
+        }
+    }
+
+    fn serve(&self, xid: i32, op: i32, body: &[u8]) -> Vec<u8> {
+        let context = self.context();
         let mut out = b"before".to_vec();
         let (state, watches, header) = (&self.state, &self.watches, RequestHeader { xid, op });
         let call = ReadCall { state, watches, header, body, context: &context };

@@ -9,14 +9,7 @@ impl World {
         body: &[u8],
         with: impl FnOnce(&ReadCall<'_>) -> T,
     ) -> T {
-        let context = ReadContext {
-            watcher: WATCHER,
-            session: SESSION,
-            ids: &self.ids,
-            settings: &self.settings,
-            limits: self.multi_read,
-            reads: &(),
-        };
+        let context = self.context();
         let (state, watches) = (&self.state, &self.watches);
         let header = RequestHeader { xid: 9, op: op.code() };
         with(&ReadCall { state, watches, header, body, context: &context })
