@@ -4,8 +4,8 @@ use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::upload::Position;
 use oxkeeper_replica::Replica;
 
-/// Returns how far the history is committed, or `None` unless the server serves an exact tree.
-/// Without a quorum, its tree may hold transactions that were never committed.
+/// Returns how far the history is committed. Returns `None` if the tree is still fuzzy, or if the
+/// server is not serving: without a quorum, the tree may hold uncommitted transactions.
 pub fn position(replica: &Replica) -> Option<Position> {
     let shared = replica.shared();
     let state = shared.state.read();

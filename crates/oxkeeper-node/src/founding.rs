@@ -1,11 +1,11 @@
 //! Decides whether a pod without data may help to found a new ensemble.
 //!
-//! An empty pod knows only the members of the first start. If the ensemble has grown since, a
-//! quorum of those can be a minority of the real members, so the pod first asks all other pods.
+//! An empty pod knows only the initial members. If the ensemble has grown since, a quorum of the
+//! initial members can be a minority of the current ones. So the pod first asks all other pods.
 //! Source: `docs/spec/kubernetes.md` 8.6.
 
-/// How long a pod with a dynamic member list listens before it founds an ensemble, in ms. Members
-/// that it cannot find by name connect to it once a second.
+/// With reconfig enabled, how long an empty pod waits before it founds an ensemble, in ms. This
+/// gives members that the pod cannot find by name time to connect, which they try once a second.
 pub const LISTEN_MS: u64 = 3_000;
 /// How long a majority of empty pods waits for the pods that do not run, in ms.
 pub const GRACE_MS: u64 = 10_000;
@@ -13,13 +13,13 @@ pub const GRACE_MS: u64 = 10_000;
 /// The state of one pod of the StatefulSet, as an empty pod sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pod {
-    /// It is connected, and has said that it has no data.
+    /// The pod is connected, and has reported that it has no data.
     Empty,
-    /// Its last vote was for a server with data, even if it has stopped since.
+    /// The pod last voted for a server with data. The pod may have stopped since.
     HasData,
-    /// It may be running, but sends no vote: it is paused, cut off, loading or standalone.
+    /// The pod may be running, but sends no vote: it is paused, cut off, loading or standalone.
     Silent,
-    /// It has no DNS record, or no server listens at its address.
+    /// The pod has no DNS record, or no server listens at its address.
     Down,
 }
 
@@ -36,7 +36,7 @@ pub enum Decision {
     AwaitLatePods,
 }
 
-/// Decides for an empty pod that has run for `waited_ms`.
+/// Decides whether an empty pod that has run for `waited_ms` may found a new ensemble.
 ///
 /// `pods` is indexed by ordinal, includes the deciding pod as [`Pod::Empty`], and reaches to the
 /// highest pod that is known to exist. The `first` pods are the members of the first start.
@@ -48,7 +48,7 @@ pub fn decide(pods: &[Pod], first: usize, dynamic: bool, waited_ms: u64) -> Deci
     let empty_among = |size| pods.iter().take(size).filter(|pod| **pod == Pod::Empty).count();
     let all = pods.len().max(first);
     let is_majority = [first, all].into_iter().all(|size| size < 2 * empty_among(size));
-    // The last pods may not have been added as members yet, so every size in between is possible.
+    // The last pods may not be members yet, so check every ensemble size from `first` to `all`.
     let may_be_minority = (first..all).any(|size| 2 * empty_among(size) < size);
     if pods.contains(&Pod::Silent) || !is_majority || may_be_minority {
         return Decision::AwaitAnswers;
@@ -63,7 +63,7 @@ mod tests {
     use super::Pod::{Down, Empty, HasData, Silent};
     use super::*;
 
-    /// Every list of one to seven pods, with every number of first members.
+    /// Every combination of states of one to seven pods, with every number of initial members.
     fn views() -> impl Iterator<Item = (Vec<Pod>, usize)> {
         (1..=7).flat_map(|count| {
             (0..1_usize << (2 * count)).flat_map(move |bits| {

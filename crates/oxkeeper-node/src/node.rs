@@ -19,7 +19,8 @@ use crate::stream::TreeStream;
 /// Up to this many proposals or replies are a light load, which is handled without batching.
 pub const LIGHT_LOAD: usize = 8;
 
-/// Maximum number of clients to which a step writes directly. With more, their own tasks write.
+/// Maximum number of clients whose replies one [`Node::finish`] writes directly. With more clients,
+/// each connection's task writes its own replies.
 const MAX_DIRECT_REPLIES: usize = 256;
 
 /// An event that the driver passes to a node.
@@ -36,8 +37,8 @@ pub enum Event {
     },
 }
 
-// Every write is moved many times as these types. Above 128 bytes, each move is a call of memcpy,
-// which has cost several percent of the write throughput.
+// Each client write is moved many times inside these types. Above 128 bytes a move becomes a call
+// of memcpy, which has cost several percent of the write throughput.
 const _: () = assert!(size_of::<Event>() <= 128 && size_of::<Input>() <= 112);
 const _: () = assert!(size_of::<Output>() <= 112 && size_of::<oxkeeper_zab::Output>() <= 112);
 
@@ -87,7 +88,7 @@ pub trait Driver {
 
     /// Writes a client's output to its socket now.
     fn reply(&mut self, client: &Arc<Client>);
-    /// Has a client's output written later, outside this step.
+    /// Schedules a client's output to be written outside [`Node::finish`].
     fn reply_later(&mut self, client: Arc<Client>);
 }
 
@@ -105,7 +106,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// Wraps a new replica. The first [`Node::finish`] performs the `outputs` of its constructor.
+    /// Wraps a new replica. `outputs` come from the replica's constructor, and are performed by the
+    /// first [`Node::finish`].
     pub fn new(replica: Replica, outputs: Vec<Output>) -> Node {
         Node {
             replica,

@@ -39,8 +39,8 @@ impl<D: Disk> OldProposals<D> {
     }
 
     /// Returns the proposals after `from`, up to at least `to`, or `None` if the learner should get
-    /// a snapshot. The result starts with the last zxid at or below `from`, without its payload,
-    /// because the choice between DIFF and TRUNC needs it.
+    /// a snapshot. An extra first entry without payload holds the last logged zxid at or below
+    /// `from`. The leader needs that zxid to choose between DIFF and TRUNC.
     pub fn read(&self, from: Zxid, to: Zxid) -> Option<Vec<Proposal>> {
         let span = match self.span(from, to) {
             Ok(span) => span?,

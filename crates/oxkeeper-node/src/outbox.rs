@@ -59,7 +59,7 @@ pub struct OutboxQueue<S> {
     /// Bytes of the buffers that are queued or being written.
     bytes: usize,
     limit: usize,
-    /// The writer has work, so nothing else may be written to the socket.
+    /// True while a batch or snapshot is being written. Nothing else may use the socket then.
     is_writing: bool,
 }
 
@@ -98,8 +98,8 @@ impl<S> OutboxQueue<S> {
     ///
     /// # Errors
     ///
-    /// If the limit is exceeded. A buffer that waits alone always passes, however far
-    /// `jute.maxbuffer` is raised.
+    /// Fails if the limit is exceeded. An otherwise empty queue accepts a buffer of any size, so
+    /// that a large `jute.maxbuffer` works.
     pub fn push(&mut self, buffer: Bytes) -> Result<(), Overflow> {
         let bytes = self.bytes + buffer.len();
         if bytes > self.limit.max(buffer.len()) {
@@ -115,7 +115,7 @@ impl<S> OutboxQueue<S> {
         self.entries.push_back(Entry::Snapshot(snapshot));
     }
 
-    /// Takes the writer's next work. The writer must have finished the previous one.
+    /// Takes the next batch or snapshot to write. The previous one must be completely written.
     pub fn next_work(&mut self) -> Option<Work<S>> {
         let mut batch = VecDeque::new();
         self.is_writing = !self.entries.is_empty();

@@ -22,7 +22,7 @@ pub struct RoleId(u64);
 pub enum PortEvent {
     /// The connection to the leader is established.
     LeaderConnected,
-    /// Packets of the leader, in order. SNAP is the last of its batch; its stream follows.
+    /// Packets from the leader, in order. A SNAP packet ends the batch, and the snapshot follows.
     FromLeader(Vec<Packet>),
     /// More of the snapshot stream that follows a SNAP packet has arrived.
     SnapshotProgress,
@@ -80,7 +80,8 @@ impl PortEvent {
     }
 }
 
-/// Maximum capacity that is reserved in advance in a learner's buffer. The leader's gets 1/16.
+/// Maximum capacity reserved in the send buffer for a learner. The send buffer for the leader
+/// reserves at most 1/16 of this.
 const MAX_RESERVED_BYTES: usize = 1 << 20;
 
 /// Buffered INFORM packets. All observers share one buffer, because there may be many of them.
@@ -234,7 +235,8 @@ impl Port {
                 }
             },
             PortEvent::LeaderClosed => take(Input::Zab(Z::LeaderClosed)),
-            // A leader without its port steps down. A follower continues without observers.
+            // A leader that cannot listen steps down. An observer master ignores `StepDown`, and
+            // keeps following without observers.
             PortEvent::ListenFailed => take(Input::Zab(Z::StepDown)),
             PortEvent::LearnerConnected(link) => take(Input::Zab(Z::LearnerConnected(link))),
             PortEvent::FromLearner(link, packets) => {

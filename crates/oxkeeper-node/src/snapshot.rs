@@ -44,8 +44,8 @@ pub enum SnapshotStep<D: Disk> {
     More,
     /// The file is durable, but lacks its final name; see [`CompleteSnapshot::publish`].
     Complete(Box<CompleteSnapshot<D>>),
-    /// The snapshot is given up: the state was replaced meanwhile, or it changed so much faster
-    /// than the file was written that the pre-images exceeded their memory limit.
+    /// The snapshot was abandoned. Either the state was replaced, or the tree changed so fast that
+    /// the old znode versions kept for the snapshot exceeded their memory limit.
     Outdated,
 }
 
@@ -74,7 +74,7 @@ pub enum Purpose {
 struct Begun<D: Disk> {
     walk: Walk,
     writer: SnapshotWriter<D>,
-    /// The id of the state on which the walk began.
+    /// Identifies the state that is being written, to detect if it is replaced meanwhile.
     state: StateId,
     chunk: Vec<u8>,
 }
@@ -143,7 +143,7 @@ impl<D: Disk> SnapshotJob<D> {
             if done {
                 return self.complete();
             }
-            // The caller may pause between steps, which would let the backlog of pre-images grow.
+            // Keep going while old znode versions pile up, as the caller may pause between steps.
             if !begun.walk.has_backlog() {
                 return Ok(SnapshotStep::More);
             }

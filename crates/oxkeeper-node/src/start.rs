@@ -96,7 +96,7 @@ pub fn start<D: Disk>(
     Ok(Started { shared, node: Node::new(replica, outputs), store, epochs })
 }
 
-/// Reads the ensemble id and the request of `oxkeeper recover`.
+/// Reads the ensemble id and any pending request of `oxkeeper recover` into `members`.
 fn read_identity<D: Disk>(
     disk: &D,
     fresh: EnsembleId,
@@ -139,9 +139,10 @@ fn logged_members(shared: &Shared) -> Option<EnsembleConfig> {
 
 /// Marks the directory of a member that now runs standalone as forked from its ensemble.
 ///
-/// It acknowledges writes that the other members lack, under zxids that they may use too. Its own
-/// recovery number makes a later leader send a snapshot, and keeps the replaced history until an
-/// operator removes it. The number depends only on the epoch, so a restart does not change it.
+/// A standalone server acknowledges writes that the other members lack, under zxids that they may
+/// use too. So it stores a distinct `Identity::recovery` number. If it rejoins, the mismatch makes
+/// the leader send a snapshot, and the replaced history is kept until an operator removes it. The
+/// number depends only on the epoch, so a restart does not change it.
 fn fork_identity<D: Disk>(disk: &D, last: Zxid) -> Result<(), StorageError> {
     const STANDALONE: u64 = u64::from_be_bytes(*b"solo\0\0\0\0");
     let recovery = STANDALONE | u64::from(last.epoch());

@@ -105,10 +105,10 @@ pub struct Store<D: Disk> {
     /// Whether another snapshot must start when the running one ends.
     snapshot_wanted: bool,
     history: HistoryId,
-    /// How the history that replaces this one is related to it, as the protocol said last.
-    /// It outlives a reload: the snapshot after a truncation replaces the rest of the same history.
+    /// How the incoming history relates to the one on disk, from the last `DiskRequest::Replacing`.
+    /// A reload does not reset this, because the snapshot that follows a truncation needs it too.
     relation: HistoryRelation,
-    /// The tree in memory may belong to another history than the files do.
+    /// True while the history is being replaced, so the tree in memory may not match the files.
     replacing: bool,
     /// Randomizes the snapshot thresholds, so that members do not all take a snapshot at once.
     random: Box<dyn FnMut() -> u64 + Send>,
@@ -165,12 +165,12 @@ impl<D: Disk> Store<D> {
         self.old_proposals.clone()
     }
 
-    /// Removes old snapshots and logs in parallel with the queue.
+    /// Returns a handle that removes old snapshots and logs in parallel with the queue.
     pub fn purger(&self) -> Purger<D> {
         self.purger.clone()
     }
 
-    /// Returns a handle that fsyncs the durable watermark outside the queue. Use it once a second.
+    /// Returns a handle for fsyncing the file `acknowledged` once a second, outside the queue.
     pub fn watermark_sync(&self) -> Result<WatermarkSync<D>, StorageError> {
         WatermarkSync::open(&self.disk)
     }
@@ -384,8 +384,8 @@ impl<D: Disk> Store<D> {
     ) -> Result<(), StorageError> {
         let zxid = complete.zxid();
         if self.log.appended() < zxid {
-            // The tree is ahead of the log, as on an observer with `syncEnabled=false`. A start
-            // refuses a history that is newer than the epoch files.
+            // The tree is ahead of the log, as on an observer with `syncEnabled=false`. Raise the
+            // epoch files first: the server refuses to start from a snapshot of a newer epoch.
             self.epochs.cover(zxid.epoch())?;
         }
         published(zxid, complete.publish()?, done);
@@ -394,7 +394,7 @@ impl<D: Disk> Store<D> {
 }
 
 fn published<D: Disk>(zxid: Zxid, name: String, done: &mut impl FnMut(Done<D>)) {
-    // Scripts wait for this log line of Apache ZooKeeper.
+    // Keep Apache ZooKeeper's wording, because scripts wait for this log line.
     tracing::info!("Snapshotting: {zxid} to {name}");
     done(Done::Published { zxid, name });
 }

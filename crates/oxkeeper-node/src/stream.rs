@@ -15,10 +15,10 @@ pub enum StreamStep {
     More,
     /// The stream is complete. The caller sends the signature next.
     End,
-    /// The state was replaced, or has applied uncommitted proposals. The stream must not be
-    /// completed, or the learner would treat transactions as committed that a later leader may
-    /// truncate. A stream also ends this way if it is so slow that the old znode versions that it
-    /// keeps exceed their memory limit.
+    /// The stream must not be completed, for one of two reasons:
+    /// - The state was replaced, or has applied uncommitted proposals. The learner would take them
+    ///   for committed, although a later leader may truncate them.
+    /// - The stream is so slow that the old znode versions kept for it exceed their memory limit.
     Outdated,
 }
 
@@ -43,8 +43,8 @@ impl std::fmt::Debug for TreeStream {
 const SIZE: StepSize = StepSize { nodes: 512, bytes: 64 * 1024, chunk: 256 * 1024 };
 
 impl TreeStream {
-    /// Prepares a stream of the state that had `state_id` when the SNAP packet was made. The walk
-    /// begins with the first chunk, so the tree is exact at the packet's zxid or at a later one.
+    /// Prepares a stream. `state_id` identifies the state for which the SNAP packet was built. The
+    /// tree is first read for the first chunk, so the snapshot may be newer than the packet's zxid.
     pub fn new(shared: Arc<Shared>, state_id: StateId) -> TreeStream {
         TreeStream { shared, state_id, fuzzy: false, walk: None }
     }

@@ -18,7 +18,7 @@ use crate::Config;
 
 /// The data of UPTODATE and of its ACK between Oxkeeper servers. Apache ZooKeeper sends none.
 const OXKEEPER: &[u8] = b"+";
-/// The zxid by which the answer to a HEARTBEAT announces `protects_sessions`.
+/// A learner puts this zxid in its answer to a HEARTBEAT to announce `protects_sessions`.
 const PROTECTS_SESSIONS: Zxid = Zxid(1);
 /// The length of the fields of FOLLOWERINFO and OBSERVERINFO that Apache ZooKeeper defines.
 const LEARNER_INFO_LEN: usize = 20;
@@ -34,7 +34,7 @@ pub struct LearnerCapabilities {
     pub confirmation_pings: bool,
     /// The learner understands TURNED, which lists sessions that have moved to other servers.
     pub moved_sessions: bool,
-    /// The learner hides the ephemerals of ending sessions from its clients.
+    /// The learner hides a closed session's ephemerals while they are being deleted in steps.
     pub ending_sessions: bool,
     /// The learner answers heartbeats.
     pub heartbeats: bool,
@@ -72,7 +72,7 @@ impl LearnerCapabilities {
     }
 }
 
-/// The extensions of a leader, as it or an observer master has announced them.
+/// The protocol extensions that a leader supports, as announced by it or by an observer master.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LeaderCapabilities {
     /// One ACK or COMMIT also covers all earlier proposals.
@@ -84,8 +84,8 @@ pub struct LeaderCapabilities {
     pub unsolicited_reports: bool,
     /// The leader serves ClickHouse Keeper's writes.
     pub keeper_writes: bool,
-    /// The leader closes ending sessions. Apache ZooKeeper and earlier releases mistake them for
-    /// live ones.
+    /// The leader finishes closing sessions whose ephemerals are being deleted in steps. Apache
+    /// ZooKeeper and earlier releases mistake such sessions for live ones.
     pub ending_sessions: bool,
     /// The leader logs a move record when a session changes its server.
     pub move_records: bool,
@@ -104,8 +104,8 @@ impl LeaderCapabilities {
         }
     }
 
-    /// Builds UPTODATE. An observer master passes on how its leader handles writes and sessions,
-    /// and announces its own support for the extensions that concern only the link.
+    /// Builds UPTODATE. On an observer master, the markers for writes and sessions describe the
+    /// leader. The markers that concern only the link describe the observer master itself.
     pub(crate) fn up_to_date(self, expiry_delay: Option<Id>) -> Packet {
         let markers = [
             self.keeper_writes.then(serves_writes_marker),

@@ -16,18 +16,20 @@ pub enum Clients {
     Served,
     /// Clients wait for the target of a leadership transfer, but not for an election.
     Paused,
-    /// Clients that were served in `epoch` wait, through any number of elections.
+    /// Clients that were served in `epoch` stay connected and wait, even through several elections.
     Held {
         epoch: Epoch,
     },
 }
 
 impl Clients {
-    /// Begins to serve `epoch`. Disconnects held clients first, unless it is safe to keep them.
+    /// Begins to serve `epoch`. Clients that stayed connected during the election are disconnected
+    /// first, unless it is safe to keep them.
     pub fn serve(&mut self, epoch: Epoch, leading: bool, logs_moves: bool, out: &mut Vec<Output>) {
-        // Held clients stay only if `epoch` directly follows theirs. In the same epoch, writes from
-        // the old link may still be committed. The leader of a skipped epoch, or one without move
-        // records, may have moved their sessions to other servers unnoticed.
+        // Keeping the waiting clients is unsafe in these cases:
+        // - The epoch is unchanged: writes sent on the old link may still be committed.
+        // - An epoch was skipped, or the leader does not log session moves: a session may have
+        //   moved to another server unnoticed.
         if matches!(*self, Clients::Held { epoch: held } if held + 1 != epoch || !logs_moves) {
             self.disconnect(out);
         }

@@ -64,7 +64,7 @@ pub struct Core {
     histories: BTreeMap<ServerId, HistorySummary>,
     /// See [`crate::Zab::refused_newer_histories`].
     pub refused_newer: u64,
-    /// The peer and the leader's epoch of the last refusal, so that it is logged only once.
+    /// The peer and leader epoch last passed to `refuse_newer`, so that a refusal is logged once.
     logged_newer: Option<(ServerId, Epoch)>,
     pub marks: Watermarks,
     pub unflushed: Unflushed,
@@ -73,13 +73,13 @@ pub struct Core {
     pub log: CommittedLog,
     /// See [`History::lost_tail`].
     pub lost_tail: Option<Zxid>,
-    /// Set while an observer writes no history. Holds the currentEpoch of the older history on
-    /// disk.
+    /// `Some` while this observer keeps its history only in memory. The value is the currentEpoch
+    /// that is still on disk.
     in_memory: Option<Epoch>,
     /// Whether a synchronization or restore has changed the tree without saving it yet.
     pub has_unsaved_tree: bool,
-    /// The tree came from a leader's snapshot, and may hold parts of transactions that have not
-    /// been applied yet.
+    /// True if the tree came from a leader's snapshot and may still hold parts of transactions that
+    /// have not been applied yet.
     pub fuzzy: bool,
     /// Set if a TRUNC has failed or a DIFF was too large. This server then reports zxid 0 to its
     /// leader in order to get a SNAP, but still votes with its real history.
@@ -96,7 +96,7 @@ pub struct Core {
     disk_pending: u32,
 }
 
-/// For `oxkeeper-explore`. Leaves out settings, statistics, the clock and the expiry delay.
+/// Hashes the state for the model checker, without settings, statistics, clock and expiry delay.
 impl Hash for Core {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Core {
@@ -212,7 +212,7 @@ impl Core {
 
     // ---- identity
 
-    /// Stores this server's identity, unless it is unchanged. A recovery in progress goes on.
+    /// Saves this server's identity to disk if it has changed. Keeps the current `recovering` flag.
     pub fn save_identity(&mut self, identity: Identity, out: &mut Vec<Output>) {
         let own = &mut self.identities.own;
         let identity = Identity { recovering: own.recovering, ..identity };
@@ -230,9 +230,10 @@ impl Core {
     /// Whether this server has znodes that may be older than the ensemble `theirs`, which began
     /// empty. Such a directory comes from a standalone server or from Apache ZooKeeper.
     pub fn may_predate(&self, theirs: &Identity) -> bool {
-        // A member whose first synchronization was interrupted has only a leader's data.
+        // A tree ahead of currentEpoch was copied from a leader in an interrupted synchronization.
         let is_copy = self.current < self.marks.applied().epoch();
-        // With a recovery, an operator has decided which data counts.
+        // After `oxkeeper recover`, the ensemble holds the operator's choice of data, so it no
+        // longer counts as having begun empty.
         let began_empty = theirs.founded && theirs.recovery == 0;
         self.has_data_of_its_own() && self.identities.own.id != theirs.id && began_empty && !is_copy
     }
@@ -256,7 +257,7 @@ impl Core {
         self.needs_snapshot || self.identities.is_abandoned()
     }
 
-    /// The currentEpoch and last zxid sent to peers. An overruled history counts as none.
+    /// The currentEpoch and last zxid to report to peers. Both are 0 if [`Self::only_follows`].
     pub fn claimed_history(&self) -> (Epoch, Zxid) {
         match self.only_follows() {
             true => (0, Zxid::ZERO),
@@ -264,7 +265,8 @@ impl Core {
         }
     }
 
-    /// Whether this server votes as an empty one for the sake of a recovery, and must not lead.
+    /// Whether this server must vote as if empty and not lead, because another member is recovering
+    /// the ensemble (`oxkeeper recover`).
     pub fn only_follows(&self) -> bool {
         let untrusted = self.marks.applied() < Zxid::ZERO;
         self.identities.is_abandoned() || untrusted && self.identities.helps_recovery
@@ -272,8 +274,8 @@ impl Core {
 
     // ---- members
 
-    /// If `proposal` is a reconfig, requires a quorum of its members too from now on. Call it
-    /// before logging any proposal.
+    /// If `proposal` is a reconfig, later decisions also need a quorum of the new members. Call
+    /// this before logging any proposal.
     pub fn propose_members(&mut self, proposal: &Proposal, out: &mut Vec<Output>) {
         if self.members.is_dynamic()
             && let Some(config) = proposal.members()
@@ -308,8 +310,9 @@ impl Core {
         if !before.same_members(members) {
             self.changed = Some(MembersChanged { before, leader });
         }
-        // A quorum of the new voters is synchronized, so record that they may have voted. A server
-        // with data of its own may know them only from a vote, and waits until it is synchronized.
+        // A quorum of the new voters is synchronized, so record that they may have voted. Skip this
+        // if the local data may predate the ensemble: `config` may come from a mere vote, so such a
+        // server records the voters only once it is synchronized itself.
         if !self.has_data_of_its_own() {
             self.members.serve();
         }
@@ -349,16 +352,17 @@ impl Core {
         self.members.voted.reports_history(server, has_history, until_ms);
     }
 
-    /// Records what a notification reveals about its sender's history. A LOOKING server reports it
-    /// in a vote for itself or for [`NO_VOTE`]. Apache ZooKeeper's observers do not.
+    /// Records what a notification reveals about its sender's history. A LOOKING server reveals its
+    /// history by voting for itself or for [`NO_VOTE`], unless it is an Apache ZooKeeper observer.
     pub fn note_history(&mut self, from: ServerId, n: &Notification) {
         let looks = n.state == ServerState::Looking as i32;
         if looks && self.current > 0 && (n.peer_epoch == 0 || n.leader == from) {
             // No server votes for an older history than its own, so epoch 0 means an empty sender.
             self.note_has_history(from, n.peer_epoch != 0);
         } else if n.peer_epoch > 0 && (n.state == SUSPECTING || self.is_synchronized_sender(n)) {
-            // A suspicion names the sender's own currentEpoch. A vote for another server does not,
-            // and may have replaced the sender's vote for itself on its way.
+            // The sender has data: SUSPECTING carries its own currentEpoch. A vote for another
+            // server does not, and may have replaced the sender's unsent vote for itself. In that
+            // case the ensemble id is the evidence.
             self.note_has_history(from, true);
         }
         let reports_history =
@@ -368,7 +372,7 @@ impl Core {
         }
     }
 
-    /// Whether the sender has this ensemble's id, which it stores only with a leader's history.
+    /// Whether the sender has this ensemble's id, which proves that a leader has synchronized it.
     fn is_synchronized_sender(&self, n: &Notification) -> bool {
         n.identity.as_ref().is_some_and(|theirs| {
             let has_id = matches!(theirs.standing, Standing::Proposed(_) | Standing::Confirmed);
@@ -376,8 +380,8 @@ impl Core {
         })
     }
 
-    /// Whether the proposed members have no quorum without a new voter whose history is newer than
-    /// this server's. Such a voter neither supports this server nor stands for election.
+    /// Whether every quorum of the proposed configuration needs a joining voter whose history is
+    /// newer than this server's. Such a voter neither votes for this server nor is a candidate.
     pub fn needs_newer_joiner(&self) -> bool {
         let may_support = |id| {
             self.members.committed().is_voter(id)
@@ -386,12 +390,13 @@ impl Core {
         self.members.proposed().is_some_and(|proposed| !proposed.is_quorum(may_support))
     }
 
-    /// Takes the history that `server` last reported. It is used only once, because it gets stale.
+    /// Removes and returns the history that `server` last reported, as the report soon goes stale.
     pub fn take_history(&mut self, server: ServerId) -> Option<HistorySummary> {
         self.histories.remove(&server)
     }
 
-    /// Counts the refusal of a history newer than a leader's epoch. Returns whether to log it.
+    /// Counts a learner that cannot join because its history is newer than the leader's `epoch`.
+    /// Returns true if the caller should log this, and false if it repeats the last refusal.
     pub fn refuse_newer(&mut self, server: ServerId, epoch: Epoch) -> bool {
         self.refused_newer += 1;
         self.logged_newer.replace((server, epoch)) != Some((server, epoch))
@@ -488,7 +493,8 @@ impl Core {
             DiskAnswer::Flushed(zxid) => {
                 self.marks.flush(zxid);
                 self.unflushed.flushed(zxid);
-                // The tail is restored once the log reaches it again. Storage uses the same rule.
+                // The lost transactions are back once the log reaches `lost_tail`. The storage
+                // crate uses the same rule.
                 self.lost_tail = self.lost_tail.filter(|to| self.marks.flushed() < *to);
             }
             DiskAnswer::AcceptedEpoch(epoch) => self.accepted = self.accepted.max(epoch),
@@ -504,7 +510,7 @@ impl Core {
                 let before = self.lost_tail;
                 self.reloaded(history.clone());
                 if self.truncating {
-                    // A truncation does not restore the tail: the missing proposals come after it.
+                    // Keep `lost_tail`: truncating the log does not bring the lost proposals back.
                     self.lost_tail = self.lost_tail.or(before);
                 }
             }
@@ -523,8 +529,8 @@ impl Core {
         HistorySummary { epoch: i64::from(self.current), last: self.marks.applied() }
     }
 
-    /// When learners are pinged next, in ms. That is twice as often as in Apache ZooKeeper, because
-    /// each ping renews the lease of the learner's sessions.
+    /// The time of the next ping to the learners, in ms. Pings are twice as frequent as in Apache
+    /// ZooKeeper, because each one extends the time for which a learner may serve its sessions.
     pub fn next_ping_ms(&self) -> u64 {
         self.now_ms + (self.config.tick_ms / 4).max(1)
     }

@@ -54,21 +54,21 @@ impl Vote {
     /// Whether this candidate is better: the newer history wins, then the higher id.
     ///
     /// A candidate needs a weight above 0 to win. A weight in the proposed configuration suffices,
-    /// because the candidate may be the only server that has logged that reconfig. Among equal
-    /// histories, a weight in the active configuration counts before the id, because members that
-    /// do not know the reconfig support no other candidate.
+    /// because the candidate may be the only server that has logged that reconfig. If histories are
+    /// equal, a candidate with a weight in the active configuration wins regardless of id. Members
+    /// that have not seen the reconfig vote only for such candidates.
     fn beats(&self, other: &Vote, members: &Membership) -> bool {
         self.has_weight(members).1 && self.outranks(other, members)
     }
 
-    /// The order of [`Vote::beats`], whether or not this candidate has a weight.
+    /// Like [`Vote::beats`], but does not require this candidate to have a weight above 0.
     fn outranks(&self, other: &Vote, members: &Membership) -> bool {
         (self.peer_epoch, self.zxid, self.has_weight(members), self.leader)
             > (other.peer_epoch, other.zxid, other.has_weight(members), other.leader)
     }
 
-    /// Whether the candidate has a weight in the committed configuration, and in that or the
-    /// proposed one.
+    /// Returns two flags: whether the candidate's weight is above 0 in the committed configuration,
+    /// and whether it is above 0 in either the committed or the proposed configuration.
     fn has_weight(&self, members: &Membership) -> (bool, bool) {
         let in_config = |config: &EnsembleConfig| config.weight(self.leader) > 0;
         let committed = in_config(members.committed());
@@ -118,13 +118,13 @@ pub struct Election {
     silent: Option<ServerId>,
     /// LOOKING notifications that arrived before this server was LOOKING, with their arrival times.
     early: BTreeMap<ServerId, (u64, Notification)>,
-    /// Non-voting members that asked for the leader during this election. They get its result.
+    /// Non-voting members that asked for the leader during this election, and await the result.
     askers: BTreeSet<ServerId>,
-    /// The members without data that the last warning named, so that it is not repeated.
+    /// The members without data that the last warning named. Used to avoid repeating the warning.
     logged_empty: Vec<ServerId>,
     /// This server's identity, which every notification carries.
     identity: Option<Identity>,
-    /// When members of another ensemble were answered last, in ms. Old entries are dropped.
+    /// When this server last answered each member of another ensemble, in ms. Old entries expire.
     foreign_answers: BTreeMap<ServerId, u64>,
 }
 
@@ -134,7 +134,7 @@ impl Election {
         Election { me, fast, initial, proposal: initial, wait_ms: QUIET_MS, ..Election::default() }
     }
 
-    /// Hashes the state for the explorer. The votes and timers of a round count only while
+    /// Hashes the state for the model checker. The votes and timers of a round are included only if
     /// `looking`, because [`Self::start`] resets them.
     pub fn hash<H: Hasher>(&self, looking: bool, hasher: &mut H) {
         let Election {
@@ -180,13 +180,13 @@ impl Election {
         self.links.contains(&peer)
     }
 
-    /// Names a member whose vote the election does not wait for, until that member sends one.
+    /// Stops waiting for the vote of the member `silent`, until a notification arrives from it.
     pub fn set_silent(&mut self, silent: Option<ServerId>) {
         self.silent = silent;
     }
 
-    /// Sets whether this voter abstains, because its log has a lost tail or it has stepped down. It
-    /// then neither votes nor confirms a leader to other servers.
+    /// Sets whether this voter abstains, that is, neither votes nor confirms a leader to others. A
+    /// voter abstains after stepping down, or if its log has lost acknowledged transactions.
     pub fn set_abstains(&mut self, abstains: bool) {
         self.abstains = abstains;
     }
@@ -196,9 +196,8 @@ impl Election {
         self.identity = identity;
     }
 
-    /// Answers a LOOKING member of another ensemble, whose vote is ignored. Each is answered at
-    /// most once in [`QUIET_MS`], because two LOOKING servers would otherwise answer each other for
-    /// ever.
+    /// Answers a LOOKING member of another ensemble, and ignores its vote. A member gets at most
+    /// one answer per [`QUIET_MS`], or two LOOKING servers would answer each other for ever.
     pub fn answer_foreign(
         &mut self,
         at: At<'_>,
@@ -207,7 +206,7 @@ impl Election {
         (state, current): (ServerState, Vote),
         out: &mut Vec<Output>,
     ) {
-        // The sender's earlier vote may be from a time when it had no data.
+        // Drop the sender's earlier vote, which it may have cast while it still had no data.
         self.received.remove(&from);
         self.outside.remove(&from);
         self.early.remove(&from);
@@ -256,14 +255,14 @@ impl Election {
         members.is_voter(self.me) && !self.abstains
     }
 
-    /// Whether this server may be elected. It must be a voter of the active configuration, because
-    /// members that do not know the proposed one could not find it.
+    /// Whether this server may be elected. A candidate must be a voter of the active configuration:
+    /// members that have not seen a pending reconfig could not find a server that it adds.
     fn is_candidate(&self, members: &Membership) -> bool {
         members.committed().is_voter(self.me) && !self.abstains
     }
 
     /// Whether this server votes for other candidates. With dynamic membership even a non-voter
-    /// does, because a reconfig that it does not know yet may need its vote.
+    /// votes, because a reconfig that it has not seen yet may have made it a voter.
     fn supports(&self, members: &Membership) -> bool {
         !self.abstains && (members.is_dynamic() || members.is_voter(self.me))
     }
@@ -342,7 +341,8 @@ impl Election {
         self.silent.take_if(|silent| *silent == from);
         // Only members are remembered, because an unknown server can use any number of ids.
         let member = members.contains(from);
-        // A voter of only the proposed configuration may not know it, and then counts no votes.
+        // A server that a pending reconfig makes a voter may not have seen that reconfig. It then
+        // counts no votes, and must be told the result.
         let counts = members.committed().is_voter(from) && n.leader != NO_VOTE;
         let asks = member && !counts;
         if state == ServerState::Looking && sender == Some(ServerState::Looking) && asks {
@@ -364,8 +364,8 @@ impl Election {
             return None;
         }
         let sender = sender?;
-        // Voters ignore a non-voter's answer. But a sender with an old configuration may regard
-        // this server as a voter, and learns the new configuration from the answer.
+        // Even a non-voter may answer. Its vote is ignored, but a sender that still takes it for a
+        // voter learns the new configuration from the answer.
         let answers = self.supports(members);
         if state == ServerState::Looking {
             if answers && sender == ServerState::Looking && n.election_epoch < self.clock {
@@ -434,7 +434,8 @@ impl Election {
             // This server takes no part in the vote, and waits for members that have a leader.
             return None;
         }
-        // A vote that credits this empty server with data dates from before it lost its disk.
+        // An empty server must not found an ensemble without permission. It would do that by
+        // joining an empty leader, or by accepting a vote for itself from before it lost its disk.
         let would_found = if vote.is_for_empty_server() { !looks } else { n.leader == self.me };
         if would_found && !members.may_found && self.initial.is_for_empty_server() {
             return None;
@@ -450,8 +451,8 @@ impl Election {
         }
     }
 
-    /// Advances to the sender's round, because the sender ignores votes of earlier rounds. It is
-    /// used for a sender that is a voter only through a reconfig that it does not know yet.
+    /// Advances to the sender's round, because the sender ignores votes of earlier rounds. Used
+    /// when a reconfig has made the sender a voter, but the sender has not seen that reconfig yet.
     fn join_round(&mut self, at: At<'_>, n: &Notification, out: &mut Vec<Output>) {
         let looks = n.state == ServerState::Looking as i32;
         if looks && self.clock < n.election_epoch && n.election_epoch <= MAX_ROUND {
@@ -472,9 +473,9 @@ impl Election {
         if self.initial.zxid == Zxid(-1) || vote.zxid == Zxid(-1) || vote.round < self.clock {
             return None;
         }
-        // A member that votes for a candidate without weight has logged a reconfiguration that
-        // gives it one. That member votes for no other candidate, so refusing could block the
-        // election.
+        // Accept a candidate of weight 0 if another member votes for it: that member has logged a
+        // reconfig that raises the weight. It votes for no other candidate, so refusing could block
+        // the election.
         let seconded = members.is_dynamic() && from != vote.leader;
         let wins = |other: &Vote| match seconded {
             true => vote.outranks(other, members),
@@ -483,22 +484,23 @@ impl Election {
         if self.clock < vote.round {
             self.clock = vote.round;
             self.received.clear();
-            // Resend soon: the next leader may need this server, although its followers do not know
-            // this server and will not notify it.
+            // Resend the vote soon. The next leader may need this server, but that leader's
+            // followers may not know this server and then send it no notifications.
             self.wait_ms = QUIET_MS;
             self.resend_at_ms = now_ms + self.wait_ms;
             self.vote_for(at, if wins(&self.initial) { vote } else { self.initial }, out);
         } else if wins(&self.proposal) {
             self.vote_for(at, vote, out);
         } else if self.proposal.beats(&vote, members) && self.broadcast_at_ms + QUIET_MS <= now_ms {
-            // The sender missed the last broadcast, and its votes keep postponing the next.
+            // The sender missed this server's better vote. Send it now, because each incoming vote
+            // postpones the next broadcast.
             self.send(members, from, ServerState::Looking, self.proposal, out);
         }
         self.received.insert(from, Entry { vote, state: ServerState::Looking });
         self.decide(at)
     }
 
-    /// Handles the vote of a FOLLOWING or LEADING voter. Returns it if a quorum confirms it.
+    /// Handles a FOLLOWING or LEADING voter's vote. Returns the vote if a quorum names that leader.
     fn on_settled(&mut self, members: &Membership, from: ServerId, entry: Entry) -> Option<Vote> {
         let vote = entry.vote;
         let known = |table: &BTreeMap<ServerId, Entry>| {
@@ -540,7 +542,7 @@ impl Election {
     }
 
     /// Returns this server's vote if it wins now. If a quorum agrees but a better vote could still
-    /// arrive, starts the quiet period instead.
+    /// arrive, returns `None` and waits [`QUIET_MS`] for such a vote.
     pub fn decide(&mut self, at: At<'_>) -> Option<Vote> {
         let At { members, now_ms } = at;
         if !members.may_found && self.proposal.is_for_empty_server() {
@@ -572,8 +574,8 @@ impl Election {
         None
     }
 
-    /// Whether the vote of `id` counts. A member that has lost its data cannot elect this server.
-    /// If it votes for another candidate, that candidate makes the check.
+    /// Whether the vote of `id` counts. Returns false if `id` has lost its data and votes for this
+    /// server. Every candidate makes this check only for its own votes.
     fn counts(&self, members: &Membership, id: ServerId, vote: Vote) -> bool {
         vote.leader != self.me || !members.voted.has_lost_data(id)
     }

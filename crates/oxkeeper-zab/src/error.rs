@@ -64,8 +64,8 @@ pub enum Misbehaved {
 }
 
 impl Misbehaved {
-    /// Whether the peer broke the protocol. Otherwise it is silent or slow, or has a conflicting
-    /// history, epoch or configuration, which an election can resolve.
+    /// Returns true if the peer broke the protocol. Returns false if it is only silent or slow, or
+    /// has a conflicting history, epoch or configuration, which an election can resolve.
     pub fn breaks_protocol(&self) -> bool {
         match self {
             Misbehaved::Unexpected { .. }

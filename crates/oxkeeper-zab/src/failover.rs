@@ -8,10 +8,11 @@ use oxkeeper_proto::quorum::Packet;
 
 use crate::core::Core;
 
-/// The scheme of the marker in FOLLOWERINFO and UPTODATE that carries the expiry delay, in ms.
+/// The scheme of the `auth` entry in FOLLOWERINFO and UPTODATE that says for how many ms a new
+/// leader must delay session expiry.
 const EXPIRY_DELAY_SCHEME: &str = "oxkeeper-expiry-delay";
 
-/// The zxid of a leader's HEARTBEAT if it has received nothing from the learner for its timeout.
+/// A leader puts this zxid in a HEARTBEAT if the learner has been silent for the leader timeout.
 pub const NOT_HEARD: Zxid = Zxid(1);
 
 /// The zxid of a PING by which a learner reports its sessions without having been pinged.
@@ -27,26 +28,27 @@ pub struct Failover {
     /// `oxkeeper.electionHoldTime`: how long clients stay connected without a leader, in ms. With 0
     /// they are disconnected at once.
     pub hold_ms: u64,
-    /// `oxkeeper.leaderTimeout`: the silence after which a majority replaces this server as its
-    /// leader, in ms. With 0 only `syncLimit` applies.
+    /// `oxkeeper.leaderTimeout`: how long this server may be silent as the leader before a majority
+    /// replaces it, in ms. With 0 only `syncLimit` applies.
     pub leader_timeout_ms: u32,
 }
 
 /// Measures the silence of a leader.
 ///
-/// It counts checks instead of comparing two times. A learner that was stopped or starved itself
-/// thus loses only one check, and reads what is waiting in its socket before the next.
+/// Silence is counted in periodic checks, not in elapsed time. If the learner itself is paused, the
+/// pause counts as only one check, and the learner reads its socket before the next check.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub struct Silence {
     /// The leader's timeout in ms, or 0 if the leader must not be suspected.
     pub timeout_ms: u64,
-    /// When the last packet arrived while the leader had a timeout, in ms.
+    /// When the leader's last packet arrived, in ms. Not updated while `timeout_ms` is 0.
     pub ended_ms: u64,
     next_check_ms: u64,
     missed_checks: u32,
-    /// Whether the suspicion was [joined](Self::join), so that any packet ends the checks.
+    /// True if [`Self::join`] created this value. Any packet from the leader then stops the checks.
     is_joined: bool,
-    /// Whether the leader has reported [`NOT_HEARD`]. Its packets then do not end the silence.
+    /// True if the leader cannot hear this learner ([`NOT_HEARD`]). The leader then counts as
+    /// silent even though its packets arrive.
     pub is_one_way: bool,
 }
 
@@ -56,7 +58,7 @@ impl Silence {
         Silence { timeout_ms, ..Silence::default() }
     }
 
-    /// Joins the suspicion of other members at the next check, which is due at once.
+    /// Suspects the leader as other members already do, from the next check on, which is due now.
     pub fn join(timeout_ms: u64, now_ms: u64) -> Silence {
         Silence {
             next_check_ms: now_ms,
@@ -92,7 +94,7 @@ impl Silence {
         self.is_too_long()
     }
 
-    /// Whether the leader is suspected.
+    /// Whether the leader has been silent for its whole timeout.
     pub fn is_too_long(&self) -> bool {
         self.timeout_ms > 0 && self.missed_checks == CHECKS
     }
@@ -104,13 +106,14 @@ impl Core {
         self.expiry_start_ms = self.expiry_start_ms.max(until_ms);
     }
 
-    /// The marker that passes the rest of the expiry delay on to another server, if any is left.
+    /// Builds the `auth` entry that tells a peer how much longer to delay session expiry. Returns
+    /// `None` if the delay has passed.
     pub fn expiry_delay_marker(&self) -> Option<Id> {
         let delay_ms = self.expiry_start_ms.saturating_sub(self.now_ms);
         (delay_ms > 0).then(|| Id::new(EXPIRY_DELAY_SCHEME, delay_ms.to_string()))
     }
 
-    /// Takes over the expiry delay that another server has put into a packet.
+    /// Delays session expiry by the time in the packet's [`Self::expiry_delay_marker`], if present.
     pub fn note_expiry_delay(&mut self, packet: &Packet) {
         let mut ids = packet.auth.iter().flat_map(|ids| ids.iter());
         let marker = ids.find(|id| id.scheme == EXPIRY_DELAY_SCHEME);

@@ -10,8 +10,8 @@ use crate::Proposal;
 
 /// The limit on cached payload bytes, so that large transactions cannot fill the memory.
 const MAX_BYTES: usize = 64 << 20;
-/// Maximum number of proposals while the log is [extended](CommittedLog::set_extended). A DIFF is
-/// built in one step, so this also bounds that pause.
+/// Maximum number of cached proposals while the cache is [extended](CommittedLog::set_extended).
+/// This also bounds how long the leader blocks while it builds a DIFF.
 const EXTENDED_LIMIT: usize = 65_536;
 
 /// The newest committed proposals, ascending.
@@ -92,8 +92,8 @@ impl CommittedLog {
         self.bytes = 0;
     }
 
-    /// Chooses how to synchronize a learner whose last zxid is `learner`, while this server's is
-    /// `last`. `logged` is `None` until the log on disk has been read, and empty if that failed.
+    /// Chooses DIFF, TRUNC or SNAP. `learner` is the learner's last zxid, and `last` this server's.
+    /// `logged` holds proposals from the log on disk: `None` if not read yet, empty if unreadable.
     pub fn choose(
         &self,
         learner: Zxid,
@@ -123,9 +123,9 @@ impl CommittedLog {
 
     /// Combines the log on disk and the cached proposals, for a learner that is behind the cache.
     fn with_logged(&self, learner: Zxid, max: Zxid, min: Zxid, logged: &[Proposal]) -> Choice {
-        // The log must reach back to the learner and forward to the cache, or there is a gap. The
-        // cache may have advanced since the read was requested, and an epoch's first proposal does
-        // not show where the previous epoch ended.
+        // `logged` must cover everything from the learner's zxid to the start of the cache, which
+        // may have advanced since the read was requested. If the cache starts a new epoch, the two
+        // must overlap, because a zxid does not show where the previous epoch ended.
         let reaches_back = logged.first().is_some_and(|first| first.zxid <= learner);
         let reaches_memory =
             logged.last().is_some_and(|last| min <= last.zxid || last.zxid.0 + 1 == min.0);

@@ -15,16 +15,16 @@ use oxkeeper_proto::{Encode, Epoch, ServerId, Zxid};
 
 use crate::error::Misbehaved;
 
-/// Epochs that a recovery skips. The lost majority may have used epochs that the survivor never
-/// saw, and their zxids must not be given out again.
+/// The number of epochs that `oxkeeper recover` skips. The members that lost their disks may have
+/// used epochs that the surviving member never saw, and those zxids must not be reused.
 pub const RECOVERY_EPOCH_GAP: Epoch = 1_000;
 
 /// What a server knows about its identity when it starts.
 #[derive(Clone, Debug, Hash)]
 pub struct IdentityAtStart {
-    /// The identity on its disk.
+    /// The identity that was read from the data directory.
     pub stored: Identity,
-    /// A random id, used if this server has to choose one.
+    /// A random ensemble id, used if this server has to choose the id for its ensemble.
     pub fresh: EnsembleId,
     /// An operator has run `oxkeeper recover` on this directory.
     pub recover: bool,
@@ -46,42 +46,46 @@ pub enum Relation {
 pub struct Identities {
     /// False for a server that ignores ensemble ids, as Apache ZooKeeper does.
     enabled: bool,
-    /// The newest identity given to the disk.
+    /// This server's identity. The write to disk may still be in progress.
     pub own: Identity,
-    /// Writes of the identity that the disk has not answered.
+    /// The number of writes of `own` that the disk has not completed yet.
     pub saving: u32,
     /// See [`IdentityAtStart::fresh`].
     pub fresh: EnsembleId,
-    /// The epoch in which this server, as a leader, took an id that its data may predate, or 0.
-    /// Earlier zxids may name other transactions on the other members.
+    /// If this leader's data may be older than its ensemble: the epoch in which it took the
+    /// ensemble id. Otherwise 0. Zxids of earlier epochs may name different transactions on other
+    /// members.
     pub shared_from: Epoch,
     /// Connected members of other ensembles.
     pub foreign: BTreeMap<ServerId, EnsembleId>,
-    /// Members of this ensemble on which an operator has run `oxkeeper recover`, and that vote for
-    /// no newer history than this server's.
+    /// Peers of this ensemble on which an operator has run `oxkeeper recover`. A peer is left out
+    /// if it votes for a history that is newer than this server's.
     pub recovering_peers: BTreeSet<ServerId>,
-    /// This server is empty and may not create a database (zxid -1), but votes as an empty one
-    /// because it has heard of a recovery.
+    /// True if this server is empty and has heard of a peer's `oxkeeper recover`. It then votes
+    /// with zxid 0, even if it may not create a database (zxid -1) and so could not vote otherwise.
     pub helps_recovery: bool,
-    /// The recovery on this server must continue above this epoch, which the backup has seen.
+    /// The highest epoch in the backup, or 0. After `oxkeeper recover` on this server, the ensemble
+    /// must continue in a higher epoch.
     pub used_epoch: Epoch,
-    /// A leader without this ensemble's id that a recovery refuses to follow.
+    /// The leader that this recovering server last refused for having no confirmed ensemble id.
     pub refused_leader: Option<ServerId>,
 }
 
 impl Identities {
-    /// `has_transactions`: whether the directory holds, or has acknowledged, any transaction.
+    /// Builds the state at startup. `has_transactions` is true if this server holds or has
+    /// acknowledged any transaction.
     pub fn new(start: Option<IdentityAtStart>, current: Epoch, has_transactions: bool) -> Self {
         let Some(IdentityAtStart { stored, fresh, .. }) = start else {
             return Identities::default();
         };
-        // The id protects data. A directory without any may join whichever ensemble it finds.
+        // The ensemble id exists to protect data, so a server without transactions is not bound to
+        // its stored id and may join any ensemble.
         let own = match stored.standing {
             _ if has_transactions => stored,
             Standing::Confirmed if current > 0 => {
                 Identity { standing: Standing::Proposed(current), ..stored }
             }
-            // An abandoned id must reach the leader of the recovery, which lists it as replaced.
+            // Keep an abandoned id, so that the recovery's leader can record it as replaced.
             Standing::Proposed(_) | Standing::Abandoned if current > 0 => stored,
             _ => Identity::default(),
         };
@@ -94,23 +98,24 @@ impl Identities {
         self.enabled
     }
 
-    /// The identity that this server sends to its peers, unless it ignores ensemble ids.
+    /// The identity to send to peers, or `None` if this server ignores ensemble ids.
     pub fn claim(&self) -> Option<Identity> {
         self.enabled.then(|| self.own.clone())
     }
 
-    /// This server's identity, confirmed without a quorum. It gets a fresh id if it has none.
+    /// Returns this server's identity marked as confirmed, without asking a quorum. Uses the random
+    /// id `fresh` if the server has no ensemble id yet.
     pub fn confirmed_alone(&self) -> Identity {
         let id = if self.own.id == EnsembleId::NONE { self.fresh } else { self.own.id };
         Identity { id, standing: Standing::Confirmed, ..self.own.clone() }
     }
 
-    /// Whether a recovery has overruled this server's history.
+    /// Whether `oxkeeper recover` on another member has made this server give up its history.
     pub fn is_abandoned(&self) -> bool {
         self.own.standing == Standing::Abandoned
     }
 
-    /// Whether an operator has declared the majority lost, here or on a peer of this ensemble.
+    /// Whether `oxkeeper recover` is in progress on this server or on a peer of this ensemble.
     pub fn is_recovery(&self) -> bool {
         self.own.recovering || !self.recovering_peers.is_empty()
     }
@@ -121,7 +126,7 @@ impl Identities {
         if theirs.confirmed().is_none_or(|id| id == own.id) || self.is_abandoned() {
             return Relation::Compatible;
         }
-        // The list of replaced ensembles decides first, so that of two recoveries only one wins.
+        // `replaces` takes precedence over `recovering`, so that only one of two recoveries wins.
         let resists = own.recovering || own.replaces.contains(&theirs.id);
         if theirs.replaces.contains(&own.id) || theirs.recovering && !resists {
             Relation::Overrules

@@ -63,7 +63,8 @@ impl Wait {
 struct Sync {
     /// The newest proposal when the sync arrived.
     after: Zxid,
-    /// The sync waits for the commit of this zxid, which is `after` except for a barrier.
+    /// The zxid that must be committed before the sync is answered. It equals `after`, except that
+    /// the sync of a resumed session waits only for that session's proposals.
     awaited: Zxid,
     /// The sync's serial number. A quorum must confirm this leader after the sync has arrived.
     number: u64,
@@ -74,7 +75,7 @@ struct Sync {
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Leader {
     wait: Wait,
-    /// The new epoch; final once a quorum has reported.
+    /// The new epoch. It can still rise until a quorum has reported its accepted epochs.
     epoch: Epoch,
     /// Participants that reported an epoch, this server included.
     reported: BTreeSet<ServerId>,
@@ -92,7 +93,7 @@ pub struct Leader {
     acked: BTreeMap<ServerId, Zxid>,
     /// The unanswered syncs, oldest first.
     syncs: VecDeque<Sync>,
-    /// The number of the newest sync that had no quorum when it arrived.
+    /// The serial number of the newest sync that had to wait for a quorum to confirm this leader.
     unconfirmed_sync: u64,
     heartbeats: Heartbeats,
     /// Set once this leader gives up leadership, after which it commits nothing. The role ends at
@@ -103,7 +104,7 @@ pub struct Leader {
     /// The deadline of the current `wait`.
     wait_deadline_ms: u64,
     next_ping_ms: u64,
-    /// Until when members that have not joined yet may still hold their clients.
+    /// Until when members that have not rejoined since the election may keep clients connected.
     holds_end_ms: Option<u64>,
 }
 
@@ -114,8 +115,8 @@ const FIRST_WAIT_MS: u64 = 1_000;
 impl Leader {
     /// Starts to lead: opens the quorum port and reports its own epoch.
     ///
-    /// The wait for a quorum is short at first, because the voters may have elected another leader
-    /// since, which needs the followers that wait here. For slow networks, the wait doubles with
+    /// The first wait for a quorum is short: the voters may have elected another leader meanwhile,
+    /// and that leader needs the followers that wait here. For slow networks, the wait doubles with
     /// each of the consecutive `failures`, up to `initLimit`.
     pub fn new(core: &mut Core, failures: u64, out: &mut Vec<Output>) -> Leader {
         out.push(Output::Port(PortRequest::Listen));
@@ -179,7 +180,7 @@ impl Leader {
         self.acked.iter().map(|(server, acked)| (*server, lag(acked))).collect()
     }
 
-    /// Proposals appended but not committed, for the end of the role.
+    /// Consumes the leader, and returns the proposals that are appended but not committed.
     pub fn into_outstanding(self) -> ProposalQueue {
         self.outstanding
     }
@@ -200,8 +201,8 @@ impl Leader {
 
     /// Handles all deadlines that have passed.
     pub fn on_timeout(&mut self, core: &mut Core, out: &mut Vec<Output>) -> Result<(), Lost> {
-        // Step down if the disk hangs. The followers keep committing, and the next leader would
-        // have to resend all that this log lacks. This server votes only after its disk responds.
+        // Step down if the disk hangs. Otherwise the followers would keep committing, and this log
+        // would fall ever further behind. This server votes again only after its disk responds.
         core.check_disk_time()?;
         self.check_restore_deadline(core)?;
         if !self.serving() && self.wait_deadline_ms(core) <= core.now_ms {
@@ -248,7 +249,8 @@ impl Leader {
         if !self.serving() || self.transferee().is_some() {
             return self.check_learners_left();
         }
-        // An observer acknowledges nothing. Only an election can complete a change that needs one.
+        // A server that is connected as an observer sends no ACKs, so it does not count here. If a
+        // pending reconfig needs it as a voter, only a new election can complete that reconfig.
         let observes =
             |id| self.links.values().any(|link| link.server == Some(id) && link.observer);
         let is_changing = core.members.proposed().is_some();
@@ -280,8 +282,8 @@ impl Leader {
         server == core.config.me || self.links.values().any(alive)
     }
 
-    /// Whether `server` is this leader, or a live follower that is up to date. One that is still
-    /// synchronizing may never finish, and a configuration that depends on it would be stuck.
+    /// Whether `server` is this leader, or a live follower that is up to date. A follower that is
+    /// still synchronizing may never finish, which would block a reconfig that depends on it.
     pub fn follows_now(&self, core: &Core, server: ServerId) -> bool {
         let follows = |link: &Link| {
             let ready = link.stage == Stage::UpToDate && !link.observer;
@@ -468,7 +470,7 @@ impl Leader {
         core.check_disk_bytes()
     }
 
-    /// Sends a proposal to all followers that have been sent the history before it.
+    /// Sends a proposal to every follower that has already been sent its DIFF, TRUNC or SNAP.
     fn send_proposal(&mut self, core: &Core, proposal: &Proposal, out: &mut Vec<Output>) {
         for (id, link) in self.links.iter_mut() {
             if link.forwards() && !link.observer {

@@ -61,7 +61,7 @@ enum Step {
     SavingCurrent { epoch: Epoch },
     /// Waiting for UPTODATE.
     Acknowledged { epoch: Epoch },
-    /// Up to date, and serving unless `exact_at` is set.
+    /// UPTODATE has arrived. The learner serves clients unless it still waits for `exact_at`.
     Broadcast,
 }
 
@@ -78,11 +78,12 @@ pub struct Learner {
     /// Whether this is an observer, which gets INFORM instead of PROPOSAL and COMMIT.
     pub observer: bool,
     step: Step,
-    /// The epoch that the leader has announced; 0 before.
+    /// The epoch that the leader has announced, or 0 until LEADERINFO arrives.
     epoch: Epoch,
     /// The identity that the leader has announced. `None` if it ignores ensemble ids.
     leader_identity: Option<Identity>,
-    /// The commit that makes a fuzzy tree exact. Clients are not served before it is applied.
+    /// After a fuzzy snapshot, the zxid that must be applied before the tree is consistent and
+    /// clients can be served. `None` if there is nothing to wait for.
     exact_at: Option<Zxid>,
     /// The kind of synchronization, once the leader has chosen it.
     pub sync: Option<SyncKind>,
@@ -105,10 +106,10 @@ pub struct Learner {
     limit_ms: u64,
     /// Measures the leader's silence against the timeout that the leader has announced.
     pub silence: Silence,
-    /// Voters that have lost this leader, and until when each report counts, in ms.
+    /// Voters that report having lost contact with this leader, and when each report expires.
     pub lost_by: BTreeMap<ServerId, u64>,
-    /// Multiplies the leader's timeout during synchronization. It doubles with each failed attempt,
-    /// because heartbeats wait behind a snapshot, and a slow one must get through in the end.
+    /// The factor on the leader's timeout during synchronization. Heartbeats queue behind a
+    /// snapshot, so the factor doubles with each failed attempt until a slow snapshot gets through.
     backoff: u64,
 }
 
@@ -158,7 +159,7 @@ impl Learner {
         }
     }
 
-    /// Proposals appended but not committed, for the end of the role.
+    /// Consumes the learner, and returns the proposals that are appended but not committed.
     pub fn into_pending(self) -> ProposalQueue {
         self.pending
     }
@@ -168,7 +169,7 @@ impl Learner {
         self.pending.len()
     }
 
-    /// When a silent leader is given up, by `initLimit` or `syncLimit`.
+    /// When this learner leaves a silent leader: `initLimit` or `syncLimit` after the last packet.
     pub fn deadline_ms(&self) -> u64 {
         self.heard_ms + self.limit_ms
     }
@@ -220,8 +221,8 @@ impl Learner {
         self.silence.end(core.now_ms);
     }
 
-    /// Another voter suspects the leader. A learner that is still joining may not have received the
-    /// leader's timeout, so it agrees if the leader has been silent for its own timeout.
+    /// Handles another voter's report that the leader is silent. A joining learner may not know the
+    /// leader's timeout yet, so it judges the silence by the local `oxkeeper.leaderTimeout`.
     pub fn join_suspicion(&mut self, core: &Core) {
         let timeout_ms = u64::from(core.config.failover.leader_timeout_ms);
         let is_silent =
@@ -231,7 +232,7 @@ impl Learner {
         }
     }
 
-    /// The newest epoch that the leader is known to have, as notifications carry it.
+    /// The leader's newest known epoch, as an `i64` for comparison with election notifications.
     pub fn leader_epoch(&self) -> i64 {
         self.vote.peer_epoch.max(self.epoch.into())
     }

@@ -96,7 +96,7 @@ pub struct ObserverRules {
     pub masters: bool,
     /// `syncEnabled=false`: an observer keeps its history in memory alone.
     pub in_memory: bool,
-    /// A number that differs between servers. It spreads observers over masters and over time.
+    /// A per-server seed for an observer's choice of observer master and for its reconnect delays.
     pub seed: u64,
     /// `observer.election.DelayMs`: the maximum delay before an observer looks for a new leader.
     pub election_delay_ms: u64,
@@ -122,8 +122,8 @@ impl Default for Limits {
 /// The history on disk at startup, or after [`DiskRequest::Truncate`] or [`DiskRequest::Reload`].
 #[derive(Clone, Debug, Default, Hash)]
 pub struct History {
-    /// zxid of the last logged transaction, all of which are applied to the tree; -1 if the
-    /// database is empty and not trusted.
+    /// The zxid of the last logged transaction, or -1 if the database is empty and not trusted. All
+    /// logged transactions are applied to the tree.
     pub last_zxid: Zxid,
     /// The newest logged proposals up to `last_zxid`, ascending. Zab caches at most
     /// [`Config::commit_log_count`] of them.
@@ -166,8 +166,8 @@ pub enum Input {
     /// The snapshot after SNAP is complete and has a valid signature. The driver holds the new tree
     /// ready for [`Effect::InstallSnapshot`].
     SnapshotReceived,
-    /// Replaces [`Input::SnapshotReceived`] if [`Zab::doubts_leader`] holds, and the received tree
-    /// cannot stem from this server's history. The driver has discarded it.
+    /// The received snapshot cannot stem from this server's history, so the driver discarded it.
+    /// Sent in place of [`Input::SnapshotReceived`], and only if [`Zab::doubts_leader`] is true.
     SnapshotUnrelated,
 
     // ---- quorum port, as the leader, or observer master port
@@ -179,9 +179,9 @@ pub enum Input {
     FromLearner(LinkId, Packet),
     /// The same as [`Input::FromLearner`], for a REQUEST packet that the caller has decoded.
     Request(Forwarded),
-    /// Reports the progress of [`PortRequest::SnapshotToLearner`], about once a second. Progress
-    /// extends the learner's deadline, and at the end it gets time to load and save the snapshot
-    /// (`docs/spec/quorum-protocol.md` 12). Without reports, it has `initLimit` for everything.
+    /// Reports the progress of [`PortRequest::SnapshotToLearner`] periodically. Progress extends
+    /// the learner's deadline, and the last report adds time to load and save the snapshot. Without
+    /// reports, `initLimit` covers everything (`docs/spec/quorum-protocol.md` 12).
     SnapshotStreamed {
         /// The learner's link.
         link: LinkId,
@@ -241,20 +241,20 @@ pub enum Input {
     /// ignored during a transfer, if [`Zab::next_zxid`] is `None`, or if `above` is too high.
     /// Otherwise [`Effect::InstallSnapshot`] follows, unless the role ends first.
     Restore {
-        /// The highest epoch of any zxid in the tree. The ensemble continues in a higher one.
+        /// The highest epoch of any zxid in the restored tree. The next epoch will be higher.
         above: Epoch,
     },
 
     // ---- from the driver of a pod without data
     /// Sets [`Membership::may_found`].
     MayFound(bool),
-    /// Sends this server's vote to a peer, which need not be a member. The peer's answer shows
-    /// whether it has data, and names its members.
+    /// Sends this server's vote to a peer, which need not be a member. The answer shows whether the
+    /// peer has data, and which members the peer's configuration lists.
     SendVote(ServerId),
 
     // ---- from the operator
-    /// The request that `oxkeeper recover` has left on this server's disk, as in
-    /// [`Membership::recover_above`]. It may be repeated.
+    /// Reports whether a request of `oxkeeper recover` is on this server's disk. `Some` holds the
+    /// epoch of [`Membership::recover_above`], and `None` means no request. Repeats are harmless.
     Recovery(Option<Epoch>),
 }
 

@@ -20,7 +20,7 @@ use crate::history::Choice;
 use crate::{Effect, Forwarded, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
 pub use link::{Link, Stage, commit_and_activate};
 
-/// The highest epoch accepted from a peer, because zxids are signed. No real ensemble reaches it.
+/// The highest epoch accepted from a peer. It keeps zxids positive; no real ensemble reaches it.
 pub const MAX_EPOCH: Epoch = i32::MAX as Epoch - 1;
 /// The limit on unanswered syncs. A learner that exceeds it is disconnected. The syncs of local
 /// clients are bounded by the request limits of their connections.
@@ -47,7 +47,7 @@ pub enum SyncFor {
 }
 
 impl SyncFor {
-    /// Answers the sync. All commits that it must see have to be in the output already.
+    /// Answers the sync. `out` must already hold every commit that the client has to see first.
     pub fn done(self, out: &mut Vec<Output>) {
         match self {
             SyncFor::Local => out.push(Output::Replica(Effect::SyncDone)),
@@ -106,7 +106,7 @@ pub struct Links {
     links: BTreeMap<LinkId, Link>,
     /// How learners were synchronized.
     pub sync_counts: SyncCounts,
-    /// The number of syncs that the leader has received. Each ping records it when it is sent.
+    /// The number of sync requests that the leader has received. Each ping remembers this count.
     pub syncs: u64,
 }
 
@@ -173,7 +173,7 @@ impl Links {
         CloseReason::Misbehaved { server, error }
     }
 
-    /// The links of `server` other than `id`. They are stale once it has connected again.
+    /// The links of `server` other than its newest link `id`, which makes them stale.
     pub fn others_of(&self, server: ServerId, id: LinkId) -> Vec<LinkId> {
         let same = |(other, link): &(&LinkId, &Link)| link.server == Some(server) && **other != id;
         self.links.iter().filter(same).map(|(other, _)| *other).collect()
@@ -202,9 +202,9 @@ impl Links {
         }
     }
 
-    /// Sends DIFF, TRUNC or SNAP with the applied history, but not NEWLEADER. Returns false if the
-    /// link is closed, or after requesting a read of the log on disk. When that read is done, call
-    /// it again with the result in `logged`.
+    /// Sends DIFF, TRUNC or SNAP with the applied history, but not NEWLEADER. Returns false if
+    /// nothing was sent: either the link is closed, or the log on disk must be read first. This
+    /// method requests that read; call it again with the result in `logged`.
     pub fn send_history(
         &mut self,
         core: &Core,
@@ -261,14 +261,14 @@ impl Links {
         }
     }
 
-    /// Pings each voter that has no ping to answer, and is not known to have followed this leader
-    /// after the sync with this number arrived.
+    /// Pings the voters that have not confirmed this leader since sync number `sync` arrived. Skips
+    /// voters that still have a ping to answer.
     pub fn confirm(&mut self, core: &Core, sync: u64, proposed: Zxid, out: &mut Vec<Output>) {
         for (id, link) in &mut self.links {
             let votes = link.server.is_some_and(|server| core.members.is_voter(server));
             if votes && link.has_answered_all() && !link.followed_since(sync) {
                 link.pinged(proposed, self.syncs, core.now_ms);
-                // Reporting its sessions would cost an Oxkeeper learner a walk over all of them.
+                // Ask for an answer without a session list, which is costly to build.
                 let data = link.capabilities.confirmation_pings.then(|| CONFIRMATION.into());
                 let ping = Packet { data, ..Packet::bare(PacketKind::Ping, proposed) };
                 out.push(Output::to_learner(*id, ping));

@@ -20,27 +20,28 @@ pub struct Membership {
     committed: Arc<EnsembleConfig>,
     /// A configuration that is newer than `committed`, and not active yet.
     proposed: Option<Arc<EnsembleConfig>>,
-    /// The configuration from the log, while an operator's unversioned one overrides it.
+    /// The configuration from the log, kept while an unversioned configuration file overrides it.
     logged: Option<Arc<EnsembleConfig>>,
     /// Whether the members can change while the server runs (`reconfigEnabled`).
     dynamic: bool,
     /// The text of `committed`, as notifications carry it.
     text: Bytes,
-    /// The members that may have voted, and those of them that have lost their data.
+    /// Tracks which members may have voted before, and which of these have lost their data.
     pub voted: Voted,
     /// Which ensemble this is, read once by [`Zab::new`](crate::Zab::new). With `None` the server
     /// ignores ensemble ids, as Apache ZooKeeper does.
     pub identity: Option<IdentityAtStart>,
-    /// With [`IdentityAtStart::recover`], the highest epoch that the backup has seen, or 0.
+    /// The highest epoch in the backup, or 0. If [`IdentityAtStart::recover`] is set, the ensemble
+    /// must continue in a higher epoch.
     pub recover_above: oxkeeper_proto::Epoch,
-    /// Whether the tree held znodes of clients at the start, other than ephemeral ones.
+    /// Whether the tree held any non-ephemeral znodes created by clients when this server started.
     pub has_znodes: bool,
-    /// Whether this server, while it has no data, may lead or follow a leader that has none either.
-    /// It is true by default, and [`Input::MayFound`](crate::Input::MayFound) changes it.
+    /// Whether this server, while it has no data, may help to found a new ensemble by leading or by
+    /// following an empty leader. True by default; see [`Input::MayFound`](crate::Input::MayFound).
     pub may_found: bool,
 }
 
-/// Hashes configurations by version. That is the zxid of their reconfig, so it identifies them.
+/// Hashes each configuration by its version, which is unique because it is the zxid of a reconfig.
 impl Hash for Membership {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Membership {
@@ -124,14 +125,15 @@ impl Membership {
             && self.proposed.as_ref().is_none_or(|config| config.is_quorum(&mut has))
     }
 
-    /// Whether the servers are a quorum of the old or the new members. That suffices for joining an
-    /// established leader, which has its quorums and may know that the reconfig has failed.
+    /// Whether the servers that `has` accepts are a quorum of the old or of the new members. One
+    /// quorum suffices for joining an established leader: that leader has already won the quorums
+    /// it needs, and may know that the reconfig has failed.
     pub fn is_quorum_of_either(&self, mut has: impl FnMut(ServerId) -> bool) -> bool {
         self.committed.is_quorum(&mut has)
             || self.proposed.as_ref().is_some_and(|config| config.is_quorum(&mut has))
     }
 
-    /// Records that this server serves with the current voters. Returns whether any is new.
+    /// Records that the current voters may have voted. Returns true if any of them is new.
     pub(crate) fn serve(&mut self) -> bool {
         let voters: Vec<_> = self.voters().collect();
         self.voted.serves_with(voters.into_iter())
@@ -155,8 +157,8 @@ impl Membership {
         self.committed.voters().chain(new.filter(|id| !self.committed.is_voter(*id)))
     }
 
-    /// Whether `server` is an observer in the active configuration. A non-member is not: it joins
-    /// as a non-voting follower.
+    /// Whether `server` is an observer in the active configuration. False for a non-member, which
+    /// joins as a non-voting follower.
     pub fn observes(&self, server: ServerId) -> bool {
         self.committed.servers.contains_key(&server) && !self.committed.is_voter(server)
     }
@@ -164,7 +166,8 @@ impl Membership {
     /// Treats a reconfig found in the log at startup as proposed, as it may have been acknowledged.
     ///
     /// An unversioned configuration file comes from an operator, and overrides the log until a peer
-    /// supplies a versioned configuration. If that is older than `logged`, both need a quorum.
+    /// supplies a versioned configuration. If the peer's configuration is older than `logged`,
+    /// decisions need a quorum of each.
     pub fn recover(&mut self, logged: EnsembleConfig) {
         if self.committed.version != 0 {
             self.propose(logged);
@@ -173,7 +176,7 @@ impl Membership {
         }
     }
 
-    /// Records a proposed configuration if it is newer than all known ones. Returns whether it is.
+    /// Records `config` as proposed and returns true, if it is newer than all known configurations.
     pub(crate) fn propose(&mut self, config: EnsembleConfig) -> bool {
         let newer = self.dynamic && self.last_seen().version < config.version;
         if newer {
@@ -182,14 +185,16 @@ impl Membership {
         newer
     }
 
-    /// Drops a proposed configuration beyond `last`, the end of the log, and returns whether it
-    /// did. If the old members elect this server, no quorum of them has acknowledged that reconfig.
+    /// Drops the proposed configuration and returns true, if its zxid is beyond the log's end
+    /// `last`. If the old members elect this server, no quorum of them has acknowledged that
+    /// reconfig.
     pub(crate) fn forget_unlogged(&mut self, last: Zxid) -> bool {
         self.proposed.take_if(|proposed| last.0 < proposed.version).is_some()
     }
 
-    /// Keeps the members but drops their version, so that any established configuration is newer.
-    /// Versions of an overruled ensemble mean nothing in the one that replaces it.
+    /// Resets the configuration's version to 0, so that any versioned configuration replaces it.
+    /// Used when a recovery replaces this ensemble, as versions of two ensembles are not
+    /// comparable.
     pub(crate) fn forget_version(&mut self) {
         if self.dynamic {
             Arc::make_mut(&mut self.committed).version = 0;
@@ -198,8 +203,8 @@ impl Membership {
         }
     }
 
-    /// Takes the configuration from NEWLEADER. It replaces even a newer proposed one, because that
-    /// reconfig has failed. Returns whether anything has changed.
+    /// Records the configuration from NEWLEADER. A newer proposed configuration is dropped, because
+    /// its reconfig has failed. Returns true if anything has changed.
     pub(crate) fn announce(&mut self, config: EnsembleConfig) -> bool {
         self.logged = None;
         if !self.dynamic || self.last_seen().version == config.version {

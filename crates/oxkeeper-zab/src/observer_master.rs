@@ -61,7 +61,7 @@ impl ObserverMaster {
             LinkEvent::Connected => self.links.connected(core, id, out),
             LinkEvent::Closed => drop(self.links.remove(&id)),
             LinkEvent::Streamed { bytes, ended } => self.links.streamed(core, id, bytes, ended),
-            // No quorum counts an observer's identity.
+            // Ignore the ensemble id that an observer reports: only voters help to confirm an id.
             LinkEvent::Packet(packet) if packet.kind == PacketKind::Identity as i32 => {}
             LinkEvent::Request(request) => {
                 if let Err(error) = self.on_request(core, request, out) {
@@ -237,7 +237,7 @@ impl ObserverMaster {
         self.syncs.push_back(SyncFor::Local);
     }
 
-    /// Passes the leader's answer on to the origin of the oldest sync, if that is still connected.
+    /// Passes the leader's answer to the sender of the oldest sync, unless that sender has left.
     pub fn synced(&mut self, out: &mut Vec<Output>) {
         match self.syncs.pop_front() {
             Some(SyncFor::Link(id)) if !self.links.contains_key(&id) => {}

@@ -115,7 +115,7 @@ pub enum DiskRequest {
     Append(Proposal),
     /// Write acceptedEpoch. Answer: [`AcceptedEpochSaved`](crate::Input::AcceptedEpochSaved).
     SaveAcceptedEpoch(Epoch),
-    /// Write `currentEpoch.tmp`, because history of this epoch follows. No answer.
+    /// Write `currentEpoch.tmp` before transactions of this epoch are written. No answer.
     PrepareCurrentEpoch(Epoch),
     /// Write currentEpoch. Answer: [`Input::CurrentEpochSaved`](crate::Input::CurrentEpochSaved).
     SaveCurrentEpoch(Epoch),
@@ -131,7 +131,7 @@ pub enum DiskRequest {
     /// Write the identity. Answer: [`Input::IdentitySaved`](crate::Input::IdentitySaved).
     SaveIdentity(Identity),
     /// The history is about to be truncated or replaced, so snapshots in progress are useless. The
-    /// relation decides which files are set aside. No answer.
+    /// [`HistoryRelation`] decides which of the old files are kept as a copy. No answer.
     Replacing(HistoryRelation),
     /// Remove the request of `oxkeeper recover`. No answer.
     EndRecovery,
@@ -190,24 +190,26 @@ pub enum Effect {
     /// learners send them again. Local requests wait for the next [`Effect::StartServing`] or
     /// [`Effect::StopServing`].
     Drain,
-    /// Send this learner TURNED for all sessions that have moved to other servers. Its clients may
-    /// stay connected through a transfer, so it needs them before HANDOVER and after it has joined.
+    /// Send this learner a TURNED packet listing the sessions that have moved to other servers. The
+    /// learner may keep clients connected through a leadership transfer, so it needs the list both
+    /// before HANDOVER and after joining a leader.
     SendMovedSessions(LinkId),
     /// Learner only: the data of a TURNED packet, which lists sessions that have moved away.
     SessionsMoved(Bytes),
-    /// The role has ended in a transfer, and the next leader has the whole history. No unanswered
-    /// request was proposed, so clients may stay connected and wait for the next role. If that role
-    /// fails, [`Effect::StopServing`] follows.
+    /// The role has ended in a leadership transfer, and the next leader has the whole history.
+    /// Every proposed request is answered, so clients may stay connected and wait for the next
+    /// role. If that role fails, [`Effect::StopServing`] follows.
     Pause,
-    /// The role has ended, and clients may stay connected. The [`Effect::Apply`] that follow are
-    /// not known to be committed before the next [`Effect::StartServing`]. A write that they do not
-    /// answer by then was never committed. [`Effect::StopServing`] ends the hold early.
+    /// The role has ended, but clients may stay connected during the election. Proposals applied
+    /// from now on count as committed only at the next [`Effect::StartServing`]. A pending write
+    /// that is not applied by then was never committed. [`Effect::StopServing`] ends the wait
+    /// early.
     Hold {
         /// When the replica must disconnect the clients, if it does not serve again by then.
         until_ms: u64,
     },
-    /// The oldest unanswered [`Input::Sync`](crate::Input::Sync) is done: everything it must see
-    /// has been given to `Apply`.
+    /// The oldest unanswered [`Input::Sync`](crate::Input::Sync) is done. [`Effect::Apply`] has
+    /// already delivered every transaction that the client must see.
     SyncDone,
 
     // ---- requests and sessions, at a leader or an observer master

@@ -1,7 +1,7 @@
 //! Detects members that have voted before and have since lost their data.
 //!
-//! A server that has lost its disk looks like a new one, but its peers remember it. It may have
-//! acknowledged writes that they lack, so its vote must not elect one of them.
+//! A server that has lost its disk looks new, but its peers remember it. It may have acknowledged
+//! writes that a candidate lacks, so its vote must not count.
 //! Source: `docs/spec/quorum-protocol.md` 4.2.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ pub struct Voted {
     recovery: bool,
 }
 
-/// Leaves out the expiry times.
+/// Hashes everything except the expiry times in `empty`.
 impl Hash for Voted {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Voted { ids, empty, lenient, recovery } = self;
@@ -49,9 +49,9 @@ impl Voted {
         before < self.ids.len()
     }
 
-    /// Records whether a member has a history. A report of none expires at `until_ms`: the member
-    /// may be synchronized later, and the vote that shows it may be replaced before it is sent. A
-    /// new leader checks again with ACKEPOCH.
+    /// Records whether a member has a history. A report of no history expires at `until_ms`,
+    /// because this server may never hear that the member has been synchronized since. Expiry is
+    /// safe, because a new leader checks again with ACKEPOCH.
     pub(crate) fn reports_history(&mut self, server: ServerId, has_history: bool, until_ms: u64) {
         if has_history {
             self.empty.remove(&server);

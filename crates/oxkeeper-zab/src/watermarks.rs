@@ -57,7 +57,7 @@ impl Watermarks {
         *self = Watermarks::at(zxid);
     }
 
-    /// Moves to the epoch's start when a leader begins to serve. It has all earlier history.
+    /// Sets all watermarks to the epoch's first zxid `start`, when a leader begins to serve.
     pub fn begin_epoch(&mut self, start: Zxid) {
         assert!(self.all_flushed() && self.appended <= start, "nothing was proposed: {self:?}");
         *self = Watermarks::at(start);

@@ -41,7 +41,7 @@ pub struct Zab {
     vote: Vote,
     /// The next leader, if it is known without an election, as after a transfer or a reconfig.
     next_vote: Option<Vote>,
-    /// Until when this server does not vote, so that another one leads.
+    /// After stepping down, this server does not vote until this time, so that another one leads.
     abstain_until_ms: Option<u64>,
     last_sync: Option<SyncKind>,
     /// Why the last role ended.
@@ -326,8 +326,9 @@ impl Zab {
     /// answer from all members.
     fn note_serving(&mut self, out: &mut Vec<Output>) {
         self.election.set_abstains(self.abstains());
-        // A learner that waits for a commit before it serves must confirm its leader already,
-        // because that commit may need the ACK of the joining member.
+        // Put the new epoch into the vote even if this learner still waits for a commit before it
+        // serves. A joining member needs that vote to find the leader, and the commit may need that
+        // member's ACK.
         if self.serving() || matches!(&self.role, Role::Learning(role) if role.is_up_to_date()) {
             self.vote.peer_epoch = i64::from(self.core.current);
         }

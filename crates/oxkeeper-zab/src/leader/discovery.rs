@@ -14,8 +14,8 @@ use crate::identity::RECOVERY_EPOCH_GAP;
 use crate::links::{MAX_EPOCH, Stage, leader_info, learner_info};
 use crate::{DiskRequest, LinkId, Output};
 
-/// A leader whose quorum depends on empty members waits at least this long for the others. A
-/// learner dials every 100 ms, so with a shorter tick it could miss one attempt after the other.
+/// The minimum wait for more voters when a leader has a quorum only with members that lost their
+/// data. Learners dial every 100 ms, so waiting just one short tick could miss them every time.
 const MIN_WAIT_FOR_OTHERS_MS: u64 = 200;
 
 impl Leader {
@@ -59,10 +59,10 @@ impl Leader {
 
     /// Handles a learner that has accepted a newer epoch than this leader's, and so cannot follow.
     ///
-    /// The leader steps down, so that an election yields a newer epoch. It stays if the learner's
-    /// history is newer too, as after a quorum has lost its disks: the learner would win, and this
-    /// leader's commits would be lost. It also stays if that history is unknown, because the
-    /// learner reports it in its next vote and then returns.
+    /// The leader steps down, so that an election yields a newer epoch. There are two exceptions:
+    /// - The learner's history is newer too, as after a quorum has lost its disks. The learner
+    ///   would win the election, and this leader's commits would be lost.
+    /// - The learner's history is unknown. Its next vote will report it, and it will reconnect.
     pub(super) fn on_newer_promise(
         &mut self,
         core: &mut Core,
@@ -99,8 +99,8 @@ impl Leader {
     }
 
     pub(super) fn check_epoch(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        // During a reconfig this includes a quorum of the new members. They may have activated it
-        // already, and must not elect another leader with an older epoch than this one.
+        // During a reconfig, a quorum of the new members must report too. They may already use the
+        // new configuration, and must not elect another leader with an older epoch.
         if core.members.is_quorum(|id| self.reported.contains(&id)) {
             if core.identities.is_recovery() {
                 let skipped = self.epoch.saturating_add(RECOVERY_EPOCH_GAP).min(MAX_EPOCH);
@@ -156,7 +156,7 @@ impl Leader {
         if self.epoch < link.promised {
             return Err(Misbehaved::BrokenPromise { promised: link.promised, got: self.epoch });
         }
-        // Empty epochs under another ensemble id do not count as a history of this ensemble.
+        // A learner with another ensemble id and no transactions is empty, whatever its epoch.
         let other_id = link
             .identity
             .as_ref()
@@ -198,8 +198,8 @@ impl Leader {
         }
     }
 
-    /// Shortens the wait if the quorum depends on members that have lost their data. Any other
-    /// voter that is running will connect soon.
+    /// Shortens the wait for ACKEPOCH if only members that have lost their data would complete the
+    /// quorum. A long wait is useless then, because any other running voter will connect soon.
     fn shorten_wait_for_voters(&mut self, core: &Core) {
         let voted = &core.members.voted;
         let came = |id| self.epoch_acks.contains(&id) || voted.has_lost_data(id);

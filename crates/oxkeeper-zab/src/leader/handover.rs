@@ -1,9 +1,9 @@
 //! The leader transfers leadership to another member, without an election.
 //!
-//! It asks which learners support HANDOVER, stops taking requests, commits the outstanding
-//! proposals, and names the transferee. No write is in doubt then, so clients may stay connected.
-//! Apache ZooKeeper ignores HANDOVER, and finds the new leader through an election.
-//! Source: `docs/spec/quorum-protocol.md` 15.8.
+//! The leader asks which learners support HANDOVER, stops taking requests, commits the outstanding
+//! proposals, and names the next leader (the transferee). Every write's outcome is known then, so
+//! clients may stay connected. Apache ZooKeeper ignores HANDOVER, and finds the new leader through
+//! an election. Source: `docs/spec/quorum-protocol.md` 15.8.
 
 use std::cmp::Reverse;
 
@@ -27,14 +27,14 @@ pub(super) enum Handover {
     Asking { wanted: Option<ServerId>, until_ms: u64 },
     /// Waiting for the outstanding proposals to be committed.
     Draining { wanted: Option<ServerId> },
-    /// The transferee has been announced. With `None`, the other members hold an election.
+    /// The next leader has been announced. With `None`, the other members hold an election.
     Announced(Option<ServerId>),
 }
 
 impl Leader {
-    /// Begins a transfer to `wanted`, or with `None` to the follower that has logged the most. If
-    /// `wanted` cannot take over, the transfer is cancelled, unless draining has begun: then
-    /// another member becomes the leader.
+    /// Begins to transfer leadership to `wanted`, or with `None` to the follower that has logged
+    /// the most. If `wanted` cannot take over, the transfer is cancelled. If this leader has
+    /// already stopped taking requests by then, another member takes over instead.
     pub fn hand_over(&mut self, core: &Core, wanted: Option<ServerId>, out: &mut Vec<Output>) {
         let leads_already = wanted == Some(core.config.me);
         let busy = self.is_retiring() || self.handover.is_some() || self.is_restoring();
@@ -108,7 +108,7 @@ impl Leader {
         }
     }
 
-    /// Checks that another member can take over. The error gives the reason for the log.
+    /// Checks that another member can take over as the leader. The error is a message to log.
     fn check_successor(&self, core: &Core, wanted: Option<ServerId>) -> Result<(), String> {
         // Before the epoch's first proposal, some learners report the epoch's start as their last
         // zxid. They would refuse a transferee whose last zxid is lower.
@@ -173,8 +173,8 @@ impl Leader {
         ready.map(|(_, id)| id)
     }
 
-    /// Whether a transferee has a quorum without the voters that ignore HANDOVER. Those join only a
-    /// leader that has a quorum already, so a transferee that needs them would wait for ever.
+    /// Whether the next leader would have a quorum without the voters that ignore HANDOVER. Such
+    /// voters join only a leader that already has a quorum, so waiting for them would never end.
     fn handover_has_quorum(&self, core: &Core) -> bool {
         let counts =
             |id| self.voters(core).any(|(link, voter)| voter == id && link.capabilities.handover);
@@ -182,7 +182,7 @@ impl Leader {
             || core.members.is_quorum(counts)
     }
 
-    /// Ends the role once all learners that were sent the transferee have disconnected.
+    /// Ends the role once all learners that were told the next leader have disconnected.
     pub(super) fn check_learners_left(&self) -> Result<(), Lost> {
         match self.transferee() {
             Some(transferee) if !self.links.values().any(Link::follows_handover) => {

@@ -19,8 +19,8 @@ use crate::{Failover, LinkId, Output};
 pub(super) struct Heartbeats {
     /// When the next heartbeats are sent. `None` until an Oxkeeper learner has connected.
     pub next_ms: Option<u64>,
-    /// Members that answered no heartbeat when they last joined, or did so as Oxkeeper 0.2.0. They
-    /// could stay with a replaced leader, or expire sessions too early as the next one.
+    /// Members that answered no heartbeat when they last joined, or that run Oxkeeper 0.2.0. After
+    /// a quick failover they could stay with the old leader, or lead and expire sessions too early.
     members_without: BTreeSet<ServerId>,
 }
 
@@ -59,7 +59,7 @@ impl Leader {
         }
     }
 
-    /// A learner has acknowledged UPTODATE, so it is known whether it answers heartbeats.
+    /// Records whether a learner supports quick failover. Call it on the learner's ACK of UPTODATE.
     pub(super) fn note_heartbeat_support(
         &mut self,
         core: &Core,
@@ -68,7 +68,7 @@ impl Leader {
     ) {
         let Some(link) = self.links.get(&id).filter(|_| interval_ms(core) > 0) else { return };
         let Some(server) = link.server else { return };
-        // A connected server may become a member by a reconfiguration. Others are forgotten.
+        // Keep only members and connected servers, since a reconfig may make the latter members.
         let is_connected = |id| self.links.values().any(|link| link.server == Some(id));
         self.heartbeats
             .members_without
@@ -92,7 +92,8 @@ impl Leader {
 
     fn send_heartbeats(&self, heartbeat: Heartbeat, out: &mut Vec<Output>) {
         for (id, link) in self.links.iter().filter(|(_, link)| gets_heartbeats(link)) {
-            // A leader that can send but not receive would otherwise never look silent.
+            // Tell the learner if its answers do not arrive. Otherwise it would never suspect a
+            // leader that can send but not receive.
             let is_unheard =
                 link.capabilities.heartbeats && HEARTBEATS_PER_TIMEOUT <= link.missed_heartbeats;
             let zxid = if is_unheard { NOT_HEARD } else { Zxid::ZERO };
@@ -109,7 +110,7 @@ impl Leader {
         }
     }
 
-    /// Tells the remaining learners that they have no quorum, so that they keep no clients.
+    /// Tells the remaining learners not to keep clients connected, because the quorum is lost.
     pub fn forbid_hold(&self, core: &Core, out: &mut Vec<Output>) {
         let learners = self.links.iter().filter(|(_, link)| link.capabilities.ensemble_ids);
         for (id, _) in learners.filter(|_| core.leader.move_records) {

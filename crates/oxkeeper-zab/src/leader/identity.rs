@@ -21,7 +21,8 @@ impl Leader {
         let own = Identity { recovering: false, ..core.identities.own.clone() };
         match own.standing {
             Standing::Confirmed => own,
-            // If another id had been chosen in a later epoch, this server would not be elected.
+            // Keep the proposed ensemble id. Had a later epoch chosen another id, this server would
+            // not have been elected.
             Standing::Proposed(epoch) if core.current <= epoch => own,
             // No leader has been established yet, so no id can have been chosen.
             _ if core.current == 0 && core.identities.is_enabled() => Identity {
@@ -36,8 +37,8 @@ impl Leader {
         }
     }
 
-    /// Stores the identity of the new epoch. The caller saves currentEpoch next, so a server that
-    /// has founded an ensemble can never be found without its id.
+    /// Saves the ensemble id for the new epoch. Call it before saving currentEpoch, so that a crash
+    /// cannot leave the founder of an ensemble with an epoch but no ensemble id.
     pub(super) fn enter_epoch_with_identity(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let mut identity = self.identity.clone();
         match identity.standing {
@@ -78,7 +79,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Proposes or confirms an id if the synchronized learners now allow it.
+    /// Proposes an ensemble id once a quorum is synchronized, and confirms it once a quorum has
+    /// stored it.
     pub(super) fn advance_identity(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if self.wait != Wait::Broadcast || !core.identities.is_enabled() {
             return;
@@ -95,15 +97,15 @@ impl Leader {
         }
     }
 
-    /// The id for an ensemble that has a history already, or `None` if too few members can tell
-    /// whether an earlier leader has chosen one.
+    /// Chooses the id for an ensemble that already has data. Returns `None` while too few members
+    /// are synchronized to tell whether an earlier leader has chosen an id.
     fn choose_identity(&self, core: &Core) -> Option<Identity> {
         let claims = || self.synchronized().map(|(_, theirs)| theirs).chain([&core.identities.own]);
         if let Some(confirmed) = claims().find(|claim| claim.confirmed().is_some()) {
             return Some(Identity { recovering: false, ..confirmed.clone() });
         }
-        // A member that has lost its disk counts for the quorum once it is synchronized, but has
-        // forgotten the id. So wait for the connected members that know one.
+        // A quorum may include a member that lost the ensemble id with its disk. So also wait until
+        // every connected member that knows an ensemble id is synchronized.
         let knows_an_id =
             |link: &&Link| link.identity.as_ref().is_some_and(|it| it.id != EnsembleId::NONE);
         let is_awaited = self.links.values().filter(knows_an_id).any(|link| !is_synchronized(link));
@@ -126,7 +128,7 @@ impl Leader {
         core.identities.saving == 0 && self.is_quorum_with(core, stored)
     }
 
-    /// Whether this server and the synchronized learners whose identity is `wanted` are a quorum.
+    /// Whether this server forms a quorum with the synchronized learners that `wanted` accepts.
     fn is_quorum_with(&self, core: &Core, wanted: impl Fn(&Identity) -> bool) -> bool {
         core.members.is_quorum(|id| {
             id == core.config.me

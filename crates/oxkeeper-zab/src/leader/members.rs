@@ -12,8 +12,8 @@ use crate::membership::stays_voter;
 use crate::{Output, Proposal};
 
 impl Leader {
-    /// Gives an unversioned configuration its first version, to be announced with NEWLEADER. It
-    /// then takes precedence over that of a server that knows only its own file.
+    /// If the configuration has no version yet, gives it one for NEWLEADER to announce. A versioned
+    /// configuration overrides the unversioned one that a joining server reads from its own file.
     pub(super) fn establish_members(&self, core: &mut Core, out: &mut Vec<Output>) {
         if core.members.last_seen().version == 0 {
             let version = Zxid::new(self.epoch, 0).0;
@@ -68,20 +68,22 @@ impl Leader {
         }
     }
 
-    /// Whether this proposal follows an uncommitted reconfig, and must not be sent yet. Otherwise a
-    /// joining server could get ahead of all old members. If this leader then failed, none could be
-    /// elected: the joiner would refuse the old members, and they would not know the joiner.
+    /// Whether the proposal `zxid` must be held back because an earlier reconfig is uncommitted.
+    /// Sending it could put a joining server ahead of all old members. If this leader then failed,
+    /// no election could succeed: the joiner would refuse the old members, who would not know it.
     pub(super) fn waits_for_change(core: &Core, zxid: Zxid) -> bool {
         core.members.proposed().is_some_and(|change| change.version < zxid.0)
     }
 
-    /// The leader of `config`: this server if it remains a voter at its address, otherwise `best`.
+    /// Chooses the leader for `config`: this server if it stays a voter with the same address, and
+    /// otherwise `best`.
     fn leader_of(&self, core: &Core, config: &EnsembleConfig, best: Option<ServerId>) -> ServerId {
         let me = core.config.me;
         if stays_voter(core.members.committed(), config, me) { me } else { best.unwrap_or(me) }
     }
 
-    /// Retires if `leader` is another server. The links stay open until the learners know it.
+    /// Gives up leadership if `leader` is another server. The links stay open for up to a tick, so
+    /// that the learners can read who leads next.
     fn retire_unless(&mut self, core: &Core, leader: ServerId) {
         if leader != core.config.me {
             self.retires_ms = Some(core.now_ms + core.config.tick_ms);

@@ -12,8 +12,8 @@ use crate::error::Misbehaved;
 use crate::links::{Link, MAX_SYNCS, SyncFor};
 use crate::{Effect, Forwarded, LinkId, Output};
 
-/// A resumed session's barrier searches at most this many proposals for that session's writes, and
-/// waits for all older ones. This bounds the work when many sessions resume together.
+/// How many proposals a resumed session's sync searches for that session's writes. The sync waits
+/// for all older proposals unsearched. This bounds the work when many sessions resume together.
 const MAX_SEARCHED_PROPOSALS: usize = 1024;
 
 impl Leader {
@@ -27,8 +27,8 @@ impl Leader {
             return Ok(());
         }
         if self.is_draining() || self.is_retiring() || self.is_restoring() {
-            // No write is proposed any more, so a sync would overtake the writes before it. The
-            // learner sends both to the next leader, or closes its clients' connections.
+            // Drop syncs as well as writes, or a sync would overtake the dropped writes before it.
+            // The learner resends both to the next leader, or closes its clients' connections.
             return Ok(());
         }
         if request.op == OpCode::Sync.code() {
@@ -50,7 +50,7 @@ impl Leader {
         self.sync(core, SyncFor::Local, barrier, out);
     }
 
-    /// A zxid after which no outstanding proposal belongs to the session.
+    /// The zxid of the session's last outstanding proposal, or an upper bound on that zxid.
     fn last_proposal_of(&self, session: SessionId) -> Zxid {
         let newest_first = self.outstanding.iter().rev();
         // A transaction begins with its session id.
@@ -65,8 +65,8 @@ impl Leader {
     /// known to have followed this leader after the sync arrived. No other leader can have
     /// committed anything before then, so a read after the sync is linearizable.
     ///
-    /// The barrier of a resumed session waits only for that session's proposals, so that a client
-    /// without a write in flight can reconnect and read while disks are stalled.
+    /// If `barrier` names a resumed session, the sync waits only for that session's proposals. A
+    /// client without a write in flight can thus reconnect and read while disks are stalled.
     fn sync(
         &mut self,
         core: &Core,
@@ -103,8 +103,8 @@ impl Leader {
         }
     }
 
-    /// Answers the syncs that arrived before `zxid` was proposed. Call it when `zxid` has a quorum
-    /// and before it is committed, because the reads after these syncs must not see it.
+    /// Answers the syncs that arrived before `zxid` was proposed. Call this after `zxid` has a
+    /// quorum but before its commit, because reads after these syncs must not see that transaction.
     ///
     /// The ACKs show that a quorum followed this leader after the syncs had arrived, so the syncs
     /// need not wait for the answers to a ping.
@@ -114,8 +114,8 @@ impl Leader {
         }
     }
 
-    /// Whether a quorum is known to have followed this leader after the client sent the sync with
-    /// this number. The learner that forwards a sync did so when it sent the request.
+    /// Whether a quorum is known to have followed this leader after the client sent sync `number`.
+    /// The learner that forwarded the sync always counts, since forwarding proves that it followed.
     fn followed_by_quorum(&self, core: &Core, number: u64, who: SyncFor) -> bool {
         let me = core.config.me;
         core.members.is_quorum(|id| {

@@ -19,8 +19,8 @@ use crate::identity::HistoryRelation;
 use crate::links::{MAX_EPOCH, Stage, SyncFor};
 use crate::{DiskRequest, Effect, Output};
 
-/// The disk may take this many times `initLimit` to write the tree. The limit is high because a
-/// late restore is dropped. It exists so that a hanging disk cannot stop the ensemble for ever.
+/// Writing a restored tree may take this many times `initLimit`. The limit keeps a hanging disk
+/// from stopping the ensemble for ever. It is high because exceeding it cancels the restore.
 const SAVING_INIT_LIMITS: u64 = 5;
 
 /// The stages of a restore, each with its deadline.
@@ -33,7 +33,9 @@ pub(super) enum Restore {
 }
 
 impl Leader {
-    /// Begins to restore the tree that the driver holds ready, unless that is impossible now.
+    /// Begins to replace the tree by the one that the driver has loaded. Does nothing if this
+    /// leader cannot propose, is transferring leadership, or if the tree's epoch `above` is too
+    /// high.
     pub fn restore(&mut self, core: &mut Core, above: Epoch, out: &mut Vec<Output>) {
         if self.next_zxid(core).is_none() || self.is_transferring() || MAX_EPOCH <= above {
             return;
@@ -55,7 +57,7 @@ impl Leader {
             return;
         }
         let zxid = self.proposed.next().expect("looked at when it began");
-        // A joining learner would get the new tree, and serve it before a quorum has it.
+        // Disconnect joining learners, which would serve the restored tree before a quorum has it.
         let late = self.links.iter().filter(|(_, link)| link.stage != Stage::UpToDate);
         for link in late.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.close(link, CloseReason::Restoring, out);

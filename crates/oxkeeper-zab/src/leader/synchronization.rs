@@ -12,9 +12,9 @@ use crate::links::{Link, Stage};
 use crate::{LinkId, Output, Proposal};
 
 impl Leader {
-    /// Keeps more than `commitLogCount` proposals in memory while the log is read for a learner,
-    /// and while members may still be joining after the election. Under load they would otherwise
-    /// need a SNAP, which disconnects their clients. Call it before any commit.
+    /// Caches more than `commitLogCount` proposals while the log is read for a learner, or while
+    /// members may still be joining after the election. Under load these servers would otherwise
+    /// need a SNAP, which disconnects their clients. Call this before any commit.
     pub(super) fn keep_history_for_learners(&mut self, core: &mut Core) {
         let has_joined = |server: &_| {
             let is_its = |link: &Link| link.server == Some(*server) && link.forwards();
@@ -58,8 +58,8 @@ impl Leader {
         }
         let Some(link) = self.links.get(&id) else { return };
         if let Some(server) = link.server {
-            // Earlier ACKs no longer count: the learner may truncate those proposals, or its disk
-            // may have lost them. It gets them again and must acknowledge them again.
+            // Forget the learner's earlier ACKs: it may truncate those proposals, or its disk may
+            // have lost them. The proposals are resent, and must be acknowledged again.
             self.acked.remove(&server);
         }
         let forwards = !link.observer;
@@ -68,8 +68,9 @@ impl Leader {
         if forwards && !changing {
             self.send_outstanding(core, id, out);
         }
-        // A reconfig of this epoch is sent as a proposal. NEWLEADER carries an uncommitted one only
-        // if an earlier leader left it, and a quorum of ACKs then activates it.
+        // While serving, NEWLEADER carries the committed configuration, and a pending reconfig goes
+        // out as a proposal. Before that, NEWLEADER carries any reconfig that an earlier leader
+        // left uncommitted, so that a quorum of ACKs activates it.
         let members = &core.members;
         let config =
             if self.serving() { members.committed() } else { members.last_seen() }.to_string();
@@ -97,7 +98,8 @@ impl Leader {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let server = link.server.unwrap_or_default();
         if zxid != Zxid::new(self.epoch, 0) {
-            // Older Apache ZooKeeper followers acknowledge proposals first. Count that, and wait.
+            // Older Apache ZooKeeper followers acknowledge proposals before NEWLEADER. Count this
+            // ACK, and keep waiting for the ACK of NEWLEADER.
             if !link.observer {
                 self.record_ack(core, server, zxid)?;
                 self.commit_acknowledged(core, zxid, out);
@@ -105,7 +107,7 @@ impl Leader {
             return Ok(());
         }
         link.acknowledged();
-        // This includes an observer that an earlier leader's unfinished reconfig makes a voter.
+        // An observer counts too, if an earlier leader's unfinished reconfig makes it a voter.
         if core.members.is_voter(server) {
             self.new_leader_acks.insert(server);
         }
@@ -131,7 +133,8 @@ impl Leader {
         core.marks.begin_epoch(self.committed);
         self.holds_end_ms =
             core.leader.move_records.then(|| core.now_ms + core.config.failover.hold_ms);
-        // Before UPTODATE and any proposal: each server stores the id before it logs in this epoch.
+        // Announce the ensemble id before UPTODATE and before any proposal, so that each server
+        // stores the id before it logs a transaction of this epoch.
         self.advance_identity(core, out);
         self.complete_change(core, out);
         core.serve(self.epoch, true, out);

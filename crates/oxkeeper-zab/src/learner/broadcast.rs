@@ -49,7 +49,7 @@ impl Learner {
         Ok(())
     }
 
-    /// Begins to serve once the commits that a fuzzy tree was waiting for are applied.
+    /// After a fuzzy snapshot, begins to serve once all commits up to `exact_at` are applied.
     pub(super) fn serve_if_exact(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if self.exact_at.take_if(|zxid| *zxid <= core.marks.applied()).is_some() {
             core.serve(self.epoch, false, out);
@@ -64,8 +64,8 @@ impl Learner {
         }
     }
 
-    /// Whether `zxid` is proposed but not committed. Apache ZooKeeper sends even such a reconfig
-    /// with NEWLEADER. Activating it would drop the need for a quorum of the old members.
+    /// Whether `zxid` is proposed but not committed. Apache ZooKeeper's NEWLEADER may carry an
+    /// uncommitted reconfig, and activating that early would bypass the old members' quorum.
     fn awaits_commit(&self, zxid: Zxid) -> bool {
         self.unlogged.iter().skip(self.commits.len()).any(|proposal| proposal.zxid == zxid)
     }

@@ -60,8 +60,8 @@ impl Learner {
             // The epoch was accepted before, so this ACKEPOCH must not count for the quorum.
             self.ack_epoch(core, epoch, None, out)?;
         } else {
-            // The quorum of ACKEPOCH must hold all acknowledged proposals. A server with a lost
-            // tail therefore sends no currentEpoch, so that its ACKEPOCH does not count.
+            // The servers whose ACKEPOCH counts must together hold all acknowledged proposals. If
+            // this log has lost some, send no currentEpoch, so that this ACKEPOCH does not count.
             let current = core.lost_tail.is_none().then_some(core.claimed_history().0);
             self.step = Step::SavingAccepted { epoch, current };
             core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);
@@ -101,9 +101,9 @@ impl Learner {
         Ok(())
     }
 
-    /// Refuses a leader that is behind this server. Normally the leader checks that, but it cannot
-    /// if this server reports zxid 0 to get a snapshot. The check does not apply to an established
-    /// leader, whose vote names its new epoch, or if this ACKEPOCH does not count.
+    /// Refuses a leader whose history is older than this server's. The leader cannot notice that
+    /// itself if this server reports zxid 0 to get a snapshot. The check is skipped if `counts` is
+    /// `None` (this ACKEPOCH does not count), or if the leader's vote already names its new epoch.
     fn check_leader(&self, core: &Core, counts: Option<Epoch>) -> Result<(), Misbehaved> {
         let (theirs, ours) = (self.vote.zxid, core.marks.applied());
         let behind = self.vote.peer_epoch == i64::from(core.current) && theirs < ours;

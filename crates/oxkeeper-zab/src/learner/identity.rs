@@ -24,7 +24,7 @@ impl Learner {
         if let Some(ours) = core.identities.own.confirmed()
             && ![EnsembleId::NONE, ours].contains(&theirs.id)
         {
-            // A leader that only proposes an id may never get a quorum for it.
+            // Record a conflict only for a confirmed id: a proposed id may never get a quorum.
             if theirs.confirmed().is_some() {
                 core.identities.note_foreign(self.serving_server(), theirs.id);
             }
@@ -44,8 +44,8 @@ impl Learner {
         Ok(())
     }
 
-    /// During a recovery, neither the survivor nor a member that waits for it follows a leader that
-    /// cannot show which ensemble it belongs to.
+    /// Refuses a leader without a confirmed ensemble id, if this server is running `oxkeeper
+    /// recover` or is waiting for a member that is.
     pub(super) fn check_leader_identity(&self, core: &mut Core) -> Result<(), Misbehaved> {
         let confirmed = self.leader_identity.as_ref().and_then(Identity::confirmed);
         if confirmed.is_some() || !core.identities.own.recovering && !core.only_follows() {
@@ -64,13 +64,13 @@ impl Learner {
         Err(Misbehaved::NoEnsembleId)
     }
 
-    /// The leader's identity, if this server's data may be older than that ensemble.
+    /// Returns the leader's identity if this server's data may be older than the leader's ensemble.
     pub fn doubted(&self, core: &Core) -> Option<&Identity> {
         self.leader_identity.as_ref().filter(|theirs| core.may_predate(theirs))
     }
 
-    /// Refuses the leader of `epoch` if epochs alone prove that this server's data is not from its
-    /// ensemble. No ensemble writes in epoch 0, or in a later epoch than its leader's.
+    /// Refuses the leader if the epochs prove that this server's data comes from elsewhere. The
+    /// leader's ensemble cannot have written in epoch 0, or in an epoch later than `epoch`.
     pub(super) fn check_origin(
         &self,
         core: &mut Core,
@@ -85,8 +85,8 @@ impl Learner {
         }
     }
 
-    /// Refuses a [doubted](Self::doubted) leader whose history has proved unrelated. This server
-    /// takes an ensemble id of its own, which keeps the two apart in all later elections.
+    /// Refuses a [doubted](Self::doubted) leader whose history is unrelated to the local data. This
+    /// server takes its own ensemble id, so that later elections keep it out of that ensemble.
     pub fn keep_unrelated_history(
         &self,
         core: &mut Core,
@@ -110,7 +110,7 @@ impl Learner {
     pub(super) fn lineage(&self, core: &Core) -> HistoryRelation {
         let ours = core.identities.own.confirmed();
         let theirs = self.leader_identity.as_ref().and_then(Identity::confirmed);
-        // A recovery that this server has missed may lack writes that it has.
+        // An ensemble that was recovered without this server may lack writes stored here.
         let forked = |theirs: &Identity| core.identities.own.is_forked_from(theirs);
         match core.identities.is_abandoned() || self.leader_identity.as_ref().is_some_and(forked) {
             true => HistoryRelation::Foreign,
@@ -119,8 +119,8 @@ impl Learner {
         }
     }
 
-    /// Stores the leader's id. The leader's history must be durable already: after a crash, the id
-    /// must never be found with the history that was about to be replaced.
+    /// Saves the leader's ensemble id. The leader's history must be durable already, or a crash
+    /// could leave the new id on disk together with this server's old history.
     pub(super) fn adopt_identity(&self, core: &mut Core, out: &mut Vec<Output>) {
         let Some(theirs) = &self.leader_identity else { return };
         let confirmed = core.identities.own.confirmed() == Some(theirs.id);
@@ -136,7 +136,8 @@ impl Learner {
         core.save_identity(identity, out);
     }
 
-    /// Reports a stored identity, which the leader counts before it confirms a proposed id.
+    /// Tells the leader which ensemble id is now on disk here. The leader confirms a proposed id
+    /// once a quorum has reported it.
     pub(super) fn on_identity_saved(&self, core: &Core, out: &mut Vec<Output>) {
         if self.leader_identity.is_some() && core.identities.saving == 0 {
             out.push(Output::to_leader(identity::packet(&core.identities.own)));

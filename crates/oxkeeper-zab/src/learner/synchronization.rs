@@ -70,7 +70,7 @@ impl Learner {
     ) -> Result<(), Misbehaved> {
         if let Step::Truncating { epoch, zxid } = self.step {
             if core.marks.applied() != zxid {
-                // This log lacks the leader's zxid. The next attempt starts from its new end.
+                // This log lacks the TRUNC's zxid. Reconnect, and report the new last zxid.
                 return Err(Misbehaved::Gap { previous: core.marks.applied(), got: zxid });
             }
             self.last_seen = core.marks.applied();
@@ -83,8 +83,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Decodes a proposal and checks that it continues the history. If it is a reconfig, a quorum
-    /// of its members is required too from now on.
+    /// Decodes a proposal and checks that it continues the history. After a reconfig proposal,
+    /// decisions also need a quorum of the new members.
     pub(super) fn proposal(
         &mut self,
         core: &mut Core,
@@ -203,7 +203,7 @@ impl Learner {
     }
 
     /// Queues the proposals and commits that follow DIFF or NEWLEADER, to be logged later.
-    /// `new_leader` is the epoch as long as NEWLEADER is still expected.
+    /// `new_leader` holds the leader's epoch until NEWLEADER arrives, and is `None` afterwards.
     pub(super) fn on_log_mode(
         &mut self,
         core: &mut Core,
@@ -266,8 +266,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Logs and applies the committed proposals. Each epoch goes to `currentEpoch.tmp` only after
-    /// all earlier history, because Apache ZooKeeper would trust that file after a crash.
+    /// Logs and applies the committed proposals. An epoch is written to `currentEpoch.tmp` only
+    /// after all proposals of earlier epochs, as Apache ZooKeeper trusts that file after a crash.
     fn log_committed(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let mut announced = core.current;
         while self.commits.pop_front().is_some() {
@@ -315,8 +315,9 @@ impl Learner {
         assert!(core.current <= epoch, "no leader of an older epoch is followed");
         if core.is_in_memory() {
             if core.members.is_voter(core.config.me) || core.identities.is_abandoned() {
-                // A pending reconfig makes this observer a voter, so it must write to disk. An
-                // overruled history must also leave the disk before the new ensemble id is stored.
+                // This observer must write a snapshot after all. Either a pending reconfig makes it
+                // a voter, or its abandoned history must be replaced before the new ensemble id is
+                // saved.
                 self.step = Step::SavingHistory { epoch, snapshot: true };
                 return core.keep_on_disk(epoch, out);
             }

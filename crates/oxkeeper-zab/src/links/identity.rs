@@ -10,10 +10,10 @@ use crate::error::Misbehaved;
 use crate::{LinkId, Output, identity};
 
 impl Links {
-    /// Answers the identity in a learner's first packet with `announced`, if it has one.
+    /// If the learner's first packet `info` carries an ensemble identity, replies with `announced`.
     ///
-    /// Fails if the learner belongs to another ensemble. It has then been sent the id, and the
-    /// caller must close its link.
+    /// Fails if the learner belongs to another ensemble. The reply is sent even then, and the
+    /// caller must close the link.
     pub fn exchange_identities(
         &mut self,
         core: &Core,
@@ -35,8 +35,8 @@ impl Links {
         }
     }
 
-    /// Treats a learner as empty if its zxid proves nothing about its history. It then gets a SNAP,
-    /// and sets that history aside.
+    /// Treats a learner as empty if its zxids may come from an unrelated history. The learner then
+    /// gets a SNAP, and keeps a copy of its old data.
     pub fn disregard_unrelated_history(&mut self, core: &Core, id: LinkId, ours: &Identity) {
         let is_unrelated =
             |theirs: &Identity| theirs.is_unrelated_to(ours) || core.may_predate(theirs);
@@ -45,7 +45,7 @@ impl Links {
                 || link.last_zxid.epoch() < core.identities.shared_from)
             && Zxid::ZERO < link.last_zxid
         {
-            // The learner must seem to be behind, also if this server has no transaction.
+            // To force a SNAP, the learner's zxid must be below this server's, even if that is 0.
             link.last_zxid = if Zxid::ZERO < core.marks.applied() { Zxid::ZERO } else { Zxid(-1) };
         }
     }

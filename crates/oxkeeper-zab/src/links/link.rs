@@ -100,17 +100,17 @@ struct Streamed {
     at_ms: u64,
 }
 
-/// Evidence of how recently a learner still followed this leader. The arrival of a packet proves
-/// nothing, because it may have waited in a socket. An answer does: it is newer than its ping.
+/// Evidence of how recently a learner still followed this leader. A packet's arrival time proves
+/// nothing, as it may have waited in a socket. But an answer is always newer than its ping.
 ///
 /// Each ping after UPTODATE gets one answer, in order. Answers to earlier pings, which not all
 /// learners send, arrive before the ACK of UPTODATE.
 #[derive(Clone, Debug, Default, Hash)]
 struct Proof {
-    /// The number of the newest sync after whose arrival the learner is known to have followed.
-    /// `None` until the ACK of UPTODATE.
+    /// The serial number of the newest sync for which the learner has confirmed this leader. `None`
+    /// until the ACK of UPTODATE.
     sync: Option<u64>,
-    /// The number of syncs before UPTODATE was sent.
+    /// The number of sync requests that the leader had received when it sent UPTODATE.
     syncs_before_up_to_date: u64,
     /// The unanswered pings since UPTODATE.
     pings: VecDeque<Ping>,
@@ -124,7 +124,7 @@ struct Proof {
 struct Ping {
     /// The last proposal before this ping.
     proposed: Zxid,
-    /// The number of syncs before this ping.
+    /// The number of sync requests that the leader had received when it sent this ping.
     syncs: u64,
     sent_ms: u64,
 }
@@ -142,7 +142,7 @@ impl Proof {
         }
     }
 
-    /// The learner has logged a proposal, so it has read the pings before that too.
+    /// Counts the ACK of `zxid` as proof that the learner has read all pings sent before `zxid`.
     fn acked(&mut self, zxid: Zxid) {
         let before = self.pings.iter().take_while(|ping| ping.proposed < zxid).last();
         if let Some(ping) = before.filter(|_| self.sync.is_some()) {
@@ -191,7 +191,7 @@ pub struct Link {
     pub deferred_commits: DeferredCommits,
     /// The last proposal sent on this link.
     sent: Zxid,
-    /// Since when the next ACK is awaited. Each ACK restarts it, or clears it if it covers `sent`.
+    /// When the wait for the next ACK began, in ms. `None` if no ACK is awaited.
     unacked_since_ms: Option<u64>,
 }
 
@@ -234,7 +234,7 @@ impl Link {
         self.missed_heartbeats = 0;
     }
 
-    /// Whether the learner is known to have still followed after the sync with this number.
+    /// Whether the learner is known to have followed this leader after sync number `sync` arrived.
     pub fn followed_since(&self, sync: u64) -> bool {
         self.forwards() && Some(sync) <= self.proof.sync
     }
@@ -249,7 +249,7 @@ impl Link {
         self.proof.sync.is_some() && self.proof.pings.is_empty()
     }
 
-    /// Records a ping that is sent after the proposal `proposed`, and after this many syncs.
+    /// Records a sent ping, with the last proposed zxid and the number of syncs received so far.
     pub fn pinged(&mut self, proposed: Zxid, syncs: u64, now_ms: u64) {
         if self.stage == Stage::UpToDate {
             self.proof.pings.push_back(Ping { proposed, syncs, sent_ms: now_ms });
@@ -263,7 +263,7 @@ impl Link {
         }
     }
 
-    /// The learner has echoed a time that this leader sent to it.
+    /// Records that the learner has echoed the timestamp `sent_ms`, and so still followed then.
     pub fn echoed(&mut self, sent_ms: u64) {
         self.proof.followed_ms = self.proof.followed_ms.max(Some(sent_ms));
     }
@@ -315,8 +315,8 @@ impl Link {
         matches!(self.stage, Stage::NewLeaderSent | Stage::Acknowledged | Stage::UpToDate)
     }
 
-    /// Whether the learner counts for the leader's quorum. During a SNAP it counts only while its
-    /// own packets are recent, because a socket that accepts data does not prove that it runs.
+    /// Whether the learner counts for the leader's quorum. During a SNAP the learner must have sent
+    /// a packet recently, because its socket may accept data even if its process hangs.
     pub fn alive(&self, now_ms: u64) -> bool {
         self.forwards() && (self.streamed.is_none() || now_ms < self.silent_ms())
     }

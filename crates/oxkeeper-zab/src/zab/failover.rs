@@ -1,4 +1,4 @@
-//! Learners agree that their leader is silent, and decide whether clients may stay meanwhile.
+//! Learners agree that their leader is silent, and decide whether to keep clients connected.
 //!
 //! Source: `docs/spec/failover.md`.
 
@@ -19,8 +19,8 @@ impl Zab {
 
     /// The earliest time at which a new leader may start the timeouts of inherited sessions, in ms.
     ///
-    /// After a silent leader, it is the time at which Apache ZooKeeper would have elected the next
-    /// one. Until then, members that missed the election may still answer their clients' pings.
+    /// After a leader went silent, this is when Apache ZooKeeper would have elected a new leader.
+    /// Until then, members that missed the election may still answer their clients' pings.
     pub fn expiry_start_ms(&self) -> u64 {
         self.core.expiry_start_ms
     }
@@ -29,8 +29,8 @@ impl Zab {
     /// leader can have begun before it. With `oxkeeper.leaderTimeout=0`, a connected follower is
     /// assumed to stay for `syncLimit`, as in Apache ZooKeeper.
     ///
-    /// The learner on the link `asking` counts as following at all times, because it knows best
-    /// whether it does. The result is `u64::MAX` if no other voter is needed.
+    /// The learner on the link `asking` always counts as following, because that learner can check
+    /// this itself. Returns `u64::MAX` if no other voter is needed for a quorum.
     pub fn quorum_followed_ms(&self, asking: Option<LinkId>) -> Option<u64> {
         let Role::Leading(leader) = &self.role else { return None };
         leader.quorum_followed_ms(&self.core, asking)
@@ -51,15 +51,15 @@ impl Zab {
             && self.core.leader.unsolicited_reports
     }
 
-    /// Whether this server may be able to reach a quorum. A voter needs election connections to
-    /// one. An observer cannot tell, because it connects only when it looks for a leader.
+    /// Returns false if this server is a voter without election connections to a quorum. Always
+    /// true for an observer, which opens election connections only while it looks for a leader.
     pub fn may_reach_quorum(&self) -> bool {
         let (me, members) = (self.core.config.me, &self.core.members);
         let reaches = |id| id == me || self.election.is_connected(id);
         !members.is_voter(me) || members.is_quorum_of_either(reaches)
     }
 
-    /// Sends a suspicion to the voters at each check for as long as the leader is silent.
+    /// Checks the leader's silence. While it exceeds the timeout, each check notifies the voters.
     pub(super) fn check_leader_silence(&mut self, out: &mut Vec<Output>) {
         let Role::Learning(learner) = &mut self.role else { return };
         let suspected = learner.silence.is_too_long();
@@ -83,12 +83,12 @@ impl Zab {
         self.leave_silent_leader(out);
     }
 
-    /// Answers a learner's suspicion, if this server does not have that leader any more.
+    /// Answers a learner that reports a silent leader, if this server has already left that leader.
     pub(super) fn answer_suspicion(&self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
         let has_left = match &self.role {
             // This server has no vote to send yet, and the learner will ask again.
             Role::Stopping => false,
-            // A vote would replace this server's own suspicion.
+            // Send no vote: it would replace this server's own SUSPECTING notification.
             Role::Learning(learner)
                 if learner.leader == n.leader && learner.silence.is_too_long() =>
             {
@@ -101,7 +101,7 @@ impl Zab {
         }
     }
 
-    /// Notes whether a voter's notification shows that it has lost this learner's leader.
+    /// Records whether the voter `from` has lost contact with the leader that this server follows.
     pub(super) fn note_suspicion(
         &mut self,
         from: ServerId,
@@ -125,7 +125,7 @@ impl Zab {
             None => n.state == SUSPECTING && epoch <= n.peer_epoch,
         };
         if has_lost {
-            // A suspicion is repeated five times within this time.
+            // The report expires after half the timeout, in which the sender repeats it five times.
             learner.lost_by.insert(from, self.core.now_ms + learner.silence.timeout_ms / 2);
             self.leave_silent_leader(out);
         } else {
@@ -140,7 +140,8 @@ impl Zab {
         if !learner.silence.is_too_long() {
             return;
         }
-        // An Apache ZooKeeper leader pings every half tick, so its last ping could have been later.
+        // Add half a tick, the ping interval of Apache ZooKeeper: such a leader could have sent its
+        // last ping that much later.
         core.delay_expiry(learner.deadline_ms() + core.config.tick_ms / 2);
         let has_lost = |id| {
             id == core.config.me || learner.lost_by.get(&id).is_some_and(|ms| core.now_ms <= *ms)
@@ -152,8 +153,8 @@ impl Zab {
         }
     }
 
-    /// Until when the clients of a role that ends for this reason may stay connected, if at all.
-    /// The caller must check that the role was serving them.
+    /// Until when clients may stay connected after the role ends for the reason `lost`. `None` if
+    /// they may not wait for an election. The caller must check that the role was serving clients.
     pub(super) fn hold_until_ms(&self, lost: &Lost) -> Option<u64> {
         let core = &self.core;
         let limit_ms = match (&self.role, lost) {

@@ -13,7 +13,7 @@ use crate::identity::{RECOVERY_EPOCH_GAP, Relation};
 use crate::links::MAX_EPOCH;
 use crate::{DiskRequest, Output};
 
-/// The limit on remembered servers of other ensembles. Configured members are exempt from it.
+/// Maximum number of servers of other ensembles to remember. Configured members are always added.
 const MAX_FOREIGN: usize = 16;
 
 impl Zab {
@@ -37,7 +37,7 @@ impl Zab {
         self.core.identities.own.recovering
     }
 
-    /// Whether a recovery on another member has overruled this server's history.
+    /// Whether `oxkeeper recover` on another member has made this server give up its history.
     pub fn is_overruled(&self) -> bool {
         self.core.identities.is_abandoned()
     }
@@ -53,7 +53,7 @@ impl Zab {
         matches!(&self.role, Role::Learning(learner) if learner.doubted(&self.core).is_some())
     }
 
-    /// Applies the identity in a notification. Returns false if the election must ignore its vote.
+    /// Handles the sender's ensemble id. Returns false if the election must ignore this vote.
     pub(super) fn admits(
         &mut self,
         from: ServerId,
@@ -70,13 +70,13 @@ impl Zab {
         };
         let members = &self.core.members;
         match identities.relation(theirs) {
-            // The overruled ensemble may have removed the survivor from its configuration.
+            // The recovering sender need not be a voter here, as a reconfig may have removed it.
             Relation::Overrules if members.is_voter(from) || members.is_dynamic() => {
                 self.abandon(from, n, out);
             }
             Relation::Overrules | Relation::Foreign => {
-                // A server outside a dynamic configuration may have been added before this one
-                // lost its data. Only a few are remembered, because they can come under any id.
+                // An unknown sender may be a member that was added before this server lost its
+                // data. Remember only a few such senders, because they can claim any server id.
                 if members.contains(from)
                     || members.is_dynamic() && identities.foreign.len() < MAX_FOREIGN
                 {
@@ -114,8 +114,9 @@ impl Zab {
         }
     }
 
-    /// Another survivor of this ensemble recovers it. The newest history among the survivors wins,
-    /// so this server counts the votes of empty members too, unless it knows of a newer one.
+    /// Handles a peer of this ensemble that runs `oxkeeper recover`. The newest surviving history
+    /// must win, so this server also counts the votes of empty members, unless the peer votes for a
+    /// history that is newer than this server's.
     fn join_recovery(
         &mut self,
         from: ServerId,
@@ -126,8 +127,8 @@ impl Zab {
         if self.is_overruled() {
             return;
         }
-        // A vote is at least as new as the voter's own history. A follower only names its leader,
-        // whose history may be older.
+        // A vote is normally an upper bound on the sender's history. A FOLLOWING sender's vote is
+        // not: it only names the leader, whose history may be older.
         let is_comparable = had_joined || n.state != ServerState::Following as i32;
         let voted_for = HistorySummary { epoch: n.peer_epoch, last: n.zxid };
         if is_comparable && voted_for <= self.core.summary() {
@@ -137,8 +138,9 @@ impl Zab {
         self.core.save_identity(confirmed, out);
     }
 
-    /// Ends a leadership whose epoch was chosen before the recovery was known, and so skips no
-    /// epochs. The votes of empty members would establish it, although they may have used it.
+    /// Stops leading if the epoch was chosen before this server heard of the recovery. That epoch
+    /// lacks the [`RECOVERY_EPOCH_GAP`], so members that lost their data may have used it before,
+    /// and their votes would now establish it again.
     fn choose_epoch_again(&mut self, out: &mut Vec<Output>) {
         if matches!(&self.role, Role::Leading(leader) if leader.awaits_epoch_acks()) {
             self.end_role(Lost::Recovering, out);
@@ -178,7 +180,7 @@ impl Zab {
 
     /// An operator requests a recovery from this server's history, or has withdrawn the request.
     pub(super) fn on_recovery(&mut self, request: Option<Epoch>, out: &mut Vec<Output>) {
-        // An epoch that leaves no room for elections would stop the ensemble permanently.
+        // Ignore an epoch near `MAX_EPOCH`: with no epochs left, the ensemble would stop for good.
         let usable = |epoch| if epoch < MAX_EPOCH - 2 * RECOVERY_EPOCH_GAP { epoch } else { 0 };
         let request = request.map(usable);
         let in_progress = self.is_recovering().then_some(self.core.identities.used_epoch);
@@ -229,12 +231,13 @@ impl Zab {
         self.publish_identity();
         if was_recovering {
             out.push(Output::Disk(DiskRequest::EndRecovery));
-            // The election port repeats the last notification on each new connection.
+            // Replace the last notification, which still announces the recovery and which the
+            // election port would repeat on each new connection.
             self.election.notify_voters(&self.core.members, (self.state(), self.vote), out);
         }
     }
 
-    /// The election connection to `peer` has ended: what it said about itself may be out of date.
+    /// Forgets the ensemble id and recovery that `peer` reported, as its election link has closed.
     pub(super) fn forget_peer(&mut self, peer: ServerId) {
         self.core.identities.foreign.remove(&peer);
         if !matches!(self.role, Role::Leading(_)) {
@@ -243,7 +246,7 @@ impl Zab {
         self.publish_identity();
     }
 
-    /// Passes the current identity on to the election, and the recovery to the counting of votes.
+    /// Updates the identity that notifications carry, and whether the votes of empty members count.
     pub(super) fn publish_identity(&mut self) {
         self.election.set_identity(self.core.identities.claim());
         self.core.members.voted.set_recovery(self.core.identities.is_recovery());

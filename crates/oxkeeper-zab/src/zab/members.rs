@@ -32,8 +32,8 @@ impl Zab {
         }
     }
 
-    /// Drops a proposed configuration that is not in this server's log, and returns whether it did.
-    /// That is safe: if the old members elect this server, no quorum of them has acknowledged it.
+    /// Returns true after dropping a proposed configuration that this server's log lacks. That is
+    /// safe: if the old members elect this server, no quorum of them has acknowledged the reconfig.
     /// The server first tries for a while to win the new members too, which completes the reconfig.
     pub(super) fn forget_members(&mut self, out: &mut Vec<Output>) -> bool {
         let keeps_waiting = self.core.now_ms < self.idle_since_ms + UNLOGGED_CONFIG_TIMEOUT_MS

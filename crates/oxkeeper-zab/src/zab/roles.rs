@@ -10,15 +10,16 @@ use crate::clients::Clients;
 use crate::queue::ProposalQueue;
 use crate::{DiskRequest, LeaderCapabilities, Lost, Output, PortRequest};
 
-/// The delay before the next election grows by this with each failed role, so that a leader that
+/// Each role that fails before serving adds this delay to the next election, so that a leader that
 /// refuses this server is not retried in a tight loop.
 const BACKOFF_STEP_MS: u64 = 50;
 /// The maximum delay that failed roles add before the next election.
 const MAX_BACKOFF_MS: u64 = 200;
-/// After this long without service, an observer tries the leader itself in three of four attempts.
-/// The share is high because a leader may need several such servers at the same time.
+/// After this long without serving, an observer bypasses the observer masters and dials the leader
+/// in three of four attempts. The share is high because a reconfig that makes observers voters may
+/// need several of them connected at once.
 const MASTERS_ONLY_MS: u64 = 3_000;
-/// A leader that steps down without a transferee abstains from elections for this many ticks.
+/// A leader that steps down without naming the next leader does not vote for this many ticks.
 const ABSTAIN_TICKS: u64 = 2;
 
 /// Hashes a number, so that neighboring inputs give unrelated results.
@@ -61,7 +62,7 @@ impl Zab {
     pub(super) fn elected(&mut self, elected: Option<Vote>, out: &mut Vec<Output>) {
         let Some(vote) = elected else { return };
         if self.core.only_follows() && vote.leader == self.core.config.me {
-            // Empty members have elected this server, but it must wait for the recovering one.
+            // Empty members have elected this server, but the member that is recovering must lead.
             return self.end_role(Lost::Overruled, out);
         }
         let observer = self.core.members.observes(self.core.config.me);
@@ -103,10 +104,12 @@ impl Zab {
         self.election.notify_askers(&self.core.members, self.state(), vote, out);
     }
 
-    /// Chooses this observer's next master, rotating through the followers in an order of its own.
-    /// The leader has no observer master port. `None` means that it connects to the leader, which
-    /// it also does if the masters keep failing: they may not accept observers, or the leader may
-    /// be waiting for this server because a pending reconfig makes it a voter.
+    /// Chooses the follower that this observer tries next as its observer master. Each observer
+    /// cycles through the followers in its own shuffled order. The leader has no master port.
+    ///
+    /// Returns `None` to connect directly to the leader. This is also the fallback if the followers
+    /// keep failing: they may not accept observers, or a pending reconfig may make this server a
+    /// voter for which the leader waits.
     fn next_master(&mut self, leader: ServerId) -> Option<ServerId> {
         let rules = self.core.config.observers;
         let idle = self.idle_since_ms + MASTERS_ONLY_MS <= self.core.now_ms;
@@ -122,7 +125,7 @@ impl Zab {
         masters.get(turn % masters.len().max(1)).copied()
     }
 
-    /// A random delay before this observer's next election, so that not all reconnect at once.
+    /// A random delay before this observer's next election, so that observers reconnect gradually.
     fn observer_pause_ms(&self) -> u64 {
         let rules = self.core.config.observers;
         let masters = self.core.members.committed().voters().count().saturating_sub(1) as u64;
@@ -157,7 +160,7 @@ impl Zab {
         let clients = &mut self.core.clients;
         match (*clients, hold_until_ms) {
             (Clients::Served, Some(until_ms)) => clients.hold(self.core.current, until_ms, out),
-            // Paused clients would see the uncommitted proposals that are applied below.
+            // Keep clients only if `pending` is empty, or they would see uncommitted proposals.
             (Clients::Served, None) if transferee.is_some() && pending.is_empty() => {
                 clients.pause(out)
             }
@@ -222,7 +225,7 @@ impl Zab {
             // The tree has changes that were never saved, so return to the history on disk.
             self.core.disk(DiskRequest::Reload, out);
         } else if self.is_recovering() && self.core.accepted < self.core.identities.used_epoch {
-            // Accept the backup's epoch, so that any survivor that leads chooses a higher one.
+            // Raise acceptedEpoch to the backup's epoch, so the next leader picks a higher one.
             self.core.disk(DiskRequest::SaveAcceptedEpoch(self.core.identities.used_epoch), out);
         } else if self.election_at_ms <= self.core.now_ms {
             let leads = |vote: &Vote| vote.leader == self.core.config.me;

@@ -134,7 +134,7 @@ impl Zab {
         &self.core.members
     }
 
-    /// Whether this server leads, and `server` is itself or a live follower that is up to date.
+    /// True if this server leads, and `server` is this server or a live, up-to-date follower.
     pub fn follows_now(&self, server: ServerId) -> bool {
         match &self.role {
             Role::Leading(leader) => leader.follows_now(&self.core, server),
@@ -169,14 +169,14 @@ impl Zab {
         self.elections
     }
 
-    /// How often a learner's history was newer than its leader's epoch, with this server in either
-    /// role. Any value above 0 means that members have lost data.
+    /// How often a learner could not join because its history was newer than the leader's epoch.
+    /// Both the learner and the leader count it. Any value above 0 means that members lost data.
     pub fn refused_newer_histories(&self) -> u64 {
         self.core.refused_newer
     }
 
-    /// The last zxid that this server has acknowledged, if its log has lost that transaction. It
-    /// then cannot vote until a leader that the other members have elected synchronizes it.
+    /// The last zxid that this server has acknowledged, if its log has lost that transaction. The
+    /// server then cannot vote until the other members elect a leader that synchronizes it.
     pub fn lost_tail(&self) -> Option<Zxid> {
         self.core.lost_tail
     }
