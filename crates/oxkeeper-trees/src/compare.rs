@@ -11,7 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
-use oxkeeper_data::compare::{Fingerprint, Fingerprinter, Part, differences, is_quota_usage};
+use oxkeeper_data::compare::{
+    Fingerprint as Hashes, Fingerprinter, Part, differences, is_quota_usage,
+};
 use oxkeeper_proto::Encode;
 use oxkeeper_state::{NodeId, State};
 
@@ -42,9 +44,9 @@ pub enum Depth {
 
 /// A znode in a few bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Print {
-    /// Of all that is compared.
-    fingerprint: Fingerprint,
+struct Fingerprint {
+    /// The hashes of its data, ACL and stat.
+    hashes: Hashes,
     /// The last changes of its data and of its children.
     moved: (i64, i64),
     /// Its data may not be read.
@@ -64,23 +66,21 @@ pub struct Counters {
     pub next_sequence: u32,
 }
 
-impl Print {
+impl Fingerprint {
     /// Whether `other` agrees with this znode of the first side.
-    fn is_matched_by(&self, other: &Print) -> bool {
+    fn is_matched_by(&self, other: &Fingerprint) -> bool {
         // Of a copy's stat, only the counters are compared, and some differences are allowed.
         let (first, copy) = (self.counters, other.counters);
         let is_allowed = first != copy
             && first.next_sequence <= copy.next_sequence
             && (self.any_version || first.version == copy.version)
             && self.hidden == other.hidden;
-        self.fingerprint
-            .differing_parts(other.fingerprint)
-            .all(|part| part == Part::Stat && is_allowed)
+        self.hashes.differing_parts(other.hashes).all(|part| part == Part::Stat && is_allowed)
     }
 }
 
 /// Znodes by path.
-type Prints = Vec<(Box<str>, Print)>;
+type Fingerprints = Vec<(Box<str>, Fingerprint)>;
 
 /// A tree that can be read.
 #[derive(Clone)]
@@ -88,12 +88,12 @@ pub enum Side {
     /// Of the server that this session is with.
     Live(Client),
     /// Of a data directory.
-    Still(Arc<State>),
+    Offline(Arc<State>),
 }
 
-/// Makes prints, which can be compared with all others that it makes.
+/// Makes fingerprints, which can be compared with all others that it makes.
 #[derive(Clone)]
-pub struct Printer {
+pub struct Hasher {
     fingerprinter: Fingerprinter,
     depth: Depth,
     /// With [`Depth::Copied`], a higher version is not compared.
@@ -125,11 +125,11 @@ pub struct Compared {
 }
 
 /// Compares trees with the first one.
-pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Error> {
-    let sides = &with_printers(sides, printer).await?;
+pub async fn compare(sides: &[Side], hasher: &Hasher) -> Result<Compared, Error> {
+    let sides = &with_hashers(sides, hasher).await?;
     let trees = read_all(sides).await?;
     let (znodes, hidden) =
-        (trees[0].len(), trees[0].iter().filter(|(_, print)| print.hidden).count());
+        (trees[0].len(), trees[0].iter().filter(|(_, fingerprint)| fingerprint.hidden).count());
     let mut open: Vec<Open> = unequal(&trees).into_iter().map(Open::new).collect();
     drop(trees);
     for _ in 0..LOOKS {
@@ -156,38 +156,39 @@ pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Erro
     })
 }
 
-/// Reads the versions and sequence counters of each side. `printer` must have [`Depth::Copied`].
+/// Reads the versions and sequence counters of each side. `hasher` must have [`Depth::Copied`].
 pub async fn counters(
     sides: &[Side],
-    printer: &Printer,
+    hasher: &Hasher,
 ) -> Result<Vec<Vec<(Box<str>, Counters)>>, Error> {
-    let trees = read_all(&with_printers(sides, printer).await?).await?;
-    let counters = |tree: Prints| tree.into_iter().map(|(path, it)| (path, it.counters)).collect();
+    let trees = read_all(&with_hashers(sides, hasher).await?).await?;
+    let counters =
+        |tree: Fingerprints| tree.into_iter().map(|(path, it)| (path, it.counters)).collect();
     Ok(trees.into_iter().map(counters).collect())
 }
 
-/// Gives each side a printer that knows its quirks.
-async fn with_printers(sides: &[Side], printer: &Printer) -> Result<Vec<(Side, Printer)>, Error> {
+/// Gives each side a hasher that knows its quirks.
+async fn with_hashers(sides: &[Side], hasher: &Hasher) -> Result<Vec<(Side, Hasher)>, Error> {
     let mut all = Vec::new();
     for side in sides {
         let quirks = match side {
             Side::Live(client) => Quirks::of_server(client).await?,
-            Side::Still(state) => Quirks::of_state(state),
+            Side::Offline(state) => Quirks::of_state(state),
         };
-        let is_copy = printer.depth == Depth::Copied && !all.is_empty();
-        let counts_all = is_copy || printer.depth == Depth::Exact;
+        let is_copy = hasher.depth == Depth::Copied && !all.is_empty();
+        let counts_all = is_copy || hasher.depth == Depth::Exact;
         let quirks = if counts_all { quirks.of_stored_znodes() } else { quirks };
-        all.push((side.clone(), Printer { quirks, ..printer.clone() }));
+        all.push((side.clone(), Hasher { quirks, ..hasher.clone() }));
     }
     // Keeper lacks ZooKeeper's own znodes, just as ZooKeeper lacks Keeper's.
-    if all.iter().any(|(_, printer)| printer.quirks.has_built_in) {
-        all.iter_mut().for_each(|(_, printer)| printer.quirks.skipped.push("/zookeeper"));
+    if all.iter().any(|(_, hasher)| hasher.quirks.has_built_in) {
+        all.iter_mut().for_each(|(_, hasher)| hasher.quirks.skipped.push("/zookeeper"));
     }
     Ok(all)
 }
 
-async fn read_all(sides: &[(Side, Printer)]) -> Result<Vec<Prints>, Error> {
-    let read = |(side, printer): (Side, Printer)| async move { side.read(&printer).await };
+async fn read_all(sides: &[(Side, Hasher)]) -> Result<Vec<Fingerprints>, Error> {
+    let read = |(side, hasher): (Side, Hasher)| async move { side.read(&hasher).await };
     join_all(sides.iter().cloned().map(read)).await.into_iter().collect()
 }
 
@@ -217,26 +218,26 @@ impl Open {
 }
 
 /// One znode on all sides.
-type Row = Vec<Option<Print>>;
+type Row = Vec<Option<Fingerprint>>;
 
-/// Returns the paths at which any tree has another fingerprint than the first.
-fn unequal(trees: &[Prints]) -> Vec<String> {
-    fn fingerprints(tree: &Prints) -> Vec<(&str, Fingerprint)> {
-        tree.iter().map(|(path, print)| (&**path, print.fingerprint)).collect()
+/// Returns the paths at which any tree has other hashes than the first.
+fn unequal(trees: &[Fingerprints]) -> Vec<String> {
+    fn hashes(tree: &Fingerprints) -> Vec<(&str, Hashes)> {
+        tree.iter().map(|(path, fingerprint)| (&**path, fingerprint.hashes)).collect()
     }
     let Some((first, others)) = trees.split_first() else { return Vec::new() };
-    let first = fingerprints(first);
-    let found = others.iter().flat_map(|other| differences(&first, &fingerprints(other)));
+    let first = hashes(first);
+    let found = others.iter().flat_map(|other| differences(&first, &hashes(other)));
     let paths: BTreeSet<_> = found.map(|(path, _)| path).collect();
     paths.into_iter().map(str::to_owned).collect()
 }
 
 /// Reads some znodes on all sides.
-async fn look_at(sides: &[(Side, Printer)], paths: Vec<String>) -> Result<Vec<Row>, Error> {
+async fn look_at(sides: &[(Side, Hasher)], paths: Vec<String>) -> Result<Vec<Row>, Error> {
     let paths: Arc<[String]> = paths.into();
-    let look = |(side, printer): &(Side, Printer)| {
-        let (side, printer, paths) = (side.clone(), printer.clone(), paths.clone());
-        async move { side.look(&printer, &paths).await }
+    let look = |(side, hasher): &(Side, Hasher)| {
+        let (side, hasher, paths) = (side.clone(), hasher.clone(), paths.clone());
+        async move { side.look(&hasher, &paths).await }
     };
     let columns =
         join_all(sides.iter().map(look)).await.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -250,20 +251,26 @@ struct Asked {
     acl: Option<Reply<(Vec<Acl>, Stat)>>,
 }
 
-impl Printer {
-    /// Returns a printer with a random hash key.
-    pub fn new(depth: Depth) -> Printer {
+impl Hasher {
+    /// Returns a hasher with a random hash key.
+    pub fn new(depth: Depth) -> Hasher {
         let (fingerprinter, quirks) = (Fingerprinter::default(), Quirks::default());
-        Printer { fingerprinter, depth, max_version: i32::MAX, quirks }
+        Hasher { fingerprinter, depth, max_version: i32::MAX, quirks }
     }
 
-    /// Returns a printer that does not compare a version above `max_version`.
-    pub(super) fn with_max_version(self, max_version: i32) -> Printer {
-        Printer { max_version, ..self }
+    /// Returns a hasher that does not compare a version above `max_version`.
+    pub(super) fn with_max_version(self, max_version: i32) -> Hasher {
+        Hasher { max_version, ..self }
     }
 
     /// `data` is `None` if it may not be read.
-    fn print(&self, path: &str, data: Option<Option<&[u8]>>, stat: &Stat, acl: &[Acl]) -> Print {
+    fn hash(
+        &self,
+        path: &str,
+        data: Option<Option<&[u8]>>,
+        stat: &Stat,
+        acl: &[Acl],
+    ) -> Fingerprint {
         let counters = match self.depth {
             Depth::Copied => {
                 Counters { version: stat.version, next_sequence: self.quirks.next_sequence(stat) }
@@ -283,8 +290,8 @@ impl Printer {
         let hidden = data.is_none();
         stat_part.push(u8::from(hidden));
         let acl = self.fingerprinter.acl(acl);
-        let fingerprint = self.fingerprinter.znode(data.flatten(), acl, &stat_part);
-        Print { fingerprint, moved: (stat.mzxid, stat.pzxid), hidden, counters, any_version }
+        let hashes = self.fingerprinter.znode(data.flatten(), acl, &stat_part);
+        Fingerprint { hashes, moved: (stat.mzxid, stat.pzxid), hidden, counters, any_version }
     }
 
     fn wants_acl(&self) -> bool {
@@ -312,7 +319,7 @@ impl Printer {
         client: &Client,
         path: &str,
         asked: Asked,
-    ) -> Result<Option<(Print, i32)>, Error> {
+    ) -> Result<Option<(Fingerprint, i32)>, Error> {
         if self.quirks.skips(path) {
             return Ok(None);
         }
@@ -338,15 +345,15 @@ impl Printer {
             return Ok(None);
         }
         let data = data.as_ref().map(Option::as_deref);
-        Ok(Some((self.print(path, data, &stat, &acl), stat.num_children)))
+        Ok(Some((self.hash(path, data, &stat, &acl), stat.num_children)))
     }
 
-    fn still(&self, state: &State, path: &str, node: NodeId) -> Option<Print> {
+    fn offline(&self, state: &State, path: &str, node: NodeId) -> Option<Fingerprint> {
         let stat = state.tree.stat(node);
         let acl = state.acls.get(state.tree.acl(node)).filter(|_| self.wants_acl());
         let acl = acl.map(|acl| normalized(acl.to_vec())).unwrap_or_default();
         let is_wanted = self.wants_it(&stat) && !self.quirks.skips(path);
-        is_wanted.then(|| self.print(path, Some(state.tree.data(node)), &stat, &acl))
+        is_wanted.then(|| self.hash(path, Some(state.tree.data(node)), &stat, &acl))
     }
 }
 
@@ -356,11 +363,11 @@ mod tests {
 
     #[test]
     fn a_copy_differs_if_its_next_sequence_number_is_lower() {
-        let printer = Printer::new(Depth::Copied);
+        let hasher = Hasher::new(Depth::Copied);
         let tree = |cversion| {
-            let print =
-                printer.print("/queue", Some(None), &Stat { cversion, ..Stat::default() }, &[]);
-            Prints::from([("/queue".into(), print)])
+            let fingerprint =
+                hasher.hash("/queue", Some(None), &Stat { cversion, ..Stat::default() }, &[]);
+            Fingerprints::from([("/queue".into(), fingerprint)])
         };
         for (copy, differs) in [(6, true), (206, false), (300, false)] {
             let trees = [tree(206), tree(copy)];
@@ -372,12 +379,13 @@ mod tests {
 
     #[test]
     fn a_copy_differs_if_a_version_that_is_kept_is_another() {
-        let printer = Printer::new(Depth::Copied).with_max_version(100);
-        let print = |path, version, cversion| {
-            printer.print(path, Some(None), &Stat { version, cversion, ..Stat::default() }, &[])
+        let hasher = Hasher::new(Depth::Copied).with_max_version(100);
+        let fingerprint = |path, version, cversion| {
+            hasher.hash(path, Some(None), &Stat { version, cversion, ..Stat::default() }, &[])
         };
-        let matches =
-            |path, first, copy| print(path, first, 0).is_matched_by(&print(path, copy, 8));
+        let matches = |path, first, copy| {
+            fingerprint(path, first, 0).is_matched_by(&fingerprint(path, copy, 8))
+        };
         assert!(matches("/a", 3, 3) && matches("/a", 101, 0) && matches("/", 0, 1));
         assert!(!matches("/a", 3, 0) && !matches("/a", 3, 4) && !matches("/a", 100, 0));
     }

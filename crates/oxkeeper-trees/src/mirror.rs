@@ -15,7 +15,7 @@ use oxkeeper_client::{Acl, Client, Error, ErrorCode, Event, EventKind, State};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::acl::{hides_digest, normalized};
-use crate::compare::{Depth, Printer, Side, compare};
+use crate::compare::{Depth, Hasher, Side, compare};
 use crate::keeper::{Quirks, is_ephemeral};
 use crate::path::{is_system, join, parent};
 use crate::request::{self, Content, Sent, is_disconnected};
@@ -89,8 +89,8 @@ pub async fn import(
         copy.changed.insert("/".to_owned());
         copy.carry().await?;
         let sides = [Side::Live(source.clone()), Side::Live(target.clone())];
-        let printer = Printer::new(Depth::Copied).with_max_version(options.max_version);
-        let compared = compare(&sides, &printer).await?;
+        let hasher = Hasher::new(Depth::Copied).with_max_version(options.max_version);
+        let compared = compare(&sides, &hasher).await?;
         if !copy.refused.is_empty() {
             return Ok(Outcome::Refused(copy.refused));
         }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use oxkeeper_client::{Client, Error};
 use oxkeeper_host::units::{count, grouped};
-use oxkeeper_trees::compare::{self, Depth, Printer, Side};
+use oxkeeper_trees::compare::{self, Depth, Hasher, Side};
 use oxkeeper_trees::keeper::Quirks;
 
 /// Maximum number of writes that only raise versions, unless the user chooses the versions to keep.
@@ -58,7 +58,7 @@ impl Survey {
         max_version: Option<i32>,
     ) -> Result<Survey, Error> {
         let sides = [Side::Live(source.clone()), Side::Live(target.clone())];
-        let trees = compare::counters(&sides, &Printer::new(Depth::Copied)).await?;
+        let trees = compare::counters(&sides, &Hasher::new(Depth::Copied)).await?;
         let present: HashMap<_, _> = trees[1].iter().map(|(path, found)| (path, *found)).collect();
         let mut survey = Survey {
             source: Quirks::of_server(source).await?,

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use oxkeeper_client::{Client, ConnectString, Settings};
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
-use oxkeeper_trees::compare::{self, Compared, Depth, Printer, Side};
+use oxkeeper_trees::compare::{self, Compared, Depth, Hasher, Side};
 use serde::{Deserialize, Serialize};
 
 use super::readiness::{unknown_members, unread_membership, why_none_serves};
@@ -191,7 +191,7 @@ async fn walk(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
     let compared = match &clients {
         Ok(clients) => {
             let sides: Vec<_> = clients.iter().cloned().map(Side::Live).collect();
-            compare::compare(&sides, &Printer::new(Depth::Exact)).await
+            compare::compare(&sides, &Hasher::new(Depth::Exact)).await
         }
         Err(error) => Err(error.clone()),
     };

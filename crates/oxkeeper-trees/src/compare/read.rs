@@ -1,56 +1,58 @@
-//! Reads the prints of one side, with many requests in flight.
+//! Reads the fingerprints of one side, with many requests in flight.
 
 use oxkeeper_client::{Client, Error};
 use oxkeeper_state::{State, Tree};
 
-use super::{Print, Printer, Prints, Side, WINDOW};
+use super::{Fingerprint, Fingerprints, Hasher, Side, WINDOW};
 use crate::keeper::unless_refused;
 use crate::path::join;
 use crate::pipeline::{Visit, Walk, pipelined};
 
 impl Side {
-    pub(super) async fn read(&self, printer: &Printer) -> Result<Prints, Error> {
+    pub(super) async fn read(&self, hasher: &Hasher) -> Result<Fingerprints, Error> {
         match self {
-            Side::Live(client) => read_live(client, printer).await,
-            Side::Still(state) => Ok(read_still(state, printer)),
+            Side::Live(client) => read_live(client, hasher).await,
+            Side::Offline(state) => Ok(read_offline(state, hasher)),
         }
     }
 
     /// None: it is not there.
     pub(super) async fn look(
         &self,
-        printer: &Printer,
+        hasher: &Hasher,
         paths: &[String],
-    ) -> Result<Vec<Option<Print>>, Error> {
+    ) -> Result<Vec<Option<Fingerprint>>, Error> {
         let client = match self {
             Side::Live(client) => client,
-            Side::Still(state) => {
-                let look = |path: &String| printer.still(state, path, state.tree.lookup(path)?);
+            Side::Offline(state) => {
+                let look = |path: &String| hasher.offline(state, path, state.tree.lookup(path)?);
                 return Ok(paths.iter().map(look).collect());
             }
         };
         client.sync("/").await?;
-        let mut prints = Vec::with_capacity(paths.len());
-        let requests = (0..paths.len()).map(|at| (at, printer.ask(client, &paths[at])));
+        let mut fingerprints = Vec::with_capacity(paths.len());
+        let requests = (0..paths.len()).map(|at| (at, hasher.ask(client, &paths[at])));
         for (at, asked) in pipelined(WINDOW, requests) {
-            prints.push(printer.take(client, &paths[at], asked).await?.map(|(print, _)| print));
+            fingerprints.push(
+                hasher.take(client, &paths[at], asked).await?.map(|(fingerprint, _)| fingerprint),
+            );
         }
-        Ok(prints)
+        Ok(fingerprints)
     }
 }
 
-async fn read_live(client: &Client, printer: &Printer) -> Result<Prints, Error> {
+async fn read_live(client: &Client, hasher: &Hasher) -> Result<Fingerprints, Error> {
     client.sync("/").await?;
-    let mut prints = Prints::new();
+    let mut fingerprints = Fingerprints::new();
     let mut walk = Walk::new(WINDOW, vec!["/".to_owned()]);
-    while let Some(visit) = walk.next(|path| printer.ask(client, path)) {
+    while let Some(visit) = walk.next(|path| hasher.ask(client, path)) {
         match visit {
             Visit::First(path, asked) => {
-                let Some((print, children)) = printer.take(client, &path, asked).await? else {
+                let Some((fingerprint, children)) = hasher.take(client, &path, asked).await? else {
                     continue;
                 };
-                if printer.wants(&path) {
-                    prints.push((path.as_str().into(), print));
+                if hasher.wants(&path) {
+                    fingerprints.push((path.as_str().into(), fingerprint));
                 }
                 if children > 0 {
                     walk.follow_up((client.get_children(&path, false), path), 0, children);
@@ -62,20 +64,20 @@ async fn read_live(client: &Client, printer: &Printer) -> Result<Prints, Error> 
             }
         }
     }
-    Ok(prints)
+    Ok(fingerprints)
 }
 
-fn read_still(state: &State, printer: &Printer) -> Prints {
-    let mut prints = Prints::with_capacity(state.tree.len());
+fn read_offline(state: &State, hasher: &Hasher) -> Fingerprints {
+    let mut fingerprints = Fingerprints::with_capacity(state.tree.len());
     let mut todo = vec![(Tree::ROOT, "/".to_owned())];
     while let Some((node, path)) = todo.pop() {
         let children = state.tree.children(node);
         todo.extend(children.map(|(child, name)| (child, join(&path, name))));
-        if printer.wants(&path)
-            && let Some(print) = printer.still(state, &path, node)
+        if hasher.wants(&path)
+            && let Some(fingerprint) = hasher.offline(state, &path, node)
         {
-            prints.push((path.into(), print));
+            fingerprints.push((path.into(), fingerprint));
         }
     }
-    prints
+    fingerprints
 }

@@ -11,7 +11,7 @@ use oxkeeper_client::{Client, Settings};
 use oxkeeper_data::directory;
 use oxkeeper_data::files::{self, Kind};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_trees::compare::{self, Compared, Depth, Difference, Printer, Side};
+use oxkeeper_trees::compare::{self, Compared, Depth, Difference, Hasher, Side};
 use serde_json::json;
 
 const AFTER_HELP: &str = "\
@@ -53,7 +53,7 @@ pub fn run(args: &CompareArgs) -> Result<ExitCode, Failure> {
     let compared = block_on(async {
         let (a, b) = (open(&args.a, &args.servers).await?, open(&args.b, &args.servers).await?);
         let _activity = Activity::start("Comparing the znodes");
-        let compared = compare::compare(&[a.clone(), b.clone()], &Printer::new(depth)).await;
+        let compared = compare::compare(&[a.clone(), b.clone()], &Hasher::new(depth)).await;
         close(a).await;
         close(b).await;
         compared.map_err(|error| {
@@ -172,5 +172,5 @@ fn load(data: &Path, log: &Path) -> Result<Side, Failure> {
             log.display()
         );
     }
-    Ok(Side::Still(Arc::new(loaded.state)))
+    Ok(Side::Offline(Arc::new(loaded.state)))
 }
