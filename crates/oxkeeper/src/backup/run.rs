@@ -28,6 +28,9 @@ use oxkeeper_storage::ReadOnlyDisk;
 
 use self::source::LiveServer;
 
+/// Log filters and JSON logs depend on this name, so it differs from the module path.
+const LOG_TARGET: &str = "oxkeeper_backup_cli::run";
+
 const AFTER_HELP: &str = "\
 Runs on the host of a live Apache ZooKeeper 3.6 to 3.9 or Oxkeeper server, and uploads its \
 committed transactions and its snapshots until it is stopped. It only reads the data directory, \
@@ -125,11 +128,12 @@ pub fn run(args: &RunArgs) -> Outcome {
         metrics::serve(listener, service.monitor()).map_err(internal)?;
     }
     let monitor = service.monitor();
-    process.wait(|| tracing::info!("{started}"), move || metrics::text(&monitor));
+    process
+        .wait(|| tracing::info!(target: LOG_TARGET, "{started}"), move || metrics::text(&monitor));
     service.finish();
     match service.monitor().status().zxid {
-        Some(zxid) => tracing::info!("Stopped. The backup reaches zxid {zxid}"),
-        None => tracing::info!("Stopped before any upload was known"),
+        Some(zxid) => tracing::info!(target: LOG_TARGET, "Stopped. The backup reaches zxid {zxid}"),
+        None => tracing::info!(target: LOG_TARGET, "Stopped before any upload was known"),
     }
     // Joining the threads could wait for a file system or a server that hangs.
     std::mem::forget(service);
