@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from compat.backup.site import LIMIT_S
 from compat.backup import s3, trees
 from compat.backup.site import ENSEMBLE_INTERVAL, Backup, Ensemble, Server
 from compat.backup.test_service import Careless, logged, status, until, write
@@ -60,7 +61,7 @@ def test_a_folder_that_has_held_the_backup_is_not_created_again_after_a_restart(
     assert status(server).code == 1 and not backup.folder.exists()
     (tmp_path / "away").rename(backup.folder)
     assert_restores(backup, 1, server, tmp_path / "restored")
-    until(lambda: status(server).code == 0, "status reports no problem")
+    until(lambda: status(server).code == 0, LIMIT_S, "status reports no problem")
 
 
 def test_an_empty_mount_point_is_not_taken_for_an_emptied_store(backup, tmp_path):
@@ -99,7 +100,7 @@ def test_uploads_and_prunes_of_one_server_take_turns_without_conditional_puts(tm
         threading.Thread(target=store.serve_forever, daemon=True).start()
         backup = Backup("s3://b/zk", f"http://127.0.0.1:{store.server_port}", s3.CREDENTIALS)
         server = backup.standalone(tmp_path / "server", snapshotInterval="300ms", retention="1s", verifyInterval=0)
-        until(lambda: write(server) and server.log_text().count("is pruned") >= 4, "four prunes")
+        until(lambda: write(server) and server.log_text().count("is pruned") >= 4, LIMIT_S, "four prunes")
         server.stop()
         assert len(set(store.written)) == len(store.written)
         backup.run("verify", "--all").ok()

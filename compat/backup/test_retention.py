@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from compat.backup.site import LIMIT_S
 from compat.backup.site import Backup
 from compat.backup.test_commands import DAY_MS, edit_manifest
 from compat.backup.test_service import logged, until, write
@@ -104,4 +105,4 @@ def test_a_server_tries_to_prune_while_its_uploads_fail(backup, tmp_path):
     server.start().wait_serving()
     logged(server, "Pruning the backup has failed")
     blocker.rmdir()
-    until(lambda: not any(map(backup.read, first)), "the first snapshot is deleted")
+    until(lambda: not any(map(backup.read, first)), LIMIT_S, "the first snapshot is deleted")

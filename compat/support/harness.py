@@ -128,7 +128,7 @@ def borrowed_ports():
         _taken.pop(port).close()
 
 
-def until(condition, seconds, what="the condition"):
+def until(condition, seconds, what):
     """Polls until `condition()` is true and returns its value; fails after `seconds`, naming `what`."""
     end = time.monotonic() + seconds
     while True:
