@@ -76,3 +76,11 @@ fn a_quorum_forms_over_a_narrow_line_while_the_old_leaders_disk_hangs() {
     assert!(run.faults.contains_key("narrow line to the end"));
     assert!(run.disks.contains_key("last hang"));
 }
+
+#[test]
+fn a_store_that_was_slow_or_gone_causes_no_needless_timeline() {
+    for seed in [679, 724] {
+        let failure = run_seed(seed, &Wishes::default(), false).err();
+        assert_eq!(failure.map(|it| it.violation.to_string()), None, "seed {seed}");
+    }
+}

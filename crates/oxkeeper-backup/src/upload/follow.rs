@@ -55,6 +55,9 @@ pub(super) struct Timeline {
     pub claimed_ms: Option<u64>,
     /// When a member without proof has found that the store accepts writes, and nobody uploads.
     pub writable_ms: Option<u64>,
+    /// The longest estimate of a round since `writable_ms`. Other members wait longer on a slow
+    /// store, so their time must not run out at the moment at which it becomes fast again.
+    slowest_round_ms: u64,
     pub audits: Audits,
     pub neighbors: Neighbors,
     /// The end of the backup when the member found itself behind it, and since when it has been.
@@ -142,6 +145,10 @@ impl Uploader {
             return Ok(Next::Leave);
         }
         if let Some(next) = self.wait_while_behind(source, view, timeline) {
+            let is_silent = timeline.standby.silence_ms(now_ms) >= self.settings.heartbeat_ms();
+            if next == Next::Leave && is_silent && !view.position.alone {
+                return self.leave_if_abandoned(store, source, timeline).await;
+            }
             return Ok(next);
         }
         timeline.is_active &= timeline.proven.is_some();
@@ -243,6 +250,42 @@ impl Uploader {
         Some(if is_lost && is_current { Next::Leave } else { Next::Wait })
     }
 
+    /// Leaves a silent timeline once its uploader has had time to write to a working store. An
+    /// outage of the store would otherwise make a member that only lags begin a second timeline.
+    async fn leave_if_abandoned(
+        &mut self,
+        store: &dyn Store,
+        source: &impl Source,
+        timeline: &mut Timeline,
+    ) -> Result<Next, Error> {
+        let since_ms = self.probe_store(store, source, timeline).await?;
+        let due_ms = since_ms + self.settings.interval_ms + timeline.slowest_round_ms;
+        if Some(due_ms) <= timeline.read_ms {
+            return Ok(Next::Leave);
+        }
+        // The next step reads the manifest again.
+        timeline.read_ms.take_if(|_| due_ms <= source.mono_ms());
+        Ok(Next::Wait)
+    }
+
+    /// Returns since when the store is known to accept writes, and tries a write if it is not.
+    async fn probe_store(
+        &mut self,
+        store: &dyn Store,
+        source: &impl Source,
+        timeline: &mut Timeline,
+    ) -> Result<u64, Error> {
+        if timeline.writable_ms.is_none() {
+            let name = format!("write-probe-{}", self.packer.unique());
+            // A nearly full store may accept a smaller object.
+            store.put(&name, timeline.manifest.encode()).await?;
+            // Without the permission to delete, one small object stays.
+            let _ = store.delete(vec![name]).await;
+            timeline.slowest_round_ms = self.slow_round_ms;
+        }
+        Ok(*timeline.writable_ms.get_or_insert(source.mono_ms()))
+    }
+
     /// Tries to replace an uploader that is overdue. Returns `None` if this member uploads now.
     async fn take_over(
         &mut self,
@@ -266,17 +309,12 @@ impl Uploader {
         if timeline.proven.is_none() {
             // A member that has proof comes first. Its time counts only while the store accepts
             // writes, and it may have to claim the timeline.
-            if timeline.writable_ms.is_none() && !view.position.alone {
-                let name = format!("write-probe-{}", self.packer.unique());
-                // A nearly full store may accept a smaller object.
-                store.put(&name, timeline.manifest.encode()).await?;
-                // Without the permission to delete, one small object stays.
-                let _ = store.delete(vec![name]).await;
-                timeline.writable_ms = Some(source.mono_ms());
+            if !view.position.alone {
+                self.probe_store(store, source, timeline).await?;
             }
             // A claim shows that there is such a member. It may then find a gap, and wait again.
             let claimant_ms = if timeline.is_claimed() { claim_ms + wait_ms } else { 0 };
-            let round_ms = self.settings.interval_ms.max(self.slow_round_ms);
+            let round_ms = self.settings.interval_ms.max(timeline.slowest_round_ms);
             let limit_ms = claim_ms + claimant_ms + round_ms;
             let is_over = timeline.writable_ms.is_none_or(|since_ms| since_ms + limit_ms <= now_ms);
             let leaves = is_over && timeline.compared.is_some();
@@ -323,6 +361,7 @@ impl Uploader {
         timeline.read_error = None;
         self.slow_round_ms =
             (READS_PER_ROUND * (now_ms - began_ms)).min(2 * self.settings.heartbeat_ms());
+        timeline.slowest_round_ms = timeline.slowest_round_ms.max(self.slow_round_ms);
         let has_other_writer = manifest.writer != self.writer
             && (&manifest.writer, manifest.written_ms) != (&known.writer, known.written_ms);
         self.clock.observe(&manifest, now_ms, source.wall_ms());

@@ -54,3 +54,14 @@ fn a_timeline_is_deleted_from_a_full_store() {
     assert!(store.objects.borrow().keys().all(|name| name.starts_with("timeline-2/")));
     tree(&store, Until::End).unwrap();
 }
+
+#[test]
+fn a_member_that_lags_while_the_store_is_full_begins_no_timeline() {
+    let store = MemoryStore::default();
+    let (mut uploading, mut lagging) = (Member::new(1, 1), Member::new(1, 2));
+    lagging.server.write(1);
+    uploading.work(&store, 3, 1);
+    run_all(&mut [&mut lagging, &mut uploading], &with_quota(&store, 0), 30 * INTERVAL_MS);
+    run_all(&mut [&mut lagging, &mut uploading], &store, 5 * INTERVAL_MS);
+    assert!(store.objects.borrow().keys().all(|name| name.starts_with("timeline-1/")));
+}
