@@ -26,7 +26,7 @@ impl Copy {
         }
         for name in files_below(&tree)? {
             if !wanted.contains(name.as_str()) || !root().join(&name).exists() {
-                fs::remove_file(tree.join(&name))?;
+                remove(&tree, &name)?;
             }
         }
         Ok(Copy { tree })
@@ -74,6 +74,20 @@ impl Drop for Edited<'_> {
             }
         }
     }
+}
+
+/// Removes a file and the directories that this leaves empty. Cargo would take the empty directory
+/// of a deleted crate for a broken member of the workspace.
+fn remove(tree: &Path, name: &str) -> Outcome {
+    let file = tree.join(name);
+    fs::remove_file(&file)?;
+    for directory in file.ancestors().skip(1).take_while(|directory| *directory != tree) {
+        if fs::read_dir(directory)?.next().is_some() {
+            break;
+        }
+        fs::remove_dir(directory)?;
+    }
+    Ok(())
 }
 
 fn write_if_other(path: &Path, bytes: &[u8]) -> Outcome {

@@ -69,6 +69,16 @@ fn every_known_bug_is_a_row_whose_test_cites_it() {
     }
 }
 
+#[test]
+fn a_deleted_crate_leaves_no_directory_in_the_copy() {
+    let tree = tempfile::tempdir().unwrap();
+    let deleted = tree.path().join("crates/deleted");
+    fs::create_dir_all(deleted.join("src")).unwrap();
+    fs::write(deleted.join("src/lib.rs"), "").unwrap();
+    copy::Copy::refresh(tree.path().to_owned()).unwrap();
+    assert!(!deleted.exists() && tree.path().join("crates/oxkeeper/Cargo.toml").exists());
+}
+
 /// What stands above the named test: its attributes and comments.
 fn test_text(mutation: &Mutation) -> Option<String> {
     let function = mutation.test.2.rsplit("::").next().unwrap_or_default();
