@@ -268,7 +268,7 @@ fn acknowledgements_end_where_the_log_is_truncated() {
     server.input(Input::Propose(proposal(2, 1)));
     server.input(Input::Flushed(Zxid::new(2, 1)));
     server.ack(1, Zxid::new(2, 1));
-    // Server 1 comes back with the proposal in its log, and is told to truncate it.
+    // Server 1 reconnects and gets a TRUNC, so its earlier ACK of the proposal must not count.
     server.input(Input::LearnerClosed(1));
     server.info(4, 1, 2);
     let out = server.ack_epoch(4, Zxid::new(2, 1), None);
