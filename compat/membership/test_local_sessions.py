@@ -197,10 +197,19 @@ def test_the_log_knows_only_sessions_that_were_upgraded(kinds, tmp_path):
         client.call(*wire.create(f"/{client.session}", flags=wire.EPHEMERAL)).ok()
     for client in clients:
         client.close()
-    group.zxid()
+    last = group.zxid()
+
+    def logged(server):
+        return [record for path in log_files(server.data) for record in log_records(path)]
+
+    def behind():
+        return [server for server in group if last not in (zxid for zxid, _, _ in logged(server))]
+
+    # A server applies a transaction once a quorum has logged it, which may be before its own log has it.
+    until(lambda: not behind(), 30, lambda: f"{last:#x} is in the logs of {behind()}")
     group.kill_all()
     for server in group:
-        records = [record for path in log_files(server.data) for record in log_records(path)]
+        records = logged(server)
         for kind in (wire.CREATE_SESSION, wire.CLOSE_SESSION):
             sessions = [int.from_bytes(payload[:8], "big") for _, found, payload in records if found == kind]
             assert sorted(sessions) == sorted(client.session for client in clients[::2])
