@@ -7,6 +7,7 @@ import threading
 import time
 
 OBSERVER_INFO, ACK_EPOCH, ACK, PING = 16, 18, 3, 5
+NEW_LEADER, UP_TO_DATE = 10, 12
 PROTOCOL = 0x10000
 #: Between two signs of life.
 SPEAK_S = 0.2
@@ -17,6 +18,15 @@ def packet(kind, zxid, data=None):
     return struct.pack(">iq", kind, zxid) + body + struct.pack(">i", -1)
 
 
+def skip_to(sock, kind, zxid):
+    """Discards input until the header of this packet has arrived. It searches, because a snapshot has no length."""
+    header, recent = struct.pack(">iq", kind, zxid), b""
+    while header not in recent:
+        block = sock.recv(1 << 16)
+        assert block, "a server has closed the connection of a joining observer"
+        recent = recent[-len(header) :] + block
+
+
 class Fleet:
     """Observers of the servers at these addresses, in turn; gone at the end of the block."""
 
@@ -25,11 +35,15 @@ class Fleet:
         self.received = 0
         self.ended = threading.Event()
         self.failure = None
-        self.sockets = [self.join(1000 + number, addresses[number % len(addresses)]) for number in range(count)]
+        self.sockets = []
+        for number in range(count):
+            self.sockets.append(self.join(1000 + number, addresses[number % len(addresses)]))
+            # All joins together may take longer than syncLimit.
+            self.ping()
         self.thread = threading.Thread(target=self.run, daemon=True)
 
     def join(self, sid, address):
-        """Up to the ACK of UPTODATE. What must be read for that is small; the rest is read and forgotten."""
+        """Connects one observer, up to its ACK of UPTODATE. The history that it receives is discarded."""
         sock = socket.create_connection(address, timeout=10)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         sock.sendall(packet(OBSERVER_INFO, 0, struct.pack(">qiq", sid, PROTOCOL, 0)))
@@ -38,9 +52,9 @@ class Fleet:
             info += sock.recv(24 - len(info))
         epoch_start = struct.unpack(">q", info[4:12])[0]
         sock.sendall(packet(ACK_EPOCH, epoch_start, struct.pack(">i", -1)))
-        time.sleep(0.02)
+        skip_to(sock, NEW_LEADER, epoch_start)
         sock.sendall(packet(ACK, epoch_start))
-        time.sleep(0.02)
+        skip_to(sock, UP_TO_DATE, -1)
         sock.sendall(packet(ACK, epoch_start))
         sock.setblocking(False)
         self.selector.register(sock, selectors.EVENT_READ)
@@ -59,8 +73,11 @@ class Fleet:
                     self.selector.unregister(key.fileobj)
             if time.monotonic() > spoken + SPEAK_S:
                 spoken = time.monotonic()
-                for sock in self.sockets:
-                    sock.sendall(packet(PING, 0, b""))
+                self.ping()
+
+    def ping(self):
+        for sock in self.sockets:
+            sock.sendall(packet(PING, 0, b""))
 
     def __enter__(self):
         self.thread.start()
