@@ -72,7 +72,7 @@ impl fmt::Debug for Admission {
 }
 
 impl Admission {
-    /// Bytes that are reserved in both pools.
+    /// The total bytes that are reserved for writes and syncs in flight.
     pub fn bytes(&self) -> usize {
         self.light.load(Relaxed) + self.main.load(Relaxed)
     }

@@ -419,7 +419,7 @@ impl Client {
         self.inner.lock().out.written();
     }
 
-    /// Whether the connection's unsent output uses [`budget`] that a close would release.
+    /// Whether the connection's unsent output counts towards the server's limit; see [`budget`].
     pub fn has_large_output(&self) -> bool {
         self.inner.lock().out.is_charged()
     }

@@ -83,7 +83,7 @@ impl Entry {
     }
 }
 
-/// Lists the entries, oldest first. Reads only their notes, and is safe while a server runs.
+/// Lists the entries, oldest first. It reads no log or snapshot, and is safe while a server runs.
 pub fn list<D: Disk>(disk: &D) -> Result<Vec<Entry>, StorageError> {
     let names = Names::read(disk)?;
     let complete = names.numbers().into_iter().filter(|number| !names.has(*number, INCOMPLETE));

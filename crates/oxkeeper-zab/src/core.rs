@@ -310,9 +310,9 @@ impl Core {
         if !before.same_members(members) {
             self.changed = Some(MembersChanged { before, leader });
         }
-        // A quorum of the new voters is synchronized, so record that they may have voted. Skip this
-        // if the local data may predate the ensemble: `config` may come from a mere vote, so such a
-        // server records the voters only once it is synchronized itself.
+        // A quorum of the new voters is synchronized, so add them to the members that are expected
+        // to have data. A server whose data may predate the ensemble may have learned `config` from
+        // an election notification alone. It adds them only after it has synchronized.
         if !self.has_data_of_its_own() {
             self.members.serve();
         }

@@ -61,7 +61,8 @@ enum Step {
     SavingCurrent { epoch: Epoch },
     /// Waiting for UPTODATE.
     Acknowledged { epoch: Epoch },
-    /// UPTODATE has arrived. The learner serves clients unless it still waits for `exact_at`.
+    /// UPTODATE has arrived, and the learner serves clients. After a fuzzy snapshot, it must first
+    /// apply the transactions up to `Learner::exact_at`.
     Broadcast,
 }
 

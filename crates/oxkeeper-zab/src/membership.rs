@@ -133,7 +133,8 @@ impl Membership {
             || self.proposed.as_ref().is_some_and(|config| config.is_quorum(&mut has))
     }
 
-    /// Records that the current voters may have voted. Returns true if any of them is new.
+    /// Adds the current voters to `voted`, so that one that later reports no history counts as
+    /// having lost its data. Returns whether any was added.
     pub(crate) fn serve(&mut self) -> bool {
         let voters: Vec<_> = self.voters().collect();
         self.voted.serves_with(voters.into_iter())

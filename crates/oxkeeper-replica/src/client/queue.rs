@@ -19,8 +19,8 @@ const MAX_REQUESTS: usize = 4096;
 /// A request that is not answered yet.
 #[derive(Debug)]
 pub(super) enum Pending {
-    /// A write that the replica is handling. `large` is its share of `largeRequestMaxBytes`, and
-    /// `parts` is [`WriteCost::znodes`](oxkeeper_state::prepare::WriteCost).
+    /// A write that the replica is handling. `large` is its share of `largeRequestMaxBytes`.
+    /// `parts` estimates its work: the operations of a multi, plus the descendants that it removes.
     Write { xid: i32, op: i32, large: i64, parts: u32, reservation: Reservation },
     /// A sync that the replica is handling. `body` is the path that its reply echoes.
     Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },

@@ -73,8 +73,8 @@ fn damaged_directories_start_or_are_refused_as_by_3_9_5() {
         // Apache's node count has the root twice, as "" and as "/".
         let (zxid, nodes) = (format!("{}", loaded.last_zxid), (state.tree.len() + 1).to_string());
         if name == "mid_len_zero" {
-            // The recorded server had already ended a session when it was asked: one transaction
-            // more (its log.15), one ephemeral node less.
+            // Apache ZooKeeper had already ended a session when its result was recorded, so the
+            // recording has one more transaction and one fewer ephemeral znode.
             assert_eq!((zxid.as_str(), nodes.as_str()), ("0x14", "21"));
             continue;
         }

@@ -26,7 +26,8 @@ const SAVING_INIT_LIMITS: u64 = 5;
 /// The stages of a restore, each with its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Restore {
-    /// Waiting for the outstanding proposals to be committed. `above` is the tree's highest epoch.
+    /// Waiting for the outstanding proposals to be committed. The next epoch must exceed `above`,
+    /// the highest epoch of any zxid in the tree that is being restored.
     Draining { until_ms: u64, above: Epoch },
     /// The disk is writing the tree.
     Saving { until_ms: u64 },

@@ -27,7 +27,7 @@ fn link(world: &World, observer: ServerId) -> LinkId {
     world.server(observer).my_link.expect("it has a master")
 }
 
-/// Runs the ensemble without delivering the packets of the link `held`.
+/// Runs the ensemble, but delivers no packet to the learner on the link `held`.
 fn run_without(world: &mut World, held: LinkId) {
     let goes = |event: &Event| !matches!(event, Event::ToLearner(link) if *link == held);
     while let Some(event) = world.events().into_iter().find(goes) {
@@ -112,7 +112,7 @@ fn what_observers_forward_reaches_the_leader() {
     assert!([4, 5].into_iter().all(|id| world.server(id).waiting.is_empty()), "both are answered");
 }
 
-/// Without another voter there is no master: the leader serves them itself.
+/// No follower exists that could serve the observers, so the leader serves them itself.
 #[test]
 fn observers_of_a_single_voter_turn_to_it() {
     let settings = Settings { voters: 1, observers: 1, masters: true, ..Settings::default() };

@@ -39,8 +39,8 @@ pub struct Closes {
     sessions: BTreeMap<SessionId, Close>,
     /// The zxids of the delete steps that are proposed and not applied yet.
     in_flight: VecDeque<Zxid>,
-    /// The last zxid and the total number of ephemerals of the single-transaction closes in flight.
-    /// Closes without ephemerals do not count. Reset to `None` when that zxid is applied.
+    /// Tracks the ordinary closeSession transactions in flight that delete ephemerals: the newest
+    /// zxid, and the total of their ephemerals. Reset to `None` when that zxid is applied.
     at_once: Option<(Zxid, usize)>,
     /// When the next step is due, or `None` if the step waits for a commit.
     pub next_ms: Option<u64>,
