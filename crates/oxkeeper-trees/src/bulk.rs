@@ -7,6 +7,7 @@ pub mod import;
 mod list;
 mod prefetch;
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use oxkeeper_client::{Client, Error, ErrorCode};
@@ -14,7 +15,6 @@ use tokio::time::timeout;
 
 pub use self::list::{Sizes, Subtree};
 pub use self::prefetch::Prefetch;
-use crate::pipeline::pipelined;
 use crate::request::is_lost;
 
 /// Maximum number of znodes with pending requests.
@@ -70,29 +70,52 @@ impl Bulk<'_> {
         mut take: impl FnMut(I, Result<T, Error>) -> Result<(), E>,
     ) -> Result<(), E> {
         let (all, mut reported) = (items.len(), None);
-        let requests = items.into_iter().map(|item| (ask(&item), item));
-        for (index, (reply, item)) in pipelined(WINDOW, requests).enumerate() {
-            if let Some(verb) = verb {
-                self.report(&mut reported, || format!("{verb} znode {} of {all}", index + 1));
+        let mut requests = items.into_iter().map(|item| (ask(&item), item));
+        let (mut pending, mut is_recovering) = (VecDeque::new(), false);
+        for number in 1..=all {
+            // A new request must not overtake a lost one, as a child would its parent.
+            is_recovering &= !pending.is_empty();
+            if !is_recovering {
+                pending.extend(requests.by_ref().take(WINDOW - pending.len()));
             }
-            let answer = self.retry(reply, || ask(&item)).await;
+            if let Some(verb) = verb {
+                self.report(&mut reported, || format!("{verb} znode {number} of {all}"));
+            }
+            let (reply, item) = pending.pop_front().expect("each item has a request");
+            let mut answer = self.wait(reply).await;
+            match answer {
+                Err(Error::ConnectionLoss(_)) => is_recovering = self.reconnect_limit.is_some(),
+                // This request was made before the loss was seen, so it may have overtaken others.
+                Err(Error::Refused(_)) if is_recovering => answer = self.wait(ask(&item)).await,
+                _ => {}
+            }
+            let answer = self.retry(async { answer }, || ask(&item)).await;
             take(item, answer)?;
         }
         Ok(())
     }
 
+    /// Awaits `reply` for at most [`Bulk::reply_limit`].
+    async fn wait<T>(&self, reply: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let limit = self.reply_limit.unwrap_or(Duration::MAX);
+        timeout(limit, reply).await.unwrap_or(Err(Error::Timeout))
+    }
+
     /// Awaits `reply`. If the connection is lost and comes back, `again` repeats the request.
-    async fn retry<T, F>(&self, reply: F, again: impl Fn() -> F) -> Result<T, Error>
+    async fn retry<T, F>(
+        &self,
+        reply: impl Future<Output = F::Output>,
+        again: impl Fn() -> F,
+    ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let limit = self.reply_limit.unwrap_or(Duration::MAX);
-        let mut answer = timeout(limit, reply).await.unwrap_or(Err(Error::Timeout));
+        let mut answer = self.wait(reply).await;
         for _ in 0..RETRIES {
             if let (Err(Error::ConnectionLoss(_)), Some(wait)) = (&answer, self.reconnect_limit)
                 && timeout(wait, self.client.connected()).await == Ok(Ok(()))
             {
-                answer = timeout(limit, again()).await.unwrap_or(Err(Error::Timeout));
+                answer = self.wait(again()).await;
             }
         }
         answer
@@ -120,4 +143,38 @@ fn note(path: String, error: Error, refused: &mut Vec<Failed>) -> Result<(), Fai
     }
     refused.push((path, error));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::future::ready;
+
+    use oxkeeper_client::Settings;
+    use oxkeeper_testkit::TestServer;
+
+    use super::*;
+
+    /// Each item stands for the creation of a child of the item before it.
+    #[tokio::test]
+    async fn dependent_requests_succeed_although_some_are_lost() {
+        let server = TestServer::start().unwrap();
+        let settings = Settings::new(&server.connect_string()).unwrap();
+        let client = Client::connect(settings).await.unwrap();
+        let bulk = Bulk { reconnect_limit: Some(Duration::from_secs(60)), ..Bulk::new(&client) };
+        for lost in [0..1, 10..20, 300..300 + WINDOW] {
+            let (sent, created) = (Cell::new(0), Cell::new(0));
+            let create = |depth: &usize| {
+                ready(if lost.contains(&sent.replace(sent.get() + 1)) {
+                    Err(Error::ConnectionLoss(String::new()))
+                } else if *depth == created.get() {
+                    Ok(created.replace(depth + 1))
+                } else {
+                    Err(Error::Refused(ErrorCode::NoNode))
+                })
+            };
+            let done = bulk.each(None, (0..1000).collect(), create, |_, it| it.map(drop)).await;
+            assert_eq!((done, created.get(), sent.get()), (Ok(()), 1000, 1000 + WINDOW));
+        }
+    }
 }
