@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from compat.availability import links
 from compat.membership.group import Group
 from compat.support import harness
 from compat.support import rawclient as wire
@@ -82,3 +83,13 @@ def test_a_joiner_that_was_restarted_can_be_added_as_the_error_advises(group):
     joiner.start(write_config=False)
     added = json.loads(members(group, "add", joiner.member_line(), "-o", "json"))
     assert [member["id"] for member in added["members"]] == [1, 2, 3, 4]
+
+
+def test_leadership_is_transferred_to_a_distant_follower_at_the_first_try(kinds, tmp_path):
+    if set(kinds) != {"oxkeeper"}:
+        pytest.skip("only ours hand over")
+    group = Group(kinds, tmp_path, reconfigEnabled="false")
+    with links.between(group, delay_s=0.04):
+        follower = group.start().followers()[0]
+        members(group, "transfer-leader", str(follower.sid))
+        assert group.leader() is follower

@@ -17,7 +17,7 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 
 pub use self::change::{Scaled, add, remove, scale};
 use self::session::Session;
-pub use self::transfer::{Handover, Transfer, hand_over, transfer_leader};
+pub use self::transfer::{Handover, hand_over};
 pub use self::view::View;
 use crate::Error;
 use crate::ensemble::{Ensemble, Inspector, Server};

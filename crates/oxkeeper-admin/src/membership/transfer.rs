@@ -14,15 +14,8 @@ use crate::health::{self, State};
 
 /// How long to wait for a new leader before the transfer counts as failed.
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The result of [`transfer_leader`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Transfer {
-    /// This server was the leader already.
-    AlreadyLeads(ServerId),
-    /// This server leads now, and the transfer took this long.
-    Done(ServerId, Duration),
-}
+/// How often the request is repeated while the old leader still leads.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of [`hand_over`]. Its fields are the keys of `members transfer-leader -o json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -34,21 +27,6 @@ pub struct Handover {
     pub leader: Option<ServerId>,
     /// How long the transfer took; 0 if the requested member was the leader already.
     pub elapsed_ms: u64,
-}
-
-/// Like [`hand_over`], but fails if the new leader cannot be identified.
-pub fn transfer_leader(
-    ensemble: &Membership,
-    transferee: Option<ServerId>,
-) -> Result<Transfer, Error> {
-    let Handover { previous_leader, leader, elapsed_ms } = hand_over(ensemble, transferee)?;
-    match leader {
-        Some(leader) if leader == previous_leader => Ok(Transfer::AlreadyLeads(leader)),
-        Some(leader) => Ok(Transfer::Done(leader, Duration::from_millis(elapsed_ms))),
-        None => Err(Error::failed(format!(
-            "server {previous_leader} is no longer the leader, but the new one could not be asked"
-        ))),
-    }
 }
 
 /// Asks the leader to transfer leadership to `transferee`, or to a follower of its choice, and
@@ -78,7 +56,8 @@ pub fn hand_over(ensemble: &Membership, transferee: Option<ServerId>) -> Result<
     let connect = ConnectString { servers: vec![address], chroot: String::new() };
     let session = open(&ensemble.inspector, connect)?;
     let since = Instant::now();
-    match session.wait(session.client().request(OpCode::Handover, &transferee.unwrap_or(-1))) {
+    let request = || session.client().request(OpCode::Handover, &transferee.unwrap_or(-1));
+    match session.wait(request()) {
         Ok(_) => {}
         Err(ClientError::Refused(ErrorCode::Unimplemented)) => {
             return Err(Error::failed(format!("leader {leader} cannot transfer leadership")).hint(
@@ -98,7 +77,14 @@ pub fn hand_over(ensemble: &Membership, transferee: Option<ServerId>) -> Result<
         }
     }
     (ensemble.progress)("Waiting for the new leader");
-    let next = wait_for_another(&view, ensemble, leader)?;
+    // The leader cancels the transfer if a distant or busy transferee confirms late, but remembers
+    // the confirmation. The result of a repeated request is ignored: the first may still succeed.
+    let repeat = || {
+        if transferee.is_some() {
+            let _ = session.wait(request());
+        }
+    };
+    let next = wait_for_another(&view, ensemble, leader, repeat)?;
     let elapsed_ms = since.elapsed().as_millis() as u64;
     Ok(Handover { previous_leader: leader, leader: next, elapsed_ms })
 }
@@ -108,8 +94,10 @@ fn wait_for_another(
     view: &View,
     ensemble: &Membership,
     leader: ServerId,
+    repeat_request: impl Fn(),
 ) -> Result<Option<ServerId>, Error> {
     let end = Instant::now() + TIMEOUT;
+    let mut requested = Instant::now();
     // Members that did not answer before would only delay each round by their timeout.
     let voters: Vec<_> = view.config.voters().filter_map(|id| view.member(id)).collect();
     let askable = || voters.iter().filter(|server| State::of(server) != State::Unknown);
@@ -132,6 +120,10 @@ fn wait_for_another(
                 "The log of server {leader} gives the reason. Leadership cannot be transferred to \
                  an Apache ZooKeeper server."
             )));
+        }
+        if old.leads() && REPEAT_INTERVAL <= requested.elapsed() {
+            repeat_request();
+            requested = Instant::now();
         }
         sleep(Duration::from_millis(5));
     }
