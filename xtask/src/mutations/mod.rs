@@ -55,7 +55,7 @@ pub struct MutationsArgs {
     #[arg(long)]
     blind: bool,
     /// Longest run of one program on one mutation, in seconds
-    #[arg(long, default_value_t = 120)]
+    #[arg(long, default_value_t = 300)]
     limit_s: u64,
     /// Further arguments of the explorer, such as `--explorer "--short --minutes 1"`
     #[arg(long, default_value = "", allow_hyphen_values = true)]

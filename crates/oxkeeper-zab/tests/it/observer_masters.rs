@@ -154,3 +154,21 @@ fn an_observer_that_keeps_its_history_in_memory_writes_all_of_it_before_it_votes
     assert_eq!(world.server(4).tree.len(), 4);
     assert_eq!(world.zab(4).epoch(), world.zab(leader).epoch());
 }
+
+/// A follower also writes its history when it synchronizes, but a leader has no such step.
+#[test]
+fn a_promoted_observer_writes_its_history_before_it_leads() {
+    let settings = Settings { observers: 1, in_memory: true, dynamic: true, ..Settings::default() };
+    let mut world = World::new(&settings);
+    world.ids().into_iter().for_each(|id| world.start(id));
+    assert!(world.settle(60_000, World::all_serve));
+    let first = leader(&world);
+    world.propose(first);
+    assert!(world.change_members(first, &common::ensemble(4, 0)));
+    assert!(world.settle(60_000, |world| world.server(4).tree.len() == 2));
+    world.crash(first);
+    assert!(world.settle(60_000, |world| world.leader() == Some(4) && world.all_serve()));
+    world.crash(4);
+    world.start(4);
+    assert_eq!(world.server(4).tree.len(), 2);
+}

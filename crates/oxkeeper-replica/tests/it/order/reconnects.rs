@@ -116,9 +116,15 @@ fn a_connection_that_ends_during_its_handshake_does_not_shorten_the_session() {
 
 #[test]
 fn a_session_expiry_does_not_answer_a_write_with_xid_0() {
-    let mut world = start("ensemble 3");
-    run(&mut world, "A connects 1 400 | mute 1 | A counts from 0 | A: set /none x | pass 700");
-    assert_eq!(heard(&mut world, "A")[1..], ["is closed"]);
+    // A muted follower loses its lease first. With held disks, the expiry closes the connection.
+    for script in [
+        "mute 1 | A: set /none x | pass 700",
+        "hold | pass 700 | mute 1 | A: set /none x | release",
+    ] {
+        let mut world = start("ensemble 3");
+        run(&mut world, &format!("A connects 1 400 | A counts from 0 | {script}"));
+        assert_eq!(heard(&mut world, "A")[1..], ["is closed"], "{script}");
+    }
 }
 
 #[test]
