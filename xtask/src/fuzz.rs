@@ -14,6 +14,10 @@ use crate::tools::{self, Failure, Outcome, command, output, root, target_dir};
 
 /// The time for each target with `--short`.
 const SHORT_SECONDS: u64 = 5;
+/// The time after which one input counts as a hang.
+const HANG_SECONDS: u64 = 10;
+/// The same with `--short`. Unoptimized, deriving the key of a valid key store takes seconds.
+const SHORT_HANG_SECONDS: u64 = 60;
 
 #[derive(Args)]
 pub struct FuzzArgs {
@@ -52,11 +56,15 @@ pub fn run(args: &FuzzArgs) -> Outcome {
     let logs = target_dir().join("fuzz-logs");
     fs::create_dir_all(&logs)?;
     let seconds = if args.short { SHORT_SECONDS } else { args.minutes * 60 };
+    let hang_seconds = if args.short { SHORT_HANG_SECONDS } else { HANG_SECONDS };
     println!("Each target runs for {seconds} s. The logs are in {}.", logs.display());
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let (failures, failed) = mpsc::channel();
     tools::in_parallel(targets, args.jobs.unwrap_or(cores), |target| {
-        match fuzz(cargo_fuzz("run", &target), seconds, &logs.join(format!("{target}.log"))) {
+        let mut run = cargo_fuzz("run", &target);
+        run.args(["--", "-rss_limit_mb=2048"]);
+        run.args([format!("-max_total_time={seconds}"), format!("-timeout={hang_seconds}")]);
+        match fuzz(run, &logs.join(format!("{target}.log"))) {
             Ok(summary) => println!("{target}: no crash: {summary}"),
             Err(failure) => {
                 println!("{target}: CRASHED\n{failure}");
@@ -73,8 +81,7 @@ pub fn run(args: &FuzzArgs) -> Outcome {
 }
 
 /// Runs one target. Returns libFuzzer's line with the number of runs, or else the end of the log.
-fn fuzz(mut run: Command, seconds: u64, log: &Path) -> Outcome<String> {
-    run.args(["--", &format!("-max_total_time={seconds}"), "-timeout=10", "-rss_limit_mb=2048"]);
+fn fuzz(mut run: Command, log: &Path) -> Outcome<String> {
     let file = File::create(log)?;
     let status = run.stdout(file.try_clone()?).stderr(file).status()?;
     let text = tools::read_text(log)?;
