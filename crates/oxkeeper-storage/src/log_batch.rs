@@ -81,6 +81,11 @@ impl Batch {
         self.records.is_empty() || self.error.is_some()
     }
 
+    /// The total size of the records' payloads.
+    pub fn bytes(&self) -> usize {
+        self.payloads.len()
+    }
+
     /// Number of records.
     pub fn len(&self) -> usize {
         self.records.len()

@@ -24,6 +24,8 @@ use crate::tail;
 const PREFETCH_COUNT: usize = 64;
 /// Maximum number of transactions applied after the target zxid; see [`Until::overshot`].
 const PROOF_TRANSACTIONS: u8 = 2;
+/// Fewer than [`LoadOptions::recent`] transactions are kept if they total more bytes than this.
+const MAX_RECENT_BYTES: usize = 8 << 20;
 
 /// The target zxid of [`load_until`](crate::load::load_until), and what the replay found after it.
 #[derive(Debug)]
@@ -254,10 +256,13 @@ impl<'a> Replay<'a> {
     fn remember(&mut self, batch: Batch) {
         self.recent.push_back(batch);
         let mut len: usize = self.recent.iter().map(Batch::len).sum();
+        let mut bytes: usize = self.recent.iter().map(Batch::bytes).sum();
         while let Some(oldest) = self.recent.front()
-            && len - oldest.len() >= self.options.recent
+            && (len - oldest.len() >= self.options.recent
+                || bytes - oldest.bytes() >= MAX_RECENT_BYTES)
         {
             len -= oldest.len();
+            bytes -= oldest.bytes();
             self.recent.pop_front();
             self.recent_skipped = 0;
         }
