@@ -6,6 +6,7 @@
 //! | [`control_group`] | finds the memory limit of a container or a systemd unit |
 //! | [`heap`] | tunes the allocator |
 //! | `http` | sends one HTTP GET; needs the feature `http` |
+//! | [`machine`] | reads the memory of the machine |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
 //! | [`termination`] | tells Kubernetes why the process ends |
 //! | [`units`] | parses and formats durations, sizes and counts |
@@ -16,6 +17,7 @@ pub mod control_group;
 pub mod heap;
 #[cfg(feature = "http")]
 pub mod http;
+pub mod machine;
 pub mod port_owner;
 pub mod termination;
 pub mod units;

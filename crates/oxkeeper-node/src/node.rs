@@ -23,6 +23,9 @@ pub const LIGHT_LOAD: usize = 8;
 /// each connection's task writes its own replies.
 const MAX_DIRECT_REPLIES: usize = 256;
 
+/// The capacity for outputs that is kept between steps. A DIFF can briefly need much more.
+const MAX_IDLE_OUTPUTS: usize = 1 << 15;
+
 /// An event that the driver passes to a node.
 #[derive(Debug)]
 pub enum Event {
@@ -178,6 +181,7 @@ impl Node {
                 Output::Members(members) => driver.members(&members),
             }
         }
+        outputs.shrink_to(MAX_IDLE_OUTPUTS);
         self.outputs = outputs;
         // Under light load replies go first: clients wait for them, but rarely for the COMMITs.
         if self.lightly_loaded && self.clients.len() <= LIGHT_LOAD {

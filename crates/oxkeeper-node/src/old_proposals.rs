@@ -6,13 +6,11 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
-use oxkeeper_storage::{Disk, StorageError, log_diff_allowed, read_range};
+use oxkeeper_storage::{Disk, StorageError, diff_limit, read_range};
 use oxkeeper_zab::Proposal;
 
 use crate::loading::proposal;
-
-/// Maximum bytes of proposals that are read for one learner. Beyond this it gets a snapshot.
-const MAX_BYTES: usize = 256 << 20;
+use crate::store::StoreSettings;
 
 /// Reads the log in parallel with the disk queue that appends to it. Clones share their state.
 #[derive(Clone, Debug)]
@@ -22,15 +20,23 @@ pub struct OldProposals<D> {
     proven_from: Arc<AtomicI64>,
     /// `snapshotSizeFactor`.
     factor: f64,
+    /// See [`StoreSettings::max_diff_bytes`].
+    max_bytes: usize,
     /// Maximum size of a transaction, in bytes.
     record_limit: usize,
 }
 
 impl<D: Disk> OldProposals<D> {
     /// Creates a reader for the log on `disk`.
-    pub(crate) fn new(disk: D, proven_from: Zxid, factor: f64, record_limit: usize) -> Self {
+    pub(crate) fn new(disk: D, proven_from: Zxid, settings: &StoreSettings) -> Self {
         let proven_from = Arc::new(AtomicI64::new(proven_from.0));
-        OldProposals { disk, proven_from, factor, record_limit }
+        OldProposals {
+            disk,
+            proven_from,
+            factor: settings.snapshot_size_factor,
+            max_bytes: settings.max_diff_bytes,
+            record_limit: settings.log.record_limit,
+        }
     }
 
     /// Records that the log has no gap from `zxid` on, after the history was replaced or reloaded.
@@ -62,10 +68,8 @@ impl<D: Disk> OldProposals<D> {
         from: Zxid,
         to: Zxid,
     ) -> Result<Option<oxkeeper_storage::LogSpan>, StorageError> {
-        if !log_diff_allowed(&self.disk, from, self.factor)? {
-            return Ok(None);
-        }
+        let Some(limit) = diff_limit(&self.disk, from, self.factor)? else { return Ok(None) };
         let proven_from = Zxid(self.proven_from.load(Ordering::Acquire));
-        read_range(&self.disk, from, to, proven_from, self.record_limit, MAX_BYTES)
+        read_range(&self.disk, from, to, proven_from, self.record_limit, limit.min(self.max_bytes))
     }
 }

@@ -71,6 +71,8 @@ pub struct StoreSettings {
     pub log_size_kib: i64,
     /// `snapshotSizeFactor`.
     pub snapshot_size_factor: f64,
+    /// A learner that lacks more bytes of the log than this gets a snapshot, however large that is.
+    pub max_diff_bytes: usize,
     /// How snapshots are written.
     pub snapshot: SnapshotSettings,
     /// How the directory is loaded.
@@ -136,12 +138,7 @@ impl<D: Disk> Store<D> {
             settings.log_size_kib,
             [random(), random()],
         );
-        let old_proposals = OldProposals::new(
-            disk.clone(),
-            proven_from,
-            settings.snapshot_size_factor,
-            settings.log.record_limit,
-        );
+        let old_proposals = OldProposals::new(disk.clone(), proven_from, &settings);
         Ok(Store {
             log: TxnLog::open(disk.clone(), settings.log.clone(), last)?,
             epochs: EpochFiles::new(disk.clone()),

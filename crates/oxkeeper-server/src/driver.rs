@@ -12,9 +12,11 @@
 //! | [`writers`] | writes replies and watch events when many clients are due at once |
 //! | [`member_files`] | rewrites `zoo.cfg` and the dynamic file after a reconfig |
 //! | [`voters_file`] | records which servers have had a vote |
+//! | `buffers` | fits queues and caches into the memory limit |
 //! | [`settings`] | translates the configuration into the settings of each part |
 
 pub mod backup;
+mod buffers;
 pub mod disk;
 pub mod founding;
 pub mod member_files;

@@ -178,6 +178,7 @@ impl Shape {
         if narrow {
             outbox = dice.between(40_000, 80_000) as usize * if large_values { 20 } else { 1 };
         }
+        limits.cached_bytes = outbox / 16;
         if dice.one_in(12) {
             limits.last_counter = dice.between(20, 400) as u32;
         }

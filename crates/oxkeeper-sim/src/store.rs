@@ -123,6 +123,7 @@ impl World<'_> {
             snap_size_kib: -1,
             log_size_kib: -1,
             snapshot_size_factor: self.plan.snapshot_size_factor,
+            max_diff_bytes: self.plan.shape.outbox / 2,
             snapshot: SnapshotSettings {
                 compression: self.plan.disk.compression,
                 last_zxid_section: true,

@@ -70,7 +70,7 @@ pub use disk::{Dir, Disk, DiskError, DiskFile};
 pub use epochs::{EpochFiles, EpochPreparer};
 pub use error::StorageError;
 pub use load::{Database, LoadOptions, Loaded, LoggedTxn, OnLostTail, load, load_until};
-pub use log_range::{LogSpan, log_diff_allowed, read_range};
+pub use log_range::{LogSpan, diff_limit, read_range};
 pub use log_reader::{LogReader, LogRecord};
 pub use log_writer::{LogOptions, Synced, TxnLog};
 pub use lost_tail::LostTail;

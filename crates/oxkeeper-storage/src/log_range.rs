@@ -11,23 +11,37 @@ use crate::load::LoggedTxn;
 use crate::log_reader::{LogReader, files_from, log_files};
 use crate::snapshot_reader::newest_valid;
 
-/// Whether a DIFF from the learner's zxid `from` is cheaper than a snapshot. The total size of the
-/// logs that follow the log containing `from` must not exceed `factor` (`snapshotSizeFactor`) times
-/// the newest snapshot's size. A factor of 0 means no limit, and a negative factor returns false.
-pub fn log_diff_allowed<D: Disk>(disk: &D, from: Zxid, factor: f64) -> Result<bool, StorageError> {
+/// A DIFF up to this size is preferred even to a smaller snapshot, because a snapshot disconnects
+/// the clients that a learner has kept through an election.
+const SMALL_DIFF_BYTES: usize = 16 << 20;
+/// The approximate memory of the leader's queued PROPOSAL and COMMIT, in addition to the payload.
+const RECORD_OVERHEAD: usize = 512;
+
+/// Returns the size up to which a DIFF from the learner's zxid `from` is preferred to a snapshot,
+/// or `None` if the sizes of the files already rule out a DIFF.
+///
+/// The limit is `factor` (`snapshotSizeFactor`) times the newest snapshot's size. A factor of 0
+/// means no limit, and a negative factor forbids a DIFF.
+pub fn diff_limit<D: Disk>(
+    disk: &D,
+    from: Zxid,
+    factor: f64,
+) -> Result<Option<usize>, StorageError> {
     if factor < 0.0 {
-        return Ok(false);
+        return Ok(None);
     }
     if factor == 0.0 {
-        return Ok(true);
+        return Ok(Some(usize::MAX));
     }
-    let Some((_, snapshot)) = newest_valid(disk, Zxid(i64::MAX))? else { return Ok(false) };
+    let Some((_, snapshot)) = newest_valid(disk, Zxid(i64::MAX))? else { return Ok(None) };
     let snapshot_len = disk.open(Dir::Snapshots, &snapshot)?.len()?;
+    let limit = (snapshot_len as f64 * factor) as usize;
+    // The first file is left out, because only a read shows how much of it follows `from`.
     let mut log_len = 0_u64;
     for (_, name) in files_from(log_files(disk)?, Zxid(from.0.saturating_add(1))).iter().skip(1) {
         log_len = log_len.saturating_add(disk.open(Dir::Logs, name)?.len()?);
     }
-    Ok(log_len as f64 <= snapshot_len as f64 * factor)
+    Ok((log_len <= limit as u64).then_some(limit.max(SMALL_DIFF_BYTES)))
 }
 
 /// A piece of the log without holes.
@@ -80,7 +94,7 @@ pub fn read_range<D: Disk>(
             break;
         }
         let Some(before) = previous.replace(zxid) else { return Ok(None) };
-        bytes += record.payload.len();
+        bytes += record.payload.len() + RECORD_OVERHEAD;
         let continuity = match previous_zxids.continuity(before, &record) {
             // A standalone Apache server has overflowed its counter into the next epoch. A DIFF
             // needs the same proof there as at any other change of epoch.

@@ -139,7 +139,6 @@ impl Core {
             epochs.current <= epochs.accepted,
             "the driver refuses such epoch files: {epochs:?}"
         );
-        let limit = config.commit_log_count;
         let has_transactions = Zxid::ZERO < history.last_zxid || history.lost_tail.is_some();
         let identities =
             Identities::new(config.members.identity.take(), epochs.current, has_transactions);
@@ -160,7 +159,7 @@ impl Core {
             marks: Watermarks::at(history.last_zxid),
             unflushed: Unflushed::default(),
             now_ms,
-            log: CommittedLog::new(limit, Vec::new()),
+            log: CommittedLog::default(),
             lost_tail: None,
             in_memory: None,
             has_unsaved_tree: false,
@@ -179,7 +178,11 @@ impl Core {
     /// Resets the watermarks and the cached proposals after the tree was loaded from disk.
     pub fn reloaded(&mut self, history: History) {
         self.marks = Watermarks::at(history.last_zxid);
-        self.log = CommittedLog::new(self.config.commit_log_count, history.recent);
+        self.log = CommittedLog::new(
+            self.config.commit_log_count,
+            self.config.limits.cached_bytes,
+            history.recent,
+        );
         self.has_unsaved_tree = false;
         self.lost_tail = history.lost_tail;
         self.current = self.in_memory.unwrap_or(self.current);

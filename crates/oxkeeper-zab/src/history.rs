@@ -8,8 +8,6 @@ use oxkeeper_proto::Zxid;
 
 use crate::Proposal;
 
-/// The limit on cached payload bytes, so that large transactions cannot fill the memory.
-const MAX_BYTES: usize = 64 << 20;
 /// Maximum number of cached proposals while the cache is [extended](CommittedLog::set_extended).
 /// This also bounds how long the leader blocks while it builds a DIFF.
 const EXTENDED_LIMIT: usize = 65_536;
@@ -20,6 +18,7 @@ pub struct CommittedLog {
     proposals: VecDeque<Proposal>,
     bytes: usize,
     limit: usize,
+    max_bytes: usize,
     is_extended: bool,
 }
 
@@ -55,9 +54,9 @@ pub enum Choice {
 }
 
 impl CommittedLog {
-    /// Keeps at most `limit` proposals.
-    pub fn new(limit: usize, recent: Vec<Proposal>) -> CommittedLog {
-        let mut log = CommittedLog { limit: limit.max(1), ..CommittedLog::default() };
+    /// Keeps at most `limit` proposals, and at most `max_bytes` of payload unless only one is left.
+    pub fn new(limit: usize, max_bytes: usize, recent: Vec<Proposal>) -> CommittedLog {
+        let mut log = CommittedLog { limit: limit.max(1), max_bytes, ..CommittedLog::default() };
         recent.into_iter().for_each(|proposal| log.push(proposal));
         log
     }
@@ -79,7 +78,9 @@ impl CommittedLog {
 
     fn trim(&mut self) {
         let limit = if self.is_extended { self.limit.max(EXTENDED_LIMIT) } else { self.limit };
-        while self.proposals.len() > limit || (self.bytes > MAX_BYTES && self.proposals.len() > 1) {
+        while self.proposals.len() > limit
+            || (self.bytes > self.max_bytes && self.proposals.len() > 1)
+        {
             if let Some(oldest) = self.proposals.pop_front() {
                 self.bytes -= oldest.payload.len();
             }
@@ -171,7 +172,7 @@ mod tests {
     use bytes::Bytes;
 
     fn log(zxids: &[(u32, u32)]) -> CommittedLog {
-        CommittedLog::new(500, proposals(zxids))
+        CommittedLog::new(500, usize::MAX, proposals(zxids))
     }
 
     fn proposals(zxids: &[(u32, u32)]) -> Vec<Proposal> {

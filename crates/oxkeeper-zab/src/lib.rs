@@ -104,18 +104,24 @@ pub struct ObserverRules {
     pub reconnect_delay_ms: u64,
 }
 
-/// Limits that end the current role when they are exceeded.
+/// Limits on memory and on zxids.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Limits {
-    /// The maximum number of bytes in any one queue of proposals.
+    /// The maximum number of bytes in any one queue of proposals. Exceeding it ends the role.
     pub queued_bytes: usize,
+    /// The maximum number of bytes of committed proposals that are cached for learners.
+    pub cached_bytes: usize,
     /// The highest zxid counter that a leader uses. Only tests lower it.
     pub last_counter: u32,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { queued_bytes: MAX_QUEUED_BYTES, last_counter: Zxid::COUNTER_END - 1 }
+        Limits {
+            queued_bytes: MAX_QUEUED_BYTES,
+            cached_bytes: MAX_QUEUED_BYTES / 16,
+            last_counter: Zxid::COUNTER_END - 1,
+        }
     }
 }
 

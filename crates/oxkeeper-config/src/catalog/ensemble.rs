@@ -80,8 +80,9 @@ section! {
          is slightly behind can catch up without a snapshot. The minimum is 500.";
     "snapshotSizeFactor" Property Number "0.33" "" Used
         "Lets a follower catch up from the leader's transaction log if the missing transactions \
-         are smaller than this fraction of a snapshot. Otherwise it gets a snapshot. The maximum \
-         is 1. With a negative value, the log on disk is never used for this.";
+         are smaller than this fraction of a snapshot, or take up to 16 MiB of one log file. \
+         Otherwise it gets a snapshot. The maximum is 1. With a negative value, the log on disk \
+         is never used for this.";
     "forceSnapshotSync" Property Switch "false" "" Used
         "If true, the leader always synchronizes followers and observers with a full snapshot.";
     "electionAlg" File Number "3" "" Used

@@ -7,14 +7,13 @@ use oxkeeper_node::{LoadSettings, NodeSettings, SnapshotSettings, StoreSettings}
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_replica::shared::MaintenanceLimits;
-use oxkeeper_replica::{
-    Audit, ClientPortSettings, EnsembleRules, FlowLimits, NewSessions, ReplicaConfig,
-};
+use oxkeeper_replica::{Audit, ClientPortSettings, EnsembleRules, NewSessions, ReplicaConfig};
 use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_state::{Options, OwnerRules};
 use oxkeeper_storage::{LoadOptions, LogOptions, OnLostTail};
 use oxkeeper_zab::ObserverRules;
 
+use super::buffers::BufferLimits;
 use super::disk::{DiskSettings, NoteMembers};
 use super::member_files::MemberFiles;
 use super::voters_file::VotersFile;
@@ -24,6 +23,7 @@ use crate::config::{QuorumConfig, ServerConfig};
 use crate::quorum::election_links::ElectionConfig;
 use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::peers::PeerConfig;
+use crate::quorum::quorum_links::LinkLimits;
 
 /// Pause after each 256 KiB of a periodic snapshot.
 const SNAPSHOT_PACE: Duration = Duration::from_millis(2);
@@ -61,6 +61,7 @@ pub fn node_settings(
 
 fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Config {
     let last_counter = oxkeeper_zab::Limits::default().last_counter;
+    let buffers = BufferLimits::of(config);
     oxkeeper_zab::Config {
         me: quorum.me,
         members: quorum.members.clone(),
@@ -80,16 +81,11 @@ fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Con
         failover: quorum.failover,
         keeper_writes: config.keeper.enabled,
         limits: oxkeeper_zab::Limits {
-            queued_bytes: max_queued_bytes(config.max_record()),
+            queued_bytes: buffers.queue,
+            cached_bytes: buffers.cache,
             last_counter: quorum.last_zxid_counter.map_or(last_counter, |it| it.min(last_counter)),
         },
     }
-}
-
-/// Bytes of proposals that may wait in one queue. A few of the longest transactions must fit, or a
-/// single request could end the leader's role.
-fn max_queued_bytes(max_record: usize) -> usize {
-    oxkeeper_zab::MAX_QUEUED_BYTES.max(max_record.saturating_mul(4))
 }
 
 fn replica_config(config: &ServerConfig, audit: Option<Arc<dyn Audit>>) -> ReplicaConfig {
@@ -130,6 +126,9 @@ pub fn new_sessions(config: &ServerConfig) -> NewSessions {
 }
 
 fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {
+    let buffers = BufferLimits::of(config);
+    let mut limits = config.clients.limits.clone();
+    limits.unsent_output_bytes = limits.unsent_output_bytes.min(buffers.output);
     ClientPortSettings {
         // A standalone server is 0 to operators, but its session ids carry a 1.
         server: config.quorum.as_ref().map_or(1, |quorum| quorum.me),
@@ -138,8 +137,8 @@ fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {
         max_session_timeout_ms: config.max_session_timeout_ms,
         auth: config.security.auth.clone(),
         activity: config.activity,
-        limits: config.clients.limits.clone(),
-        flow: FlowLimits::DEFAULT,
+        limits,
+        flow: buffers.flow,
         maintenance: MaintenanceLimits::DEFAULT,
         keeper: config.keeper.clone(),
     }
@@ -179,6 +178,7 @@ pub fn store_settings(config: &ServerConfig) -> StoreSettings {
         snap_size_kib: kib(storage.snap_size_limit_kib),
         log_size_kib: kib(storage.log_size_limit_kib),
         snapshot_size_factor: storage.snapshot_size_factor,
+        max_diff_bytes: BufferLimits::of(config).diff,
         snapshot: SnapshotSettings {
             compression: storage.compression,
             last_zxid_section: storage.last_zxid_section,
@@ -230,7 +230,7 @@ pub fn peer_config(
         listen_on_all: quorum.listen_on_all,
         access,
         observers: quorum.observers,
-        max_len: config.max_record(),
+        limits: LinkLimits { max_len: config.max_record(), queue: BufferLimits::of(config).queue },
         init_limit: ticks(quorum.init_limit),
         connect_limit: ticks(quorum.connect_limit),
         heartbeats,

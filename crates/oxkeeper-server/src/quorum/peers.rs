@@ -17,8 +17,8 @@ use crate::config::ObserverConfig;
 use crate::quorum::election_log::ElectionLog;
 use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::quorum_links::{
-    DEFAULT_QUEUE_LIMIT, LeaderEvent, LeaderLink, LeaderLinkConfig, LearnerEvent, LearnerListener,
-    LinkLimits, ListenerConfig,
+    LeaderEvent, LeaderLink, LeaderLinkConfig, LearnerEvent, LearnerListener, LinkLimits,
+    ListenerConfig,
 };
 
 /// How the peers of an ensemble are reached.
@@ -34,8 +34,8 @@ pub struct PeerConfig {
     pub access: PeerAccess,
     /// The observer master port, and what may wait there.
     pub observers: ObserverConfig,
-    /// Longest string or buffer in a packet, in bytes.
-    pub max_len: usize,
+    /// The size limits of a packet, and of the queue for one peer.
+    pub limits: LinkLimits,
     /// `initLimit` as a duration.
     pub init_limit: Duration,
     /// `connectToLearnerMasterLimit` as a duration.
@@ -121,7 +121,7 @@ impl Peers {
             access: self.config.access.clone(),
             met_at,
             connect_timeout: self.config.connect_limit,
-            limits: self.limits(),
+            limits: self.config.limits,
             heartbeats: self.config.heartbeats.clone(),
         };
         let (seed, options) = (self.config.state_seed, self.config.state_options);
@@ -141,7 +141,7 @@ impl Peers {
     pub fn listen(&mut self, role: RoleId, port: Port) {
         let Some(addresses) = self.addresses(self.config.me, port) else { return };
         let queue = match port {
-            Port::Quorum => self.queue_limit(),
+            Port::Quorum => self.config.limits.queue,
             Port::Observers => self.config.observers.queue_limit,
         };
         let config = ListenerConfig {
@@ -151,7 +151,7 @@ impl Peers {
             addresses,
             listen_on_all: self.config.listen_on_all,
             first_packet_timeout: self.config.init_limit,
-            limits: LinkLimits { queue, ..self.limits() },
+            limits: LinkLimits { queue, ..self.config.limits },
             heartbeats: self.config.heartbeats.clone(),
             next_link: self.next_link.clone(),
         };
@@ -192,15 +192,6 @@ impl Peers {
 
     fn tell(&self, role: RoleId, event: PortEvent) {
         (self.events)(role, event);
-    }
-
-    fn limits(&self) -> LinkLimits {
-        LinkLimits { max_len: self.config.max_len, queue: self.queue_limit() }
-    }
-
-    /// Bytes that may wait for one peer. Several packets of the largest size must fit.
-    fn queue_limit(&self) -> usize {
-        DEFAULT_QUEUE_LIMIT.max(self.config.max_len.saturating_mul(4))
     }
 }
 

@@ -29,9 +29,6 @@ pub use learner_listener::{LearnerConnection, LearnerEvent, LearnerListener, Lis
 /// reused while the server runs.
 pub type LinkId = u64;
 
-/// Bytes that may wait for a peer before it is cut off, if nothing else is configured.
-pub const DEFAULT_QUEUE_LIMIT: usize = 512 << 20;
-
 /// A leader that refuses connections may be about to open its port: it is tried for this long. (The
 /// reference tries five times, 100 ms apart.)
 pub const REFUSED_FOR: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@ use oxkeeper_storage::error::{EpochProblem, LogProblem};
 use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, HEADER, put_record};
 use oxkeeper_storage::{
     Compression, Dir, Disk, DiskFile, EpochFiles, LoadOptions, LogOptions, LogReader, MemDisk,
-    SnapshotWriter, StorageError, TxnLog, log_diff_allowed, purge, read_range,
+    SnapshotWriter, StorageError, TxnLog, diff_limit, purge, read_range,
 };
 
 use crate::common::{
@@ -509,10 +509,10 @@ fn a_range_starts_after_the_common_record_and_has_no_hole() {
 #[test]
 fn the_log_is_sent_only_if_it_is_small_compared_with_the_snapshot() {
     let disk = history(30, &[10, 20]);
-    let allowed = |from, factor| log_diff_allowed(&disk, Zxid(from), factor).unwrap();
+    let allowed = |from, factor| diff_limit(&disk, Zxid(from), factor).unwrap().is_some();
     assert!(allowed(5, 0.0), "no limit");
     assert!(!allowed(25, -1.0), "switched off");
-    assert!(allowed(25, 0.33), "no file after the one with the start");
+    assert_eq!(diff_limit(&disk, Zxid(25), 0.33).unwrap(), Some(16 << 20), "within the last file");
     assert!(
         !allowed(5, 0.33),
         "two files of a quarter MiB beside a snapshot of some hundred bytes"

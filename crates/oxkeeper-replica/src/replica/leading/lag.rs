@@ -10,8 +10,10 @@ use std::collections::VecDeque;
 use oxkeeper_proto::Zxid;
 use oxkeeper_zab::{Proposal, Zab};
 
-/// A proposal is large if it exceeds `queue_limit / LARGE_PER_QUEUE` bytes (16 KiB by default).
-const LARGE_PER_QUEUE: usize = 1 << 15;
+/// A proposal is large if it exceeds this many bytes.
+const LARGE_BYTES: usize = 16 << 10;
+/// With the tiny queues of tests, a proposal is also large if fewer than this many fit into one.
+const LARGE_PER_QUEUE: usize = 2048;
 
 /// The large proposals of the current leader that some follower has not acknowledged.
 #[derive(Debug, Default)]
@@ -40,7 +42,7 @@ impl FollowerLag {
         self.proposed = proposal.zxid;
         // Count bytes as the follower's queues do, so that the allowed lag always fits into them.
         let bytes = proposal.queued_bytes();
-        if queue_limit / LARGE_PER_QUEUE < bytes {
+        if LARGE_BYTES.min(queue_limit / LARGE_PER_QUEUE) < bytes {
             self.bytes += bytes;
             let counter = proposal.zxid.counter();
             self.proposals.push_back(Large { counter, bytes, proposed_ms: now_ms });

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use oxkeeper_host::machine;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::{ServerId, SessionId, Zxid};
@@ -335,12 +336,7 @@ struct Memory {
 impl Memory {
     /// Reads the memory of the machine and the limit of this process's control group.
     fn look() -> Memory {
-        let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-        let of_machine = |key: &str| {
-            let line = machine.lines().find_map(|line| line.strip_prefix(key))?;
-            line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()?.checked_mul(1024)
-        };
-        let (free, total) = (of_machine("MemAvailable:"), of_machine("MemTotal:"));
+        let (free, total) = (machine::available_memory(), machine::total_memory());
         let group = control_group::own_memory();
         match group.filter(|group| total.is_none_or(|total| group.limit < total)) {
             Some(GroupMemory { limit, used, .. }) => {

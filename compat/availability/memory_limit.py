@@ -1,0 +1,42 @@
+"""Limits the memory of each server with a cgroup, as a container's memory limit does."""
+
+import contextlib
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from compat.support import harness
+
+#: The memory controller of cgroup v1.
+CONTROLLER = Path("/sys/fs/cgroup/memory")
+
+
+def own_cgroup() -> Path | None:
+    """This process's cgroup in the memory controller, if it may create cgroups below it."""
+    for line in Path("/proc/self/cgroup").read_text().splitlines():
+        _, controllers, path = line.split(":", 2)
+        directory = CONTROLLER / path.lstrip("/")
+        if "memory" in controllers.split(",") and os.access(directory, os.W_OK):
+            return directory
+    return None
+
+
+@contextlib.contextmanager
+def limited(group: harness.Ensemble, parent: Path, mebibytes: int) -> Iterator[None]:
+    """Gives each member that starts inside the `with` block a cgroup below `parent`. Kills the members at the end."""
+    with contextlib.ExitStack() as stack:
+        for server in group:
+            cgroup = parent / f"oxkeeper-test-{os.getpid()}-{server.sid}"
+            cgroup.mkdir()
+            stack.callback(cgroup.rmdir)
+            (cgroup / "memory.limit_in_bytes").write_text(str(mebibytes << 20))
+            (cgroup / "memory.swappiness").write_text("0")
+            server.wrapper = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(cgroup / "cgroup.procs"), *server.wrapper]
+        stack.callback(group.kill_all)
+        yield
+
+
+def peak_mebibytes(server: harness.Server) -> int:
+    """The highest resident memory of a running server."""
+    status = Path(f"/proc/{server.process.pid}/status").read_text()
+    return int(status.split("VmHWM:")[1].split()[0]) >> 10

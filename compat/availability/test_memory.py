@@ -1,0 +1,103 @@
+"""Members stay within their memory limit, however much one of them misses."""
+
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from compat.availability import memory_limit
+from compat.availability.servers import LIMIT_S, connect, production, slow_disk, start_led_by_last
+from compat.support import rawclient as wire
+
+LIMIT_MIB = 256
+
+
+def write(servers, megabytes, size):
+    """Overwrites one znode through one connection to each of `servers`. Returns the number of writes."""
+    batch = [wire.set_data("/state", bytes(size))] * (5_000_000 // size)
+    batches = megabytes // 5 // len(servers)
+
+    def through(server):
+        with connect(server) as client:
+            for _ in range(batches):
+                for reply in client.call_all(batch):
+                    reply.ok()
+
+    with connect(servers[0]) as client:
+        client.call(*wire.create("/state")).ok()
+    with ThreadPoolExecutor(len(servers)) as pool:
+        list(pool.map(through, servers))
+    return len(batch) * batches * len(servers)
+
+
+def assert_caught_up(group, version):
+    assert all(server.alive() for server in group), "a member was killed"
+    group.wait_serving(LIMIT_S)
+    for server in group:
+        with connect(server) as client:
+            client.call(*wire.sync("/")).ok()
+            assert client.call(*wire.exists("/state")).ok().version == version
+
+
+@pytest.fixture
+def group(tmp_path):
+    group = production("oxkeeper", tmp_path / "servers")
+    yield group
+    group.kill_all()
+    # The logs take gigabytes.
+    for server in group:
+        shutil.rmtree(server.data, ignore_errors=True)
+
+
+@pytest.fixture
+def limited(group, summary, request):
+    parent = memory_limit.own_cgroup()
+    if parent is None:
+        pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
+    disk = slow_disk(group[0])
+    with memory_limit.limited(group, parent, LIMIT_MIB):
+        yield start_led_by_last(group), disk
+        peaks = [memory_limit.peak_mebibytes(server) for server in group if server.alive()]
+        summary(f"{request.node.name}: peak memory of {peaks} MiB")
+
+
+@pytest.mark.parametrize(("megabytes", "sent"), [(30, "diff"), (50, "snapshot")])
+def test_a_follower_of_a_small_tree_gets_only_a_small_diff(group, megabytes, sent):
+    """The leader has the last 25 MB in its cache."""
+    start_led_by_last(group)
+    with connect(group[0]) as client:
+        client.call(*wire.create("/before")).ok()
+    group[0].stop()
+    earlier = len(group[0].log_text())
+    version = write([group[2]], megabytes, 50_000)
+    group[0].start()
+    assert_caught_up(group, version)
+    assert f"Getting a {sent} from" in group[0].log_text()[earlier:]
+
+
+@pytest.mark.parametrize(
+    ("fault", "megabytes", "size"),
+    [("stopped", 1000, 50_000), ("frozen", 400, 10_000), ("frozen", 400, 1_000_000), ("stalled", 400, 10_000)],
+)
+def test_no_member_is_killed_while_a_follower_misses_writes(limited, fault, megabytes, size):
+    group, disk = limited
+    late = group[0]
+    begin, end = {
+        "stopped": (late.stop, late.start),
+        "frozen": (late.pause, late.resume),
+        "stalled": (disk.stall, disk.restore),
+    }[fault]
+    with connect(late) as client:
+        client.call(*wire.create("/before")).ok()
+    begin()
+    version = write(group[1:] * 10, megabytes, size)
+    end()
+    assert_caught_up(group, version)
+
+
+def test_no_member_is_killed_when_it_replays_large_transactions(limited):
+    group, _ = limited
+    version = write([group[2]], 300, 1_000_000)
+    group[0].stop()
+    group[0].start()
+    assert_caught_up(group, version)

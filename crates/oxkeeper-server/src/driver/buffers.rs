@@ -1,0 +1,81 @@
+//! Sizes the buffers that the load can fill, so that they fit into the server's memory limit.
+//!
+//! `docs/sizing.md` lists the results. With 2 GiB or more, all buffers have their full size.
+
+use std::sync::LazyLock;
+
+use oxkeeper_host::control_group;
+use oxkeeper_replica::FlowLimits;
+use oxkeeper_zab::MAX_QUEUED_BYTES;
+
+use crate::config::ServerConfig;
+
+/// A learner must be able to queue the 32 MiB that a leader with more memory leaves uncommitted.
+const MIN_QUEUED_BYTES: usize = 40 << 20;
+
+/// The memory limit of this process, or else the machine's memory. It is read once, so that the
+/// limits of all parts of a server fit together.
+static MEMORY: LazyLock<Option<u64>> = LazyLock::new(|| {
+    let limit = control_group::own_memory().map(|group| group.limit);
+    limit.into_iter().chain(oxkeeper_host::machine::total_memory()).min()
+});
+
+/// The maximum size of each buffer, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct BufferLimits {
+    /// Each queue of proposals, and the packets that wait for one peer.
+    pub queue: usize,
+    /// The committed proposals that are cached for learners.
+    pub cache: usize,
+    /// The transactions that are read from the log for one learner.
+    pub diff: usize,
+    /// The unsent large replies of all clients, unless the configuration's limit is lower.
+    pub output: usize,
+    /// The writes of this server's clients that are in flight.
+    pub flow: FlowLimits,
+}
+
+impl BufferLimits {
+    /// Returns the limits for a server in this process.
+    pub fn of(config: &ServerConfig) -> BufferLimits {
+        let memory = MEMORY.and_then(|bytes| usize::try_from(bytes).ok());
+        BufferLimits::within(memory.unwrap_or(usize::MAX), config.max_record())
+    }
+
+    fn within(memory: usize, max_record: usize) -> BufferLimits {
+        let queue = (memory / 4).clamp(MIN_QUEUED_BYTES, MAX_QUEUED_BYTES);
+        BufferLimits {
+            // A few of the longest transactions must fit, or one request could end a role.
+            queue: queue.max(max_record.saturating_mul(4)),
+            cache: queue / 16,
+            diff: queue / 2,
+            output: memory / 8,
+            flow: FlowLimits {
+                server_bytes: queue / 16,
+                light_server_bytes: queue / 32,
+                ..FlowLimits::DEFAULT
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buffers_have_their_full_size_from_two_gibibytes() {
+        for memory in [2 << 30, usize::MAX] {
+            let limits = BufferLimits::within(memory, 2 << 20);
+            assert_eq!((limits.queue, limits.flow), (MAX_QUEUED_BYTES, FlowLimits::DEFAULT));
+        }
+    }
+
+    #[test]
+    fn a_diff_and_the_longest_transactions_always_fit_into_a_learners_queue() {
+        for (memory, max_record) in [(0, 2 << 20), (256 << 20, 2 << 20), (256 << 20, 200 << 20)] {
+            let BufferLimits { queue, cache, diff, .. } = BufferLimits::within(memory, max_record);
+            assert!(diff + cache + max_record < queue && 4 * max_record <= queue);
+        }
+    }
+}
