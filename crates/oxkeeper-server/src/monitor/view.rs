@@ -20,6 +20,7 @@ use oxkeeper_storage::names;
 use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Zab};
 use parking_lot::Mutex;
 
+use self::directories::Directories;
 use self::identity::Identity;
 use crate::auth::security::Followed;
 use crate::base::clock::Clock;
@@ -40,9 +41,11 @@ use crate::monitor::four_letter::{
 use crate::monitor::metrics::Metric;
 use crate::quorum::peers::Peers;
 
+mod directories;
 mod identity;
 mod listings;
 mod metrics;
+mod probe;
 
 /// How long a busy replica may take to answer before the server counts as not serving.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
@@ -64,6 +67,7 @@ pub struct Inspector {
     admin: Arc<AdminStats>,
     lifecycle: Arc<Lifecycle>,
     backup: Option<Monitor>,
+    directories: Directories,
     /// Told and set by operators; there is nothing here that it would trace.
     trace_mask: AtomicI64,
     /// Held while `dump`, `wchc` or `wchp` is answered. One at a time bounds the memory and the
@@ -129,6 +133,7 @@ impl Inspector {
         config.words = config.words.with_read_only_mode(config.rules.read_only_mode);
         let trace_mask = AtomicI64::new(four_letter::DEFAULT_TRACE_MASK);
         Inspector {
+            directories: Directories::new(&config),
             config,
             mailbox,
             disk,

@@ -184,6 +184,11 @@ pub(super) const MEASURED: &[Section] = &[
         entry("startup_txns_load_time", Basic, "milliseconds", "Time to replay the log while loading the database, in milliseconds."),
         entry("startup_txns_loaded", Basic, "transactions", "Number of transactions replayed from the log while loading the database."),
     ] },
+    Section { title: "Disk space", note: "`data` is the file system of `dataDir`, and `log` that of `dataLogDir`. They may be the same. A file system that reports no size is left out.", entries: &[
+        entry("disk_free_bytes", Gauge, "bytes", "Free space on the file system of the snapshots or the transaction log in bytes, without the blocks that are reserved for root.").label("`key`: `data`, `log`").own(),
+        entry("disk_total_bytes", Gauge, "bytes", "Size of the file system of the snapshots or the transaction log, in bytes.").label("`key`: `data`, `log`").own(),
+        entry("disk_probe_pending_seconds", Gauge, "seconds", "Time for which a read of the data directories has been blocked in seconds, or 0 if it finished within a second. Meanwhile, the metrics of disk space and set-aside histories keep their last values.").own(),
+    ] },
     Section { title: "Backup", note: "Only a server with `oxkeeper.backup.url` and `oxkeeper backup run --metrics` export these. Each member reports what it last read from the store, and one that stands by can be a minute late with the default interval. Take the maximum of a time over the members, and also alert on `backup_problem`. See [Backup and restore](backup.md).", entries: &[
         entry("backup_last_upload_timestamp_seconds", Gauge, "seconds", "Last time to which the backup can be restored, in seconds since the Unix epoch, or 0 if there is none.").own(),
         entry("backup_last_snapshot_timestamp_seconds", Gauge, "seconds", "Time of the newest snapshot in the backup, in seconds since the Unix epoch, or 0 if there is none.").own(),

@@ -5,6 +5,7 @@ use oxkeeper_storage::set_aside;
 use oxkeeper_zab::Zab;
 
 use super::View;
+use crate::config::DataConfig;
 use crate::monitor::four_letter::ServerView;
 use crate::monitor::four_letter::report::{
     Details, DigestMismatches, ForeignMember, HexZxid, Report, SetAside,
@@ -72,7 +73,7 @@ impl View<'_> {
         if !self.role.known {
             return None;
         }
-        let set_aside = self.set_aside();
+        let set_aside = list_set_aside(&self.inspector.config.data);
         let me = self.inspector.config.quorum.as_ref().map(|quorum| quorum.me);
         let identity = &self.role.identity;
         let backup = self.inspector.backup.as_ref().map(crate::monitor::backup::report);
@@ -115,23 +116,22 @@ impl View<'_> {
             .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
         details
     }
+}
 
-    /// Histories that were replaced and kept. Reads small files in the data directories.
-    pub(super) fn set_aside(&self) -> Vec<SetAside> {
-        let data = &self.inspector.config.data;
-        let entries = set_aside::list_in(&data.data_dir, &data.log_dir).unwrap_or_else(|error| {
-            tracing::debug!("Cannot list the histories that were set aside: {error}");
-            Vec::new()
-        });
-        let describe = |entry: &set_aside::Entry| SetAside {
-            number: entry.number,
-            needs_attention: entry.needs_attention(),
-            reason: entry.reason().to_owned(),
-            zxid: HexZxid(entry.last),
-            bytes: entry.bytes,
-        };
-        entries.iter().map(describe).collect()
-    }
+/// Lists the histories that were replaced and kept. Reads small files in the data directories.
+pub(super) fn list_set_aside(data: &DataConfig) -> Vec<SetAside> {
+    let entries = set_aside::list_in(&data.data_dir, &data.log_dir).unwrap_or_else(|error| {
+        tracing::debug!("Cannot list the histories that were set aside: {error}");
+        Vec::new()
+    });
+    let describe = |entry: &set_aside::Entry| SetAside {
+        number: entry.number,
+        needs_attention: entry.needs_attention(),
+        reason: entry.reason().to_owned(),
+        zxid: HexZxid(entry.last),
+        bytes: entry.bytes,
+    };
+    entries.iter().map(describe).collect()
 }
 
 #[cfg(test)]

@@ -32,6 +32,7 @@ impl View<'_> {
         self.by_namespace(&mut metrics);
         self.histograms(&mut metrics);
         self.holds(&mut metrics);
+        metrics.extend(self.inspector.directories.metrics());
         if let Some(backup) = &self.inspector.backup {
             let status = backup.status();
             metrics.extend(backup_metrics(&status));
@@ -134,10 +135,6 @@ impl View<'_> {
             push("lost_tail", i64::from(self.role.lost_tail));
             push("foreign_members", self.role.identity.foreign_members.len() as i64);
             push("recovering", i64::from(self.role.identity.recovering));
-            let set_aside = self.set_aside();
-            let important = set_aside.iter().filter(|history| history.needs_attention);
-            push("set_aside_histories", important.count() as i64);
-            push("set_aside_bytes", set_aside.iter().map(|history| history.bytes as i64).sum());
         }
         let quorum = self.inspector.config.quorum.as_ref();
         let serves_observers = quorum.is_some_and(|quorum| quorum.observers.master_port.is_some());
