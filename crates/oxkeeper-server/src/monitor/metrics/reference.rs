@@ -65,10 +65,12 @@ mod tests {
     }
 
     #[test]
-    fn the_metrics_to_watch_first_exist() {
+    fn the_key_metrics_of_the_monitoring_guide_exist() {
         let page = reference();
-        let (_, list) = INTRODUCTION.split_once("## Watch these first").unwrap();
-        let (list, _) = list.split_once("\n## ").unwrap();
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/monitoring.md");
+        let guide = std::fs::read_to_string(file).unwrap();
+        let (_, list) = guide.split_once("## Key metrics").unwrap();
+        let (list, _) = list.split_once("\n#").unwrap();
         let rows = list.lines().filter_map(|line| line.strip_prefix("| `")?.split_once(" | "));
         let names: Vec<_> = rows.flat_map(|(names, _)| names.split('`').step_by(2)).collect();
         assert!(names.len() >= 10, "{names:?}");
