@@ -3,8 +3,8 @@
 pub use oxkeeper_backup::select::ACTIVE_MS;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Until};
-use oxkeeper_cli::Failure;
 use oxkeeper_cli::time::iso;
+use oxkeeper_cli::{Failure, Table, terminal};
 use oxkeeper_host::units::{count, duration};
 use serde::{Serialize, Serializer};
 
@@ -70,7 +70,12 @@ pub fn fields(fields: &[(&str, String)]) -> String {
     let line = |(label, value): &(&str, String)| {
         format!("  {:width$}  {}\n", format!("{label}:"), oxkeeper_files::escape::field(value))
     };
-    fields.iter().map(line).collect()
+    terminal::fit(&fields.iter().map(line).collect::<String>())
+}
+
+/// Formats a table for standard output, leaving space to indent it by `indent` columns.
+pub fn table_within(indent: usize, table: Table) -> String {
+    table.render(terminal::width().map(|width| width.saturating_sub(indent)))
 }
 
 /// Indents every line by two spaces.

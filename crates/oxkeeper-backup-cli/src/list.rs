@@ -5,7 +5,7 @@ use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::object::Object;
 use oxkeeper_backup::verify::{self, Chain};
 use oxkeeper_backup::{Manifest, Store, audit};
-use oxkeeper_cli::{Activity, OutputArgs, Verdict, errln, out, outln, output};
+use oxkeeper_cli::{Activity, OutputArgs, Table, Verdict, errln, out, outln, output, terminal};
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_files::escape;
 use oxkeeper_host::units::{exact_duration, size};
@@ -13,7 +13,9 @@ use serde::Serialize;
 
 use crate::Outcome;
 use crate::backup::StoreArgs;
-use crate::common::{Timestamp, fields, indented, no_timeline, recorded_retention_ms};
+use crate::common::{
+    Timestamp, fields, indented, no_timeline, recorded_retention_ms, table_within,
+};
 
 const AFTER_HELP: &str = "\
 For each timeline, the command shows the ranges in which any time or zxid can be restored. Each row \
@@ -291,7 +293,7 @@ fn text(timeline: &Timeline) -> String {
         text +=
             &format!("\n  After zxid {zxid}, the leader's clock jumped\n  from {from} to {to}.\n");
     }
-    text
+    terminal::fit(&text)
 }
 
 fn range_text(range: &RangeEntry) -> String {
@@ -312,7 +314,8 @@ fn chains_text(chains: &[ChainEntry]) -> String {
         ]
     };
     let header = ["SNAPSHOT TAKEN", "FROM ZXID", "TO ZXID", ">SIZE", "VERIFIED"];
-    let mut text = indented(&output::table(&header, chains.iter().map(row)));
+    // The caller indents the table once more.
+    let mut text = indented(&table_within(4, Table::new(&header, chains.iter().map(row))));
     for chain in chains {
         if let Some(damage) = &chain.damage {
             let (zxid, damage) = (chain.snapshot_zxid.0, escape::field(damage));

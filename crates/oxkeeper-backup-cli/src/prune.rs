@@ -9,13 +9,13 @@ use oxkeeper_backup::age::{self, Ages};
 use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::verify::{self, Chain};
 use oxkeeper_backup::{Catalog, Manifest};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, Table, Verdict, errln, out, output};
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_host::units::{count, exact_duration, size};
 use serde::Serialize;
 
 use crate::backup::{Backup, StoreArgs};
-use crate::common::{Timestamp, indented, recorded_retention_ms};
+use crate::common::{Timestamp, indented, recorded_retention_ms, table_within};
 use crate::{Outcome, timeline};
 
 /// A retention of up to this many ms is waited out if the counted ages do not cover it.
@@ -245,7 +245,7 @@ fn text(report: &Report) -> String {
     };
     if !report.chains.is_empty() {
         let header = ["SNAPSHOT TAKEN", "FROM ZXID", "TO ZXID", ">SIZE", "ACTION"];
-        text += &indented(&output::table(&header, report.chains.iter().map(row)));
+        text += &indented(&table_within(2, Table::new(&header, report.chains.iter().map(row))));
     }
     if report.chains.iter().any(|chain| matches!(chain.reason, Reason::AgeUnconfirmed)) {
         text += "The backup has recorded less time than this machine's clock shows: a clock has\n\

@@ -9,7 +9,8 @@
 //! | [`AskArgs`] | the same with `--admin` and `--timeout`, for commands that inspect an ensemble |
 //! | [`context`] | ensembles that the user has saved under a name |
 //! | [`OutputArgs`] | the flag `-o json` |
-//! | [`output`], [`out!`], [`outln!`], [`errln!`] | tables, JSON, and printing that never panics |
+//! | [`output`], [`out!`], [`outln!`], [`errln!`] | JSON, and printing that never panics |
+//! | [`Table`], [`terminal`] | tables and text that fit the terminal |
 //! | [`Activity`] | the progress of any work that takes more than two seconds |
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
@@ -38,6 +39,8 @@ mod progress;
 pub mod servers;
 pub mod signals;
 mod stdout;
+mod table;
+pub mod terminal;
 pub mod time;
 
 pub use access::AccessArgs;
@@ -48,3 +51,4 @@ pub use outcome::{Format, OutputArgs, Verdict};
 pub use progress::ProgressBar;
 pub use servers::ServersArgs;
 pub use stdout::Out;
+pub use table::Table;

@@ -3,8 +3,9 @@
 use std::io::{self, ErrorKind, Write};
 use std::sync::OnceLock;
 
-use comfy_table::{CellAlignment, Table, presets};
 use oxkeeper_files::escape;
+
+use crate::Table;
 
 /// The first error in writing to standard output, other than a closed pipe.
 static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
@@ -35,22 +36,9 @@ pub fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Columns two blanks apart. A header that begins with `>` is that of numbers, which stand at the right.
+/// Formats a [`Table`] for standard output, if none of its columns needs special treatment.
 pub fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
-    let mut table = Table::new();
-    table.load_style(presets::NOTHING);
-    table.set_header(header.iter().map(|name| name.trim_start_matches('>')));
-    for row in rows {
-        // What others have named must not steer the terminal.
-        table.add_row(row.iter().map(|cell| cell.replace(escape::is_unsafe, "?")));
-    }
-    for (column, name) in table.column_iter_mut().zip(header) {
-        column.set_padding((0, 2));
-        if name.starts_with('>') {
-            column.set_cell_alignment(CellAlignment::Right);
-        }
-    }
-    table.trim_fmt() + "\n"
+    Table::new(header, rows).text()
 }
 
 /// Writes to standard output, and escapes control characters other than tabs and line ends.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::check::{data, disk, host, network, settings};
 use oxkeeper_admin::{Finding, Level};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, block_on, out, output};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, block_on, out, output, terminal};
 use oxkeeper_config::ServerConfig;
 use oxkeeper_host::units::parse_timeout;
 use oxkeeper_scripts::{environment, migration};
@@ -144,7 +144,7 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
         true => {
             out!("{}", output::json(&serde_json::json!({"level": worst, "findings": findings})))
         }
-        false => out!("{}", lines(&findings)),
+        false => out!("{}", terminal::fit(&lines(&findings))),
     }
     Ok((worst as u8).into())
 }

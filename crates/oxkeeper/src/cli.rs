@@ -13,7 +13,7 @@ use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use oxkeeper_bench::{journal, load};
-use oxkeeper_cli::{Failure, Verdict, errln, output};
+use oxkeeper_cli::{Failure, Verdict, errln, output, terminal};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{
@@ -126,6 +126,7 @@ fn command() -> clap::Command {
 
 /// Parses the command line and runs it.
 pub fn main() -> ExitCode {
+    terminal::enable_fitting();
     let mut args = std::env::args_os();
     let Some(program) = args.next() else { return ExitCode::FAILURE };
     let args: Vec<_> = args.collect();

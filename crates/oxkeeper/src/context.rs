@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use oxkeeper_cli::context::ContextFile;
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers};
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, Table, errln, out, output, servers};
 use serde_json::json;
 
 const AFTER_HELP: &str = "\
@@ -117,11 +117,11 @@ fn list(saved: &ContextFile, format: OutputArgs) {
     if saved.context.is_empty() {
         errln!("There are no contexts. Save one with: oxkeeper context add NAME --connect SERVERS");
     }
-    let width = saved.context.keys().map(|name| name.chars().count()).max().unwrap_or(0);
-    for (name, context) in &saved.context {
+    let rows = saved.context.iter().map(|(name, context)| {
         let star = if is_current(name) { '*' } else { ' ' };
-        outln!("{star} {name:width$}  {}", context.connect);
-    }
+        vec![format!("{star} {name}"), context.connect.clone()]
+    });
+    out!("{}", Table::new(&["", ""], rows).wrapped().text());
 }
 
 fn show(saved: &ContextFile, name: Option<String>, format: OutputArgs) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use oxkeeper_cli::error_codes::{ERRORS, EXITS, Entry};
-use oxkeeper_cli::{Failure, OutputArgs, output};
+use oxkeeper_cli::{Failure, OutputArgs, output, terminal};
 use serde_json::{Value, json};
 
 const AFTER_HELP: &str = "\
@@ -117,7 +117,7 @@ fn text(is_exit: bool, entry: &Entry) -> String {
             text += &format!("\n{title}: {what}\n");
         }
     }
-    text
+    terminal::fit(&text)
 }
 
 fn to_json((is_exit, entry): (bool, &Entry)) -> Value {
@@ -134,7 +134,7 @@ fn to_json((is_exit, entry): (bool, &Entry)) -> Value {
 
 fn list() -> String {
     let line = |entry: &Entry| format!("{:>5}  {:<29} {}\n", entry.code, entry.name, entry.meaning);
-    let lines = |table: &[Entry]| table.iter().map(line).collect::<String>();
+    let lines = |table: &[Entry]| terminal::fit(&table.iter().map(line).collect::<String>());
     format!("Client errors\n{}\nExit codes of the server\n{}", lines(ERRORS), lines(EXITS))
 }
 

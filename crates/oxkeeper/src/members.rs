@@ -5,7 +5,9 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use oxkeeper_admin::health::Availability;
 use oxkeeper_admin::membership::{self, Handover, Membership, Scaled, View};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, out, outln, output};
+use oxkeeper_cli::{
+    Activity, Failure, OutputArgs, ServersArgs, Table, out, outln, output, terminal,
+};
 use oxkeeper_host::units::parse_timeout;
 use oxkeeper_proto::ServerId;
 use oxkeeper_scripts::environment;
@@ -21,6 +23,12 @@ default only the super user has it: pass --auth digest:super:PASSWORD, or set OX
 Start a new server before you add it. Its zoo.cfg needs the server.N lines of the members and its \
 own. It follows the leader without a vote until it is added, and so does a removed server until \
 you stop it.
+
+Columns:
+  ROLE     The configured role: a participant votes, and an observer does not
+  STATE    What the member does now, which `oxkeeper status` shows as ROLE
+  CLIENTS  The address for clients
+  PEERS    The host, quorum port and election port
 
 Exit codes:
   0  Success
@@ -115,7 +123,7 @@ pub fn run(args: MembersArgs) -> Result<(), Failure> {
         Outcome::Shown(view) | Outcome::Changed(view) | Outcome::Removed(view) => {
             match format.is_json() {
                 true => out!("{}", output::json(view)),
-                false => out!("{view}"),
+                false => out!("{}\n{}", table(view).text(), terminal::fit(&view.notes())),
             }
         }
     }
@@ -157,6 +165,10 @@ fn execute(args: MembersArgs) -> Result<Outcome, Failure> {
             Outcome::Transferred(membership::hand_over(&ensemble, id)?)
         }
     })
+}
+
+fn table(view: &View) -> Table {
+    Table::new(&View::HEADER, view.rows()).hosts("CLIENTS").hosts("PEERS")
 }
 
 fn describe(handover: &Handover) -> String {

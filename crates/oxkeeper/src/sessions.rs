@@ -12,7 +12,7 @@ use oxkeeper_admin::answers::{Connection, Dump, SessionId};
 use oxkeeper_admin::ensemble::{
     CONNECTIONS, DUMP, Ensemble, Inspector, QueryError, Server, WATCHES,
 };
-use oxkeeper_cli::{AskArgs, Failure, OutputArgs, block_on, out, output};
+use oxkeeper_cli::{AskArgs, Failure, OutputArgs, Table, block_on, out, output, terminal};
 use oxkeeper_host::units::{duration, plain_count, short_size};
 use serde::Serialize;
 
@@ -286,7 +286,7 @@ impl Clients {
         let notes = format!("This list is incomplete:\n{notes}");
         match format.is_json() {
             true => output::print_to_stderr(&notes),
-            false => out!("{notes}"),
+            false => out!("{}", terminal::fit(&notes)),
         }
         ExitCode::FAILURE
     }
@@ -353,17 +353,8 @@ fn session_table(clients: &Clients, sessions: &[&Session], filter: &Filter) -> S
         (first, below.collect::<String>())
     };
     let (rows, below): (Vec<_>, Vec<_>) = sessions.iter().map(row).unzip();
-    with_details(&output::table(&header, rows), &below)
-}
-
-/// A table with lines of their own below some rows.
-fn with_details(table: &str, below: &[String]) -> String {
-    let mut lines = table.lines();
-    let mut text = lines.next().map(|header| format!("{header}\n")).unwrap_or_default();
-    for (line, below) in lines.zip(below) {
-        text += &format!("{line}\n{below}");
-    }
-    text
+    let optional = ["TIMEOUT", "BYTES", "SERVER", "WAITING", "AGE", "REQUESTS"];
+    Table::new(&header, rows).hosts("SERVER").optional(optional).details(below).text()
 }
 
 fn totals(clients: &Clients, sessions: &[&Session]) -> String {
@@ -435,7 +426,7 @@ pub fn watches(args: &WatchesArgs) -> Result<ExitCode, Failure> {
     let below: Vec<_> = watched.iter().map(below).collect();
     let rows =
         watched.iter().map(|watched| vec![watched.by.len().to_string(), watched.path.clone()]);
-    let table = output::table(&[">WATCHES", "PATH"], rows);
+    let table = Table::new(&[">WATCHES", "PATH"], rows).wrapped().details(below).text();
     let count: usize = watched.iter().map(|watched| watched.by.len()).sum();
     let sessions: BTreeSet<_> = watched.iter().flat_map(|watched| &watched.by).collect();
     let totals = format!(
@@ -444,7 +435,7 @@ pub fn watches(args: &WatchesArgs) -> Result<ExitCode, Failure> {
         plain_count(watched.len(), "znode"),
         plain_count(sessions.len(), "session")
     );
-    Ok(clients.print(&(with_details(&table, &below) + &totals), args.output))
+    Ok(clients.print(&(table + &totals), args.output))
 }
 
 fn watched(clients: &Clients, filter: &Filter) -> Vec<Watched> {

@@ -2,10 +2,9 @@
 //! `docs/settings.md` from it.
 
 use std::fmt::Write;
-use std::io::{self, IsTerminal};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Failure, OutputArgs, output};
+use oxkeeper_cli::{Failure, OutputArgs, output, terminal};
 use oxkeeper_config::catalog::{self, KEYS, Key, Kind, Place, SECTIONS, State};
 use serde_json::{Value, json};
 
@@ -17,9 +16,6 @@ Examples:
   oxkeeper config keys | grep -i snap
 
 To check a configuration file, run `oxkeeper check --config-only zoo.cfg`.";
-
-/// The column at which a description is wrapped in a terminal.
-const TERMINAL_WIDTH: usize = 80;
 
 /// List and explain the settings of zoo.cfg
 #[derive(Args, Debug)]
@@ -53,9 +49,7 @@ enum Command {
 pub fn run(args: &ConfigArgs) -> Result<(), Failure> {
     let text = match &args.command {
         Command::Explain { key, output } if output.is_json() => output::json(&to_json(find(key)?)),
-        Command::Explain { key, .. } => {
-            explain(key, if io::stdout().is_terminal() { TERMINAL_WIDTH } else { usize::MAX })?
-        }
+        Command::Explain { key, .. } => explain(key, terminal::width().unwrap_or(usize::MAX))?,
         Command::Keys { markdown: true, output } if output.is_json() => {
             return Err(Failure::usage("--markdown cannot be combined with -o json"));
         }
@@ -63,7 +57,7 @@ pub fn run(args: &ConfigArgs) -> Result<(), Failure> {
         Command::Keys { output, .. } if output.is_json() => {
             output::json(&KEYS.iter().map(to_json).collect::<Vec<_>>())
         }
-        Command::Keys { .. } => list(),
+        Command::Keys { .. } => terminal::fit(&list()),
     };
     output::print(&text);
     Ok(())
@@ -100,10 +94,10 @@ fn find(name: &str) -> Result<&'static Key, Failure> {
     })
 }
 
-/// Describes one setting, with the description wrapped at the column `width`.
+/// Describes one setting, wrapped at the column `width`.
 fn explain(name: &str, width: usize) -> Result<String, Failure> {
     let key = find(name)?;
-    let mut text = format!("{}\n{}", key.name, wrap(&key.help.replace('`', ""), width));
+    let mut text = format!("{}\n  {}\n", key.name, key.help.replace('`', ""));
     let mut line = |label: &str, value: &str| {
         if !value.is_empty() {
             let _ = writeln!(text, "  {label:10} {value}");
@@ -118,19 +112,7 @@ fn explain(name: &str, width: usize) -> Result<String, Failure> {
     if let Some(real) = catalog::key_for_name_in_guides(bare(name)) {
         line("note", &format!("Guides call it {}, but servers read only {real}.", bare(name)));
     }
-    Ok(text)
-}
-
-/// Breaks `text` into indented lines of at most `width` columns, unless a word is longer.
-fn wrap(text: &str, width: usize) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ') {
-        match lines.last_mut() {
-            Some(line) if line.len() + 1 + word.len() <= width => line.extend([" ", word]),
-            _ => lines.push(format!("  {word}")),
-        }
-    }
-    lines.join("\n") + "\n"
+    Ok(terminal::wrap(&text, width))
 }
 
 fn list() -> String {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use oxkeeper_backup_cli::source::{Request, SourceArgs};
 use oxkeeper_cli::point_in_time::TimeOrZxid;
-use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, outln};
+use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, outln, terminal};
 use oxkeeper_data::compare::Change;
 use oxkeeper_data::files::{self, Kind};
 use oxkeeper_data::snapshot::{self, Difference};
@@ -166,7 +166,7 @@ fn summary(args: &SummaryArgs) -> Result<Verdict, Failure> {
         opened.check_path(&input, damage.as_ref())?;
         match args.output.format() {
             Format::Json => print_json_line(&summary),
-            Format::Text => out!("{}", summary.text()),
+            Format::Text => out!("{}", terminal::fit(&summary.text())),
         }
         verdict = verdict.and(opened.verdict(damage));
     }
@@ -248,7 +248,7 @@ fn big(args: &BigArgs) -> Result<Verdict, Failure> {
     opened.check_path(&input, damage.as_ref())?;
     match args.output.format() {
         Format::Json => print_json_line(&usage),
-        Format::Text => out!("{}", usage.text(args.depth)),
+        Format::Text => out!("{}", terminal::fit(&usage.text(args.depth))),
     }
     Ok(opened.verdict(damage))
 }

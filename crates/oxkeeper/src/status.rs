@@ -10,7 +10,7 @@ use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::health::{self, Health};
 use oxkeeper_admin::report::SetAside;
 use oxkeeper_admin::status::{Overview, Row, Status};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, output};
+use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, short_size, size};
 
 const AFTER_HELP: &str = "\
@@ -117,10 +117,11 @@ async fn watch(inspector: &Arc<Inspector>, format: OutputArgs, pause: Duration) 
 }
 
 fn print(overview: &Overview, format: OutputArgs) -> bool {
-    match format.is_json() {
-        true => output::print(&output::json(overview)),
-        false => output::print(&Table(overview).to_string()),
-    }
+    output::print(&match terminal::width() {
+        _ if format.is_json() => output::json(overview),
+        Some(width) => terminal::wrap(&format!("{:width$}", Table(overview)), width),
+        None => Table(overview).to_string(),
+    })
 }
 
 fn exit_code(status: &Status) -> ExitCode {
@@ -178,7 +179,8 @@ fn cells(row: &Row) -> Vec<String> {
     ]
 }
 
-/// Displays a status as a table with notes below it.
+/// Displays a status as a table with notes below it. With a width, as in `{:80}`, the table fits
+/// that many columns.
 pub struct Table<'a>(pub &'a Overview);
 
 impl std::fmt::Display for Table<'_> {
@@ -188,7 +190,9 @@ impl std::fmt::Display for Table<'_> {
             "ID", "ADDRESS", "ROLE", ">EPOCH", ">ZXID", ">LAG", ">CLIENTS", ">WATCHES", ">ZNODES",
             ">FSYNC", ">MEMORY", "VERSION",
         ];
-        writeln!(f, "{}", output::table(&header, status.servers.iter().map(cells)))?;
+        let table = oxkeeper_cli::Table::new(&header, status.servers.iter().map(cells));
+        let table = table.hosts("ADDRESS").render(f.width());
+        writeln!(f, "{table}")?;
         writeln!(f, "{}", health.summary)?;
         if let Some(id) = &status.ensemble_id {
             writeln!(f, "Ensemble id: {id}")?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::activity::{ClientRate, Counts, Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
-use oxkeeper_cli::{Activity, AskArgs, Failure, block_on, output};
+use oxkeeper_cli::{Activity, AskArgs, Failure, Table, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
 
 use crate::status::{NOT_SERVING, require_serving};
@@ -84,6 +84,23 @@ const HOW_TO_ENABLE: &str = "Add mntr and cons to 4lw.commands.whitelist, or ena
                              AdminServer (use --admin if its port is not 8080).";
 
 impl Sort {
+    /// Returns the headings of the columns that decide the order.
+    fn headings(self) -> &'static [&'static str] {
+        match self {
+            Sort::Requests => &["REQUESTS"],
+            Sort::Reads => &["READS"],
+            Sort::Writes => &["WRITES"],
+            Sort::Bytes => &["READ", "WRITTEN"],
+        }
+    }
+
+    /// Returns the columns that a narrow terminal may leave out, the least important first.
+    fn optional_columns(self) -> impl Iterator<Item = &'static str> {
+        ["WRITTEN", "READ", "WATCHES", "WAITING", "SESSION", "WRITES", "READS", "REQUESTS"]
+            .into_iter()
+            .filter(move |heading| !self.headings().contains(heading))
+    }
+
     fn of(self, counts: &Counts<f64>) -> f64 {
         match self {
             Sort::Requests => counts.requests,
@@ -126,7 +143,7 @@ fn once(args: &TopArgs, format: Output, inspector: &Arc<Inspector>) -> Result<Ex
     output::print(&match format {
         Output::Json => output::json(&rates),
         Output::Csv => view.csv(),
-        Output::Text => view.text(),
+        Output::Text => terminal::fit(&view.text()),
     });
     if format != Output::Text {
         output::print_to_stderr(&view.missing_note());
@@ -140,6 +157,7 @@ struct View {
     operations: Vec<(String, f64)>,
     paths: Vec<(String, Counts<f64>)>,
     clients: Vec<ClientRate>,
+    sort: Sort,
 }
 
 impl View {
@@ -152,7 +170,7 @@ impl View {
         paths.sort_by(|one, two| sort.of(&two.1).total_cmp(&sort.of(&one.1)));
         let mut clients = if by_host { hosts(&rates.clients) } else { rates.clients.clone() };
         clients.sort_by(|one, two| sort.of(&two.counts).total_cmp(&sort.of(&one.counts)));
-        View { told: rates.told, operations, paths, clients }
+        View { told: rates.told, operations, paths, clients, sort }
     }
 
     /// One line for all of it.
@@ -167,17 +185,26 @@ impl View {
         }
     }
 
-    fn text(&self) -> String {
-        let paths = self
-            .paths
-            .iter()
+    /// Returns the table of the first `count` paths.
+    fn path_table(&self, count: usize) -> Table {
+        let paths = self.paths.iter().take(count);
+        let rows = paths
             .map(|(path, counts)| std::iter::once(path.clone()).chain(cells(counts)).collect());
+        Table::new(&PATH_HEADER, rows).shortened("PATH").optional(self.sort.optional_columns())
+    }
+
+    /// Returns the table of the first `count` clients.
+    fn client_table(&self, count: usize) -> Table {
+        let rows = self.clients.iter().take(count).map(client_cells);
+        Table::new(&CLIENT_HEADER, rows).optional(self.sort.optional_columns())
+    }
+
+    fn text(&self) -> String {
         let mut text = format!("{}\n", self.summary());
         if !self.paths.is_empty() {
-            text += &format!("\n{}", output::table(&PATH_HEADER, paths));
+            text += &format!("\n{}", self.path_table(usize::MAX).text());
         }
-        text +=
-            &format!("\n{}", output::table(&CLIENT_HEADER, self.clients.iter().map(client_cells)));
+        text += &format!("\n{}", self.client_table(usize::MAX).text());
         text + &self.missing_note()
     }
 

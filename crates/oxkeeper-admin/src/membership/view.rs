@@ -1,6 +1,5 @@
 //! The members and what each of them does now.
 
-use std::fmt;
 use std::sync::Arc;
 
 use oxkeeper_proto::ServerId;
@@ -11,8 +10,8 @@ use crate::diagnosis::why_unavailable;
 use crate::ensemble::{Inspector, Server, unknown_addresses};
 use crate::health::{self, Health};
 
-/// The members and their present roles. It is displayed as a table, and serialized as the output
-/// of `oxkeeper members -o json`.
+/// The members and their present roles. It is serialized as the output of
+/// `oxkeeper members -o json`.
 #[derive(Debug)]
 pub struct View {
     /// The configuration of the ensemble.
@@ -109,18 +108,20 @@ impl Serialize for View {
     }
 }
 
-/// A table, how many members may fail, and why some are not serving.
-impl fmt::Display for View {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut rows =
-            vec![["ID", "ROLE", "STATE", "ZXID", "VERSION", "CLIENTS", "PEERS"].map(str::to_owned)];
+impl View {
+    /// The headings of [`View::rows`].
+    pub const HEADER: [&str; 7] = ["ID", "ROLE", "STATE", "ZXID", "VERSION", "CLIENTS", "PEERS"];
+
+    /// Returns the cells of a table with one row for each member.
+    pub fn rows(&self) -> Vec<Vec<String>> {
+        let mut rows = Vec::new();
         for member in self.members() {
             let role = match (member.role, member.weight) {
                 ("observer", _) | (_, 1) => member.role.to_owned(),
                 (role, weight) => format!("{role}, weight {weight}"),
             };
             let or_dash = |text: Option<&str>| text.unwrap_or("-").to_owned();
-            rows.push([
+            rows.push(vec![
                 member.id.to_string(),
                 role,
                 or_dash(member.state),
@@ -130,18 +131,16 @@ impl fmt::Display for View {
                 member.peer_addresses.join("|"),
             ]);
         }
-        let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
-        let widths: Vec<_> = (0..7).map(width).collect();
-        for row in &rows {
-            let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
-            writeln!(f, "{}", cells.collect::<Vec<_>>().join("  ").trim_end())?;
-        }
+        rows
+    }
+
+    /// Returns lines that say how many members may fail, and why some are not serving.
+    pub fn notes(&self) -> String {
         let version = self.config.version;
-        writeln!(f, "\n{} Configuration version {version:x}.", self.health().summary)?;
-        for reason in health::reasons(&self.servers) {
-            writeln!(f, "! {reason}")?;
-        }
-        unknown_addresses(&self.servers).iter().try_for_each(|hint| writeln!(f, "{hint}"))
+        let mut text = format!("{} Configuration version {version:x}.\n", self.health().summary);
+        text.extend(health::reasons(&self.servers).iter().map(|reason| format!("! {reason}\n")));
+        text.extend(unknown_addresses(&self.servers).iter().map(|hint| format!("{hint}\n")));
+        text
     }
 }
 
@@ -179,14 +178,17 @@ mod tests {
     fn members_are_a_table_with_what_the_ensemble_can_bear() {
         let all = view([Some("follower"), Some("leader"), Some("follower"), None]);
         assert_eq!(
-            all.to_string(),
+            all.rows().iter().map(|row| row.join(", ")).collect::<Vec<_>>(),
+            [
+                "1, participant, follower, 0x100000007, 3.9.5, 0.0.0.0:2181, zk-0:2888:3888",
+                "2, participant, leader, 0x100000007, 3.9.5, 0.0.0.0:2181, zk-1:2888:3888",
+                "3, participant, follower, 0x100000007, 3.9.5, 0.0.0.0:2181, zk-2:2888:3888",
+                "4, observer, no answer, -, -, 10.0.0.4:2182, zk-3:2888:3888",
+            ]
+        );
+        assert_eq!(
+            all.notes(),
             "\
-ID  ROLE         STATE      ZXID         VERSION  CLIENTS        PEERS
-1   participant  follower   0x100000007  3.9.5    0.0.0.0:2181   zk-0:2888:3888
-2   participant  leader     0x100000007  3.9.5    0.0.0.0:2181   zk-1:2888:3888
-3   participant  follower   0x100000007  3.9.5    0.0.0.0:2181   zk-2:2888:3888
-4   observer     no answer  -            -        10.0.0.4:2182  zk-3:2888:3888
-
 3 of 3 participants serve: any one of them may fail. Configuration version 100000000.
 ! server 4: no answer: connection refused: nothing is listening on its client port
 "
@@ -197,7 +199,7 @@ ID  ROLE         STATE      ZXID         VERSION  CLIENTS        PEERS
     fn members_without_a_known_address_are_not_reported_as_a_lost_quorum() {
         let mut view = view([Some("leader"), None, None, None]);
         view.servers[1] = Server { id: Some(2), ..Server::default() };
-        let text = view.to_string();
+        let text = view.notes();
         assert!(text.contains("no client address for server 2"), "{text}");
         assert!(!text.contains("no quorum"), "{text}");
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use hdrhistogram::Histogram;
+use oxkeeper_cli::{Table, terminal};
 use serde::Serialize;
 
 use super::measure::{Kind, Results};
@@ -184,33 +185,22 @@ impl Report {
             ),
         );
         line(&mut text, "");
-        line(
-            &mut text,
-            &format!(
-                "{:<16}{:>12}{:>12}{:>11}{:>11}{:>11}{:>11}",
-                "", "count", "per second", "p50 ms", "p99 ms", "p99.9 ms", "max ms"
-            ),
-        );
-        for kind in Kind::ALL {
-            let Some(l) = self.latency.get(kind.name()) else { continue };
-            let ms = |us: f64| format!("{:.3}", us / 1000.0);
-            line(
-                &mut text,
-                &format!(
-                    "{:<16}{:>12}{:>12.0}{:>11}{:>11}{:>11}{:>11}",
-                    kind.name(),
-                    l.count,
-                    l.per_second,
-                    ms(l.p50_us),
-                    ms(l.p99_us),
-                    ms(l.p999_us),
-                    ms(l.max_us)
-                ),
-            );
-        }
-        line(&mut text, "");
+        line(&mut text, &self.latency_table().text());
         self.put_footer(&mut text);
-        text
+        terminal::fit(&text)
+    }
+
+    fn latency_table(&self) -> Table {
+        let header = ["", ">count", ">per second", ">p50 ms", ">p99 ms", ">p99.9 ms", ">max ms"];
+        let rows = Kind::ALL.into_iter().filter_map(|kind| {
+            let latency = self.latency.get(kind.name())?;
+            let rate = format!("{:.0}", latency.per_second);
+            let mut row = vec![kind.name().to_owned(), latency.count.to_string(), rate];
+            let times = [latency.p50_us, latency.p99_us, latency.p999_us, latency.max_us];
+            row.extend(times.map(|us| format!("{:.3}", us / 1000.0)));
+            Some(row)
+        });
+        Table::new(&header, rows).padded(&[16, 10, 10, 9, 9, 9, 9])
     }
 
     fn put_footer(&self, text: &mut String) {

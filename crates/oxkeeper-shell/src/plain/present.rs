@@ -8,9 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chrono::Utc;
-use comfy_table::{Attribute, Cell, ContentArrangement, Table, presets};
 use nu_ansi_term::Color;
-use oxkeeper_cli::{Activity, errln};
+use oxkeeper_cli::{Activity, Table, errln, terminal};
 use oxkeeper_client::{Event, Stat, State};
 use oxkeeper_files::escape;
 use serde_json::{Value, json};
@@ -184,25 +183,9 @@ impl Plain {
         }
     }
 
-    /// Columns that fit the terminal.
+    /// Prints a table whose last column wraps in a narrow terminal.
     fn table(&self, names: &[&str], rows: Vec<Vec<String>>) -> Done {
-        /// Narrower ones, also those that say they have no width at all, wrap by themselves.
-        const NARROWEST: u16 = 40;
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING);
-        if table.width().is_some_and(|width| width >= NARROWEST) {
-            table.set_content_arrangement(ContentArrangement::Dynamic);
-        }
-        if names.iter().any(|name| !name.is_empty()) {
-            table.set_header(
-                names.iter().map(|name| Cell::new(name).add_attribute(Attribute::Bold)),
-            );
-        }
-        table.add_rows(rows);
-        table.column_iter_mut().for_each(|column| {
-            column.set_padding((0, 2));
-        });
-        self.out(format!("{}\n", table.trim_fmt()).as_bytes())
+        self.out(Table::new(names, rows).wrapped().text().as_bytes())
     }
 
     fn help(&self, command: &Parsed) -> Done {
@@ -215,7 +198,7 @@ impl Plain {
         };
         let spec = command::find(name, crate::Dialect::Plain)
             .ok_or_else(|| Fail::NoCommand(name.clone()))?;
-        self.out(format!("{}\n\n{}.\n", spec.usage(), spec.about).as_bytes())?;
+        self.paragraph(&terminal::fit(&format!("{}\n\n{}.", spec.usage(), spec.about)))?;
         if !spec.options.is_empty() {
             let row = |Opt { name, value, about, .. }: &Opt| {
                 vec![format!("  -{name} {}", value.unwrap_or_default()), (*about).to_owned()]

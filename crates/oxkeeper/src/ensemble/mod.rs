@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, out, outln, output};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, out, outln, output, terminal};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_host::port_owner::{self, PortOwner};
 use serde_json::json;
@@ -403,7 +403,7 @@ fn welcome_text(rows: &[(&Member, &str, u32)], dir: &Path, took: Duration) -> St
             text.push_str(&format!("            http://127.0.0.1:{port}/{path}\n"));
         }
     }
-    text
+    terminal::fit(&text)
 }
 
 /// Describes the ensemble as JSON. It is one line, so that a script can read it while this runs.

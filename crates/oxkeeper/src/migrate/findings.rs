@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use oxkeeper_admin::{Finding, Level};
-use oxkeeper_cli::{OutputArgs, outln, output};
+use oxkeeper_cli::{OutputArgs, outln, output, terminal};
 use oxkeeper_host::units::plain_count;
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ impl Findings {
     pub fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         for finding in findings {
             if !self.is_json {
-                outln!("{finding}");
+                outln!("{}", terminal::fit(&finding.to_string()));
             }
             self.all.push(finding);
         }

@@ -4,7 +4,7 @@ use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::recover::{History, Members, Outcome, answers, is_in_quorum, zxid_of};
 use oxkeeper_admin::report::HexZxid;
 use oxkeeper_admin::text::server_list;
-use oxkeeper_cli::{output, time};
+use oxkeeper_cli::{Table, output, time};
 use oxkeeper_proto::ServerId;
 use serde::Serialize;
 
@@ -133,7 +133,7 @@ impl Recovery {
             output::or_dash(last_zxid.map(|zxid| zxid.0)),
             time.unwrap_or_default(),
             output::or_dash(*znodes),
-            output::table(&header, self.others.iter().map(Member::cells)),
+            Table::new(&header, self.others.iter().map(Member::cells)).hosts("ADDRESS").text(),
         );
         for warning in &self.warnings {
             text += &format!("! {warning}\n");

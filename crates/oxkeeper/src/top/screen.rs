@@ -9,17 +9,16 @@ use std::time::Duration;
 
 use oxkeeper_admin::activity::{Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Failure, Table};
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::{Modifier, Style};
-use ratatui::text::{Line, Text};
-use ratatui::widgets::{Cell, Row, Table};
+use ratatui::style::Modifier;
+use ratatui::text::{Line, Span, Text};
 use ratatui::{DefaultTerminal, Frame};
 use signal_hook::consts::{SIGHUP, SIGTERM};
 use tokio::runtime::Runtime;
 
-use super::{CLIENT_HEADER, PATH_HEADER, Sort, View, cells, client_cells};
+use super::{Sort, View};
 
 /// Between two looks at the keys.
 const TICK: Duration = Duration::from_millis(100);
@@ -159,44 +158,29 @@ impl Screen {
         let head = format!("{}   ({told} of {all} servers report{still})", view.summary());
         let advice = if told < all { "Run `oxkeeper status` to see what is missing." } else { "" };
         frame.render_widget(Text::from(vec![Line::from(head), Line::from(advice)]), top);
-        let rows = view.paths.iter().map(|(path, counts)| {
-            std::iter::once(path.clone()).chain(cells(counts)).collect::<Vec<_>>()
-        });
-        self.table(frame, paths, &PATH_HEADER, 1, rows);
-        self.table(frame, clients, &CLIENT_HEADER, 2, view.clients.iter().map(client_cells));
+        self.table(frame, paths, view.path_table(paths.height.saturating_sub(2).into()));
+        self.table(frame, clients, view.client_table(clients.height.saturating_sub(2).into()));
         frame.render_widget(Line::from(keys).style(Modifier::DIM), bottom);
     }
 
-    /// `names`: so many columns at the left are text, and wide.
-    fn table(
-        &self,
-        frame: &mut Frame<'_>,
-        area: Rect,
-        header: &[&str],
-        names: usize,
-        rows: impl Iterator<Item = Vec<String>>,
-    ) {
-        let sorted = match self.sort {
-            Sort::Requests => ">REQUESTS",
-            Sort::Reads => ">READS",
-            Sort::Writes => ">WRITES",
-            Sort::Bytes => ">READ",
-        };
-        let cell = |column: usize, text: String| {
-            let line = Line::from(text.replace(oxkeeper_files::escape::is_unsafe, "?"));
-            Cell::from(if column < names { line } else { line.right_aligned() })
-        };
-        let head = header.iter().enumerate().map(|(column, name)| {
-            let style = if *name == sorted { Modifier::REVERSED } else { Modifier::BOLD };
-            cell(column, name.trim_start_matches('>').to_owned()).style(Style::from(style))
+    /// Draws a table, and below it the names of the columns that do not fit.
+    fn table(&self, frame: &mut Frame<'_>, area: Rect, table: Table) {
+        let width = usize::from(area.width);
+        let (text, omitted) = table.fit(width);
+        let mut lines = text.lines();
+        let header = lines.next().unwrap_or_default().split_inclusive(' ').map(|word| {
+            let is_sorted = self.sort.headings().contains(&word.trim_end());
+            Span::styled(word, if is_sorted { Modifier::REVERSED } else { Modifier::BOLD })
         });
-        let rows = rows.take(usize::from(area.height)).map(|row| {
-            Row::new(row.into_iter().enumerate().map(|(column, text)| cell(column, text)))
-        });
-        let widths = (0..header.len()).map(|column| match column < names {
-            true => Constraint::Min(20),
-            false => Constraint::Length(9),
-        });
-        frame.render_widget(Table::new(rows, widths).header(Row::new(head)), area);
+        let mut text = Text::from(Line::from_iter(header));
+        text.extend(lines);
+        if text.width() > width {
+            // The edge of the window would cut a number.
+            text = Text::from("Widen the window.");
+        } else if !omitted.is_empty() {
+            let note = format!("Not shown: {}", omitted.join(", "));
+            text.push_line(Line::styled(note, Modifier::DIM));
+        }
+        frame.render_widget(text, area);
     }
 }

@@ -124,7 +124,7 @@ const TWO_HOSTS: [(&str, &str); 2] = [("127.0.0.1", ""), ("127.0.0.2", "")];
 async fn members_sees_a_quorum_if_the_server_lines_have_no_client_address() {
     let [one, _] = on_separate_hosts([Mock::Apache(1), Mock::Apache(2)]).await;
     let view = View::of(&inspector(&[one]), config(&TWO_HOSTS)).await;
-    assert!(view.to_string().contains("2 of 2 participants serve"), "{view}");
+    assert!(view.notes().contains("2 of 2 participants serve"), "{view:?}");
 }
 
 #[tokio::test]
