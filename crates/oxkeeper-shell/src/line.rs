@@ -57,6 +57,23 @@ pub fn is_open(line: &str) -> bool {
     words(line, Dialect::Plain) == Err(OPEN)
 }
 
+/// Splits typed or pasted text into commands, as a script is read: a line end outside quotes ends a
+/// command, and blank lines and comments are skipped.
+pub fn commands(text: &str) -> Vec<&str> {
+    let mut commands = Vec::new();
+    let mut start = 0;
+    for end in text.match_indices('\n').map(|(at, _)| at).chain([text.len()]) {
+        let command = text[start..end].trim_start();
+        if command.is_empty() || command.starts_with('#') {
+            start = end;
+        } else if end == text.len() || !is_open(command) {
+            commands.push(command);
+            start = end;
+        }
+    }
+    commands
+}
+
 /// Does the line hold a password, so that no file may remember it?
 pub fn is_secret(line: &str) -> bool {
     let mut words = line.split_whitespace();
@@ -96,6 +113,12 @@ mod tests {
         assert!(!is_open("set /a 'one\ntwo'") && !is_open("set /a it's"));
         assert_eq!(words("set /a 'one\ntwo'", Dialect::Plain).unwrap()[2], "one\ntwo");
         assert_eq!(words("get 'open end", Dialect::ZkCli).unwrap(), ["get", "open end"]);
+    }
+
+    #[test]
+    fn pasted_lines_are_separate_commands_unless_they_are_quoted() {
+        let text = "create /a\n\n# the 'data\n  set /a 'one\n# two'\nls\nget 'open\n";
+        assert_eq!(commands(text), ["create /a", "set /a 'one\n# two'", "ls", "get 'open\n"]);
     }
 
     #[test]

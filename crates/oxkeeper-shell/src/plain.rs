@@ -192,8 +192,9 @@ fn converse(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
         };
         let state = shell.session.current().map(oxkeeper_client::Client::state);
         match editor.read(&ShellPrompt::new(&shell.session.settings, state, shell.directory())) {
-            Ok(Input::Line(line)) => {
-                let done = async { shell.line(&line).await.unwrap_or(code) };
+            Ok(Input::Line(text)) => {
+                let done =
+                    async { run_input(&mut shell, &text, options, &show).await.unwrap_or(code) };
                 code = runtime.block_on(interruptible(done, &show));
             }
             Ok(Input::Nothing) => {}
@@ -207,6 +208,24 @@ fn converse(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
         }
     }
     runtime.block_on(shell.session.close());
+    code
+}
+
+/// Runs the commands that were typed or pasted at one prompt, and returns the last exit code.
+async fn run_input(shell: &mut Shell, text: &str, options: Options, show: &Plain) -> Option<u8> {
+    let mut code = None;
+    let mut commands = line::commands(text).into_iter().peekable();
+    while let Some(line) = commands.next().filter(|_| !shell.quit) {
+        let Some(result) = shell.line(line).await else { continue };
+        code = Some(result);
+        // After a failed `cd` or `connect`, the rest would change other znodes than were meant.
+        let name = line.split_whitespace().next().unwrap_or_default();
+        let moves = ["cd", "connect"].iter().any(|known| name.eq_ignore_ascii_case(known));
+        if result != 0 && (moves || options.stop_on_error) && commands.peek().is_some() {
+            show.note(&format!("The remaining lines were not run, because {name} failed."));
+            break;
+        }
+    }
     code
 }
 

@@ -105,7 +105,7 @@ pub struct Position {
 
 /// What a line of input comes to.
 pub enum Input {
-    /// A line to run.
+    /// The text to run. It has several commands if it was pasted.
     Line(String),
     /// Nothing: the line was given up.
     Nothing,
@@ -168,7 +168,7 @@ impl Editor {
     pub fn read(&mut self, prompt: &ShellPrompt) -> io::Result<Input> {
         Ok(match self.editor.read_line(prompt)? {
             Signal::Success(line) => {
-                self.remember(&line);
+                line::commands(&line).into_iter().for_each(|command| self.remember(command));
                 Input::Line(line)
             }
             Signal::CtrlD => Input::End,
@@ -178,7 +178,6 @@ impl Editor {
 
     fn remember(&mut self, line: &str) {
         if let Some(file) = &mut self.history
-            && !line.trim().is_empty()
             && !line::is_secret(line)
         {
             let _ = writeln!(file, "{}", line.replace('\n', LINE_FEED));
@@ -199,7 +198,8 @@ fn open_history(path: &Path) -> io::Result<(Vec<String>, File)> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         Err(error) => return Err(error),
     };
-    let mut lines: Vec<_> = text.lines().filter(|line| !line::is_secret(line)).collect();
+    let mut lines: Vec<_> =
+        text.lines().filter(|entry| !entry.split(LINE_FEED).any(line::is_secret)).collect();
     lines.drain(..lines.len().saturating_sub(HISTORY));
     let mut options = OpenOptions::new();
     options.create(true).mode(0o600);
@@ -238,7 +238,7 @@ struct Quotes;
 
 impl Validator for Quotes {
     fn validate(&self, line: &str) -> ValidationResult {
-        match line::is_open(line) {
+        match line::commands(line).pop().is_some_and(line::is_open) {
             true => ValidationResult::Incomplete,
             false => ValidationResult::Complete,
         }
