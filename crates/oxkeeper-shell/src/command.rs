@@ -341,6 +341,17 @@ impl Parsed {
         }
     }
 
+    /// Removes the slash that completion leaves after a path. `create` keeps it, because it has a
+    /// meaning with `-s`.
+    pub fn remove_trailing_slashes(&mut self) {
+        for (index, word) in self.args.iter_mut().enumerate() {
+            let is_path = matches!(self.spec.argument(index), Some("path" | "other"));
+            if is_path && word.starts_with('/') && self.spec.name != "create" {
+                word.truncate(path::without_trailing_slash(word).len());
+            }
+        }
+    }
+
     /// The first argument: of most commands, the path. Without one, the root.
     pub fn path(&self) -> &str {
         self.args.first().map_or("/", String::as_str)

@@ -8,6 +8,7 @@
 //! | 130 | It was interrupted. |
 //! | 141 | The output pipe was closed. |
 
+mod complete;
 mod errors;
 mod json;
 mod present;
@@ -21,8 +22,9 @@ use oxkeeper_cli::{Failure, errln, outln};
 use reedline::ExternalPrinter;
 use tokio::runtime::{Builder, Runtime};
 
+use self::complete::Position;
 use self::present::Plain;
-use self::terminal::{Input, Position, ShellPrompt};
+use self::terminal::{Input, ShellPrompt};
 use crate::answer::Presenter;
 use crate::fail::Fail;
 use crate::shell::Shell;

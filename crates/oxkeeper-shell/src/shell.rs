@@ -172,6 +172,11 @@ impl Shell {
         } else if self.is_interactive || self.directory.is_some() || spec.name == "cd" {
             parsed.resolve_paths(self.directory());
         }
+        // In a script, `deleteall /app/$name` with an empty variable must remain an error.
+        let is_listing = matches!(spec.name, "ls" | "tree" | "du" | "find");
+        if self.dialect == Dialect::Plain && (self.is_interactive || is_listing) {
+            parsed.remove_trailing_slashes();
+        }
         self.dispatch(&parsed).await
     }
 

@@ -1,25 +1,24 @@
-//! The shell in a terminal: line editor, history, completion, prompt.
+//! The shell in a terminal: line editor, history and prompt.
 
 use std::borrow::Cow;
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
 
 use nu_ansi_term::{Color, Style};
-use oxkeeper_client::{Client, ConnectString, State};
+use oxkeeper_client::{ConnectString, State};
 use oxkeeper_files::escape;
-use oxkeeper_trees::path;
 use reedline::{
-    ColumnarMenu, Completer, CompletionResult, Emacs, ExternalPrinter, FileBackedHistory,
-    Highlighter, History, HistoryItem, KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode,
-    PromptHistorySearch, Reedline, ReedlineEvent, ReedlineMenu, Signal, Span, StyledText,
-    Suggestion, ValidationResult, Validator, default_emacs_keybindings,
+    ColumnarMenu, Emacs, ExternalPrinter, FileBackedHistory, Highlighter, History, HistoryItem,
+    KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode, PromptHistorySearch, Reedline,
+    ReedlineEvent, ReedlineMenu, Signal, StyledText, ValidationResult, Validator,
+    default_emacs_keybindings,
 };
 use tokio::runtime::Handle;
 
+use super::complete::{Position, ShellCompleter};
 use super::present::is_coloured;
 use crate::{Dialect, Settings, command, line};
 
@@ -27,8 +26,6 @@ use crate::{Dialect, Settings, command, line};
 const HISTORY: usize = 1000;
 /// Stands for a line feed in the history file, where a line is a command.
 const LINE_FEED: &str = "<\\n>";
-/// A completion that takes longer is left out.
-const LIMIT: Duration = Duration::from_millis(700);
 const MENU: &str = "completion";
 
 /// The prompt: the servers or their context, the working directory unless it is `/`, and the state
@@ -92,15 +89,6 @@ impl Prompt for ShellPrompt {
     fn get_indicator_color(&self) -> Color {
         Color::Magenta
     }
-}
-
-/// The state of the shell that the completer needs.
-#[derive(Clone, Default)]
-pub struct Position {
-    /// The current session, if there is one.
-    pub client: Option<Client>,
-    /// The working directory.
-    pub directory: String,
 }
 
 /// What a line of input comes to.
@@ -245,75 +233,6 @@ impl Validator for Quotes {
     }
 }
 
-struct ShellCompleter {
-    position: Arc<Mutex<Position>>,
-    handle: Handle,
-}
-
-impl Completer for ShellCompleter {
-    fn complete(&mut self, line: &str, pos: usize) -> CompletionResult {
-        let line = line.get(..pos).unwrap_or(line);
-        let start = line.rfind(char::is_whitespace).map_or(0, |at| at + 1);
-        let word = &line[start..];
-        let found = if line[..start].trim().is_empty() || line[..start].trim() == "help" {
-            commands(word)
-        } else if word.starts_with('/') || expects_path(&line[..start], word) {
-            self.paths(word)
-        } else {
-            Vec::new()
-        };
-        let suggestion = |(value, append_whitespace)| Suggestion {
-            value,
-            span: Span::new(start, pos),
-            append_whitespace,
-            ..Suggestion::default()
-        };
-        CompletionResult::fresh(found.into_iter().map(suggestion).collect::<Vec<_>>())
-    }
-}
-
-/// Commands that begin with `word`, each to be followed by a blank.
-fn commands(word: &str) -> Vec<(String, bool)> {
-    let word = word.to_ascii_lowercase();
-    let fits = |spec: &&command::Spec| spec.name.to_ascii_lowercase().starts_with(&word);
-    command::ALL.iter().filter(fits).map(|spec| (spec.name.to_owned(), true)).collect()
-}
-
-/// Returns whether `word`, after the beginning `before` of a command, is a znode path.
-fn expects_path(before: &str, word: &str) -> bool {
-    let Ok(mut words) = line::words(before, Dialect::Plain) else { return false };
-    let Some(spec) = words.first().and_then(|name| command::find(name, Dialect::Plain)) else {
-        return false;
-    };
-    // The parser decides which argument the word is. A marker stands for it, and a second word for
-    // a required argument that is still to come.
-    const MARKER: &str = "\0";
-    words.push(MARKER.to_owned());
-    let parsed = spec.parse(&words[1..], Dialect::Plain).or_else(|_| {
-        words.push(String::new());
-        spec.parse(&words[1..], Dialect::Plain)
-    });
-    let index = parsed.ok().and_then(|parsed| parsed.args.iter().position(|arg| arg == MARKER));
-    !word.starts_with('-') && index.and_then(|index| spec.argument(index)) == Some("path")
-}
-
-impl ShellCompleter {
-    fn paths(&self, word: &str) -> Vec<(String, bool)> {
-        let position = self.position.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let Some(client) = position.client else { return Vec::new() };
-        let (typed, begin) = word.split_at(word.rfind('/').map_or(0, |at| at + 1));
-        let parent = match typed.starts_with('/') {
-            true => path::parent(word).to_owned(),
-            false => path::resolve(&position.directory, &format!("./{typed}")),
-        };
-        let list = async { client.get_children(&parent, false).within(LIMIT).await };
-        let Ok(mut children) = self.handle.block_on(list) else { return Vec::new() };
-        children.retain(|child| child.starts_with(begin));
-        children.sort_unstable();
-        children.into_iter().map(|child| (format!("{typed}{child}"), false)).collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -330,23 +249,6 @@ mod tests {
         assert_eq!(prompt("a:1,b:2,c:3/app", Some("prod"), connected), "prod");
         assert_eq!(prompt("a:1", None, Some(State::Connecting)), "a:1 (connecting)");
         assert_eq!(ShellPrompt::new(&Settings::new("a:1/app"), connected, "/x").0, "a:1/app /x");
-    }
-
-    #[test]
-    fn relative_paths_complete_only_where_a_path_belongs() {
-        for before in ["cd ", "get -s ", "set -v 3 ", "import file "] {
-            assert!(expects_path(before, "a"), "{before}");
-        }
-        for before in ["set /a ", "set -v ", "import ", "addauth ", "nonsense "] {
-            assert!(!expects_path(before, "a"), "{before}");
-        }
-    }
-
-    #[test]
-    fn commands_complete_whatever_their_capitals() {
-        let names: Vec<_> = commands("geta").into_iter().map(|(name, _)| name).collect();
-        assert_eq!(names, ["getAcl", "getAllChildrenNumber"]);
-        assert_eq!(commands("").len(), command::ALL.len());
     }
 
     #[test]
