@@ -34,6 +34,20 @@ use oxkeeper_client::Access;
 
 pub use self::format::date;
 
+/// Returns whether `name` is a command of `oxkeeper shell`.
+pub fn is_command(name: &str) -> bool {
+    command::find(name, Dialect::Plain).is_some()
+}
+
+/// Returns whether a command of `oxkeeper shell` fails because it does not know its last word as an
+/// option.
+pub fn ends_with_unknown_option(words: &[String]) -> bool {
+    let [name, .., last] = words else { return false };
+    command::find(name, Dialect::Plain).is_some_and(|spec| {
+        spec.parse(&words[1..], Dialect::Plain) == Err(command::Misuse::Unknown(last.clone()))
+    })
+}
+
 /// Which of the two shells it is, where more than the words differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {

@@ -86,7 +86,7 @@ pub fn run(args: ShellArgs) -> ExitCode {
 }
 
 /// Prepares the arguments after `oxkeeper shell` for clap. Translates the options of `zkCli.sh`,
-/// and moves the shell's long options from after the command to before it.
+/// and moves the shell's long options and `-c` from after the command to before it.
 pub fn modernize(words: Vec<OsString>) -> Vec<OsString> {
     let known = ShellArgs::augment_args(Command::new("shell"));
     let takes_value = |word: &str| {
@@ -101,7 +101,7 @@ pub fn modernize(words: Vec<OsString>) -> Vec<OsString> {
         option.map(|arg| matches!(arg.get_action(), ArgAction::Set))
     };
     let (mut options, mut command) = (Vec::new(), Vec::new());
-    let mut words = words.into_iter();
+    let mut words = words.into_iter().peekable();
     while let Some(word) = words.next() {
         let text = &word.to_string_lossy().into_owned();
         let new = match text.as_str() {
@@ -109,15 +109,17 @@ pub fn modernize(words: Vec<OsString>) -> Vec<OsString> {
             "-auth" => "--auth",
             "-waitforconnection" => "--wait",
             "-timeout" => "--timeout",
+            "-c" if words.peek().is_some() && is_unknown_to(&command, text) => "--connect",
             text => text,
         };
+        let name = new.split('=').next().unwrap_or_default();
         let is_command = !command.is_empty();
         if text == "--" || (!is_command && !text.starts_with('-')) {
             command.push(word);
             if text == "--" {
                 command.extend(words.by_ref());
             }
-        } else if !is_command || (new.starts_with("--") && takes_value(new).is_some()) {
+        } else if !is_command || (new.starts_with("--") && takes_value(name).is_some()) {
             options.push(if new == text { word } else { new.into() });
             if takes_value(new) == Some(true) {
                 let unit = if text == "-timeout" { "ms" } else { "" };
@@ -131,6 +133,12 @@ pub fn modernize(words: Vec<OsString>) -> Vec<OsString> {
         }
     }
     options.into_iter().chain(command).collect()
+}
+
+/// Returns whether `option` has no meaning of its own after `command`, as `-c` has after `create`.
+fn is_unknown_to(command: &[OsString], option: &str) -> bool {
+    let words = command.iter().map(|word| word.to_string_lossy().into_owned());
+    oxkeeper_shell::ends_with_unknown_option(&words.chain([option.to_owned()]).collect::<Vec<_>>())
 }
 
 #[cfg(test)]
@@ -147,6 +155,11 @@ mod tests {
         check("-r -c a:1 ls -s /", "-r -c a:1 ls -s /");
         check("get /a --connect a:1 -s", "--connect a:1 get /a -s");
         check("get /a -server a:1 --tls", "--connect a:1 --tls get /a");
+        check("get /a -c a:1", "--connect a:1 get /a");
+        check("get /a --connect=a:1", "--connect=a:1 get /a");
+        for unchanged in ["create /a -c data", "find -d -c /a", "set /a -c"] {
+            check(unchanged, unchanged);
+        }
         check("config -c -o json", "config -c -o json");
         check("deleteall / --yes --json", "--yes --json deleteall /");
         check("set /a -- --tls", "set /a -- --tls");
