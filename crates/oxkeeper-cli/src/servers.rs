@@ -139,3 +139,11 @@ pub async fn resolve(servers: &[HostPort]) -> Result<Vec<Target>, Failure> {
     }
     Ok(targets)
 }
+
+/// Returns whether a misplaced word was probably meant as the value of `--connect`.
+pub fn looks_like_address(word: &str) -> bool {
+    let has_mark = word.contains(|letter: char| letter.is_ascii_digit() || letter == '.');
+    let is_other =
+        word.starts_with(['-', '.']) || word.ends_with(".cfg") || word.parse::<u64>().is_ok();
+    (has_mark || word == "localhost") && !is_other && parse(word).is_ok()
+}

@@ -167,7 +167,19 @@ impl Access {
             )
         })?;
         let connected = TlsConnector::from(tls.config()).connect(name, socket).await;
-        Ok(Stream::Tls(Box::new(connected.map_err(explain)?)))
+        Ok(Stream::Tls(Box::new(connected.map_err(explain_handshake)?)))
+    }
+}
+
+/// Like [`explain`], and also covers a plaintext port, which closes the connection without a reply.
+fn explain_handshake(error: io::Error) -> io::Error {
+    match error.kind() {
+        kind @ (io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => io::Error::new(
+            kind,
+            "TLS: the server closed the connection during the handshake; if this is a plaintext \
+             port, use its secureClientPort, or turn TLS off",
+        ),
+        _ => explain(error),
     }
 }
 

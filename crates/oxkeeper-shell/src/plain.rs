@@ -233,7 +233,7 @@ async fn run_input(shell: &mut Shell, text: &str, options: Options, show: &Plain
 
 #[cfg(test)]
 mod tests {
-    use oxkeeper_client::Event;
+    use oxkeeper_client::{Error, ErrorCode, Event};
 
     use super::*;
     use crate::answer::Answer;
@@ -307,6 +307,14 @@ mod tests {
         );
         check(&["set /a two words"], "unexpected argument 'words'", 1);
         check(&["set /a 'two"], "a quote is still open", 1);
+    }
+
+    #[test]
+    fn a_rejected_reconfig_gets_advice_on_server_lines() {
+        let fail = Fail::Refused(Error::Refused(ErrorCode::BadArguments), String::new());
+        let hint = |name| errors::explain_for(name, &fail).hint.unwrap();
+        assert!(hint("reconfig").contains("server.ID=") && !hint("reconfig").contains("path"));
+        assert!(hint("create").contains("path"));
     }
 
     #[test]

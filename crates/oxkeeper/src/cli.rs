@@ -1,6 +1,7 @@
 //! Parses the command line, runs the command, and turns its result into the exit code.
 
 mod generate;
+mod hints;
 mod man;
 mod overview;
 mod reference;
@@ -154,8 +155,10 @@ fn parse(program: OsString, mut args: Vec<OsString>) -> Result<Cli, clap::Error>
     }
     args.insert(0, program);
     // The grouped help is rendered only if there is a message to print, to keep starts fast.
-    Cli::try_parse_from(&args)
-        .map_err(|message| command().try_get_matches_from(&args).err().unwrap_or(message))
+    Cli::try_parse_from(&args).map_err(|message| {
+        let message = command().try_get_matches_from(&args).err().unwrap_or(message);
+        hints::add_to(message, Cli::command(), &args[1..])
+    })
 }
 
 /// Prints the help, the version or a usage error. `clap::Error::exit` would ignore a full disk.
@@ -242,6 +245,12 @@ fn start_pod(words: &[String]) -> ExitCode {
             ))
         }
         [] => start::container::main(),
+        [word, ..] if !word.starts_with('-') => {
+            report(&Failure::new(format!("Unknown option {word}")).hint(format!(
+                "`oxkeeper start` is the entry point of a container, and takes no file.\n\
+                 To run a server:  oxkeeper server {word}"
+            )))
+        }
         words => start::main(words),
     }
 }

@@ -1,6 +1,6 @@
 //! The error messages of the plain shell: what happened, and what to do about it.
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Failure, servers};
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_files::escape;
 use oxkeeper_trees::path::parent;
@@ -15,8 +15,15 @@ const LISTED_PATHS: usize = 10;
 pub fn explain(fail: &Fail) -> Failure {
     match fail {
         Fail::NoCommand(name) => {
-            let nearest = command::nearest(name).map(|name| format!("Did you mean '{name}'? "));
-            let hint = nearest.unwrap_or_default() + "Run `help` to list the commands.";
+            let list = "Run `help` to list the commands.";
+            let hint = match command::nearest(name) {
+                Some(nearest) => format!("Did you mean '{nearest}'? {list}"),
+                None if servers::looks_like_address(name) => format!(
+                    "To use that server, run `oxkeeper shell --connect {name}`,\n\
+                     or `connect {name}` inside the shell."
+                ),
+                None => list.to_owned(),
+            };
             Failure { code: 127, ..Failure::new(format!("Command not found: {name}")).hint(hint) }
         }
         Fail::Misuse(spec, misuse) => misused(spec, misuse),
@@ -46,6 +53,18 @@ pub fn explain(fail: &Fail) -> Failure {
         }
         Fail::Code(code) => Failure { code: *code, ..Failure::new("") },
         Fail::Unread => Failure { code: 141, ..Failure::new("") },
+    }
+}
+
+/// Like [`explain`], with the advice that applies only to the command `name`.
+pub fn explain_for(name: &str, fail: &Fail) -> Failure {
+    match name.eq_ignore_ascii_case("reconfig") && fail.is(ErrorCode::BadArguments) {
+        true => explain(fail).hint(
+            "Write each server as 'server.ID=HOST:QUORUM_PORT:ELECTION_PORT;CLIENT_PORT'.\n\
+             No two servers may share an address, and enough participants must remain.\n\
+             `oxkeeper members add` and `remove` check a change before they send it.",
+        ),
+        false => explain(fail),
     }
 }
 

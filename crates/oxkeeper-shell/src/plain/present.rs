@@ -245,9 +245,9 @@ impl Presenter for Plain {
         }
     }
 
-    fn failed(&self, _: &str, fail: &Fail) -> u8 {
+    fn failed(&self, command: &str, fail: &Fail) -> u8 {
         self.end_progress();
-        let failure = errors::explain(fail);
+        let failure = errors::explain_for(command, fail);
         if failure.what.is_empty() {
             return failure.code;
         }

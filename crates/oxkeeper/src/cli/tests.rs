@@ -200,6 +200,26 @@ fn a_wrong_argument_is_named_with_what_would_be_right() {
 }
 
 #[test]
+fn a_wrong_guess_gets_the_right_command() {
+    for (guess, hint) in [
+        ("ls /", "oxkeeper shell ls /"),
+        ("addauth digest bob:secret", "oxkeeper shell addauth ..."),
+        ("stop", "oxkeeper control stop"),
+        ("restore", "oxkeeper backup restore"),
+        ("zoo.cfg", "oxkeeper server zoo.cfg"),
+        ("status zk1:2181", "oxkeeper status --connect zk1:2181"),
+        ("members zk1", "oxkeeper members --connect zk1"),
+        ("members list", "oxkeeper members show"),
+        ("watches /app", "oxkeeper watches --path /app"),
+        ("backup list s3://b/zk", "oxkeeper backup list --store s3://b/zk"),
+    ] {
+        let args = guess.split(' ').map(OsString::from).collect();
+        let text = parse("oxkeeper".into(), args).unwrap_err().to_string();
+        assert!(text.contains(&format!("`{hint}`")) && !text.contains("similar"), "{text}");
+    }
+}
+
+#[test]
 fn server_words_reach_the_server_as_they_are() {
     let args = ["oxkeeper", "server", "-Da=b", "-Xmx1g", "zoo.cfg"];
     let Command::Server(args) = Cli::try_parse_from(args).unwrap().command else {
