@@ -153,7 +153,10 @@ pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Ve
     let bytes =
         ensemble.servers.iter().filter_map(|server| server.metrics.count("approximate_data_size"));
     if let Some(znodes) = znodes {
-        let bytes = bytes.max().map(|bytes| format!(", {} of data", short_size(bytes)));
+        let bytes = bytes.max().map(|bytes| match bytes {
+            0..1024 => format!(", {bytes} bytes of data"),
+            _ => format!(", {} of data", short_size(bytes)),
+        });
         found.push(Finding::ok("data", format!("{znodes} znodes{}", bytes.unwrap_or_default())));
     }
     found.push(clients(inspector, ensemble).await);
