@@ -14,7 +14,7 @@ use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use oxkeeper_bench::{journal, load};
-use oxkeeper_cli::{Failure, Verdict, errln, output, terminal};
+use oxkeeper_cli::{Failure, Verdict, errln, help, output, terminal};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{
@@ -154,9 +154,10 @@ fn parse(program: OsString, mut args: Vec<OsString>) -> Result<Cli, clap::Error>
         _ => {}
     }
     args.insert(0, program);
-    // The grouped help is rendered only if there is a message to print, to keep starts fast.
+    // The help is laid out only if there is a message to print, to keep starts fast.
     Cli::try_parse_from(&args).map_err(|message| {
-        let message = command().try_get_matches_from(&args).err().unwrap_or(message);
+        let root = help::layout::compact(command(), HELP_WIDTH);
+        let message = root.try_get_matches_from(&args).err().unwrap_or(message);
         hints::add_to(message, Cli::command(), &args[1..])
     })
 }

@@ -4,6 +4,7 @@
 //! In a help text, a paragraph is one line, which clap wraps to the terminal. Indented lines, such
 //! as examples, are preformatted, unless they begin with `- ` and so form a list.
 
+pub mod layout;
 pub mod markdown;
 
 use clap::{Arg, Command};

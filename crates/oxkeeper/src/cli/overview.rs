@@ -45,11 +45,13 @@ pub fn add_to(root: Command) -> Command {
         .help_template("{subcommands}")
         .render_help();
     let style = *root.get_styles().get_header();
-    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}".to_owned();
     for (plain, styled) in list.to_string().lines().zip(list.ansi().to_string().lines()) {
         let name = plain.strip_prefix("  ").and_then(|line| line.split(' ').next());
         if let Some((heading, _)) = GROUPS.iter().find(|(_, names)| Some(names[0]) == name) {
-            template += &format!("\n{style}{heading}:{style:#}\n");
+            // The examples end with a blank line of their own.
+            let gap = if *heading == GROUPS[0].0 { "" } else { "\n" };
+            template += &format!("{gap}{style}{heading}:{style:#}\n");
         }
         template += &format!("{styled}\n");
     }

@@ -220,6 +220,26 @@ fn a_wrong_guess_gets_the_right_command() {
 }
 
 #[test]
+fn every_help_page_is_compact_and_shows_its_examples_before_its_flags() {
+    let mut original = command();
+    original.build();
+    let mut root = help::layout::compact(command(), 80);
+    for command in help::tree(&original).into_iter().skip(1) {
+        if command.is_disable_help_flag_set() {
+            continue;
+        }
+        let [short, long] = ["-h", "--help"].map(|flag| {
+            let args = help::full_name(command).split(' ').chain([flag]);
+            root.try_get_matches_from_mut(args).unwrap_err().to_string()
+        });
+        assert_eq!(short, long);
+        let (top, _) = long.split_once("\nOptions:").unwrap();
+        assert!(top.contains("\nExamples:") || !prose(command).contains("Example"), "{long}");
+        assert!(long.lines().all(|line| line.chars().count() <= 80), "{long}");
+    }
+}
+
+#[test]
 fn server_words_reach_the_server_as_they_are() {
     let args = ["oxkeeper", "server", "-Da=b", "-Xmx1g", "zoo.cfg"];
     let Command::Server(args) = Cli::try_parse_from(args).unwrap().command else {
