@@ -207,10 +207,7 @@ fn run(command: Command) -> ExitCode {
         Command::Config(args) => settings::run(&args),
         Command::Log(args) => return verdict(log::run(&args)),
         Command::Snapshot(args) => return verdict(snapshot::run(&args)),
-        Command::Digest(args) => {
-            digest::run(&args);
-            Ok(())
-        }
+        Command::Digest(args) => digest::run(&args),
         Command::Errors(args) => errors::run(&args),
         Command::Context(args) => context::run(args),
         Command::Completions { shell } => {
