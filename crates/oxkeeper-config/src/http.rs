@@ -10,6 +10,10 @@ use super::LoadError;
 use super::numbers::Reading;
 use super::settings::{Setting, Settings};
 
+/// The value of `metricsProvider.className` that turns the metrics port on.
+pub const PROMETHEUS_PROVIDER: &str =
+    "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
+
 /// `metricsProvider.*` of the Prometheus provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrometheusConfig {
@@ -89,15 +93,14 @@ pub(super) fn read_admin(settings: &Settings) -> Result<Option<AdminConfig>, Loa
 pub(super) fn read_prometheus(settings: &Settings) -> Result<Option<PrometheusConfig>, LoadError> {
     const DEFAULT: &str = "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider";
     const NONE: &str = "org.apache.zookeeper.metrics.impl.NullMetricsProvider";
-    const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
     let Some(class) = settings.get("metricsProvider.className") else { return Ok(None) };
     match class.text.as_str() {
-        PROMETHEUS => {}
+        PROMETHEUS_PROVIDER => {}
         DEFAULT | NONE => return Ok(None),
         unknown => {
             let message = format!("metrics provider class was not found: {unknown}");
-            return Err(class
-                .wrong(message, format!("Use {PROMETHEUS}, or remove metricsProvider.className")));
+            let hint = format!("Use {PROMETHEUS_PROVIDER}, or remove metricsProvider.className");
+            return Err(class.wrong(message, hint));
         }
     }
     let (host, port) =

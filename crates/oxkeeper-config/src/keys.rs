@@ -52,6 +52,7 @@ pub(super) fn check(settings: &Settings) -> Result<(), LoadError> {
             settings.warn(warning);
         }
         check_switch(settings, key, setting);
+        check_yes_or_no(settings, key, setting);
     }
     Ok(())
 }
@@ -103,6 +104,22 @@ fn check_switch(settings: &Settings, key: &str, setting: &Setting) {
         .is_some_and(|key| key.kind == Kind::Switch && key.state == State::Used)
     {
         settings.is_on(setting, key);
+    }
+}
+
+/// Warns about a value such as `skipACL=true`, which leaves the default in effect.
+fn check_yes_or_no(settings: &Settings, key: &str, Setting { text, place }: &Setting) {
+    let (default, synonym, opposite) = match catalog::find(key) {
+        Some(Key { state: State::Used, default: "yes", .. }) => ("yes", "true", "no"),
+        Some(Key { state: State::Used, default: "no", .. }) => ("no", "false", "yes"),
+        _ => return,
+    };
+    let means_default = ["", default, synonym].iter().any(|it| text.eq_ignore_ascii_case(it));
+    if text != opposite && !means_default {
+        settings.warn(Warning::warn(format!(
+            "{place}: {key} is neither yes nor no: {text:?} counts as {default}, as in Apache \
+             ZooKeeper. Only {key}={opposite} changes it"
+        )));
     }
 }
 
@@ -167,6 +184,13 @@ pub(super) fn comment(key: &str, setting: &Setting) -> Option<Warning> {
 
 /// What to do about an unknown key.
 fn meant(key: &str) -> String {
+    let (name, id) = key.split_at(key.trim_end_matches(|c: char| c.is_ascii_digit()).len());
+    if !id.is_empty() && strsim::damerau_levenshtein(&name.to_lowercase(), "server.") <= 1 {
+        return format!("did you mean server.{id}?");
+    }
+    if key.eq_ignore_ascii_case("myid") {
+        return "write the server's id into the file myid in dataDir".to_owned();
+    }
     match (key.strip_prefix("zookeeper."), catalog::closest(key)) {
         (Some(bare), _) => format!("in the file, write it without the prefix: {bare}"),
         (None, Some(close)) => format!("did you mean {close}?"),

@@ -45,6 +45,7 @@ mod log_format;
 mod logins;
 mod membership;
 mod numbers;
+mod ports;
 mod problems;
 pub mod properties;
 mod quorum;
@@ -59,6 +60,7 @@ mod surprises;
 #[cfg(test)]
 mod tests;
 mod units;
+mod validation;
 pub mod voters;
 mod whitelist;
 
@@ -70,7 +72,7 @@ pub use backup::{
 pub use clients::ClientConfig;
 pub use compat::Compat;
 pub use data::DataConfig;
-pub use http::{AdminConfig, Enabled, PrometheusConfig};
+pub use http::{AdminConfig, Enabled, PROMETHEUS_PROVIDER, PrometheusConfig};
 pub use invocation::{Form, Invocation};
 pub use log_format::LogFormat;
 pub use membership::read_my_id;
@@ -187,9 +189,7 @@ impl ServerConfig {
         quorum::read(&settings, &entries, &mut config)?;
         config.backup = backup::read(&settings, &config)?;
         config.security = security::read(&settings, config.secure_client.is_some())?;
-        secret_files::check(&settings);
-        keys::check_families(&settings);
-        dependencies::check(&settings, &config)?;
+        validation::check(&settings, &config)?;
         if config.client.is_none() && config.secure_client.is_none() {
             let text = "clientPort is not set, so no client can connect to this server. Set clientPort \
                  or secureClientPort, or add a client port to its server.N line";
@@ -213,9 +213,7 @@ impl ServerConfig {
         let mut config = read_single(&settings)?;
         config.backup = backup::read(&settings, &config)?;
         config.security = security::read(&settings, false)?;
-        secret_files::check(&settings);
-        keys::check_families(&settings);
-        dependencies::check(&settings, &config)?;
+        validation::check(&settings, &config)?;
         Ok((config, settings.take_warnings()))
     }
 

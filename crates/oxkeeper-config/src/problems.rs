@@ -13,7 +13,7 @@ pub enum Level {
     Error,
 }
 
-/// Something in the configuration that an operator should know; the server starts all the same.
+/// Something in the configuration that an operator should know. It does not prevent loading.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
     /// How loud.
@@ -34,6 +34,8 @@ pub enum WarningKind {
     DuplicateKey(Place),
     /// Any other subject.
     Other,
+    /// On any host, the server will fail to start or to take its part in the ensemble.
+    Unusable,
 }
 
 impl Warning {
@@ -43,6 +45,10 @@ impl Warning {
 
     pub(super) fn warn(text: impl Into<String>) -> Warning {
         Warning { level: Level::Warn, text: text.into(), kind: WarningKind::Other }
+    }
+
+    pub(super) fn unusable(text: impl Into<String>) -> Warning {
+        Warning { kind: WarningKind::Unusable, ..Warning::error(text) }
     }
 
     pub(super) fn error(text: impl Into<String>) -> Warning {

@@ -138,7 +138,7 @@ fn metrics(settings: &Settings) -> Result<Option<TlsSettings>, LoadError> {
         store.key.insert_str(0, "metricsProvider.");
     }
     if tls.key_store.is_none() {
-        settings.warn(Warning::error(
+        settings.warn(Warning::unusable(
             "metricsProvider.httpsPort needs a key store. Set metricsProvider.ssl.keyStore.location",
         ));
     }

@@ -10,6 +10,7 @@ mod forms;
 mod logins;
 mod saved_files;
 mod usage;
+mod validation;
 
 /// A directory with a zoo.cfg, a data directory and perhaps a `myid`.
 struct Lab {

@@ -10,7 +10,7 @@ use oxkeeper_config::{
 };
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
-use crate::Finding;
+use crate::{Finding, Level};
 
 const OF: &str = "settings";
 
@@ -33,18 +33,19 @@ pub fn check(
     };
     let mut findings = vec![Finding::ok(OF, summary(path, &config))];
     findings.extend(missing);
-    // Of a single server, which the first line tells.
-    let is_known = |warning: &Warning| warning.kind == WarningKind::Standalone;
-    for warning in warnings.into_iter().filter(|warning| !is_known(warning)) {
-        findings.extend(match warning.level {
-            Loudness::Info => None,
-            Loudness::Warn | Loudness::Error => {
-                Some(Finding { remedy: None, ..Finding::warning(OF, warning.text, "") })
-            }
-        });
-    }
+    findings.extend(warnings.into_iter().filter_map(to_finding));
     findings.extend(lint(&config));
     (Some(config), findings)
+}
+
+fn to_finding(warning: Warning) -> Option<Finding> {
+    let level = match (warning.kind, warning.level) {
+        // The summary already says that the server is standalone.
+        (WarningKind::Standalone, _) | (_, Loudness::Info) => return None,
+        (WarningKind::Unusable, _) => Level::Problem,
+        _ => Level::Warning,
+    };
+    Some(Finding { level, of: OF, what: warning.text, remedy: None })
 }
 
 type Loaded = (ServerConfig, Vec<Warning>);
@@ -197,6 +198,14 @@ fn lint(config: &ServerConfig) -> Vec<Finding> {
             what,
             "store large values elsewhere: they delay all clients, and each client needs this setting",
         );
+    }
+    if config.clients.max_buffer < 1024 {
+        let what = format!("jute.maxbuffer limits requests to {} bytes", config.clients.max_buffer);
+        warn(what, "give the size in bytes, or remove the setting");
+    }
+    if config.max_session_timeout_ms < 1000 {
+        let what = format!("sessions expire after at most {} ms", config.max_session_timeout_ms);
+        warn(what, "give tickTime and maxSessionTimeout in milliseconds");
     }
     let Some(quorum) = &config.quorum else { return found };
     let silence_ms = config.tick_ms * quorum.sync_limit;

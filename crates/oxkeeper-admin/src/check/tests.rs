@@ -67,3 +67,15 @@ fn members_with_the_same_address_are_a_problem() {
     let found = found(&config, true).join("\n");
     assert!(found.contains("server.3 has the address zk-1:2888, which server.2"), "{found}");
 }
+
+#[test]
+fn a_port_with_two_uses_is_a_problem() {
+    let found = found(&format!("{SOUND}admin.serverPort=2181\n"), true);
+    assert!(found[1].starts_with("problem") && found[1].contains("both 2181"), "{found:?}");
+}
+
+#[test]
+fn values_in_the_wrong_unit_are_warnings() {
+    let found = found(&format!("{SOUND}tickTime=2\njute.maxbuffer=4\n"), true).join("\n");
+    assert!(found.contains("to 4 bytes") && found.contains("at most 40 ms"), "{found}");
+}

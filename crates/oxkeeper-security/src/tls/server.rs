@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use rustls::crypto::aws_lc_rs::{Ticketer, kx_group};
+use rustls::crypto::aws_lc_rs::{Ticketer, default_provider, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 use rustls::server::{ServerSessionMemoryCache, WebPkiClientVerifier};
 use rustls::{NamedGroup, ServerConfig};
 
-use super::{ClientAuth, Material, TlsError, verifier};
+use super::{ClientAuth, Material, TlsError, TlsSettings, verifier};
 
 /// Sessions that are kept to be resumed.
 const SESSIONS: usize = 10_000;
@@ -35,8 +35,25 @@ impl Configs {
     }
 }
 
+impl TlsSettings {
+    /// Checks that a port can use these settings, as far as that is possible without their files.
+    ///
+    /// # Errors
+    ///
+    /// Fails if there is no key store, or if no cipher suite belongs to an enabled TLS version.
+    pub fn check_for_server(&self) -> Result<(), TlsError> {
+        self.key_store.as_ref().ok_or(TlsError::NoKeyStore(self.scope.prefix()))?;
+        let provider =
+            CryptoProvider { cipher_suites: self.cipher_suites.clone(), ..default_provider() };
+        ServerConfig::builder_with_provider(provider.into())
+            .with_protocol_versions(&self.protocols)?;
+        Ok(())
+    }
+}
+
 pub(super) fn build(material: Material<'_>) -> Result<Configs, TlsError> {
     let (settings, provider) = (material.settings, material.provider.clone());
+    settings.check_for_server()?;
     let certified = material.certified()?.ok_or(TlsError::NoKeyStore(settings.scope.prefix()))?;
     let verifier = if settings.client_auth == ClientAuth::None {
         WebPkiClientVerifier::no_client_auth()

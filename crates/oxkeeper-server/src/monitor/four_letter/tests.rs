@@ -417,3 +417,10 @@ fn words_are_lower_case_and_numbers_print_as_the_reference_prints_them() {
         assert_eq!(format::date(ms), text);
     }
 }
+
+#[test]
+fn the_check_of_the_whitelist_knows_exactly_the_commands_of_the_server() {
+    let letters = |number: u32| [3, 2, 1, 0].map(|at| b'a' + (number / 26u32.pow(at) % 26) as u8);
+    let commands = (0..26u32.pow(4)).map(letters).filter_map(Word::from_bytes);
+    assert_eq!(commands.map(Word::name).collect::<Vec<_>>(), Whitelist::COMMANDS);
+}
