@@ -7,7 +7,7 @@ use oxkeeper_proto::ensemble::{EnsembleConfig, Role};
 use oxkeeper_zab::{Failover, Membership, Voted};
 
 use super::settings::Settings;
-use super::{LoadError, ServerConfig, Warning, membership, properties};
+use super::{LoadError, ServerConfig, Warning, membership, parse_duration, properties};
 use crate::voters;
 
 /// An ensemble and this server's place in it.
@@ -145,14 +145,25 @@ pub(super) fn read(
 fn failover(settings: &Settings) -> Failover {
     /// A shorter timeout would be exceeded by ordinary scheduling delays.
     const MIN_LEADER_TIMEOUT_MS: u32 = 100;
-    let leader_timeout_ms = match settings.decimal("oxkeeper.leaderTimeout") {
-        0 => 0,
-        ms => MIN_LEADER_TIMEOUT_MS.max(ms),
-    };
+    let mut leader_timeout_ms = milliseconds(settings, "oxkeeper.leaderTimeout");
+    if (1..MIN_LEADER_TIMEOUT_MS).contains(&leader_timeout_ms) {
+        settings.warn(Warning::warn(format!(
+            "oxkeeper.leaderTimeout is {leader_timeout_ms} ms. Using the minimum of \
+             {MIN_LEADER_TIMEOUT_MS} ms instead. For seconds, add the unit, as in 5s"
+        )));
+        leader_timeout_ms = MIN_LEADER_TIMEOUT_MS;
+    }
     Failover {
-        hold_ms: settings.decimal::<u32>("oxkeeper.electionHoldTime").into(),
+        hold_ms: milliseconds(settings, "oxkeeper.electionHoldTime").into(),
         leader_timeout_ms,
     }
+}
+
+/// Reads a duration with a unit, or a plain number of milliseconds.
+fn milliseconds(settings: &Settings, key: &str) -> u32 {
+    let duration = settings.property(key).and_then(|setting| parse_duration(&setting.text).ok());
+    let ms = duration.and_then(|duration| u32::try_from(duration.as_millis()).ok());
+    ms.unwrap_or_else(|| settings.decimal(key))
 }
 
 /// The members in force, and the change of them that was under way when the server ended, if there was one.

@@ -55,13 +55,14 @@ section! {
         "Sets after how many ticks of silence the leader and a follower or observer disconnect. \
          An ensemble requires this setting, and 5 is usual.";
     "oxkeeper.leaderTimeout" Process Number "1000" "ms" Used
-        "Sets after how long a silence a majority of the members replaces the leader. The value of \
-         the leader applies, and values from 1 to 99 count as 100. With 0 on any member, or with \
-         an Apache ZooKeeper member, only `syncLimit` applies.";
+        "Sets the time without a heartbeat before the followers elect a new leader, in milliseconds \
+         or with a unit, as in `5s`. The leader's value applies, and the minimum is 100 ms. With 0 \
+         on any member, or with an Apache ZooKeeper member, only `syncLimit` applies.";
     "oxkeeper.electionHoldTime" Process Number "2000" "ms" Used
         "Sets how long a member keeps its clients connected while a new leader is elected. No \
          client is kept for more than a third of its session timeout. With 0, the member \
-         disconnects its clients at once, as Apache ZooKeeper does.";
+         disconnects its clients at once, as Apache ZooKeeper does. The value may have a unit, as \
+         in `2s`.";
     "oxkeeper.testingonly.lastZxidCounter" Process Number "0" "" Used
         "For tests only. A leader begins a new epoch after this many transactions, as it otherwise \
          does at the end of the 32-bit zxid counter. With 0, the whole counter is used.";

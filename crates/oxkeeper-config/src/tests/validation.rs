@@ -89,3 +89,13 @@ fn correct_settings_have_no_finding() {
         assert_eq!(findings(lines), [], "{lines}");
     }
 }
+
+#[test]
+fn the_failover_times_accept_a_unit() {
+    let text = format!("{THREE}oxkeeper.leaderTimeout=5s\noxkeeper.electionHoldTime=1.5s\n");
+    let (config, warnings) = Lab::new(&text, Some("1")).load(&[]).unwrap();
+    let failover = config.quorum.unwrap().failover;
+    assert_eq!((failover.leader_timeout_ms, failover.hold_ms, warnings), (5000, 1500, vec![]));
+    only_finding("oxkeeper.leaderTimeout=5", "add the unit");
+    only_finding("oxkeeper.leaderTimeout=soon", "Using 1000");
+}
