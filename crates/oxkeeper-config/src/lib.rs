@@ -151,21 +151,33 @@ impl ServerConfig {
     /// Reads everything that `invocation` names. Opens no port and creates nothing.
     pub fn load(invocation: &Invocation) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
         match &invocation.form {
-            Form::File(path) => ServerConfig::load_file(path, &invocation.properties),
+            Form::File(path) => ServerConfig::load_file(path, &invocation.properties, None),
             Form::Standalone(words) => ServerConfig::load_words(words, &invocation.properties),
         }
+    }
+
+    /// Reads a file that is meant for the member `id` on another host, without the files `myid` and
+    /// `voters` in `dataDir`. The result is for checks, and not for starting a server.
+    pub fn load_as_member(
+        path: &Path,
+        properties: &[(String, String)],
+        id: ServerId,
+    ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
+        ServerConfig::load_file(path, properties, Some(id))
     }
 
     fn load_file(
         path: &Path,
         properties: &[(String, String)],
+        assumed_id: Option<ServerId>,
     ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
         let file = path.display().to_string();
         let bytes = fs::read(path)
             .map_err(|source| LoadError::Unreadable { path: file.clone(), source })?;
         let parsed = PropertiesFile::parse(&file, &bytes)?;
-        let (mut config, warnings) = ServerConfig::load_parsed(file, &parsed, properties)
-            .map_err(|error| parsed.explain(error))?;
+        let (mut config, warnings) =
+            ServerConfig::load_parsed(file, &parsed, properties, assumed_id)
+                .map_err(|error| parsed.explain(error))?;
         config.file = Some(path.to_owned());
         // Secrets are recognized only in decoded text.
         config.text =
@@ -177,6 +189,7 @@ impl ServerConfig {
         file: String,
         parsed: &PropertiesFile,
         properties: &[(String, String)],
+        assumed_id: Option<ServerId>,
     ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
         parsed.check_data_directories()?;
         let entries = parsed.properties();
@@ -186,7 +199,7 @@ impl ServerConfig {
         keys::check(&settings)?;
         compat::apply_defaults(&mut settings)?;
         let mut config = read_single(&settings)?;
-        quorum::read(&settings, &entries, &mut config)?;
+        quorum::read(&settings, &entries, assumed_id, &mut config)?;
         config.backup = backup::read(&settings, &config)?;
         config.security = security::read(&settings, config.secure_client.is_some())?;
         validation::check(&settings, &config)?;

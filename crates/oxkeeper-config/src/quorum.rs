@@ -69,9 +69,11 @@ pub struct ObserverConfig {
 }
 
 /// Fills in the ensemble, if there is one, and what the members' list says of the client port.
+/// With `assumed_id`, the files `myid` and `voters` are not read.
 pub(super) fn read(
     settings: &Settings,
     entries: &[properties::Property],
+    assumed_id: Option<ServerId>,
     config: &mut ServerConfig,
 ) -> Result<(), LoadError> {
     if let Some(setting) = settings.get("electionAlg")
@@ -83,7 +85,10 @@ pub(super) fn read(
     membership::peer_type(settings)?;
     let membership = membership::read(settings, entries, &config.data)?;
     let distributed = membership.is_distributed(settings)?;
-    let me = membership::read_my_id(&config.data.data_dir)?;
+    let me = match assumed_id {
+        None => membership::read_my_id(&config.data.data_dir)?,
+        assumed => assumed,
+    };
     config.client = membership.client_address(me, config.client.take())?;
     config.secure_client = membership.secure_client_address(me).or(config.secure_client.take());
     if !distributed {
@@ -103,11 +108,12 @@ pub(super) fn read(
     let init_limit = limit("initLimit", None)?;
     let sync_limit = limit("syncLimit", None)?;
     let me = own_id(settings, me, config, &membership.ensemble)?;
+    let voted = voted(settings, config, assumed_id.is_none())?;
     let handshake_ms = settings.integer::<i64>("quorumCnxnTimeoutMs");
     config.quorum = Some(QuorumConfig {
         me,
         role: membership.role(me, settings)?,
-        members: members(settings, config, membership.ensemble)?,
+        members: members(settings, config, membership.ensemble, voted)?,
         members_in_file: settings.get("dynamicConfigFile").is_none(),
         standalone_enabled: settings.boolean("standaloneEnabled")?,
         init_limit,
@@ -171,6 +177,7 @@ fn members(
     settings: &Settings,
     config: &ServerConfig,
     ensemble: EnsembleConfig,
+    voted: Voted,
 ) -> Result<Membership, LoadError> {
     let mut next = None;
     if config.rules.reconfig && settings.get("dynamicConfigFile").is_some() {
@@ -180,13 +187,14 @@ fn members(
         true => Membership::dynamic(ensemble, next),
         false => Membership::fixed(ensemble),
     };
-    members.voted = voted(settings, config)?;
+    members.voted = voted;
     Ok(members)
 }
 
 /// Who is known to have had a vote, so that it counts no more once it has lost its data.
-fn voted(settings: &Settings, config: &ServerConfig) -> Result<Voted, LoadError> {
-    let ids = voters::read(&config.data.data_dir).map_err(|error| {
+fn voted(settings: &Settings, config: &ServerConfig, is_local: bool) -> Result<Voted, LoadError> {
+    let ids = if is_local { voters::read(&config.data.data_dir) } else { Ok(Default::default()) };
+    let ids = ids.map_err(|error| {
         let (path, message) = (voters::path(&config.data.data_dir), error.to_string());
         let hint = "Remove the file if it is damaged, or make it readable. Without it, this server \
              treats a member that has lost its data as a new member until it has served clients \

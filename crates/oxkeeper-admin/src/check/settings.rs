@@ -1,14 +1,14 @@
 //! Loads the configuration file as the server does, and warns of settings that are rarely intended.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_config::properties::{self, Property};
 use oxkeeper_config::{
-    self as config, Form, Invocation, Level as Loudness, LoadError, Place, ServerConfig, Warning,
-    WarningKind,
+    Invocation, Level as Loudness, LoadError, Place, ServerConfig, Warning, WarningKind,
+    properties, read_my_id,
 };
-use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::ServerId;
 
 use crate::{Finding, Level};
 
@@ -27,12 +27,25 @@ pub fn check(
     let loaded = Invocation::parse(words)
         .map_err(|error| refusal(error.to_string()))
         .and_then(|invocation| load(&invocation, path, config_only));
-    let ((config, warnings), missing) = match loaded {
+    report(path, loaded)
+}
+
+/// Checks a file that is meant for the member `id` on another host.
+pub fn check_as_member(path: &Path, id: ServerId) -> Vec<Finding> {
+    let loaded = ServerConfig::load_as_member(path, &[], id).map(|loaded| (loaded, Vec::new()));
+    report(path, loaded.map_err(|error| refusal(error.to_string()))).1
+}
+
+fn report(
+    path: &Path,
+    loaded: Result<(Loaded, Vec<Finding>), Finding>,
+) -> (Option<ServerConfig>, Vec<Finding>) {
+    let ((config, warnings), about_members) = match loaded {
         Ok(loaded) => loaded,
         Err(finding) => return (None, vec![finding]),
     };
     let mut findings = vec![Finding::ok(OF, summary(path, &config))];
-    findings.extend(missing);
+    findings.extend(about_members);
     findings.extend(warnings.into_iter().filter_map(to_finding));
     findings.extend(lint(&config));
     (Some(config), findings)
@@ -54,15 +67,18 @@ fn refusal(error: String) -> Finding {
     Finding::problem(OF, error, "correct this first: the server will not start")
 }
 
-/// Without a `myid` the rest is read all the same, as if this were the first member.
+/// Loads the file as the member that `myid` names, or else as any member.
 fn load(
     invocation: &Invocation,
     path: &Path,
     config_only: bool,
-) -> Result<(Loaded, Option<Finding>), Finding> {
+) -> Result<(Loaded, Vec<Finding>), Finding> {
     match ServerConfig::load(invocation) {
-        Ok(loaded) => return Ok((loaded, None)),
+        Ok(loaded) => return Ok((loaded, Vec::new())),
         Err(LoadError::MissingMyId { .. }) => {}
+        // Only the server's user may enter the data directory of a packaged server.
+        Err(LoadError::Setting { place: Place::File(file), .. })
+            if config_only && file.ends_with("/myid") && fs::read(&file).is_err() => {}
         Err(error @ LoadError::NotAMember { .. }) => {
             let mut backup = path.as_os_str().to_owned();
             backup.push(".bak");
@@ -79,9 +95,10 @@ fn load(
         }
         Err(error) => return Err(refusal(error.to_string())),
     }
-    let (mut config, warnings) = load_as_first(invocation, path).map_err(refusal)?;
+    let ((mut config, warnings), mut findings) =
+        load_as_any_member(invocation, path).map_err(|error| refusal(error.to_string()))?;
     if config_only {
-        return Ok(((config, warnings), None));
+        return Ok(((config, warnings), findings));
     }
     if let Some(quorum) = &mut config.quorum {
         // Nobody knows which member this is, so nothing of it can be looked at.
@@ -90,72 +107,58 @@ fn load(
     let missing = format!("{} is missing", config.data.data_dir.join("myid").display());
     let remedy =
         "write this server's id into it, the N of its server.N line. For example: echo 1 > myid";
-    Ok(((config, warnings), Some(Finding::problem(OF, missing, remedy))))
+    findings.insert(0, Finding::problem(OF, missing, remedy));
+    Ok(((config, warnings), findings))
 }
 
-/// Reads a copy of the file that names a directory with a `myid`.
-fn load_as_first(invocation: &Invocation, path: &Path) -> Result<Loaded, String> {
-    let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-    let text = fs::read(path).map_err(|error| failed(&error))?;
-    let entries = properties::parse_file(&text).map_err(|error| failed(&error))?;
-    // A line is appended to the copy, so it cannot keep the encoding of the original.
-    let encoding_warning = config::encoding_warning(&path.display().to_string(), &text);
-    let (text, _) = oxkeeper_files::text::normalize(&text).map_err(|error| failed(&error))?;
-    // Only this user may enter it: the copy may have passwords in it.
-    let dir = tempfile::tempdir().map_err(|error| failed(&error))?;
-    let copy = dir.path().join("zoo.cfg");
-    write_copy(path, &copy, &text, &entries).map_err(|error| failed(&error))?;
-    let original =
-        |text: &str| text.replace(&copy.display().to_string(), &path.display().to_string());
-    let properties = invocation.properties.clone();
-    let invocation = Invocation { form: Form::File(copy.clone()), properties };
-    let loaded = ServerConfig::load(&invocation);
-    let (mut config, mut warnings) = loaded.map_err(|error| original(&error.to_string()))?;
-    for warning in &mut warnings {
-        warning.text = original(&warning.text);
-    }
-    warnings.splice(..0, encoding_warning);
-    // The copy names the directory twice, and the server says so.
-    let lines = text.iter().filter(|byte| **byte == b'\n').count();
-    warnings.retain(|warning| {
-        !matches!(warning.kind, WarningKind::DuplicateKey(Place::Line(_, line)) if line as usize == lines + 3)
-    });
-    let data_dir = PathBuf::from(value(&entries, "dataDir").unwrap_or_default());
-    config.data.log_dir =
-        value(&entries, "dataLogDir").map_or_else(|| data_dir.clone(), PathBuf::from);
-    config.data.data_dir = data_dir;
-    config.file = Some(path.to_owned());
-    Ok((config, warnings))
-}
-
-/// The copy, and beside it the id of the first member.
-fn write_copy(
+/// Loads the file as the member that a `myid` next to it names, or else as the first member that
+/// can use it. A file that suits several members is meant for all, so the others are reported.
+fn load_as_any_member(
+    invocation: &Invocation,
     path: &Path,
-    copy: &Path,
-    text: &[u8],
-    entries: &[Property],
-) -> Result<(), Box<dyn std::error::Error>> {
-    let mut members = EnsembleConfig::default();
-    let dynamic =
-        value(entries, "dynamicConfigFile").map(fs::read).transpose()?.unwrap_or_default();
-    for entry in entries.iter().chain(&properties::parse_file(&dynamic)?) {
-        if entry.key.starts_with("server.") {
-            members.set(entry.key.trim(), entry.value.trim(), true)?;
+) -> Result<(Loaded, Vec<Finding>), LoadError> {
+    let load = |id| ServerConfig::load_as_member(path, &invocation.properties, id);
+    let ids = member_ids(path);
+    let (mut suited, mut findings) = (Vec::new(), Vec::new());
+    for &id in &ids {
+        match obstacle(load(id)) {
+            None => suited.push(id),
+            Some(reason) => findings.push(Finding::warning(
+                OF,
+                format!("server {id} cannot use this file: {reason}"),
+                "correct it, unless that server has a different file",
+            )),
         }
     }
-    let first = members.servers.keys().next().ok_or("the file has no server.N line")?;
-    let dir = copy.parent().ok_or("the temporary copy has no parent directory")?;
-    fs::write(dir.join("myid"), first.to_string())?;
-    // The last of several entries counts.
-    let own = format!("\n\ndataDir={}\n", properties::escape(&dir.to_string_lossy())).into_bytes();
-    fs::write(copy, [text, &own].concat())?;
-    // Whether others may read the passwords in it is a matter of the original.
-    Ok(fs::set_permissions(copy, path.metadata()?.permissions())?)
+    if suited.len() < 2 {
+        findings.clear();
+    }
+    let named = path.parent().and_then(|dir| read_my_id(dir).ok()?).filter(|id| ids.contains(id));
+    // A standalone server has no members, and ignores its id.
+    let id = named.into_iter().chain(suited).chain(ids).next().unwrap_or_default();
+    Ok((load(id)?, findings))
 }
 
-fn value(entries: &[Property], key: &str) -> Option<String> {
-    let entry = entries.iter().rev().find(|entry| entry.key.trim() == key)?;
-    Some(entry.value.clone()).filter(|value| !value.is_empty())
+/// Returns the first reason why a server cannot work with what it has loaded.
+fn obstacle(loaded: Result<Loaded, LoadError>) -> Option<String> {
+    match loaded {
+        Ok((_, warnings)) => {
+            warnings.into_iter().find(|it| it.kind == WarningKind::Unusable).map(|it| it.text)
+        }
+        Err(error) => Some(error.to_string()),
+    }
+}
+
+/// Returns the ids of the `server.N` lines. Errors are left for the loader to report.
+fn member_ids(path: &Path) -> BTreeSet<ServerId> {
+    let read = |path: &Path| {
+        properties::parse_file(&fs::read(path).unwrap_or_default()).unwrap_or_default()
+    };
+    let mut entries = read(path);
+    if let Some(dynamic) = entries.iter().rfind(|entry| entry.key == "dynamicConfigFile") {
+        entries = read(Path::new(&dynamic.value));
+    }
+    entries.iter().filter_map(|entry| entry.key.strip_prefix("server.")?.parse().ok()).collect()
 }
 
 fn summary(path: &Path, config: &ServerConfig) -> String {

@@ -79,3 +79,32 @@ fn values_in_the_wrong_unit_are_warnings() {
     let found = found(&format!("{SOUND}tickTime=2\njute.maxbuffer=4\n"), true).join("\n");
     assert!(found.contains("to 4 bytes") && found.contains("at most 40 ms"), "{found}");
 }
+
+#[test]
+fn a_file_without_myid_is_checked_for_each_member() {
+    let with_ports = |[a, b, c]: [u16; 3]| {
+        let members = format!("server.1=a:1:2;{a}\nserver.2=b:1:2;{b}\nserver.3=c:1:2;{c}\n");
+        found(&format!("{SOUND}{members}"), true)
+    };
+    let shared = with_ports([2181, 2181, 2118]);
+    assert!(shared[1].contains("server 3 cannot use this file"), "{shared:?}");
+    let own = with_ports([2180, 2181, 2182]);
+    assert!(own.len() == 1 && own[0].contains("member 2 of"), "{own:?}");
+    assert!(with_ports([2182; 3])[0].starts_with("problem"));
+}
+
+#[test]
+fn a_backup_inside_the_data_directory_is_found_without_myid() {
+    let found = found(&format!("{SOUND}{MEMBERS}oxkeeper.backup.url=DIR/data/version-2/b\n"), true);
+    assert!(found[0].contains("the backup folder is inside"), "{found:?}");
+}
+
+#[test]
+fn an_unreadable_myid_matters_only_on_the_servers_host() {
+    let dir = tempfile::tempdir().unwrap();
+    // Not even root can read a directory as a file.
+    fs::create_dir_all(dir.path().join("data/myid")).unwrap();
+    let config = format!("{SOUND}{MEMBERS}").replace("DIR", dir.path().to_str().unwrap());
+    assert!(found(&config, true)[0].starts_with("ok"));
+    assert!(found(&config, false)[0].starts_with("problem"));
+}
