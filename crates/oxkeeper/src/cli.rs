@@ -18,7 +18,7 @@ use oxkeeper_cli::{Failure, Verdict, errln, help, output, terminal};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{
-    backup, bundle, certs, check, context, digest, ensemble, errors, log, members, migrate,
+    backup, bundle, certs, check, context, digest, ensemble, errors, init, log, members, migrate,
     recover, server_cmd, sessions, settings, shell, snapshot, status, test_server, top, version,
 };
 
@@ -72,6 +72,7 @@ enum Command {
     Watches(sessions::WatchesArgs),
     Recover(recover::RecoverArgs),
     Backup(backup::BackupArgs),
+    Init(Box<init::InitArgs>),
     Check(check::CheckArgs),
     CheckConfig(check::CheckConfigArgs),
     Migrate(Box<migrate::MigrateArgs>),
@@ -203,6 +204,7 @@ fn run(command: Command) -> ExitCode {
         Command::Metrics(args) => metrics::run(&args),
         Command::GenConfig(_) => gen_config::run(),
         Command::Journal(args) => journal::run(args),
+        Command::Init(args) => init::run(&args),
         Command::Certs(args) => certs::run(&args),
         Command::Config(args) => settings::run(&args),
         Command::Log(args) => return verdict(log::run(&args)),

@@ -29,6 +29,7 @@ mod context;
 mod digest;
 mod ensemble;
 mod errors;
+mod init;
 mod log;
 mod members;
 mod migrate;

@@ -44,6 +44,15 @@ pub enum Holder<'a> {
     Client(&'a str),
 }
 
+impl Holder<'_> {
+    fn common_name(&self) -> &str {
+        match self {
+            Holder::Server(names) => names.first().map_or("", String::as_str),
+            Holder::Client(name) => name,
+        }
+    }
+}
+
 /// An authority whose key is at hand.
 pub struct Authority {
     folder: PathBuf,
@@ -116,16 +125,23 @@ impl Authority {
     /// Issues a certificate, good for so many days but not for longer than the authority, and puts it with its key
     /// into one file that has the holder's name.
     pub fn issue(&self, holder: &Holder<'_>, days: u32, overwrite: bool) -> Result<Made, Failure> {
-        let (name, names) = match holder {
-            Holder::Server(names) => (names.first().map_or("", String::as_str), names.to_vec()),
-            Holder::Client(name) => (*name, Vec::new()),
-        };
-        let path = self.folder.join(file_name(name)?);
+        let path = self.folder.join(file_name(holder.common_name())?);
         if !overwrite {
             refuse_existing(&path)?;
         }
+        let (text, ends) = self.sign(holder, days)?;
+        put(&path, &text, Reader::Owner, overwrite)?;
+        Ok(Made { path, ends })
+    }
+
+    /// Returns a new private key and its certificate as PEM text, and the date on which it expires.
+    pub fn sign(&self, holder: &Holder<'_>, days: u32) -> Result<(String, String), Failure> {
+        let names = match holder {
+            Holder::Server(names) => names.to_vec(),
+            Holder::Client(_) => Vec::new(),
+        };
         let mut params = CertificateParams::new(names).map_err(cannot_make)?;
-        params.distinguished_name = named(name);
+        params.distinguished_name = named(holder.common_name());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if let Holder::Server(_) = holder {
@@ -135,9 +151,7 @@ impl Authority {
         let ends = limit(&mut params, self.ends_s.min(now_s() + u64::from(days) * DAY_S));
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(cannot_make)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(cannot_make)?;
-        let text = format!("{}{}", key.serialize_pem(), certificate.pem());
-        put(&path, &text, Reader::Owner, overwrite)?;
-        Ok(Made { path, ends })
+        Ok((format!("{}{}", key.serialize_pem(), certificate.pem()), ends))
     }
 }
 

@@ -66,7 +66,7 @@ enum What {
 }
 
 /// Accepts an IP address, or a host name whose first label may be `*`.
-fn host(text: &str) -> Result<String, String> {
+pub fn host(text: &str) -> Result<String, String> {
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     if bare.parse::<IpAddr>().is_ok() {
         return Ok(bare.to_owned());
@@ -95,8 +95,10 @@ fn common_name(text: &str) -> Result<String, String> {
     }
 }
 
-const AUTHORITY_DAYS: u32 = 3650;
-const DAYS: u32 = 365;
+/// The default validity of a CA.
+pub const AUTHORITY_DAYS: u32 = 3650;
+/// The default validity of the certificate of a server or a client.
+pub const DAYS: u32 = 365;
 
 /// Creates the CA or certificate, and prints how to use it.
 pub fn run(args: &CertsArgs) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Run servers", &["server", "ensemble", "test-server"]),
     ("Work with znodes", &["shell", "context"]),
     ("Monitor and troubleshoot", &["status", "top", "sessions", "watches", "debug", "errors"]),
-    ("Configure", &["check", "check-config", "config", "certs", "digest"]),
+    ("Configure", &["init", "check", "check-config", "config", "certs", "digest"]),
     ("Manage an ensemble", &["backup", "members", "migrate", "recover"]),
     ("Work with data files", &["log", "snapshot", "purge"]),
     ("Test under load", &["bench", "journal"]),

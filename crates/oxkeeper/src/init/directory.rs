@@ -1,0 +1,138 @@
+//! The directory with the generated files. Files are only ever added to it.
+//!
+//! ```text
+//! init.json                    the options and the super user's digest, for `--add`
+//! super.auth, admin.env        the super user's password, and the variables for the tools
+//! ca.pem, ca.key, admin.pem    with TLS: the CA, and the operator's certificate
+//! HOST/zoo.cfg, HOST/myid      the files of one member
+//! HOST/ca.pem, HOST/server.pem with TLS: its trust store and its key store
+//! ```
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::Path;
+
+use oxkeeper_cli::Failure;
+use oxkeeper_config::read_my_id;
+use serde::{Deserialize, Serialize};
+
+use super::plan::{
+    ADMIN_CERTIFICATE, AUTH_FILE, ENVIRONMENT_FILE, Member, Options, Plan, SERVER_CERTIFICATE,
+    parse_host,
+};
+use super::{steps, zoo_cfg};
+use crate::certs::authority::{self, ANCHOR, Authority, Holder};
+use crate::certs::{AUTHORITY_DAYS, DAYS};
+
+const SAVED_FILE: &str = "init.json";
+/// The version of the format of [`SAVED_FILE`].
+const VERSION: u32 = 1;
+
+#[derive(Deserialize, Serialize)]
+struct Saved {
+    version: u32,
+    super_digest: String,
+    options: Options,
+}
+
+/// Creates the directory and the files that belong to no member. `credentials` is `user:password`.
+pub fn create(plan: &Plan, credentials: &str) -> Result<(), Failure> {
+    let dir = &plan.dir;
+    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(cannot("create", dir))?;
+    if fs::read_dir(dir).map_err(cannot("read", dir))?.next().is_some() {
+        return Err(Failure::new(format!("{} is not empty, and was not changed", dir.display()))
+            .hint("Choose another directory with --dir, or add a member with --add HOST."));
+    }
+    write_private(&dir.join(AUTH_FILE), &format!("digest:{credentials}\n"))?;
+    write_private(
+        &dir.join(ENVIRONMENT_FILE),
+        &(steps::exports(plan.environment()).join("\n") + "\n"),
+    )?;
+    if plan.options.tls {
+        authority::make(dir, AUTHORITY_DAYS, false)?;
+        let (pem, _) = Authority::open(dir)?.sign(&Holder::Client("admin"), DAYS)?;
+        write_private(&dir.join(ADMIN_CERTIFICATE), &pem)?;
+    }
+    let saved = Saved {
+        version: VERSION,
+        super_digest: plan.super_digest.clone(),
+        options: plan.options.clone(),
+    };
+    write_private(&dir.join(SAVED_FILE), &oxkeeper_cli::output::json(&saved))
+}
+
+/// Reads the plan of an earlier run. Each subdirectory with a `myid` is a member.
+pub fn read(dir: &Path) -> Result<Plan, Failure> {
+    let path = dir.join(SAVED_FILE);
+    let Saved { super_digest, options, .. } = read_saved(&path).map_err(|error| {
+        cannot("read", &path)(error)
+            .hint("Name the directory of the first `oxkeeper init` with --dir.")
+    })?;
+    let mut plan = Plan { dir: dir.to_owned(), options, super_digest, members: Vec::new() };
+    for entry in fs::read_dir(dir).map_err(cannot("read", dir))? {
+        let entry = entry.map_err(cannot("read", dir))?;
+        let Ok(host) = parse_host(&entry.file_name().to_string_lossy()) else { continue };
+        let id = read_my_id(&entry.path()).map_err(|error| Failure::new(error.to_string()))?;
+        if id.is_some() {
+            plan.add(&host, id)?;
+        }
+    }
+    // A server that lists only itself would form an ensemble of its own.
+    if plan.members.is_empty() {
+        return Err(Failure::new(format!("{} has no member's directory", dir.display()))
+            .hint("It needs a file HOST/myid for each current member."));
+    }
+    plan.members.sort_by_key(|member| member.id);
+    Ok(plan)
+}
+
+fn read_saved(path: &Path) -> io::Result<Saved> {
+    let saved: serde_json::Value = serde_json::from_slice(&fs::read(path)?)?;
+    if saved["version"] != VERSION {
+        return Err(io::Error::other(format!("this release reads only format version {VERSION}")));
+    }
+    Ok(serde_json::from_value(saved)?)
+}
+
+/// Writes the directory of `member`. `alternative_names` are pairs of a host and another name for it.
+pub fn write_member(
+    plan: &Plan,
+    member: &Member,
+    alternative_names: &[(String, String)],
+) -> Result<(), Failure> {
+    let mut files = vec![("zoo.cfg", zoo_cfg::render(plan, member))];
+    if plan.options.tls {
+        let others = alternative_names.iter().filter(|(host, _)| *host == member.host);
+        let mut names = vec![member.host.clone()];
+        names.extend(others.map(|(_, name)| name.clone()));
+        // Connections between loopback addresses come from this address.
+        names.extend(member.is_loopback().then(|| "127.0.0.1".to_owned()));
+        names.dedup();
+        let (pem, _) = Authority::open(&plan.dir)?.sign(&Holder::Server(&names), DAYS)?;
+        let anchor = plan.dir.join(ANCHOR);
+        files.push((SERVER_CERTIFICATE, pem));
+        files.push((ANCHOR, fs::read_to_string(&anchor).map_err(cannot("read", &anchor))?));
+    }
+    // This file is last, so that an incomplete directory does not count as a member.
+    files.push(("myid", format!("{}\n", member.id)));
+    let dir = plan.dir.join(&member.host);
+    DirBuilder::new().mode(0o700).create(&dir).map_err(cannot("create", &dir))?;
+    files.iter().try_for_each(|(name, text)| write_private(&dir.join(name), text))
+}
+
+/// Creates a file that only its owner can read. It fails if the file exists.
+fn write_private(path: &Path, text: &str) -> Result<(), Failure> {
+    let write = || {
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()
+    };
+    write().map_err(cannot("write", path))
+}
+
+/// Returns a function that describes an error of this action on `path`.
+pub fn cannot(action: &str, path: &Path) -> impl FnOnce(io::Error) -> Failure + use<> {
+    let what = format!("cannot {action} {}", path.display());
+    move |error| Failure::new(format!("{what}: {error}"))
+}
