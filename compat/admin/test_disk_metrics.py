@@ -29,6 +29,7 @@ def test_each_directory_reports_the_space_of_its_own_file_system(tmp_path):
             assert metrics[f'disk_total_bytes{{key="{key}"}}'] == expected.total
             # Other tests write to the same file systems.
             assert metrics[f'disk_free_bytes{{key="{key}"}}'] == pytest.approx(expected.free, abs=1 << 29)
+            assert metrics[f'disk_used_bytes{{key="{key}"}}'] == pytest.approx(expected.used, abs=1 << 29)
         server.stop()
 
 

@@ -186,6 +186,7 @@ pub(super) const MEASURED: &[Section] = &[
     ] },
     Section { title: "Disk space", note: "`data` is the file system of `dataDir`, and `log` that of `dataLogDir`. They may be the same. A file system that reports no size is left out.", entries: &[
         entry("disk_free_bytes", Gauge, "bytes", "Free space on the file system of the snapshots or the transaction log in bytes, without the blocks that are reserved for root.").label("`key`: `data`, `log`").own(),
+        entry("disk_used_bytes", Gauge, "bytes", "Space that all files take on the file system of the snapshots or the transaction log, in bytes.").label("`key`: `data`, `log`").own(),
         entry("disk_total_bytes", Gauge, "bytes", "Size of the file system of the snapshots or the transaction log, in bytes.").label("`key`: `data`, `log`").own(),
         entry("disk_probe_pending_seconds", Gauge, "seconds", "Time for which a read of the data directories has been blocked in seconds, or 0 if it finished within a second. Meanwhile, the metrics of disk space and set-aside histories keep their last values.").own(),
     ] },

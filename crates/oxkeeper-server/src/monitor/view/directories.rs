@@ -33,11 +33,15 @@ impl Directories {
 fn measure(data: &DataConfig, is_member: bool) -> Vec<Metric> {
     let spaces =
         [("data", Space::of(&data.snapshot_dir())), ("log", Space::of(&data.txn_log_dir()))];
-    let known = || spaces.iter().filter_map(|(key, space)| Some((key, space.as_ref()?)));
-    let free = known().map(|(key, space)| Metric::integer("disk_free_bytes", space.free).of(key));
-    let total =
-        known().map(|(key, space)| Metric::integer("disk_total_bytes", space.total).of(key));
-    let mut metrics: Vec<Metric> = free.chain(total).collect();
+    let mut metrics = Vec::new();
+    let mut push = |name, value: fn(&Space) -> i64| {
+        for (key, space) in &spaces {
+            metrics.extend(space.as_ref().map(|space| Metric::integer(name, value(space)).of(key)));
+        }
+    };
+    push("disk_free_bytes", |space| space.free);
+    push("disk_used_bytes", |space| space.used);
+    push("disk_total_bytes", |space| space.total);
     if is_member {
         let histories = list_set_aside(data);
         let important = histories.iter().filter(|history| history.needs_attention).count();
@@ -52,6 +56,7 @@ fn measure(data: &DataConfig, is_member: bool) -> Vec<Metric> {
 struct Space {
     /// The free space without the blocks that are reserved for root.
     free: i64,
+    used: i64,
     total: i64,
 }
 
@@ -61,6 +66,10 @@ impl Space {
         let disk = rustix::fs::statvfs(directory).ok().filter(|disk| disk.f_blocks > 0)?;
         let bytes =
             |blocks: u64| i64::try_from(blocks.saturating_mul(disk.f_frsize)).unwrap_or(i64::MAX);
-        Some(Space { free: bytes(disk.f_bavail), total: bytes(disk.f_blocks) })
+        Some(Space {
+            free: bytes(disk.f_bavail),
+            used: bytes(disk.f_blocks.saturating_sub(disk.f_bfree)),
+            total: bytes(disk.f_blocks),
+        })
     }
 }
