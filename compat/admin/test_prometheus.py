@@ -20,6 +20,8 @@ ELSEWHERE = ("kubelet_", "tls_")
 #: There was an election, and a machine that runs tests may be as slow as an alert says.
 #: A new backup has not been verified yet, and its first uploads may compete.
 MAY_FIRE = "election_time_count|_seconds_bucket|outstanding_requests|snapshottime|backup_last_verif|backup_failures"
+#: Its disk may also be nearly full.
+MAY_FIRE += "|disk_free_bytes"
 
 
 @pytest.fixture

@@ -48,6 +48,8 @@ KUBECTL = shutil.which("kubectl")
 OUR_FLAGS = {"--admin_port", "--metrics_port", "--log_format", "--quorum_sasl", "--quorum_principal"}
 # What Prometheus and kubelet measure of us.
 FOREIGN = {"up", "kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
+# The operator records this one; see "Removing an ensemble" in docs/monitoring.md.
+FOREIGN.add("oxkeeper_ensemble_removed")
 SCALING = "scaling.enabled=true,scaling.passwordSecret=zk-super"
 SASL = "sasl.jaasSecret=zk-jaas,sasl.clients=required"
 KERBEROS = f"{SASL},sasl.kerberos.keytabSecret=zk-keytab,sasl.kerberos.configMap=krb5"
@@ -341,6 +343,27 @@ def test_every_alert_has_its_place_in_the_runbook():
         assert f"\n### {heading}" in runbook, alert["alert"]
 
 
+def test_the_chart_and_the_command_of_the_guide_link_each_alert_to_its_runbook(tmp_path):
+    url = "http://localhost/manual/operations.html"
+    values = "podMonitor.enabled=true,prometheusRule.enabled=true,backup.url=s3://backups/zk"
+    values += f",backup.credentialsSecret=zk-backup,prometheusRule.runbookUrl={url}"
+    done = helm("template", "zk", str(CHART), "--kube-version", "1.30.0", "--set", values)
+    assert done.returncode == 0, done.stderr
+    (spec,) = [one["spec"] for one in yaml.safe_load_all(done.stdout) if one and one["kind"] == "PrometheusRule"]
+    links = {rule["alert"]: rule["annotations"]["runbook_url"] for group in spec["groups"] for rule in group["rules"]}
+    assert links["ZooKeeperDiskSpaceLow"] == f"{url}#a-disk-is-full"
+
+    (command,) = re.findall(r"^sed .*runbook_url.*", (ROOT / "docs/monitoring.md").read_text(), re.M)
+    (tmp_path / "rules.yaml").write_text(RULES)
+    subprocess.run(["sh", "-c", command], cwd=tmp_path, env=os.environ | {"URL": url}, check=True)
+    assert yaml.safe_load((tmp_path / "rules.yaml").read_text()) == spec
+
+
+def test_the_monitoring_guide_describes_every_alert():
+    described = re.findall(r"`(ZooKeeper\w+)`", (ROOT / "docs/monitoring.md").read_text())
+    assert set(described) == {rule["alert"] for rule in alerts()}
+
+
 def test_the_dashboard_names_metrics_that_exist():
     dashboard = json.loads((CHART / "files/dashboard.json").read_text())
     expressions = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
@@ -355,6 +378,8 @@ def test_rules_and_dashboard_of_a_release_look_for_its_own_pods():
         if one["kind"] == "PrometheusRule":
             assert 'job="coordination"' in str(one) and 'job="zk"' not in str(one)
             assert "-coordination-[0-9]+" in str(one)
+            jobs = {rule["labels"]["job"] for group in one["spec"]["groups"] for rule in group["rules"]}
+            assert jobs == {"coordination"}, "another release in the namespace must raise different alerts"
         if one["kind"] == "ConfigMap" and not one["metadata"]["name"].endswith("-pod-count"):
             (text,) = one["data"].values()
             variables = {each["name"]: each["query"] for each in json.loads(text)["templating"]["list"]}
@@ -373,6 +398,8 @@ def test_the_rendering_is_the_one_on_record(values, request):
     # A group of alerts is recorded in one line if it is that of rules.yaml, with the name of the release.
     name = pod(f"helm:{values}")[0]["metadata"]["name"]
     rules = RULES.replace('job="zk"', f'job="{name}"').replace("-zk-", f"-{name}-")
+    if name != "zk":
+        rules = rules.replace("    labels:\n", f'    labels:\n      job: "{name}"\n')
     for group in re.finditer(r"^(- name: .*)\n( .*\n)*", rules, re.M):
         found = found.replace(textwrap.indent(group[0], "  "), f"  {group[1]}  # as in files/rules.yaml\n")
     assert_is_current(SNAPSHOTS / f"{values}.yaml", found, request)

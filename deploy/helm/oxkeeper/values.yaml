@@ -189,6 +189,7 @@ networkPolicy:
 # These need the Prometheus operator. Enable only one of the two monitors. The alerts need one of them.
 podMonitor: {enabled: false, interval: 30s, labels: {}}
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}
-prometheusRule: {enabled: false, labels: {}}
+# `runbookUrl` is the URL of your copy of docs/operations.md. With it, each alert links to its runbook.
+prometheusRule: {enabled: false, labels: {}, runbookUrl: ""}
 # A ConfigMap with the dashboard. Grafana's sidecar finds it by these labels.
 dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}

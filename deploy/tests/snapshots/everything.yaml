@@ -1419,9 +1419,10 @@ metadata:
     helm.sh/chart: oxkeeper-0.2.0
     release: prometheus
 spec:
-  # Prometheus alerting rules for Oxkeeper. docs/metrics.md describes the metrics, and docs/operations.md has the runbooks.
+  # Prometheus alerting rules for Oxkeeper. docs/monitoring.md explains them, and docs/operations.md has the runbooks.
+  # The label `namespace` tells ensembles apart, also outside Kubernetes. A member is named by `pod`, or else by `instance`.
   groups:
   - name: zookeeper-ensemble  # as in files/rules.yaml
   - name: zookeeper-service  # as in files/rules.yaml
-  # Customary thresholds. They show that an ensemble is large, not that it is unhealthy. Adjust them to your load.
+  # These compare the load with the limits of the server, so a large ensemble with enough capacity raises none.
   - name: zookeeper-size  # as in files/rules.yaml

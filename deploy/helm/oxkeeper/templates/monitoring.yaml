@@ -74,6 +74,16 @@ spec:
   {{- /* Leaves out the group of the backup, which is its first line and all indented lines after it. */}}
   {{- $rules = regexReplaceAll "- name: zookeeper-backup\n( .*\n)*" $rules "" }}
   {{- end }}
+  {{- if ne $name "zk" }}
+  {{- /* Without this label, two releases in one namespace would raise alerts that cannot be told apart. */}}
+  {{- $rules = replace "    labels:\n" (printf "    labels:\n      job: %q\n" $name) $rules }}
+  {{- end }}
+  {{- with $url := .runbookUrl }}
+  {{- range $line := regexFindAll "runbook: .*" $rules -1 | uniq }}
+  {{- $anchor := index (splitList "\"" $line) 1 | lower | replace " " "-" }}
+  {{- $rules = replace $line (printf "%s\n      runbook_url: %q" $line (print $url "#" $anchor)) $rules }}
+  {{- end }}
+  {{- end }}
   {{- $rules | replace "job=\"zk\"" (printf "job=\"%s\"" $name) | replace "(datadir|logdir)-zk-" (printf "(datadir|logdir)-%s-" $name) | nindent 2 }}
 {{- end }}
 {{- end }}
