@@ -373,6 +373,21 @@ def test_the_dashboard_names_metrics_that_exist():
         assert found and all(known(one) for one in found), (expression, found)
 
 
+def test_the_dashboard_shows_every_operation():
+    counted = set(re.findall(r"^\| `(op_count_\w+)`", (ROOT / "docs/metrics.md").read_text(), re.M))
+    shown = set(re.findall(r"op_count_\w+", (CHART / "files/dashboard.json").read_text()))
+    assert counted - shown == {"op_count_total"}
+
+
+def test_the_dashboard_never_mixes_ensembles():
+    dashboard = json.loads((CHART / "files/dashboard.json").read_text())
+    (variable,) = [one for one in dashboard["templating"]["list"] if one["name"] == "namespace"]
+    assert not variable["includeAll"] and not variable["multi"]
+    for expression in (target["expr"] for panel in dashboard["panels"] for target in panel["targets"]):
+        unfiltered = re.sub(r'\w+\{job="\$job", namespace=~"\$namespace"\}', "", expression)
+        assert not names_in(unfiltered), expression
+
+
 def test_rules_and_dashboard_of_a_release_look_for_its_own_pods():
     for one in objects("helm:everything"):
         if one["kind"] == "PrometheusRule":
@@ -402,6 +417,8 @@ def test_the_rendering_is_the_one_on_record(values, request):
         rules = rules.replace("    labels:\n", f'    labels:\n      job: "{name}"\n')
     for group in re.finditer(r"^(- name: .*)\n( .*\n)*", rules, re.M):
         found = found.replace(textwrap.indent(group[0], "  "), f"  {group[1]}  # as in files/rules.yaml\n")
+    dashboard = (CHART / "files/dashboard.json").read_text().replace('"zk"', f'"{name}"')
+    found = found.replace(textwrap.indent(dashboard, "    "), "    # as in files/dashboard.json\n")
     assert_is_current(SNAPSHOTS / f"{values}.yaml", found, request)
 
 
