@@ -98,6 +98,30 @@ fn parse_lines(bytes: &[u8]) -> Result<Vec<Written>, MalformedEscape> {
     Ok(entries)
 }
 
+/// Returns a file without the entries whose key `is_removed`. All other lines keep their order and
+/// their text, in UTF-8 with LF line endings. Further entries can be appended to the result.
+///
+/// # Errors
+///
+/// Fails as [`parse_file`] does.
+pub fn remove_entries(
+    bytes: &[u8],
+    is_removed: impl Fn(&str) -> bool,
+) -> Result<Vec<u8>, ParseError> {
+    let (bytes, _) = text::normalize(bytes)?;
+    let mut lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
+    for entry in parse_lines(&bytes)?.iter().filter(|entry| is_removed(&entry.property.key)) {
+        let first = entry.property.line as usize - 1;
+        lines.iter_mut().skip(first).take(1 + entry.joined.len()).for_each(|line| *line = &[]);
+    }
+    let mut kept = lines.concat();
+    // After a final backslash, it takes an empty line to end the entry.
+    while kept.last().is_some_and(|byte| *byte != b'\n') || kept.ends_with(b"\\\n") {
+        kept.push(b'\n');
+    }
+    Ok(kept)
+}
+
 /// Escapes a value, so that both [`parse`] and Java read it back unchanged.
 pub fn escape(value: &str) -> String {
     let mut escaped = String::with_capacity(value.len());
@@ -226,6 +250,19 @@ mod tests {
         check("a=1  \t", &[("a", "1", 1)]);
         let found = parse(b"a=\xe9").unwrap();
         assert_eq!(found[0].value, "\u{e9}");
+    }
+
+    #[test]
+    fn an_entry_is_removed_with_its_continuation_lines_and_nothing_else() {
+        for (before, after) in [
+            ("# x=0\nb = 1\n\nx=1\\\n  #2\na:2", "# x=0\nb = 1\n\na:2\n"),
+            ("\u{feff}x=1\r\na=1\\\r\nx=2\r\n", "a=1\\\nx=2\n"),
+            ("a=1\\", "a=1\\\n\n"),
+            ("x=1\\\n", ""),
+        ] {
+            let kept = remove_entries(before.as_bytes(), |key| key == "x").unwrap();
+            assert_eq!(String::from_utf8(kept).unwrap(), after);
+        }
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! The files that name the members, written anew when these change.
 //!
 //! With `reconfigEnabled` the members leave zoo.cfg: it points to `zoo.cfg.dynamic.<version>`, one for each
-//! configuration that was in force; `zoo.cfg.dynamic.next` holds one that is only proposed. A server of
-//! Apache's finds in them what it would have written itself, to the byte. A file that cannot be written is
-//! an error in the log, and the server goes on: the others tell it of the members at its next start.
+//! configuration that was in force; `zoo.cfg.dynamic.next` holds one that is only proposed. Apache
+//! ZooKeeper can start from these files. If one cannot be written, the server logs an error and
+//! continues, and learns the members from the other servers at its next start.
 //!
 //! The log thread writes them, in its turn: what was proposed is in a file before it is acknowledged.
 //! Source: `docs/spec/storage-formats.md` 10.2, `docs/spec/operations.md` 1.9.
@@ -14,12 +14,13 @@ use std::path::{Path, PathBuf};
 
 use oxkeeper_files::Access;
 use oxkeeper_proto::ServerId;
-use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
 use oxkeeper_zab::Membership;
 
-use crate::config::properties::{self, Property, escape, escape_key};
+use self::static_file::Rewrite;
 
 mod java_map;
+mod static_file;
 
 /// Writes the files.
 #[derive(Debug)]
@@ -29,6 +30,8 @@ pub struct MemberFiles {
     me: ServerId,
     /// Version of the configuration that zoo.cfg points to; its file is left as it is.
     written: Option<i64>,
+    /// See [`MemberFiles::with_secure_client`].
+    secure_client: Option<HostPort>,
 }
 
 fn told(result: Written) {
@@ -49,11 +52,18 @@ impl MemberFiles {
     /// `config`: zoo.cfg. `version`: of the configuration in the file that it points to. None: the members still
     /// stand in zoo.cfg itself, of which a copy is kept first.
     pub fn new(config: &Path, me: ServerId, version: Option<i64>) -> MemberFiles {
-        let files = MemberFiles { config: config.to_owned(), me, written: version };
+        let files =
+            MemberFiles { config: config.to_owned(), me, written: version, secure_client: None };
         if version.is_none() {
             told(files.back_up());
         }
         files
+    }
+
+    /// Moves the TLS address of this server's `server.N` line (`;;PORT`) into zoo.cfg at the first
+    /// rewrite. The dynamic file omits it, because Apache ZooKeeper 3.8 and 3.9 cannot parse it.
+    pub fn with_secure_client(self, secure_client: Option<HostPort>) -> MemberFiles {
+        MemberFiles { secure_client, ..self }
     }
 
     /// The members are these from now on, or are about to be.
@@ -83,6 +93,7 @@ impl MemberFiles {
             replace(dynamic.clone(), dynamic_text(committed, false).as_bytes())?;
             self.point_to(&dynamic, committed)?;
             self.written = Some(committed.version);
+            self.secure_client = None;
         }
         let next = self.beside(".dynamic.next");
         match members.proposed() {
@@ -98,12 +109,15 @@ impl MemberFiles {
     fn point_to(&self, dynamic: &Path, members: &EnsembleConfig) -> Written {
         let failed = |error| (self.config.clone(), error);
         let old = fs::read(&self.config).map_err(failed)?;
-        let old = properties::parse_file(&old).map_err(|error| failed(io::Error::other(error)))?;
         let dynamic = absolute(dynamic).map_err(|error| (dynamic.to_owned(), error))?;
         let own = members.servers.get(&self.me);
-        let has_client = own.is_some_and(|spec| spec.client.is_some());
-        let text = static_text(&old, has_client, &dynamic.display().to_string());
-        replace(self.config.clone(), text.as_bytes())
+        let rewrite = Rewrite {
+            dynamic: &dynamic.display().to_string(),
+            has_client: own.is_some_and(|spec| spec.client.is_some()),
+            secure_client: self.secure_client.as_ref(),
+        };
+        let text = rewrite.apply(&old).map_err(|error| failed(io::Error::other(error)))?;
+        replace(self.config.clone(), &text)
     }
 }
 
@@ -114,25 +128,6 @@ fn dynamic_text(config: &EnsembleConfig, with_version: bool) -> String {
     let mut lines: Vec<&str> = text.lines().filter(kept).collect();
     lines.sort_unstable();
     lines.join("\n")
-}
-
-/// The settings of zoo.cfg that are not about members, in the order in which Java's map has them.
-///
-/// Apache ZooKeeper writes them without escapes, which changes a value with a backslash or a
-/// non-ASCII character at the next start. Here they are escaped.
-fn static_text(old: &[Property], has_client: bool, dynamic: &str) -> String {
-    let moved = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
-    let goes = |key: &str| {
-        moved.iter().any(|prefix| key.starts_with(prefix))
-            || has_client && key.starts_with("clientPort")
-    };
-    let mut text = String::new();
-    for (key, value) in java_map::entries(old.iter().map(|entry| (&*entry.key, &*entry.value))) {
-        if !goes(key) {
-            text += &format!("{}={}\n", escape_key(key), escape(value));
-        }
-    }
-    text + &format!("dynamicConfigFile={}\n", escape(dynamic))
 }
 
 /// Resolves the directory of `path` but not the file itself, whose name carries the version.
@@ -162,6 +157,7 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     use super::*;
+    use crate::config::{IMAGE_CONFIG_HEADER, properties};
 
     /// What a live server of 3.9.5 made of it (`compat/membership` compares whole runs).
     const OLD: &str = "tickTime=500\ninitLimit=10\nsyncLimit=5\ndataDir=/zk/s1/data\n\
@@ -181,8 +177,11 @@ mod tests {
 
     #[test]
     fn the_static_file_is_written_as_apache_writes_it() {
-        let old = properties::parse_file(OLD.as_bytes()).unwrap();
-        assert_eq!(static_text(&old, true, "/zk/s1/zoo.cfg.dynamic.100000023"), NEW);
+        let dynamic = "/zk/s1/zoo.cfg.dynamic.100000023";
+        let rewrite = Rewrite { dynamic, has_client: true, secure_client: None };
+        assert_eq!(rewrite.apply(OLD.as_bytes()).unwrap(), NEW.as_bytes());
+        let generated = format!("{IMAGE_CONFIG_HEADER}\n{OLD}");
+        assert_eq!(rewrite.apply(generated.as_bytes()).unwrap(), NEW.as_bytes());
     }
 
     #[test]

@@ -256,7 +256,10 @@ pub fn note_members(config: &ServerConfig) -> NoteMembers {
 fn member_files(config: &ServerConfig) -> Option<MemberFiles> {
     let (quorum, file) = (config.quorum.as_ref()?, config.file.as_ref()?);
     let version = (!quorum.members_in_file).then(|| quorum.members.committed().version);
-    quorum.members.is_dynamic().then(|| MemberFiles::new(file, quorum.me, version))
+    let own = quorum.members.committed().servers.get(&quorum.me);
+    let secure_client = own.and_then(|spec| spec.secure_client.clone());
+    let files = || MemberFiles::new(file, quorum.me, version).with_secure_client(secure_client);
+    quorum.members.is_dynamic().then(files)
 }
 
 #[cfg(test)]
