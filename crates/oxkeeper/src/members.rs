@@ -30,6 +30,9 @@ Columns:
   CLIENTS  The address for clients
   PEERS    The host, quorum port and election port
 
+A client port in the line is opened as a plaintext port. For a TLS-only server, leave it out and \
+connect with TLS. If its secureClientPort differs from the others', end the line with ;;PORT.
+
 Exit codes:
   0  Success
   1  The change failed, or no quorum could be confirmed
@@ -39,6 +42,7 @@ Examples:
   oxkeeper members --connect zk1:2181
   oxkeeper members add 'server.4=zk4:2888:3888;2181'
   oxkeeper members add 'server.5=zk5:2888:3888:observer;2181'
+  oxkeeper members add server.4=zk4:2888:3888 --ca ca.pem --cert admin.pem
   oxkeeper members remove 4 5
   oxkeeper members scale 5
   oxkeeper members transfer-leader 2";
@@ -66,7 +70,7 @@ enum Command {
     /// Add running servers, or change the role or the addresses of members
     #[command(visible_alias = "change")]
     Add {
-        /// A line as in zoo.cfg: server.ID=HOST:QUORUM_PORT:ELECTION_PORT[:observer];[HOST:]CLIENT_PORT
+        /// A line as in zoo.cfg: server.ID=HOST:QUORUM_PORT:ELECTION_PORT[:observer][;[HOST:]CLIENT_PORT]
         #[allow(rustdoc::broken_intra_doc_links, reason = "the comment is help text")]
         #[arg(required = true, value_name = "SERVER")]
         servers: Vec<String>,

@@ -1,5 +1,6 @@
 //! Adding, changing and removing members.
 
+use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, Role, ServerSpec};
 
 use super::view::View;
-use super::{Membership, refused};
+use super::{Membership, joining, refused};
 use crate::Error;
 use crate::ensemble::Server;
 use crate::health::{State, voters_in};
@@ -21,20 +22,38 @@ const CHANGE_REFUSED: &str = "the servers refused the membership change";
 
 /// Adds servers, or changes the role or the addresses of members.
 pub fn add(ensemble: &Membership, lines: &[String], force: bool) -> Result<View, Error> {
-    let joining = parse(lines)?;
+    let joining = joining::parse(lines)?;
     let before = ensemble.look()?;
+    joining::check_client_ports(&joining, &before.config, ensemble.inspector.access.is_tls())?;
+    join(ensemble, &before, &joining, force)
+}
+
+/// Makes the servers of `joining` members, and waits until they serve in their roles.
+fn join(
+    ensemble: &Membership,
+    before: &View,
+    joining: &EnsembleConfig,
+    force: bool,
+) -> Result<View, Error> {
     let mut after = before.config.clone();
     after.servers.extend(joining.servers.clone());
-    wait_for_joiners(ensemble, &before, &ensemble.view_of(after.clone()))?;
-    let after = ensemble.view_of(after);
-    check_quorum(&after, force)?;
-    let text: Vec<_> = lines.iter().map(|line| line.trim().to_owned()).collect();
-    reconfigure(ensemble, &before.config, Some(text.join(",")), None)?;
+    let request = joining::request(joining, &after)?;
+    wait_for_joiners(ensemble, before, &ensemble.view_of(after.clone()))?;
+    check_quorum(&ensemble.view_of(after), force)?;
+    reconfigure(ensemble, &request)?;
+    let look = || {
+        // The committed member list has no TLS addresses.
+        let mut config = ensemble.config()?;
+        for (id, spec) in &mut config.servers {
+            spec.secure_client = joining.servers.get(id).and_then(|it| it.secure_client.clone());
+        }
+        Ok::<_, Error>(ensemble.view_of(config))
+    };
     let ids: Vec<_> = joining.servers.keys().copied().collect();
-    wait_until(ensemble, &format!("{} to serve in the new role", server_list(&ids)), |view| {
-        ids.iter().all(|id| has_its_role(view, *id))
+    wait_until(ensemble, &format!("{} to serve in the new role", server_list(&ids)), || {
+        look().is_ok_and(|view| ids.iter().all(|id| has_its_role(&view, *id)))
     })?;
-    ensemble.look()
+    look()
 }
 
 /// Removes members.
@@ -51,8 +70,10 @@ pub fn remove(ensemble: &Membership, ids: &[ServerId], force: bool) -> Result<Vi
     let after = View { config, servers: remaining.cloned().collect() };
     check_quorum(&after, force)?;
     let leaving: Vec<_> = ids.iter().map(ToString::to_string).collect();
-    reconfigure(ensemble, &before.config, None, Some(leaving.join(",")))?;
-    wait_until(ensemble, "a leader", |view| {
+    let (leaving, version) = (Some(leaving.join(",").into()), before.config.version);
+    reconfigure(ensemble, &ReconfigRequest { joining: None, leaving, members: None, version })?;
+    wait_until(ensemble, "a leader", || {
+        let Ok(view) = ensemble.look() else { return false };
         let unknown = voters_in(&view.config, &view.servers, &[State::Unknown]);
         view.leader().is_some() || (!unknown.is_empty() && view.servers.iter().any(Server::serves))
     })?;
@@ -86,10 +107,12 @@ pub fn scale(ensemble: &Membership, count: u32, force: bool) -> Result<Scaled, E
         return remove(ensemble, &(wanted + 1..=last).collect::<Vec<_>>(), force).map(Scaled::Down);
     }
     let spec = &before.config.servers[&last];
-    let lines =
-        (last + 1..=wanted).map(|id| Some(format!("server.{id}={}", sibling(spec, id - last)?)));
-    match lines.collect::<Option<Vec<_>>>() {
-        Some(lines) if !lines.is_empty() => add(ensemble, &lines, force).map(Scaled::Up),
+    let siblings = (last + 1..=wanted).map(|id| Some((id, sibling(spec, id - last)?)));
+    match siblings.collect::<Option<BTreeMap<_, _>>>() {
+        Some(servers) if !servers.is_empty() => {
+            let joining = EnsembleConfig { servers, ..EnsembleConfig::default() };
+            join(ensemble, &before, &joining, force).map(Scaled::Up)
+        }
         Some(_) => Ok(Scaled::Unchanged(before)),
         None => Err(Error::failed(format!(
             "cannot derive the names of new servers: the host name of server {last} does not end \
@@ -114,30 +137,6 @@ fn sibling(spec: &ServerSpec, distance: i64) -> Option<ServerSpec> {
     Some(spec)
 }
 
-fn parse(lines: &[String]) -> Result<EnsembleConfig, Error> {
-    let mut config = EnsembleConfig::default();
-    for line in lines {
-        let wrong = |why: String| {
-            Error::invalid(format!("'{line}' is not a valid server line: {why}")).hint(
-                "Write it as in zoo.cfg, in quotes: 'server.4=host:2888:3888;2181', or for an \
-                 observer 'server.4=host:2888:3888:observer;2181'.",
-            )
-        };
-        let (key, value) =
-            line.split_once('=').ok_or_else(|| wrong("there is no '='".to_owned()))?;
-        if !key.trim().starts_with("server.") {
-            return Err(wrong("it does not begin with server.ID=".to_owned()));
-        }
-        config.set(key.trim(), value.trim(), true).map_err(|error| wrong(error.to_string()))?;
-    }
-    if let Some((id, _)) = config.servers.iter().find(|(_, spec)| spec.client.is_none()) {
-        return Err(Error::invalid(format!("server {id} has no client port")).hint(
-            "Add it after a semicolon, and quote the line: 'server.4=host:2888:3888;2181'.",
-        ));
-    }
-    Ok(config)
-}
-
 /// Waits until each new server follows the leader, which shows that it has the data.
 fn wait_for_joiners(ensemble: &Membership, before: &View, after: &View) -> Result<(), Error> {
     let members = after.config.servers.keys().zip(&after.servers);
@@ -151,7 +150,7 @@ fn wait_for_joiners(ensemble: &Membership, before: &View, after: &View) -> Resul
             if state.serves() {
                 break;
             }
-            if end < Instant::now() {
+            if end < Instant::now() || !state.is_known() {
                 return Err(joiner_not_ready(*id, &state));
             }
             sleep(PAUSE);
@@ -229,23 +228,12 @@ fn check_quorum(after: &View, force: bool) -> Result<(), Error> {
     .hint("Start the missing servers, or remove them first. --force skips this check."))
 }
 
-fn reconfigure(
-    ensemble: &Membership,
-    before: &EnsembleConfig,
-    joining: Option<String>,
-    leaving: Option<String>,
-) -> Result<(), Error> {
-    let request = ReconfigRequest {
-        joining: joining.map(Into::into),
-        leaving: leaving.map(Into::into),
-        members: None,
-        version: before.version,
-    };
+fn reconfigure(ensemble: &Membership, request: &ReconfigRequest<'_>) -> Result<(), Error> {
     (ensemble.progress)("Waiting for the leader to commit the change");
-    match ensemble.session.wait(ensemble.session.client().reconfig(&request)) {
+    match ensemble.session.wait(ensemble.session.client().reconfig(request)) {
         Ok(_) => Ok(()),
         // A server closes its connections if the change gives it another role.
-        Err(ClientError::ConnectionLoss(_)) if ensemble.config()?.version != before.version => {
+        Err(ClientError::ConnectionLoss(_)) if ensemble.config()?.version != request.version => {
             Ok(())
         }
         Err(error @ (ClientError::ConnectionLoss(_) | ClientError::Timeout)) => {
@@ -265,17 +253,13 @@ fn has_its_role(view: &View, id: ServerId) -> bool {
     }
 }
 
-/// Asks the members until `done` holds. `goal` completes the words "Waiting for".
-fn wait_until(
-    ensemble: &Membership,
-    goal: &str,
-    done: impl Fn(&View) -> bool,
-) -> Result<(), Error> {
+/// Polls `done`, which must tolerate failed queries while a server changes its role. `goal`
+/// completes the words "Waiting for".
+fn wait_until(ensemble: &Membership, goal: &str, done: impl Fn() -> bool) -> Result<(), Error> {
     (ensemble.progress)(&format!("Waiting for {goal}"));
     let end = Instant::now() + ensemble.timeout;
     loop {
-        // The query can fail for a moment while a server changes its role.
-        if ensemble.look().is_ok_and(|view| done(&view)) {
+        if done() {
             return Ok(());
         }
         if end < Instant::now() {

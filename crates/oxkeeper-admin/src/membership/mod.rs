@@ -4,6 +4,7 @@
 //! asynchronous runtime. Source: `docs/spec/quorum-protocol.md` 15.
 
 mod change;
+mod joining;
 mod session;
 mod transfer;
 mod view;
