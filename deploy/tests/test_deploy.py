@@ -442,7 +442,6 @@ def test_the_rendering_is_the_one_on_record(values, request):
         ("tls.mode=off", "/tls/mode"),
         ("tls.mode=only", "set tls.issuerRef"),
         ("tls.mode=only,tls.secret=a,tls.issuerRef.name=b", "one of them"),
-        ("tls.mode=only,tls.secret=a,scaling.enabled=true,scaling.passwordSecret=b", "Use tls.mode=both"),
         ("sasl.clients=required", "set sasl.jaasSecret"),
         ("sasl.jaasSecret=a", "set sasl.clients or sasl.quorum"),
         ("sasl.jaasSecret=a,sasl.quorum=yes", "/sasl/quorum"),
@@ -456,6 +455,20 @@ def test_the_rendering_is_the_one_on_record(values, request):
 def test_a_wrong_value_is_refused_by_its_name(wrong, named):
     done = helm("template", "zk", str(CHART), "--kube-version", "1.30.0", "--set", wrong)
     assert done.returncode != 0 and named in done.stderr, done.stderr
+
+
+def test_a_tls_only_release_can_scale_and_its_commands_have_the_certificate():
+    values = f"{SCALING},tls.mode=only,tls.secret=a,ports.client=2281"
+    done = helm("template", "zk", str(CHART), "--kube-version", "1.30.0", "--set", values)
+    assert done.returncode == 0, done.stderr
+    (members,) = [found for found in yaml.safe_load_all(done.stdout) if found and found["kind"] == "StatefulSet"]
+    (server,) = members["spec"]["template"]["spec"]["containers"]
+    assert {"--tls=only", "--reconfig=true"} <= set(server["command"])
+    variables = {entry["name"]: entry.get("value") for entry in server["env"]}
+    assert variables["OXKEEPER_CONNECT"] == "$(POD_NAME).zk-hs.default.svc.cluster.local:2281"
+    assert list(variables).index("POD_NAME") < list(variables).index("OXKEEPER_CONNECT")
+    for name, file in {"CA": "ca.crt", "CERT": "tls.crt", "KEY": "tls.key"}.items():
+        assert variables[f"OXKEEPER_{name}"] == f"/etc/zookeeper/tls/{file}"
 
 
 @pytest.mark.parametrize("release", ["zk.west", "z" * 53])

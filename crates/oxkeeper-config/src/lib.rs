@@ -213,6 +213,19 @@ impl ServerConfig {
         Ok((config, settings.take_warnings()))
     }
 
+    /// Whether `address`, the client address in this server's `server.N` line, is its
+    /// `secureClientPort`. The line then opens no plaintext port. This lets a port change to TLS
+    /// in a rolling restart, while the member list stays the same.
+    pub fn is_secure_client_address(&self, address: &HostPort) -> bool {
+        self.secure_client.as_ref().is_some_and(|secure| {
+            let has_wildcard =
+                [secure, address].iter().any(|at| oxkeeper_names::is_wildcard(&at.host));
+            secure.port != 0
+                && secure.port == address.port
+                && (has_wildcard || secure.canonical() == address.canonical())
+        })
+    }
+
     fn load_words(
         words: &[String],
         properties: &[(String, String)],

@@ -82,6 +82,7 @@ pub(super) fn read(
         let message = "Invalid electionAlg value. Only 3 is supported";
         return Err(setting.wrong(message, "Remove electionAlg"));
     }
+    let has_client_port = config.client.is_some();
     membership::peer_type(settings)?;
     let membership = membership::read(settings, entries, &config.data)?;
     let distributed = membership.is_distributed(settings)?;
@@ -91,6 +92,9 @@ pub(super) fn read(
     };
     config.client = membership.client_address(me, config.client.take())?;
     config.secure_client = membership.secure_client_address(me).or(config.secure_client.take());
+    if !has_client_port {
+        config.client = config.client.take().filter(|at| !config.is_secure_client_address(at));
+    }
     if !distributed {
         let text = "Either no config or no quorum defined in config, running in standalone mode";
         settings.warn(Warning { kind: crate::WarningKind::Standalone, ..Warning::warn(text) });

@@ -20,7 +20,7 @@ use std::process::{Command, ExitCode};
 
 use oxkeeper_cli::{errln, outln, output};
 
-use self::files::{Kept, Member};
+use self::files::{Kept, KeptMembers, Member};
 use self::identity::Host;
 use self::options::{Options, Request};
 use crate::fatal::fatal;
@@ -78,7 +78,7 @@ fn print_config(options: &Options) -> ExitCode {
     match files::membership(options, &Host::this()) {
         Ok(member) => {
             let kept = kept_members(options, member.as_ref());
-            let text = files::zoo_cfg(options, member.as_ref(), kept.as_deref());
+            let text = files::zoo_cfg(options, member.as_ref(), kept.as_ref());
             output::print(&text);
             ExitCode::SUCCESS
         }
@@ -90,7 +90,7 @@ fn print_config(options: &Options) -> ExitCode {
 fn prepare(options: &Options) -> Result<Command, (String, u8)> {
     let member = files::membership(options, &Host::this()).map_err(|text| (text, 1))?;
     let kept = kept_members(options, member.as_ref());
-    let zoo_cfg = files::zoo_cfg(options, member.as_ref(), kept.as_deref());
+    let zoo_cfg = files::zoo_cfg(options, member.as_ref(), kept.as_ref());
     output::print_to_stderr(&zoo_cfg);
     outln!("Creating ZooKeeper log4j configuration");
     let generated = [
@@ -121,7 +121,7 @@ fn prepare(options: &Options) -> Result<Command, (String, u8)> {
 }
 
 /// See [`files::kept_members`].
-fn kept_members(options: &Options, member: Option<&Member>) -> Option<String> {
+fn kept_members(options: &Options, member: Option<&Member>) -> Option<KeptMembers> {
     let member = member.filter(|_| options.reconfig)?;
     files::kept_members(&options.kept_conf_dir(), member.myid)
 }

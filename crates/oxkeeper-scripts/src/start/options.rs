@@ -496,11 +496,6 @@ impl Given {
             )?,
             names: self.names,
         };
-        if options.reconfig && options.tls == Tls::Only {
-            return Err("--tls=only cannot be used with --reconfig=true, because the dynamic \
-                        member list contains the plaintext client ports. Use --tls=both"
-                .to_owned());
-        }
         if options.min_session_timeout > options.max_session_timeout {
             return Err(format!(
                 "--min_session_timeout: {} is more than --max_session_timeout, which is {}",

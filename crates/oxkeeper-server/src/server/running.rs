@@ -234,13 +234,21 @@ impl Prepared {
             .map(|acceptor| listeners(acceptor, &config.secure_client, secure));
         let listeners = std::iter::once(plain.clone()).chain(secure).collect();
 
+        let move_client_port = {
+            let inspector = inspector.clone();
+            move |address: HostPort| {
+                if !inspector.config().is_secure_client_address(&address) {
+                    plain.move_to(address);
+                }
+            }
+        };
         let queue = disk.queue();
         let io = IoHandles {
             disk,
             election,
             peers,
             writers: Writers::start(runtime, resources.workers),
-            move_client_port: Box::new(move |address| plain.move_to(address)),
+            move_client_port: Box::new(move_client_port),
             me: config.quorum.as_ref().map(|quorum| quorum.me),
         };
         let replica = ReplicaTask::spawn(Driver::new(node, clock, io), mailbox, lifecycle.clone());

@@ -8,6 +8,14 @@ extraEnv take precedence over what the chart derives from other values. */}}
 {{- $_ := set $properties $key $value -}}
 {{- end -}}
 {{- $variables := merge (include "oxkeeper.saslVariables" . | fromYaml) ($backup.variables | default dict) -}}
+{{- $scalesOverTls := and .Values.scaling.enabled (eq .Values.tls.mode "only") -}}
+{{- if $scalesOverTls -}}
+{{- /* `oxkeeper members scale` connects with the pod's own certificate, which need not name localhost. */ -}}
+{{- range $name, $file := dict "OXKEEPER_CA" "ca.crt" "OXKEEPER_CERT" "tls.crt" "OXKEEPER_KEY" "tls.key" -}}
+{{- $_ := set $variables $name (printf "/etc/zookeeper/tls/%s" $file) -}}
+{{- end -}}
+{{- $_ := set $variables "OXKEEPER_CONNECT" (printf "%s:%d" (include "oxkeeper.podHost" .) (int .Values.ports.client)) -}}
+{{- end -}}
 {{- if and .Values.scaling.enabled (ne (int .Values.ports.client) 2181) (not $variables.OXKEEPER_CONNECT) -}}
 {{- $_ := set $variables "OXKEEPER_CONNECT" (printf "127.0.0.1:%d" (int .Values.ports.client)) -}}
 {{- end -}}
@@ -27,7 +35,7 @@ extraEnv take precedence over what the chart derives from other values. */}}
       name: {{ .Values.scaling.passwordSecret }}
       key: password
 {{- end }}
-{{- if $sasl.kerberos.keytabSecret }}
+{{- if or $sasl.kerberos.keytabSecret $scalesOverTls }}
 - name: POD_NAME
   valueFrom:
     fieldRef:

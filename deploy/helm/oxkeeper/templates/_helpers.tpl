@@ -28,9 +28,6 @@ could get one name. */}}
 {{- if and .issuerRef.name .secret -}}
 {{- fail "tls.issuerRef and tls.secret are both set: set only one of them" -}}
 {{- end -}}
-{{- if and (eq .mode "only") $.Values.scaling.enabled -}}
-{{- fail "tls.mode=only does not work with scaling.enabled, because the member list contains plaintext client ports. Use tls.mode=both" -}}
-{{- end -}}
 {{- end -}}
 {{- with .Values.server -}}
 {{- if gt (int64 .minSessionTimeout) (int64 .maxSessionTimeout) -}}

@@ -113,7 +113,9 @@ pub(super) fn conf(conf: &Conf<'_>) -> String {
     let mut out = String::new();
     let own = config.quorum.as_ref().zip(conf.member.as_ref());
     let own = own.and_then(|(quorum, members)| members.servers.get(&quorum.me));
-    let client = own.and_then(|spec| spec.client.as_ref()).or(config.client.as_ref());
+    let client = own.and_then(|spec| spec.client.as_ref());
+    let client =
+        client.filter(|at| !config.is_secure_client_address(at)).or(config.client.as_ref());
     line!(out, "clientPort={}", client.map_or(-1, |client| i32::from(client.port)));
     let secure = config.secure_client.as_ref();
     line!(out, "secureClientPort={}", secure.map_or(-1, |address| i32::from(address.port)));

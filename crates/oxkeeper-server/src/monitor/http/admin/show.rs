@@ -41,7 +41,9 @@ pub(super) fn configuration(view: &dyn ServerView, _: &Query) -> Fields {
     let config: &ServerConfig = conf.config;
     let own = config.quorum.as_ref().zip(conf.member.as_ref());
     let own = own.and_then(|(quorum, members)| members.servers.get(&quorum.me));
-    let client = own.and_then(|spec| spec.client.as_ref()).or(config.client.as_ref());
+    let client = own.and_then(|spec| spec.client.as_ref());
+    let client =
+        client.filter(|at| !config.is_secure_client_address(at)).or(config.client.as_ref());
     fields(json!({
         "client_port": client.map_or(-1, |client| i32::from(client.port)),
         "data_dir": absolute(config.data.snapshot_dir()).display().to_string(),
