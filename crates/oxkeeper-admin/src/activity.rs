@@ -9,10 +9,11 @@ use std::time::Instant;
 
 use serde::Serialize;
 use serde_json::Value;
+use tokio::time::timeout;
 
 use crate::admin_server::Answer;
 use crate::answers::{Connection, Metrics, SessionId, session_id};
-use crate::ensemble::{CONNECTIONS, Inspector, METRICS, Server};
+use crate::ensemble::{CONNECTIONS, Inspector, METRICS, QueryError, Server};
 use crate::join_all;
 
 /// Request counts or rates. A field is `None` if the server does not count it separately.
@@ -52,6 +53,10 @@ pub struct Activity {
     pub paths: BTreeMap<String, Counts<u64>>,
     /// Requests by session.
     pub clients: BTreeMap<SessionId, Client>,
+    /// Why `operations` and `paths` are missing.
+    pub operations_error: Option<QueryError>,
+    /// Why `clients` is missing.
+    pub clients_error: Option<QueryError>,
 }
 
 impl Counts<u64> {
@@ -131,44 +136,55 @@ fn grown(now: u64, before: u64) -> u64 {
 }
 
 impl Activity {
-    /// Asks all servers; none for those that tell nothing.
+    /// Asks all servers. The results are in their order.
     ///
     /// Every member counts all writes by path, as it applies them, so one of them tells: the leader, if it can.
-    pub async fn ask_all(inspector: &Arc<Inspector>, servers: &[Server]) -> Vec<Option<Activity>> {
+    pub async fn ask_all(
+        inspector: &Arc<Inspector>,
+        servers: &[Server],
+    ) -> Vec<Result<Activity, QueryError>> {
         let ask = |server: &Server| {
             let (inspector, server) = (inspector.clone(), server.clone());
             async move { Activity::ask(&inspector, &server).await }
         };
         let mut all = join_all(servers.iter().map(ask)).await;
         let leads = servers.iter().position(|server| server.mode() == Some("leader"));
-        let teller = leads.filter(|leader| all[*leader].is_some());
-        let teller = teller.or_else(|| all.iter().position(Option::is_some));
+        let teller = leads.filter(|leader| all[*leader].is_ok());
+        let teller = teller.or_else(|| all.iter().position(Result::is_ok));
         for (index, activity) in all.iter_mut().enumerate() {
-            if let Some(activity) = activity.as_mut().filter(|_| Some(index) != teller) {
+            if let Some(activity) = activity.as_mut().ok().filter(|_| Some(index) != teller) {
                 activity.paths.values_mut().for_each(Counts::forget_writes);
             }
         }
         for (server, activity) in servers.iter().zip(&mut all) {
-            if server.leads_without_clients() {
-                activity.get_or_insert_default();
+            if server.leads_without_clients() && activity.is_err() {
+                *activity = Ok(Activity::default());
             }
         }
         all
     }
 
-    async fn ask(inspector: &Inspector, server: &Server) -> Option<Activity> {
+    async fn ask(inspector: &Inspector, server: &Server) -> Result<Activity, QueryError> {
         if let Some(admin) = &server.admin
             && let Ok(answer) = inspector.ask_admin(admin, "activity").await
         {
-            return Some(Activity::of_json(&answer));
+            return Ok(Activity::of_json(&answer));
+        }
+        if let Ok(Ok(Some(answer))) =
+            timeout(inspector.limit, inspector.query(server, "activity")).await
+        {
+            return Ok(Activity::of_json(&answer));
         }
         let (metrics, connections) =
             tokio::join!(inspector.ask(server, &METRICS), inspector.ask(server, &CONNECTIONS));
-        if metrics.is_err() && connections.is_err() {
-            return None;
+        if let (Err(_), Err(error)) = (&metrics, &connections) {
+            return Err(error.clone());
         }
-        let (metrics, connections) = (metrics.unwrap_or_default(), connections.unwrap_or_default());
-        Some(Activity::of_metrics(&metrics, connections))
+        Ok(Activity {
+            operations_error: metrics.as_ref().err().cloned(),
+            clients_error: connections.as_ref().err().cloned(),
+            ..Activity::of_metrics(&metrics.unwrap_or_default(), connections.unwrap_or_default())
+        })
     }
 
     fn of_json(answer: &Answer) -> Activity {
@@ -192,6 +208,7 @@ impl Activity {
                 .filter_map(|value| Some((text(value, "path")?, Counts::of_json(value))))
                 .collect(),
             clients: list("clients").filter_map(client).collect(),
+            ..Activity::default()
         }
     }
 
@@ -225,6 +242,7 @@ impl Activity {
                 .collect(),
             paths,
             clients: connections.into_iter().filter_map(client).collect(),
+            ..Activity::default()
         }
     }
 }
@@ -233,7 +251,8 @@ impl Activity {
 #[derive(Debug)]
 pub struct Sample {
     at: Instant,
-    servers: Vec<Option<Activity>>,
+    /// The name and the counters of each server.
+    servers: Vec<(String, Result<Activity, QueryError>)>,
 }
 
 /// What clients ask for a second.
@@ -249,6 +268,10 @@ pub struct Rates {
     pub paths: BTreeMap<String, Counts<f64>>,
     /// Rates by session.
     pub clients: Vec<ClientRate>,
+    /// Whether the clients of every server are listed.
+    pub has_all_clients: bool,
+    /// One sentence for each kind of figure that is missing, with the servers and the reason.
+    pub problems: Vec<String>,
 }
 
 /// One client's session.
@@ -269,7 +292,8 @@ pub struct ClientRate {
 impl Sample {
     /// Reads the counters of all `servers`.
     pub async fn take(inspector: &Arc<Inspector>, servers: &[Server]) -> Sample {
-        let servers = Activity::ask_all(inspector, servers).await;
+        let activities = Activity::ask_all(inspector, servers).await;
+        let servers = servers.iter().map(Server::name).zip(activities).collect();
         Sample { at: Instant::now(), servers }
     }
 
@@ -277,18 +301,42 @@ impl Sample {
     pub fn since(&self, earlier: &Sample) -> Rates {
         let seconds = (self.at - earlier.at).as_secs_f64().max(0.001);
         let mut rates = Rates { seconds, told: (0, self.servers.len()), ..Rates::default() };
-        for (now, before) in self.servers.iter().zip(&earlier.servers) {
-            if let (Some(now), Some(before)) = (now, before) {
-                rates.told.0 += 1;
-                rates.add(now, before);
+        let mut missing: BTreeMap<(&str, String), Vec<&str>> = BTreeMap::new();
+        let mut with_clients = 0;
+        for ((name, now), (_, before)) in self.servers.iter().zip(&earlier.servers) {
+            let mut note = |what, why: &QueryError| {
+                missing.entry((what, why.to_string())).or_default().push(name);
+            };
+            let (now, before) = match (now, before) {
+                (Ok(now), Ok(before)) => (now, before),
+                (Err(why), _) | (_, Err(why)) => {
+                    note("rates", why);
+                    continue;
+                }
+            };
+            rates.told.0 += 1;
+            match now.operations_error.as_ref().or(before.operations_error.as_ref()) {
+                Some(why) => note("operations", why),
+                None => rates.add_operations(now, before),
             }
+            match now.clients_error.as_ref().or(before.clients_error.as_ref()) {
+                Some(why) => note("clients", why),
+                None => {
+                    rates.add_clients(now, before);
+                    with_clients += 1;
+                }
+            }
+        }
+        rates.has_all_clients = with_clients == self.servers.len();
+        for ((what, why), names) in missing {
+            rates.problems.push(format!("Cannot show the {what} of {}: {why}.", names.join(", ")));
         }
         rates
     }
 }
 
 impl Rates {
-    fn add(&mut self, now: &Activity, before: &Activity) {
+    fn add_operations(&mut self, now: &Activity, before: &Activity) {
         for (name, count) in &now.operations {
             let before = before.operations.get(name).copied().unwrap_or(0);
             *self.operations.entry(name.clone()).or_default() +=
@@ -298,6 +346,9 @@ impl Rates {
             let rate = counts.rate(before.paths.get(path), self.seconds);
             self.paths.entry(path.clone()).or_default().add(&rate);
         }
+    }
+
+    fn add_clients(&mut self, now: &Activity, before: &Activity) {
         for (id, client) in &now.clients {
             let before = before.clients.get(id).map(|client| &client.counts);
             self.clients.push(ClientRate {
@@ -316,7 +367,10 @@ mod tests {
     use super::*;
 
     fn sample(at: Instant, activity: Activity) -> Sample {
-        Sample { at, servers: vec![Some(activity), None] }
+        Sample {
+            at,
+            servers: vec![("a".into(), Ok(activity)), ("b".into(), Err(QueryError::NotServing))],
+        }
     }
 
     fn activity(reads: u64, written: u64) -> Activity {

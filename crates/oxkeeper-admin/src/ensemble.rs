@@ -4,10 +4,12 @@
 //! The AdminServer is asked first, then the client port with four-letter commands. Of these, `srvr`
 //! and Oxkeeper's `oxst` need no whitelist. All servers are asked in parallel, and no query takes
 //! longer than [`Inspector::limit`]. The module `discovery` finds the client addresses.
+//! If the whitelist lacks a command, the module `super_user` asks with the credentials instead.
 
 mod discovery;
 mod leader;
 mod outsiders;
+mod super_user;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -105,9 +107,22 @@ pub enum QueryError {
     /// It is not in the whitelist, and no AdminServer answers.
     #[error(
         "it does not allow the four-letter command {0}. Add {0} to its 4lw.commands.whitelist, \
-         or name its AdminServer with --admin"
+         name its AdminServer with --admin, or, for Oxkeeper, pass the super user's --auth"
     )]
     NotWhitelisted(&'static str),
+    /// It is not in the whitelist, and the query as the super user has failed too.
+    #[error(
+        "{word} is not in its 4lw.commands.whitelist, and asking as the super user failed: {reason}"
+    )]
+    SuperUser {
+        /// The four-letter command.
+        word: &'static str,
+        /// Why the query failed.
+        reason: String,
+    },
+    /// The server closed the connection in place of an answer.
+    #[error("it closed the connection without an answer. This host may be at maxClientCnxns")]
+    Closed,
     /// The server runs, but does not serve.
     #[error("it is running, but not serving clients")]
     NotServing,
@@ -361,7 +376,7 @@ impl Inspector {
         matches!(timeout(self.limit, connect).await, Ok(Some(_)))
     }
 
-    /// Asks one server through its AdminServer, or else with the four-letter command.
+    /// Asks one server through its AdminServer, with the four-letter command, or as the super user.
     pub async fn ask<T>(&self, server: &Server, question: &Question<T>) -> Result<T, QueryError> {
         let asked = async {
             if let Some(admin) = &server.admin
@@ -381,8 +396,12 @@ impl Inspector {
             let answer = four_letter::ask_any(&self.access, address, question.word).await;
             let answer = answer.map_err(Unreachable::from)?;
             match Refusal::of(&answer) {
-                Some(Refusal::NotWhitelisted) => Err(QueryError::NotWhitelisted(question.word)),
+                Some(Refusal::NotWhitelisted) => self.ask_as_super_user(server, question).await,
                 Some(Refusal::NotServing) => Err(QueryError::NotServing),
+                // Every other command ends even an empty list with a newline.
+                None if answer.is_empty() && question.word != DIGESTS.word => {
+                    Err(QueryError::Closed)
+                }
                 None => Ok((question.of_text)(&answer)),
             }
         };

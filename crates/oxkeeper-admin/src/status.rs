@@ -147,8 +147,9 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
     }
     if ensemble.servers.iter().any(|server| server.serves() && server.metrics.is_empty()) {
         hints.push(
-            "To see WATCHES and FSYNC, add mntr to 4lw.commands.whitelist, or enable the \
-             AdminServer (use --admin if its port is not 8080)."
+            "To see WATCHES and FSYNC, add mntr to 4lw.commands.whitelist, enable the \
+             AdminServer (use --admin if its port is not 8080), or, for Oxkeeper, pass the super \
+             user's --auth."
                 .to_owned(),
         );
     }

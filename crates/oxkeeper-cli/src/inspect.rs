@@ -37,6 +37,11 @@ impl AskArgs {
         AskArgs { servers: self.servers.meaning(servers), ..self.clone() }
     }
 
+    /// Uses the credentials from `auth` if neither `--auth` nor `--auth-file` is set.
+    pub fn or_auth(&self, auth: impl FnOnce() -> Option<String>) -> AskArgs {
+        AskArgs { servers: self.servers.clone().or_auth(auth), ..self.clone() }
+    }
+
     /// Resolves the flags, and reads the files that they name.
     pub fn inspector(&self) -> Result<Arc<Inspector>, Failure> {
         Ok(Arc::new(Inspector {

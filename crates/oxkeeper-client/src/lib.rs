@@ -117,6 +117,7 @@
 mod access;
 mod client;
 mod connect_string;
+pub mod diagnostics;
 mod error;
 mod event;
 mod login;

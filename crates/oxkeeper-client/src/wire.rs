@@ -124,16 +124,26 @@ impl Wire {
     ) -> Result<(Wire, Opened), OpenError> {
         let mut wire = Wire::connect(access, target).await?;
         let opened = wire.greet(hello).await?;
+        wire.authenticate(access, target).await?;
+        Ok((wire, opened))
+    }
+
+    /// Runs the SASL login of `access`, and sends its credentials.
+    pub(crate) async fn authenticate(
+        &mut self,
+        access: &Access,
+        target: &Target,
+    ) -> Result<(), OpenError> {
         if let Some(login) = &access.login {
-            login.make(&mut wire, target).await?;
+            login.make(self, target).await?;
         }
         for auth in &access.auths {
-            let (header, _) = wire.ask(XID_AUTH, OpCode::Auth, &auth.request()).await?;
+            let (header, _) = self.ask(XID_AUTH, OpCode::Auth, &auth.request()).await?;
             if header.err != 0 {
                 return Err(OpenError::Refused(auth.rejection()));
             }
         }
-        Ok((wire, opened))
+        Ok(())
     }
 
     async fn greet(&mut self, hello: Hello) -> Result<Opened, OpenError> {

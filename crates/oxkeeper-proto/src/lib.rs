@@ -11,6 +11,7 @@
 //! | [`client`] | client port | `docs/spec/client-protocol.md` |
 //! | [`opcode`] | the operations and their properties | `docs/spec/client-protocol.md` 4 |
 //! | [`keeper`] | ClickHouse Keeper's extensions | `docs/spec/keeper-extensions.md` |
+//! | [`diagnostics`] | the super user's queries | `docs/spec/operations.md` 2.4 |
 //! | [`txn`] | log payloads and proposals | `docs/spec/storage-formats.md` 3 |
 //! | [`snapshot`] | snapshot body, on disk and in a SNAP sync | `docs/spec/storage-formats.md` 6 |
 //! | [`quorum`] | election and quorum ports | `docs/spec/quorum-protocol.md` 5, 6, 8 |
@@ -19,6 +20,7 @@
 //! | [`recording`] | requests kept in a file, to be sent again | `docs/spec/operations.md` 3.6 |
 
 pub mod client;
+pub mod diagnostics;
 pub mod ensemble;
 pub mod failover;
 pub mod identity;

@@ -30,6 +30,11 @@ pub fn super_password() -> Option<String> {
     variable("ZK_SUPER_PASSWORD")
 }
 
+/// The credentials of the pod's super user, in the form of `--auth`.
+pub fn super_auth() -> Option<String> {
+    super_password().map(|password| format!("digest:super:{password}"))
+}
+
 /// Values of variables as the scripts of the reference see them: from the process, and from the files beside zoo.cfg.
 pub fn script_variables<const N: usize>(names: [&str; N]) -> [String; N] {
     let env = script::Script::begin(&mut Vec::new()).map(|script| script.env).unwrap_or_default();

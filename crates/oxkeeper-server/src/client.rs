@@ -12,6 +12,7 @@
 //! | [`audit`] | writes the audit log |
 //! | [`registry`] | counts the open connections and enforces their limits |
 //! | [`connection`] | runs the task of one connection |
+//! | [`diagnostics`] | authenticates the super user for a diagnostic query |
 //! | [`socket`] | writes a connection's output, from its task or from the replica task |
 //! | [`large_buffers`] | frees large output in steps |
 //! | [`liveness`] | keeps the session of a connection alive while it is held back |
@@ -20,6 +21,7 @@
 pub mod audit;
 pub mod close_reason;
 pub mod connection;
+pub mod diagnostics;
 pub mod large_buffers;
 pub mod listeners;
 pub mod liveness;

@@ -145,9 +145,7 @@ pub fn run(args: MembersArgs) -> Result<(), Failure> {
 }
 
 fn execute(args: MembersArgs) -> Result<Outcome, Failure> {
-    let in_pod =
-        || environment::super_password().map(|password| format!("digest:super:{password}"));
-    let servers = args.servers.or_auth(in_pod);
+    let servers = args.servers.or_auth(environment::super_auth);
     let (connect, access) = (servers.connect()?, servers.access()?);
     let activity = Activity::start("Connecting to the ensemble");
     let ensemble = Membership::connect(connect, access, args.timeout)?;

@@ -14,12 +14,14 @@ use oxkeeper_admin::ensemble::{
 };
 use oxkeeper_cli::{AskArgs, Failure, OutputArgs, Table, block_on, out, output, terminal};
 use oxkeeper_host::units::{duration, plain_count, short_size};
+use oxkeeper_scripts::environment;
 use serde::Serialize;
 
 use crate::status::require_serving;
 
 const SESSIONS_HELP: &str = "\
-Each server needs an AdminServer, or cons, dump and wchc in its 4lw.commands.whitelist.
+Oxkeeper always answers the super user (--auth, --jaas or --cert). Otherwise each server needs an \
+AdminServer, or cons, dump and wchc in its 4lw.commands.whitelist.
 
 A session without an address has lost its connection, unless a note says that a server is missing. \
 It expires after its timeout, and its ephemeral znodes are then deleted.
@@ -43,8 +45,9 @@ Examples:
   oxkeeper sessions --by-host                 One line for each host";
 
 const WATCHES_HELP: &str = "\
-Lists data and existence watches. Servers do not report child watches. Each server needs an \
-AdminServer, or cons and wchc in its 4lw.commands.whitelist.
+Lists data and existence watches. Servers do not report child watches. Oxkeeper always answers \
+the super user (--auth, --jaas or --cert). Otherwise each server needs an AdminServer, or cons and \
+wchc in its 4lw.commands.whitelist.
 
 Exit codes:
   0  The list is complete
@@ -55,6 +58,9 @@ Exit codes:
 Examples:
   oxkeeper watches                     All watched paths, by number of watches
   oxkeeper watches --path /app --long  The watches under /app, with their sessions";
+
+/// Replaces an empty table if answers are missing, because the table would claim too much.
+const NOTHING_KNOWN: &str = "Nothing was found, but some answers are missing.\n";
 
 /// List client sessions, with their ephemeral znodes and watches
 #[derive(Args, Debug)]
@@ -156,7 +162,7 @@ impl Clients {
     /// Fails if no server gives the list, because an empty table would claim that there are no
     /// sessions. JSON output is still an array then.
     fn collect(ask: &AskArgs, format: OutputArgs, watches_only: bool) -> Result<Clients, Failure> {
-        let inspector = ask.inspector()?;
+        let inspector = ask.or_auth(environment::super_auth).inspector()?;
         let activity = oxkeeper_cli::Activity::start("Querying the servers");
         let clients = block_on(async {
             let ensemble = inspector.look(&inspector.find().await).await;
@@ -313,6 +319,7 @@ pub fn sessions(args: &SessionsArgs) -> Result<ExitCode, Failure> {
     });
     let result = match (args.output.is_json(), args.by_host) {
         (true, _) => output::json(&sessions),
+        _ if sessions.is_empty() && !clients.gaps.is_empty() => NOTHING_KNOWN.to_owned(),
         (false, true) => hosts(&clients, &sessions) + &totals(&clients, &sessions),
         (false, false) => session_table(&clients, &sessions, filter) + &totals(&clients, &sessions),
     };
@@ -414,6 +421,9 @@ pub fn watches(args: &WatchesArgs) -> Result<ExitCode, Failure> {
     let watched = watched(&clients, &args.filter);
     if args.output.is_json() {
         return Ok(clients.print(&output::json(&watched), args.output));
+    }
+    if watched.is_empty() && !clients.gaps.is_empty() {
+        return Ok(clients.print(NOTHING_KNOWN, args.output));
     }
     let below = |watched: &Watched| match args.filter.long {
         true => watched

@@ -10,6 +10,7 @@ use oxkeeper_admin::activity::{ClientRate, Counts, Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_cli::{Activity, AskArgs, Failure, Table, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
+use oxkeeper_scripts::environment;
 
 use crate::status::{NOT_SERVING, require_serving};
 
@@ -19,8 +20,9 @@ const AFTER_HELP: &str = "\
 All figures are per second, except WAITING (outstanding requests) and WATCHES. READ and WRITTEN \
 are bytes. The path * stands for all paths that are not listed.
 
-Oxkeeper reports all figures through its AdminServer (admin.enableServer=true). Without one, and \
-for Apache ZooKeeper, the four-letter commands mntr and cons provide some of them.
+Oxkeeper reports all figures to the super user (--auth, --jaas or --cert), and through its \
+AdminServer. Otherwise, and for Apache ZooKeeper, the four-letter commands mntr and cons provide \
+some of them.
 
 Keys:
   n, r, w, b  Sort by requests, reads, writes or bytes
@@ -29,7 +31,7 @@ Keys:
   q           Quit
 
 Exit codes with --once:
-  0  All servers reported their rates
+  0  All servers reported their rates and their clients
   1  Some servers did not
   2  The arguments are wrong
   3  No server did
@@ -80,8 +82,8 @@ enum Sort {
 }
 
 /// The advice for servers that are serving, but report no rates.
-const HOW_TO_ENABLE: &str = "Add mntr and cons to 4lw.commands.whitelist, or enable the \
-                             AdminServer (use --admin if its port is not 8080).";
+const HOW_TO_ENABLE: &str =
+    "Without the super user or an AdminServer, top needs both mntr and cons.";
 
 impl Sort {
     /// Returns the headings of the columns that decide the order.
@@ -113,7 +115,7 @@ impl Sort {
 
 /// Runs `oxkeeper top`.
 pub fn run(args: &TopArgs) -> Result<ExitCode, Failure> {
-    let inspector = args.ask.inspector()?;
+    let inspector = args.ask.or_auth(environment::super_auth).inspector()?;
     let format = if args.json { Output::Json } else { args.output };
     match args.once || format != Output::Text {
         true => once(args, format, &inspector),
@@ -137,7 +139,8 @@ fn once(args: &TopArgs, format: Output, inspector: &Arc<Inspector>) -> Result<Ex
     drop(activity);
     if rates.told.0 == 0 {
         let failure = Failure::new("the servers are serving, but none reports its request rates");
-        return Err(Failure { code: NOT_SERVING, ..failure.hint(HOW_TO_ENABLE) });
+        let hint = format!("{}\n{HOW_TO_ENABLE}", rates.problems.join("\n"));
+        return Err(Failure { code: NOT_SERVING, ..failure.hint(hint) });
     }
     let view = View::of(&rates, args.sort, false);
     output::print(&match format {
@@ -148,7 +151,7 @@ fn once(args: &TopArgs, format: Output, inspector: &Arc<Inspector>) -> Result<Ex
     if format != Output::Text {
         output::print_to_stderr(&view.missing_note());
     }
-    Ok(if rates.told.0 == rates.told.1 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if rates.has_all_clients { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Rates as lines, sorted.
@@ -158,6 +161,9 @@ struct View {
     paths: Vec<(String, Counts<f64>)>,
     clients: Vec<ClientRate>,
     sort: Sort,
+    /// False if the client table would be empty only because servers do not list their clients.
+    shows_clients: bool,
+    problems: Vec<String>,
 }
 
 impl View {
@@ -170,7 +176,9 @@ impl View {
         paths.sort_by(|one, two| sort.of(&two.1).total_cmp(&sort.of(&one.1)));
         let mut clients = if by_host { hosts(&rates.clients) } else { rates.clients.clone() };
         clients.sort_by(|one, two| sort.of(&two.counts).total_cmp(&sort.of(&one.counts)));
-        View { told: rates.told, operations, paths, clients, sort }
+        let shows_clients = rates.has_all_clients || !clients.is_empty();
+        let problems = rates.problems.clone();
+        View { told: rates.told, operations, paths, clients, sort, shows_clients, problems }
     }
 
     /// One line for all of it.
@@ -180,6 +188,7 @@ impl View {
         let operations = operations.collect::<Vec<_>>().join("  ");
         match operations.is_empty() {
             true if self.told.0 == 0 => "No server reports its request rates.".to_owned(),
+            true if !self.problems.is_empty() => "No operations were reported.".to_owned(),
             true => "No operations were counted.".to_owned(),
             false => format!("Requests per second: {operations}"),
         }
@@ -204,19 +213,22 @@ impl View {
         if !self.paths.is_empty() {
             text += &format!("\n{}", self.path_table(usize::MAX).text());
         }
-        text += &format!("\n{}", self.client_table(usize::MAX).text());
+        if self.shows_clients {
+            text += &format!("\n{}", self.client_table(usize::MAX).text());
+        }
         text + &self.missing_note()
     }
 
-    /// Returns a line that says how many servers are not included, or nothing if all are.
+    /// Returns lines that say which figures are missing and why, or nothing if none is.
     fn missing_note(&self) -> String {
-        match self.told {
+        let servers = match self.told {
             (told, all) if told < all => format!(
                 "! The rates of {} of {all} servers are missing. Run `oxkeeper status` to see why.\n",
                 all - told
             ),
             _ => String::new(),
-        }
+        };
+        self.problems.iter().fold(servers, |text, problem| format!("{text}! {problem}\n"))
     }
 
     /// All lines in one table; a field that is not known is empty.
@@ -337,6 +349,8 @@ mod tests {
         Rates {
             seconds: 1.0,
             told: (2, 3),
+            has_all_clients: false,
+            problems: Vec::new(),
             operations: [("get_data".to_owned(), 110.0), ("sync".to_owned(), 0.0)].into(),
             paths: [("/a".to_owned(), counts(100.0, 1.0)), ("/b,c".to_owned(), counts(10.0, 2.5))]
                 .into(),

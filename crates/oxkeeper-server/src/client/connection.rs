@@ -14,6 +14,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::close_reason::CloseReason;
+use super::diagnostics;
 use super::large_buffers;
 use super::liveness::{self, CheckTimer};
 use super::port::ClientPort;
@@ -388,6 +389,9 @@ impl<'a> Task<'a> {
             }
             let word = [self.input[0], self.input[1], self.input[2], self.input[3]];
             match self.port.commands.extra(word) {
+                None if word == oxkeeper_proto::diagnostics::COMMAND => {
+                    return Box::pin(self.serve_diagnostics()).await.map(|()| true);
+                }
                 None if word[0] == transport::TLS_HANDSHAKE => return Err(CloseReason::SpeaksTls),
                 None => return Ok(false),
                 Some(extra) if self.input.len() < 4 + extra => needed = 4 + extra,
@@ -404,6 +408,23 @@ impl<'a> Task<'a> {
                 }
             }
         }
+    }
+
+    /// Serves the rest of a connection that has begun with `oxsu`.
+    async fn serve_diagnostics(&mut self) -> Result<(), CloseReason> {
+        let half = self.socket.writer.lock().half.take();
+        let mut half = half.expect("only this task takes the write half");
+        let input = AsyncReadExt::chain(&self.input[4..], &mut self.read_half);
+        let answer = tokio::select! {
+            answer = diagnostics::serve(self.port, self.client, input, &mut half) => answer,
+            // A connection without a session is woken only to be closed.
+            () = self.socket.notify.notified() => Err(CloseReason::NoSession),
+        };
+        self.socket.writer.lock().half = Some(half);
+        let answer = answer?;
+        self.answer_and_close(&answer).await;
+        large_buffers::free(answer);
+        Ok(())
     }
 
     /// Writes the answer to a word. Then the connection no longer counts; it stays only until the

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::Id;
 use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::{Client, Input, Service, Shared};
@@ -58,6 +59,8 @@ pub trait FourLetterCommands: Send + Sync + 'static {
     fn extra(&self, word: [u8; 4]) -> Option<usize>;
     /// The text to send before closing.
     fn answer(&self, word: [u8; 4], extra: &[u8], peer: SocketAddr, port: &ClientPort) -> Vec<u8>;
+    /// Answers a diagnostic query with JSON. The caller must have authenticated the super user.
+    fn query(&self, name: &str, port: &ClientPort) -> Result<Vec<u8>, ErrorCode>;
 }
 
 /// How clients came in since the start.

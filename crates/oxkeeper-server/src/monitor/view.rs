@@ -11,7 +11,7 @@ use oxkeeper_backup_store::Monitor;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::keeper::{self, Features};
 use oxkeeper_proto::quorum::ServerState;
-use oxkeeper_proto::{OpCode, ServerId, SessionId, Zxid};
+use oxkeeper_proto::{ErrorCode, OpCode, ServerId, SessionId, Zxid};
 use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::Lengths;
 use oxkeeper_replica::replica::{LearnerCounts, Restored};
@@ -291,6 +291,13 @@ impl FourLetterCommands for Inspector {
         let pieces = text.len().div_ceil(PIECE) as u64;
         port.shared.stats.sent.fetch_add(pieces, Ordering::Relaxed);
         text.into_bytes()
+    }
+
+    fn query(&self, name: &str, port: &ClientPort) -> Result<Vec<u8>, ErrorCode> {
+        tokio::task::block_in_place(|| {
+            let _turn = matches!(name, "dump" | "watches").then(|| self.listing.lock());
+            self.show(port, REPLICA_TIMEOUT, |view| super::http::diagnostic_query(name, view))
+        })
     }
 }
 

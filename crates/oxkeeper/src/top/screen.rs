@@ -14,6 +14,7 @@ use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Modifier;
 use ratatui::text::{Line, Span, Text};
+use ratatui::widgets::{Paragraph, Wrap};
 use ratatui::{DefaultTerminal, Frame};
 use signal_hook::consts::{SIGHUP, SIGTERM};
 use tokio::runtime::Runtime;
@@ -146,20 +147,27 @@ impl Screen {
             0 => 0,
             count => (count + 2).min(frame.area().height / 2),
         };
+        let note = view.missing_note();
+        // Wrapping at words can take one line more than the length suggests.
+        let width = usize::from(frame.area().width.max(1));
+        let note_height: usize = note.lines().map(|line| line.len().div_ceil(width) + 1).sum();
         let parts = [
             Constraint::Length(2),
+            Constraint::Length((note_height as u16).min(frame.area().height / 3)),
             Constraint::Length(of_paths),
             Constraint::Min(2),
             Constraint::Length(1),
         ];
-        let [top, paths, clients, bottom] = Layout::vertical(parts).areas(frame.area());
+        let [top, notes, paths, clients, bottom] = Layout::vertical(parts).areas(frame.area());
         let (told, all) = view.told;
         let still = if self.stands_still { ", paused" } else { "" };
-        let head = format!("{}   ({told} of {all} servers report{still})", view.summary());
-        let advice = if told < all { "Run `oxkeeper status` to see what is missing." } else { "" };
-        frame.render_widget(Text::from(vec![Line::from(head), Line::from(advice)]), top);
+        let head = format!("{told} of {all} servers report{still}. {}", view.summary());
+        frame.render_widget(Paragraph::new(head).wrap(Wrap { trim: true }), top);
+        frame.render_widget(Paragraph::new(note).wrap(Wrap { trim: true }), notes);
         self.table(frame, paths, view.path_table(paths.height.saturating_sub(2).into()));
-        self.table(frame, clients, view.client_table(clients.height.saturating_sub(2).into()));
+        if view.shows_clients {
+            self.table(frame, clients, view.client_table(clients.height.saturating_sub(2).into()));
+        }
         frame.render_widget(Line::from(keys).style(Modifier::DIM), bottom);
     }
 

@@ -19,6 +19,7 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::header::{CONTENT_TYPE, STRICT_TRANSPORT_SECURITY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use oxkeeper_proto::{ErrorCode, diagnostics};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 
@@ -78,6 +79,14 @@ struct Command {
     work: Work,
 }
 
+impl Command {
+    /// Whether the server's state allows this command. A leader with `leaderServes=no` answers, as
+    /// in Apache ZooKeeper.
+    fn is_available(&self, view: &dyn ServerView) -> bool {
+        !self.serving || view.serving() || view.report().is_some_and(|report| report.in_quorum)
+    }
+}
+
 macro_rules! commands {
     ($($($name:literal)|+ $serving:literal $work:expr,)*) => {
         const COMMANDS: &[Command] =
@@ -121,6 +130,22 @@ commands! {
     "watches" | "wchc" true Look(show::watches),
     "watches_by_path" | "wchp" true Look(show::watches_by_path),
     "zabstate" false Look(show::zab_state),
+}
+
+/// The commands that the super user may also run on the client port. None changes anything.
+const DIAGNOSTICS: [&str; 7] =
+    ["activity", "connections", "dump", "environment", "hash", "monitor", "watches"];
+
+/// Answers a query of `oxsu` with the JSON of the command `name`.
+pub fn diagnostic_query(name: &str, view: &dyn ServerView) -> Result<Vec<u8>, ErrorCode> {
+    let command = COMMANDS.iter().find(|it| it.names[0] == name && DIAGNOSTICS.contains(&name));
+    let Some(command @ Command { work: Look(show), .. }) = command else {
+        return Err(ErrorCode::Unimplemented);
+    };
+    if !command.is_available(view) {
+        return Err(diagnostics::NOT_SERVING);
+    }
+    Ok(json::text(&show(view, &Query::new())).into_bytes())
 }
 
 /// An answer before it is text.
@@ -278,9 +303,7 @@ async fn look(
         let work = move || {
             let _permit = permit;
             running.inspector.show(&running.port, READY_LIMIT, |view| {
-                // A leader with `leaderServes=no` answers here, as in Apache ZooKeeper.
-                let is_in_quorum = || view.report().is_some_and(|report| report.in_quorum);
-                (!command.serving || view.serving() || is_in_quorum()).then(|| show(view, &query))
+                command.is_available(view).then(|| show(view, &query))
             })
         };
         tokio::task::spawn_blocking(work).await.ok()?
