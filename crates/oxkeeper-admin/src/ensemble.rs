@@ -158,6 +158,12 @@ pub enum Unreachable {
          zoo.cfg, or name all members in --connect"
     )]
     Standalone,
+    /// The server refused the client's certificate, or the client the server's.
+    #[error("{0}")]
+    Certificate(String),
+    /// The TLS handshake failed for another reason, such as a plaintext port.
+    #[error("{0}")]
+    Tls(String),
     /// The connection failed with this message.
     #[error("{0}")]
     Other(String),
@@ -165,9 +171,13 @@ pub enum Unreachable {
 
 impl From<io::Error> for Unreachable {
     fn from(error: io::Error) -> Unreachable {
+        // The client library reports TLS errors only as text.
+        let text = error.to_string();
         match error.kind() {
             io::ErrorKind::ConnectionRefused => Unreachable::Refused,
-            _ => Unreachable::Other(error.to_string()),
+            _ if !text.starts_with("TLS: ") => Unreachable::Other(text),
+            _ if text.contains("certificate") => Unreachable::Certificate(text),
+            _ => Unreachable::Tls(text),
         }
     }
 }
@@ -193,11 +203,13 @@ pub struct Server {
     pub rejects_report: bool,
     /// Whether it leads although it does not say so itself: Apache ZooKeeper with `leaderServes=no`.
     pub is_deduced_leader: bool,
+    /// Whether it was found to follow the leader without being in the member list.
+    pub is_non_member: bool,
     /// Empty if it does not tell.
     pub metrics: Metrics,
     /// What it does between two elections and in them, as its AdminServer says: `election`, `synchronization`, ….
     pub phase: Option<String>,
-    /// Bytes that its process has in memory where it runs on this machine, else the part of a Java heap that is used.
+    /// Its resident memory in bytes, or the used heap of a JVM on another machine.
     pub memory: Option<u64>,
 }
 
@@ -214,6 +226,18 @@ impl Ensemble {
     /// Returns the leader, or the standalone server.
     pub fn leader(&self) -> Option<&Server> {
         self.servers.iter().find(|server| server.leads() || server.mode() == Some("standalone"))
+    }
+
+    /// Returns the ids of the running servers that follow the leader without being members.
+    pub fn non_members(&self) -> BTreeSet<ServerId> {
+        let named = self.servers.iter().filter(|server| server.is_non_member && server.serves());
+        let reported = self.servers.iter().flat_map(|server| &server.details.non_members);
+        let mut ids: BTreeSet<_> =
+            named.filter_map(|server| server.id).chain(reported.copied()).collect();
+        // During a change, either of these member lists may be the newer one.
+        ids.retain(|id| !self.config.as_ref().is_some_and(|it| it.servers.contains_key(id)));
+        ids.retain(|id| !self.leader().is_some_and(|it| it.details.voters.contains(id)));
+        ids
     }
 
     /// Does any of them take requests of every kind?
@@ -296,7 +320,7 @@ impl Server {
         self.address.is_some() || self.admin.is_some()
     }
 
-    /// Its mode for a table, or `not serving`, `no answer`, or `-` if it could not be asked.
+    /// Its mode, or why it has none. It is `-` if its address is unknown.
     pub fn role(&self) -> &str {
         match (self.mode(), &self.unreachable) {
             (Some(mode), _) => mode,
@@ -304,6 +328,15 @@ impl Server {
             (None, None) if !self.is_known() => "-",
             (None, None) if self.leads_without_clients() => "leader",
             (None, None) => "not serving",
+        }
+    }
+
+    /// Like [`Server::role`], but names a TLS failure. JSON output keeps `no answer` for that.
+    pub fn role_for_table(&self) -> &str {
+        match &self.unreachable {
+            Some(Unreachable::Certificate(_)) => "bad certificate",
+            Some(Unreachable::Tls(_)) => "TLS error",
+            _ => self.role(),
         }
     }
 
@@ -535,9 +568,9 @@ impl Inspector {
             server.summary.version = self.ask(&server, &VERSION).await.unwrap_or_default();
         }
         server.metrics = self.ask(&server, &METRICS).await.unwrap_or_default();
-        server.memory = match &server.address {
-            Some(address) => resident(address).await,
-            None => None,
+        server.memory = match (server.details.memory_bytes, &server.address) {
+            (None, Some(address)) => resident(address).await,
+            (reported, _) => reported,
         };
         if server.memory.is_none()
             && let Some(admin) = &server.admin
@@ -655,9 +688,7 @@ async fn resident(address: &HostPort) -> Option<u64> {
     let target = Target::resolve(address).await.ok()?.into_iter().next()?;
     let owner = local_process::listener(target.address);
     let owner = owner.filter(|owner| local_process::may_be_server(owner.pid))?;
-    let status = std::fs::read_to_string(format!("/proc/{}/status", owner.pid)).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    Some(line.trim().strip_suffix(" kB")?.trim().parse::<u64>().ok()? * 1024)
+    oxkeeper_host::process::resident_bytes(owner.pid)
 }
 
 /// The part of a Java heap that is used.

@@ -8,6 +8,7 @@ use crate::ensemble::{Ensemble, Server, unknown_addresses};
 use crate::health::{Availability, Health, State, any_serves, voters_in};
 use crate::report::SetAside;
 use crate::situation::{Kind, Situation};
+use crate::text::server_list;
 
 /// The status of an ensemble. Its fields are keys of `oxkeeper status -o json`.
 #[derive(Debug, Serialize)]
@@ -20,6 +21,8 @@ pub struct Status {
     pub ensemble_id: Option<String>,
     /// One row for each server.
     pub servers: Vec<Row>,
+    /// The servers that follow the leader without being members. They are not in `servers`.
+    pub non_members: Vec<Row>,
     /// Everything that an operator should act on.
     pub problems: Vec<Problem>,
     /// Advice on how to get the values that are missing.
@@ -73,6 +76,9 @@ pub struct Row {
     pub address: Option<String>,
     /// `leader`, `follower`, `observer`, `standalone`, `read-only`, `not serving`, `no answer`.
     pub role: String,
+    /// The same for the table, where it may also be `non-voting`, `bad certificate` or `TLS error`.
+    #[serde(skip)]
+    pub role_for_table: String,
     /// The epoch of its last transaction.
     pub epoch: Option<u32>,
     /// Its last transaction, in hexadecimal.
@@ -117,11 +123,10 @@ impl Status {
             serves: any_serves(servers),
             ensemble_id: ids.first().filter(|_| ids.len() == 1).map(|id| (*id).to_owned()),
             margin: config.map(|config| Health::of(Some(config), servers).summary),
-            servers: ensemble
-                .servers
-                .iter()
+            servers: (servers.iter().filter(|server| !server.is_non_member))
                 .map(|server| Row::of(server, ensemble.leader()))
                 .collect(),
+            non_members: non_member_rows(ensemble),
             problems: problems.collect(),
             hints: hints(ensemble),
             is_standalone: ensemble
@@ -132,11 +137,30 @@ impl Status {
     }
 }
 
+/// Returns a row for each non-member. Unless it was named, only its id is known.
+fn non_member_rows(ensemble: &Ensemble) -> Vec<Row> {
+    let row = |id| {
+        let unnamed = Server { id: Some(id), is_non_member: true, ..Server::default() };
+        let server = ensemble.servers.iter().find(|it| it.id == Some(id)).unwrap_or(&unnamed);
+        let row = Row::of(server, ensemble.leader());
+        server.is_non_member.then(|| Row { role_for_table: "non-voting".to_owned(), ..row })
+    };
+    ensemble.non_members().into_iter().filter_map(row).collect()
+}
+
 fn hints(ensemble: &Ensemble) -> Vec<String> {
     let mut hints = Vec::new();
     hints.extend(regaining_the_quorum(ensemble));
     hints.extend(backup::hint(ensemble));
     hints.extend(unknown_addresses(&ensemble.servers));
+    let non_members = Vec::from_iter(ensemble.non_members());
+    if !non_members.is_empty() {
+        hints.push(format!(
+            "The member list does not include {}. Add a new server with `oxkeeper members add`, \
+             and stop a removed one.",
+            server_list(&non_members)
+        ));
+    }
     let is_member = |server: &Server| server.serves() && server.mode() != Some("standalone");
     if ensemble.config.is_none() && ensemble.servers.iter().any(is_member) {
         hints.push(
@@ -178,6 +202,7 @@ impl Row {
             id: server.id,
             address: server.address.as_ref().map(ToString::to_string),
             role: role.to_owned(),
+            role_for_table: server.role_for_table().to_owned(),
             epoch: zxid.map(|zxid| zxid.epoch()),
             zxid: zxid.map(|zxid| zxid.to_string()),
             lag: lag(server, leader).filter(|_| matches!(role, "follower" | "observer")),

@@ -66,6 +66,10 @@ pub struct Details {
     pub epoch: Option<u32>,
     /// For how long no quorum has answered this leader; `None` unless that is unusually long.
     pub cut_off_ms: Option<u64>,
+    /// The servers that follow this one, but are not in its member list.
+    pub non_members: Vec<ServerId>,
+    /// The resident memory of the server's process.
+    pub memory_bytes: Option<u64>,
     /// The names of the backup's current problems. The key is absent if this server has no backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_problems: Option<Vec<String>>,

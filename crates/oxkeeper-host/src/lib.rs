@@ -8,6 +8,7 @@
 //! | `http` | sends one HTTP GET; needs the feature `http` |
 //! | [`machine`] | reads the memory of the machine |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
+//! | [`process`] | reads the resident memory of a process |
 //! | [`termination`] | tells Kubernetes why the process ends |
 //! | [`units`] | parses and formats durations, sizes and counts |
 //!
@@ -19,5 +20,6 @@ pub mod heap;
 pub mod http;
 pub mod machine;
 pub mod port_owner;
+pub mod process;
 pub mod termination;
 pub mod units;

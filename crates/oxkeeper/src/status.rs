@@ -21,7 +21,7 @@ ports differ and are not in the server.N lines.
 Columns:
   LAG     Transactions by which the member is behind the leader
   FSYNC   p99 fsync latency of the transaction log, in ms
-  MEMORY  Resident memory of a local server, or the used heap of a remote JVM
+  MEMORY  Resident memory, or the used heap of a remote JVM
   -       The server does not report this value
 
 Problems are listed below the table, marked with !. A server that could not be asked (timeout, \
@@ -166,7 +166,7 @@ fn cells(row: &Row) -> Vec<String> {
     vec![
         output::or_dash(row.id),
         output::or_dash(row.address.as_ref()),
-        row.role.clone(),
+        row.role_for_table.clone(),
         output::or_dash(row.epoch),
         output::or_dash(row.zxid.as_ref()),
         output::or_dash(row.lag),
@@ -190,7 +190,8 @@ impl std::fmt::Display for Table<'_> {
             "ID", "ADDRESS", "ROLE", ">EPOCH", ">ZXID", ">LAG", ">CLIENTS", ">WATCHES", ">ZNODES",
             ">FSYNC", ">MEMORY", "VERSION",
         ];
-        let table = oxkeeper_cli::Table::new(&header, status.servers.iter().map(cells));
+        let rows = status.servers.iter().chain(&status.non_members).map(cells);
+        let table = oxkeeper_cli::Table::new(&header, rows);
         let table = table.hosts("ADDRESS").render(f.width());
         writeln!(f, "{table}")?;
         writeln!(f, "{}", health.summary)?;

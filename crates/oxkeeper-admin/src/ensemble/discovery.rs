@@ -184,9 +184,8 @@ impl Inspector {
         if server.id.is_some() || server.unreachable.is_some() {
             return server.id;
         }
-        let conf = self.conf(at).await.unwrap_or_default();
-        if let Some(id) = conf.lines().find_map(|line| line.strip_prefix("serverId=")) {
-            return id.parse().ok();
+        if let Some(id) = self.configured_id(at).await {
+            return Some(id);
         }
         // Apache ZooKeeper with the default whitelist reveals its id only in the session ids that
         // it gives out: their highest byte is the lowest byte of the server id.
@@ -233,6 +232,12 @@ impl Inspector {
         let (data, _) = read.ok()?;
         let config = EnsembleConfig::parse(&String::from_utf8_lossy(&data?)).ok()?;
         (!config.servers.is_empty()).then_some(config)
+    }
+
+    /// Returns the id in a server's answer to `conf`.
+    pub(super) async fn configured_id(&self, server: &HostPort) -> Option<ServerId> {
+        let conf = self.conf(server).await?;
+        conf.lines().find_map(|line| line.strip_prefix("serverId="))?.parse().ok()
     }
 
     async fn conf(&self, server: &HostPort) -> Option<String> {

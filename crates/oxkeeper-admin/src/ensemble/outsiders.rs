@@ -1,7 +1,7 @@
-//! Finds the other side of a split, which the member list of one side may leave out.
+//! Finds the servers that a member list leaves out: the other side of a split, and servers that
+//! follow without a vote because they have not been added yet or were removed.
 //!
-//! A named address that is not in the member list is usually harmless: another name of a member, a
-//! load balancer, or a server that is joining. It is shown only if it belongs to another history.
+//! Any other named address is an alias of a member or a load balancer, and is not shown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::situation::{Kind, Situation, refuses_leader};
 const SETTLE_TIME: Duration = Duration::from_millis(300);
 
 impl Inspector {
-    /// As [`Inspector::look`], but also looks for servers with another leader or other data that
-    /// the member list does not have. They are appended to `found`, and to the result.
+    /// As [`Inspector::look`], but also looks for servers that the member list does not have.
+    /// They are appended to `found`, and to the result.
     pub async fn look_with_outsiders(self: &Arc<Self>, found: &mut Ensemble) -> Ensemble {
         let named = &self.connect.servers;
         // A single named server is the one that has supplied the member list.
@@ -32,8 +32,8 @@ impl Inspector {
             .map(|server| self.clone().other_side(server, seen.clone()));
         for server in join_all(asked).await.into_iter().flatten() {
             if !has_address_of(found, &server) {
-                let Server { id, address, .. } = server;
-                found.servers.push(Server { id, address, ..Server::default() });
+                let Server { id, address, is_non_member, .. } = server;
+                found.servers.push(Server { id, address, is_non_member, ..Server::default() });
             }
         }
         match found.servers.len() == seen.servers.len() {
@@ -57,7 +57,7 @@ impl Inspector {
         self.look(found).await
     }
 
-    /// Returns the servers on the side of `server`, or none if that is the side of `seen`.
+    /// Returns the servers on the side of `server`, or none if it is a member on the side of `seen`.
     async fn other_side(self: Arc<Self>, server: Server, seen: Arc<Ensemble>) -> Vec<Server> {
         let (Some(ours), Some(address)) = (&seen.config, &server.address) else {
             return Vec::new();
@@ -82,7 +82,15 @@ impl Inspector {
         let ids: Vec<_> = seen.servers.iter().filter_map(id).collect();
         let is_foreign = id(&server).is_some_and(|id| !ids.is_empty() && !ids.contains(&id));
         let is_rival = server.leads() || refuses_leader(&server, &seen.servers);
-        Vec::from_iter((is_foreign || (is_rival && is_unlisted(&server))).then_some(server))
+        if is_foreign || (is_rival && is_unlisted(&server)) {
+            return vec![server];
+        }
+        let id = match server.id {
+            _ if !server.serves() => return Vec::new(),
+            None => self.configured_id(address).await,
+            id => id,
+        };
+        Vec::from_iter(Some(Server { id, is_non_member: true, ..server }).filter(is_unlisted))
     }
 }
 

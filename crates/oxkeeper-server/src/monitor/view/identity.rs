@@ -112,6 +112,11 @@ impl View<'_> {
         details.voters.extend(role.members.iter().flat_map(|members| members.voters()));
         (details.leader, details.epoch) = (role.leader, role.epoch);
         details.cut_off_ms = silence_ms.filter(|ms| limit_ms <= *ms);
+        if let Some(members) = &role.members {
+            let learners = role.queues.iter().map(|(id, _)| *id);
+            details.non_members.extend(learners.filter(|id| !members.servers.contains_key(id)));
+        }
+        details.memory_bytes = oxkeeper_host::process::resident_bytes("self");
         details.backup_problems = (inspector.backup.as_ref())
             .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
         details
