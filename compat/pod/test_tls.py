@@ -1,5 +1,7 @@
 """An ensemble of pods turns to TLS by rolling updates, as the chart's `tls.mode` has it: docs/spec/kubernetes.md 4.1."""
 
+import json
+import shutil
 import subprocess
 import sys
 
@@ -93,3 +95,44 @@ def test_an_ensemble_turns_to_tls_step_by_step_until_no_port_is_open_without(ens
             assert done.returncode == 0, f"{what}: {done.stderr}"
             assert "imok" not in done.stdout, f"{what}: it answers in the open"
         assert "\ntls_certificate_seconds_left " in inside(pod, GET, "https://127.0.0.1:7000/metrics").stdout
+
+
+@pytest.mark.limit(150)
+@pytest.mark.parametrize("modes", [("only", "both"), ("both", "only")], ids="-".join)
+def test_an_ensemble_scales_before_and_after_a_change_of_the_tls_mode(modes, ensemble, node, images):
+    files = {"OXKEEPER_CA": "ca.crt", "OXKEEPER_CERT": "tls.crt", "OXKEEPER_KEY": "tls.key"}
+    variables = {name: f"/var/lib/zookeeper/tls/{file}" for name, file in files.items()}
+
+    def start(pod, mode):
+        pod.command = [*COMMAND, "--reconfig=true", f"--tls={mode}"]
+        pod.env |= {**variables, "OXKEEPER_CONNECT": f"{pod.name}.{pods.DOMAIN}:2181", "ZK_SUPER_PASSWORD": "secret"}
+        pod.start()
+
+    def wait_ready(pod):
+        until(lambda: pod.exec("oxkeeper", "ready").returncode == 0, 40, f"{pod} is ready")
+
+    def scale(count):
+        members = json.loads(ensemble[0].says("oxkeeper", "members", "scale", str(count), "-o", "json"))["members"]
+        assert [member["problem"] for member in members] == [None] * count
+
+    for pod in ensemble:
+        start(pod, modes[0])
+    for pod in ensemble:
+        wait_ready(pod)
+    joiner = node.pod("zk-3", images["production"], command=COMMAND).place()
+    try:
+        shutil.copytree(ensemble[0].volume / "tls", joiner.volume / "tls")
+        for mode in modes:
+            start(joiner, mode)
+            scale(4)
+            for pod in [joiner, *ensemble]:
+                assert pod.terminate() == 143
+                start(pod, mode)
+                wait_ready(pod)
+                done = inside(pod, SHAKE, pod.address, 2181, "localhost", pod.volume / "tls")
+                assert done.returncode == 0 and ("imok" in done.stdout) == (mode == "both"), done
+            assert "0 watches" in joiner.says("oxkeeper", "watches")
+            scale(3)
+            assert joiner.terminate() == 143
+    finally:
+        joiner.delete()
