@@ -21,6 +21,7 @@
 //! | [`check`] | examines a configuration and the machine that it is for |
 //! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper |
 //! | [`recover`] | continues from one member after a majority has lost its data |
+//! | [`reload`] | asks a server of this machine to reload its configuration |
 //! | [`local_process`] | finds the process behind an address of this machine |
 //! | [`text`] | formats lists and shell words in messages |
 //!
@@ -43,6 +44,7 @@ pub mod local_process;
 pub mod membership;
 pub mod migrate;
 pub mod recover;
+pub mod reload;
 pub mod situation;
 pub mod status;
 pub mod text;

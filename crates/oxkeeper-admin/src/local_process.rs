@@ -37,7 +37,12 @@ pub fn runs_config(pid: u32, config: &ServerConfig) -> bool {
     if open_files(pid).any(|file| directories.iter().any(|dir| file.starts_with(dir))) {
         return true;
     }
-    let Some(Ok(file)) = config.file.as_ref().map(fs::canonicalize) else { return false };
+    config.file.as_ref().is_some_and(|file| has_file_argument(pid, file))
+}
+
+/// Whether the command line of the process names `file`, by any path.
+pub fn has_file_argument(pid: u32, file: &Path) -> bool {
+    let Ok(file) = fs::canonicalize(file) else { return false };
     let working_directory = PathBuf::from(format!("/proc/{pid}/cwd"));
     let paths = arguments(pid).into_iter().map(|argument| working_directory.join(argument));
     paths.flat_map(fs::canonicalize).any(|path| path == file)

@@ -35,7 +35,7 @@ mod tests;
 
 pub use folder::is_backup_folder;
 pub use remote::{Remote, open, open_or_create};
-pub use service::{Monitor, Service, wall_ms};
+pub use service::{Credentials, Monitor, Service, wall_ms};
 pub use site::{directory_id, mount_point};
 
 /// Why a store cannot be opened. The message has a hint, and no secret.

@@ -9,10 +9,12 @@
 //! |---|---|
 //! | `uploads` | opens the store, and steps the uploader |
 //! | `maintenance` | prunes, verifies, and tests the store's conditional put |
+//! | `credentials` | replaces the credentials at a reload |
 //! | `interruptible` | ends requests in flight when the service stops |
 //! | `failure_log` | logs a lasting failure rarely, and its end |
 //! | `problem_log` | logs the problems of the uploader likewise |
 
+mod credentials;
 mod failure_log;
 mod interruptible;
 mod maintenance;
@@ -24,16 +26,18 @@ mod uploads;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
 use oxkeeper_backup::health::{Problem, Problems};
 use oxkeeper_backup::upload::{Role, Source, Status};
-use oxkeeper_config::BackupConfig;
+use oxkeeper_config::{BackupConfig, BackupStoreConfig};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::watch;
 
+pub use self::credentials::Credentials;
 use self::interruptible::{Interruptible, ManifestMutex};
 use crate::Remote;
 
@@ -75,6 +79,10 @@ struct State {
     step_deadline: Option<Instant>,
     /// The open store. The upload thread replaces it after a failure.
     store: Option<Remote>,
+    /// The file with the credentials, which a reload may have changed since the start.
+    credentials_file: Option<PathBuf>,
+    /// Whether a reload has asked the upload thread to open the store again.
+    must_reopen: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -98,10 +106,11 @@ impl Service {
         name: String,
         mut source: impl Source + Send + 'static,
     ) -> io::Result<Service> {
+        let credentials_file = config.store.credentials_file.clone();
         let shared = Arc::new(Shared {
             config,
             started: Instant::now(),
-            state: Mutex::default(),
+            state: Mutex::new(State { credentials_file, ..State::default() }),
             changed: Condvar::new(),
             stop: watch::Sender::new(false),
             manifests: ManifestMutex::default(),
@@ -144,6 +153,11 @@ impl Service {
     /// Returns a handle for metrics and status reports.
     pub fn monitor(&self) -> Monitor {
         Monitor(self.shared.clone())
+    }
+
+    /// Returns a handle that replaces the credentials.
+    pub fn credentials(&self) -> Credentials {
+        Credentials(self.shared.clone())
     }
 
     /// Uploads what is committed by now, for two seconds at most, and stops the service. Call it
@@ -222,6 +236,10 @@ impl State {
 }
 
 impl Shared {
+    fn store_with(&self, credentials_file: Option<PathBuf>) -> BackupStoreConfig {
+        BackupStoreConfig { credentials_file, ..self.config.store.clone() }
+    }
+
     fn interruptible(&self, store: Remote) -> Interruptible {
         Interruptible { store, stop: self.stop.subscribe(), manifests: self.manifests.clone() }
     }

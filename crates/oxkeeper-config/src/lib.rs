@@ -10,6 +10,7 @@
 //! | [`catalog`] | declares every setting with its default and its help text |
 //! | [`properties`] | parses and writes Java properties files |
 //! | [`compat`] | lists the differences between the releases that `oxkeeper.compat` can name |
+//! | [`reload`] | defines the messages between `oxkeeper reload` and the server |
 //! | [`report`] | defines the answer to `oxst`, which the server writes and the tools read |
 //! | [`voters`] | reads the file that lists the servers that have had a vote |
 //!
@@ -41,7 +42,9 @@ mod dependencies;
 mod http;
 mod invocation;
 mod keys;
+mod loaded;
 mod log_format;
+mod log_level;
 mod logins;
 mod membership;
 mod numbers;
@@ -49,6 +52,7 @@ mod ports;
 mod problems;
 pub mod properties;
 mod quorum;
+pub mod reload;
 pub mod report;
 mod rules;
 mod secret_files;
@@ -74,6 +78,7 @@ pub use compat::Compat;
 pub use data::DataConfig;
 pub use http::{AdminConfig, Enabled, PROMETHEUS_PROVIDER, PrometheusConfig};
 pub use invocation::{Form, Invocation};
+pub use loaded::Loaded;
 pub use log_format::LogFormat;
 pub use membership::read_my_id;
 pub use numbers::decode_long;
@@ -152,10 +157,7 @@ pub struct ServerConfig {
 impl ServerConfig {
     /// Reads everything that `invocation` names. Opens no port and creates nothing.
     pub fn load(invocation: &Invocation) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
-        match &invocation.form {
-            Form::File(path) => ServerConfig::load_file(path, &invocation.properties, None),
-            Form::Standalone(words) => ServerConfig::load_words(words, &invocation.properties),
-        }
+        Loaded::read(invocation).map(|loaded| (loaded.config, loaded.warnings))
     }
 
     /// Reads a file that is meant for the member `id` on another host, without the files `myid` and
@@ -166,13 +168,14 @@ impl ServerConfig {
         id: ServerId,
     ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
         ServerConfig::load_file(path, properties, Some(id))
+            .map(|loaded| (loaded.config, loaded.warnings))
     }
 
     fn load_file(
         path: &Path,
         properties: &[(String, String)],
         assumed_id: Option<ServerId>,
-    ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
+    ) -> Result<Loaded, LoadError> {
         let file = path.display().to_string();
         let bytes = fs::read(path)
             .map_err(|source| LoadError::Unreadable { path: file.clone(), source })?;
@@ -184,7 +187,7 @@ impl ServerConfig {
         // Secrets are recognized only in decoded text.
         config.text =
             text::normalize(&bytes).map(|(text, _)| shown::text(&text)).unwrap_or_default();
-        Ok((config, warnings))
+        Ok(Loaded::new(config, warnings, parsed.properties()))
     }
 
     fn load_parsed(
@@ -267,6 +270,7 @@ fn warn_if_relative(settings: &Settings, path: &str) {
 
 /// All but the ensemble.
 fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
+    log_level::check(settings)?;
     let tick_ms = read_tick(settings)?;
     let compat = compat::read(settings)?;
     let (min_session_timeout_ms, max_session_timeout_ms) =

@@ -85,7 +85,10 @@ pub fn ask(
         ),
         (Some(Refusal::NotWhitelisted), _) => failure(
             &format!("does not allow the four-letter command {command}"),
-            &format!("Add {command} to 4lw.commands.whitelist in its zoo.cfg, and restart it."),
+            &format!(
+                "Add {command} to 4lw.commands.whitelist in its zoo.cfg, and restart it or run \
+                 `oxkeeper reload` on its host."
+            ),
         ),
         (_, Err(error)) if error.kind() == ErrorKind::ConnectionRefused => failure(
             "refused the connection",

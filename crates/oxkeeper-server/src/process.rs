@@ -8,12 +8,14 @@
 //! |---|---|
 //! | [`run`] | runs one server from the command line to the exit code |
 //! | [`logging`] | installs the global logger |
+//! | [`reload`] | answers `oxkeeper reload` on a Unix socket |
 //! | [`sidecar`] | lends the logger and the signals to `oxkeeper backup run` |
 //! | [`signals`] | handles TERM, INT, HUP and QUIT |
 //! | [`system`] | raises the limit of open files, and sets up the C libraries |
 //! | [`termination`] | reports why the process ends, and exits after a failure |
 
 mod logging;
+mod reload;
 mod run;
 mod sidecar;
 mod signals;

@@ -5,10 +5,12 @@
 //! | [`resources`] | owns the runtime and the threads |
 //! | [`running`] | starts the parts in order, and shuts them down |
 //! | [`handle`] | runs both on a supervisor thread, for a host process |
+//! | [`reload`] | applies a changed configuration to the running parts |
 //! | [`error`] | says why a start failed |
 
 pub mod error;
 pub mod handle;
+pub mod reload;
 pub mod resources;
 pub mod running;
 

@@ -19,7 +19,8 @@ use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start,
 
 use crate::{
     backup, bundle, certs, check, context, digest, ensemble, errors, init, log, members, migrate,
-    recover, server_cmd, sessions, settings, shell, snapshot, status, test_server, top, version,
+    recover, reload, server_cmd, sessions, settings, shell, snapshot, status, test_server, top,
+    version,
 };
 
 /// Help is wrapped to the terminal, but at no more than this many columns.
@@ -71,6 +72,7 @@ enum Command {
     Sessions(sessions::SessionsArgs),
     Watches(sessions::WatchesArgs),
     Recover(recover::RecoverArgs),
+    Reload(reload::ReloadArgs),
     Backup(backup::BackupArgs),
     Init(Box<init::InitArgs>),
     Check(check::CheckArgs),
@@ -195,6 +197,7 @@ fn run(command: Command) -> ExitCode {
         Command::Sessions(args) => return exit(sessions::sessions(&args)),
         Command::Watches(args) => return exit(sessions::watches(&args)),
         Command::Recover(args) => return exit(recover::run(&args)),
+        Command::Reload(args) => reload::run(&args),
         Command::Backup(args) => return verdict(backup::run(&args)),
         Command::Check(args) => return exit(check::run(&args)),
         Command::CheckConfig(args) => return exit(check::config_only(args)),

@@ -34,6 +34,7 @@ mod log;
 mod members;
 mod migrate;
 mod recover;
+mod reload;
 mod server_cmd;
 mod sessions;
 mod settings;

@@ -20,9 +20,9 @@ properties from JAVA_TOOL_OPTIONS, JDK_JAVA_OPTIONS, _JAVA_OPTIONS, @argfiles an
 Only `oxkeeper control` applies the variables of start scripts, such as SERVER_JVMFLAGS. This \
 command warns about settings in them, and refuses to start if it would lose a security setting.
 
-The log level comes from the first of these that is set: RUST_LOG, the property \
-zookeeper.console.threshold, and log4j.properties or logback.xml in the directory of zoo.cfg. The \
-default is INFO.
+The log level comes from the first of these that is set: oxkeeper.logLevel, RUST_LOG, the \
+property zookeeper.console.threshold, and log4j.properties or logback.xml in the directory of \
+zoo.cfg. The default is INFO.
 
 A minimal zoo.cfg:
   tickTime=2000

@@ -64,17 +64,21 @@ pub(super) fn run(shared: &Shared, name: &str, source: &mut impl Source) {
 }
 
 impl Uploads<'_> {
-    /// Opens the store if it is not open, or again after a failure to pick up rotated credentials.
+    /// Opens the store if it is not open, and again after a failure or a reload, to pick up rotated
+    /// credentials.
     fn open(&mut self) {
         let pause = self.shared.config.interval.max(MIN_REOPEN_PAUSE);
         let is_needed = self.store.is_none() || self.has_failed;
-        if !is_needed || self.opened.is_some_and(|opened| opened.elapsed() < pause) {
+        let is_due = is_needed && self.opened.is_none_or(|opened| opened.elapsed() >= pause);
+        let is_asked_for = std::mem::take(&mut self.shared.state.lock().must_reopen);
+        if !is_due && !is_asked_for {
             return;
         }
+        let config = self.shared.store_with(self.shared.state.lock().credentials_file.clone());
         (self.opened, self.has_failed) = (Some(Instant::now()), false);
         let opened = match &self.mount {
-            Some(mount) => crate::site::reopen_folder(&self.shared.config.store, mount),
-            None => crate::open_or_create(&self.shared.config.store),
+            Some(mount) => crate::site::reopen_folder(&config, mount),
+            None => crate::open_or_create(&config),
         };
         // The old store is dropped outside the lock, because that waits for its threads.
         let old = std::mem::replace(&mut self.shared.state.lock().store, opened.clone().ok());

@@ -74,6 +74,10 @@ section! {
     "oxkeeper.activity" Process Switch "true" "" Used
         "If true, the server counts the requests for each top-level znode, for `oxkeeper top` and \
          the metrics per namespace. Apache ZooKeeper does not have this setting.";
+    "oxkeeper.logLevel" Process Word "" "" Used
+        "Sets the log level to `off`, `error`, `warn`, `info`, `debug` or `trace`. It overrides \
+         `RUST_LOG` and the logging flags and files of Apache ZooKeeper, which does not have this \
+         setting. `oxkeeper reload` applies a change. Test servers and embedded servers ignore it.";
     "console.threshold" Property Word "INFO" "" Used
         "Sets the lowest level that is logged, such as `DEBUG`, `INFO`, `WARN` or `ERROR`. The \
          variable `RUST_LOG` overrides it.";

@@ -15,7 +15,11 @@ use crate::catalog::{KEYS, Key, Kind, State};
 
 /// Everything that a configuration means, without the copies of its text that are kept for display.
 pub(super) fn fingerprint(config: ServerConfig) -> String {
-    format!("{:?}", ServerConfig { text: String::new(), properties: BTreeMap::new(), ..config })
+    let level = config.log_level();
+    format!(
+        "{level:?} {:?}",
+        ServerConfig { text: String::new(), properties: BTreeMap::new(), ..config }
+    )
 }
 
 /// A member with every optional feature turned on, since many settings count only with one.
@@ -61,6 +65,7 @@ pub(super) fn samples(key: &Key) -> (&'static str, &'static [&'static str]) {
         ("oxkeeper.ssl.ocsp" | "oxkeeper.ssl.quorum.ocsp", _) => &["ignore"],
         ("ssl.x509.clientCertIdType", _) => &["SAN"],
         ("ssl.x509.clientCertIdSanMatchType", _) => &["6"],
+        ("oxkeeper.logLevel", _) => &["debug"],
         ("oxkeeper.compat", _) => &["3.10"],
         ("oxkeeper.backup.url", _) => &["/other"],
         ("oxkeeper.backup.endpoint", _) => &["http://127.0.0.1:9000"],

@@ -93,7 +93,7 @@ fn told(error: Error) -> String {
 }
 
 /// Whose credentials to take, and from where: the options of a `Krb5LoginModule`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KerberosLogin {
     principal: Option<String>,
     /// `None`: not to be used. Empty: the library's default.

@@ -11,7 +11,7 @@ const ABSENT: &str = "it uses Kerberos, but this binary was built without Kerber
 #[error("{ABSENT}")]
 pub struct GssapiError;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KerberosLogin {}
 
 impl KerberosLogin {

@@ -112,7 +112,7 @@ pub struct SaslServerSettings {
     pub(super) login: ServerLogin,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ServerLogin {
     DigestMd5 { users: BTreeMap<String, Secret> },
     Gssapi(KerberosLogin),
@@ -152,6 +152,12 @@ impl SaslServerSettings {
         SaslServerSettings { port, login: self.login.clone() }
     }
 
+    /// Takes the users and passwords or the Kerberos login of `other`.
+    /// Returns whether they differ from the previous ones.
+    pub fn copy_credentials(&mut self, other: &SaslServerSettings) -> bool {
+        std::mem::replace(&mut self.login, other.login.clone()) != other.login
+    }
+
     /// Can anybody log in? With Kerberos this looks for the key in the keytab.
     pub fn check(&self) -> Result<(), SaslError> {
         match &self.login {
@@ -180,7 +186,7 @@ pub struct SaslClientSettings {
     pub(super) login: ClientLogin,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ClientLogin {
     DigestMd5 { user: String, password: Secret },
     Gssapi(KerberosLogin),
@@ -211,6 +217,12 @@ impl SaslClientSettings {
             }
         };
         Ok(SaslClientSettings { service, login })
+    }
+
+    /// Takes the user and password or the Kerberos login of `other`.
+    /// Returns whether they differ from the previous ones.
+    pub fn copy_credentials(&mut self, other: &SaslClientSettings) -> bool {
+        std::mem::replace(&mut self.login, other.login.clone()) != other.login
     }
 
     /// Can this log in at all? With Kerberos this looks for the key in the keytab, and asks no KDC.

@@ -11,6 +11,7 @@ use oxkeeper_replica::Login;
 use oxkeeper_security::certificate::{Certificate, CompiledClientId};
 use oxkeeper_security::sasl::{SaslError, SaslServerSettings, Server, Step, is_super_user};
 use oxkeeper_security::tls::{ClientNames, ClientTrust};
+use parking_lot::RwLock;
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout;
 
@@ -22,7 +23,7 @@ use crate::config::SecurityConfig;
 const STEP: Duration = Duration::from_secs(10);
 
 /// What makes identities of proofs.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct Identities {
     client_id: CompiledClientId,
     /// Is a certificate to be one for the address that its owner comes from? (`clientHostnameVerification`)
@@ -33,7 +34,7 @@ pub struct Identities {
     client_trust: Option<Arc<ClientTrust>>,
     /// The certificate that may do everything.
     super_subject: Option<String>,
-    logins: Option<Arc<SaslServerSettings>>,
+    logins: RwLock<Option<Arc<SaslServerSettings>>>,
     super_logins: Vec<(String, String)>,
     pool: BlockingPool,
 }
@@ -47,10 +48,15 @@ impl Identities {
             reverse_lookup: config.clients.as_ref().is_some_and(|tls| tls.reverse_lookup),
             client_trust,
             super_subject: config.auth.x509_super.clone(),
-            logins: config.logins.clone(),
+            logins: RwLock::new(config.logins.clone()),
             super_logins: config.super_logins.clone(),
             pool: BlockingPool::default(),
         }
+    }
+
+    /// Checks the SASL logins that begin from now on against `logins`.
+    pub fn replace_logins(&self, logins: Arc<SaslServerSettings>) {
+        *self.logins.write() = Some(logins);
     }
 
     /// Of a client that has shown this chain in its handshake; none if it has shown none. The error says why it
@@ -142,7 +148,7 @@ impl Exchange {
         token: Vec<u8>,
     ) -> Result<Login, SaslError> {
         let settings =
-            identities.logins.clone().expect("tokens are taken only where there are logins");
+            identities.logins.read().clone().expect("tokens are taken only where there are logins");
         let server = self.0.take();
         let may_block = settings.may_block();
         let step = move || {

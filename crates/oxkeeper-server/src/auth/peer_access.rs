@@ -16,6 +16,7 @@ use oxkeeper_security::sasl::quorum::{AuthPacket, AuthPacketError, MAX_ROUNDS, S
 use oxkeeper_security::sasl::{
     AuthorizedId, Client, Port, SaslClientSettings, SaslError, SaslServerSettings, Server,
 };
+use parking_lot::RwLock;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -111,7 +112,8 @@ fn wrong_host(certificate: &Certificate<'_>, expected: &str) -> io::Error {
 /// Proofs between servers.
 #[derive(Clone, Debug, Default)]
 pub struct Logins {
-    settings: Arc<PeerLogins>,
+    /// Shared by all clones, so that a reload reaches every port.
+    settings: Arc<RwLock<Arc<PeerLogins>>>,
     /// For servers that connect to this one.
     incoming: BlockingPool,
     /// For connections to other servers, which ask a KDC.
@@ -125,14 +127,25 @@ fn wrong(error: impl std::fmt::Display) -> io::Error {
 impl Logins {
     /// Creates the logins of one server.
     pub fn new(settings: PeerLogins) -> Logins {
-        Logins { settings: Arc::new(settings), ..Logins::default() }
+        Logins { settings: Arc::new(RwLock::new(Arc::new(settings))), ..Logins::default() }
+    }
+
+    /// Uses `settings` for the logins that begin from now on.
+    pub fn replace(&self, settings: PeerLogins) {
+        *self.settings.write() = Arc::new(settings);
+    }
+
+    fn settings(&self) -> Arc<PeerLogins> {
+        self.settings.read().clone()
     }
 
     /// Proves to the other side, called by the name of `host`, that this server belongs to the ensemble.
     pub async fn prove(&self, stream: &mut Stream, host: &str, limit: Duration) -> io::Result<()> {
-        let Some(settings) = self.settings.proves.clone() else { return Ok(()) };
-        let principal =
-            quorum_service_principal(&self.settings.service_principal, principal_host(host, None));
+        let Some(settings) = self.settings().proves.clone() else { return Ok(()) };
+        let principal = quorum_service_principal(
+            &self.settings().service_principal,
+            principal_host(host, None),
+        );
         let late = match settings.may_block() {
             true => format!(
                 "timed out after {limit:?} while waiting for {host}, or for the KDC to issue a \
@@ -146,7 +159,7 @@ impl Logins {
 
     /// Lets the other side prove that it belongs to the ensemble.
     async fn check(&self, stream: &mut Stream, members: &EnsembleConfig) -> io::Result<()> {
-        let Some(settings) = &self.settings.accepts else { return Ok(()) };
+        let Some(settings) = self.settings().accepts.clone() else { return Ok(()) };
         let Some(first) = self.first(stream).await? else { return Ok(()) };
         let addresses = members.servers.values().flat_map(|server| server.quorum_addresses());
         let hosts =
@@ -162,7 +175,7 @@ impl Logins {
         };
         // It may be gone.
         let _ = send(stream, Status::Error, Some(Vec::new())).await;
-        if self.settings.demanded {
+        if self.settings().demanded {
             return Err(error);
         }
         tracing::warn!(
@@ -175,11 +188,13 @@ impl Logins {
     /// The first packet of a proof. `None`: there is none, and none is demanded.
     async fn first(&self, stream: &mut Stream) -> io::Result<Option<AuthPacket>> {
         match receive(stream).await {
-            Ok(None) if self.settings.demanded => Err(wrong(
+            Ok(None) if self.settings().demanded => Err(wrong(
                 "the other server closed the connection without authenticating. Check that it has \
                  quorum.auth.learnerRequireSasl=true",
             )),
-            Err(error) if !self.settings.demanded && error.kind() == io::ErrorKind::InvalidData => {
+            Err(error)
+                if !self.settings().demanded && error.kind() == io::ErrorKind::InvalidData =>
+            {
                 Ok(None)
             }
             first => first,

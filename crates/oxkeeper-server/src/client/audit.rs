@@ -31,6 +31,8 @@ const LIMIT: usize = 64 << 20;
 const OVERHEAD: usize = 512;
 /// How long the end of the process waits for the last lines.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a reload waits for the audit file to be reopened.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How the host process wants audit lines that do not go to a file.
 #[derive(Clone, Copy, Debug, Default)]
@@ -59,6 +61,8 @@ enum Job {
     Event(AuditEvent, usize),
     /// About this server itself.
     Own(&'static str, Verdict),
+    /// Opens the file again, and reports the result.
+    Reopen(Sender<io::Result<()>>),
     /// Everything before it is written.
     Finish(Sender<()>),
 }
@@ -94,6 +98,14 @@ impl AuditLog {
     /// The server is about to end.
     pub fn stopping(&self) {
         self.push(Job::Own("serverStop", Verdict::Invoked));
+    }
+
+    /// Opens the file again if it was rotated. Blocks until the earlier events are written.
+    pub fn reopen(&self) -> io::Result<()> {
+        let (done, reopened) = mpsc::channel();
+        self.push(Job::Reopen(done));
+        let late = |_| io::Error::other("the earlier events are still being written");
+        reopened.recv_timeout(REOPEN_TIMEOUT).map_err(late)?
     }
 
     /// Waits, within a bound, until all is written.
@@ -148,6 +160,11 @@ impl Writer {
                 }
                 Job::Own(operation, verdict) => {
                     self.write(&Entry::own(&self.user, operation, verdict))
+                }
+                Job::Reopen(done) => {
+                    let file = self.destination.file.as_mut();
+                    // The caller may have stopped waiting.
+                    let _ = done.send(file.map_or(Ok(()), RotatingFile::reopen));
                 }
                 Job::Finish(done) => {
                     // The caller may have stopped waiting.

@@ -12,7 +12,7 @@ use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::Id;
 use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::{Client, Input, Service, Shared};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -29,7 +29,7 @@ use crate::base::clock::Clock;
 use crate::base::logging::connection_line;
 use crate::base::mailbox::Mailbox;
 use crate::client::recorder::{Recorder, Recording};
-use crate::config::ClientConfig;
+use crate::config::{ClientConfig, ServerConfig};
 use crate::driver::task::Event;
 use crate::net::descriptors::{FileLimit, PortKind};
 use crate::net::pacing::Closer;
@@ -86,7 +86,7 @@ pub struct ClientPort {
     pub entries: Entries,
     pub(super) recorder: Arc<Recorder>,
     pub(super) clock: Clock,
-    limits: ClientConfig,
+    limits: RwLock<ClientConfig>,
     pub(super) commands: Arc<dyn FourLetterCommands>,
     pub(super) identities: Identities,
     next_id: AtomicU64,
@@ -118,7 +118,7 @@ impl ClientPort {
             entries: Entries::default(),
             recorder: Arc::default(),
             clock,
-            limits,
+            limits: RwLock::new(limits),
             commands,
             identities,
             next_id: AtomicU64::new(1),
@@ -126,6 +126,14 @@ impl ClientPort {
             lingering: Semaphore::new(MAX_LINGERING),
             refusals_told_ms: AtomicU64::new(0),
         })
+    }
+
+    /// Applies the limits and SASL credentials of `config` to new connections and logins.
+    pub fn reload(&self, config: &ServerConfig) {
+        self.limits.write().clone_from(&config.clients);
+        if let Some(logins) = &config.security.logins {
+            self.identities.replace_logins(logins.clone());
+        }
     }
 
     /// All open connections, sessionless ones included.
@@ -185,7 +193,7 @@ impl ClientPort {
         let secure = matches!(acceptor, Acceptor::Tls(_));
         let socket = Arc::new(Socket::default());
         let client = Arc::new(Client::new(id, peer, self.clock.mono_ms(), socket.clone()));
-        let registered = self.connections.lock().insert(&client, secure, &self.limits);
+        let registered = self.connections.lock().insert(&client, secure, &self.limits.read());
         if let Err(LimitReached(limit)) = registered {
             self.shared.metrics.connection_rejected.fetch_add(1, Ordering::Relaxed);
             self.refused(peer.ip(), limit);
@@ -200,7 +208,7 @@ impl ClientPort {
                 "Cannot set the receive buffer size of a client connection"
             );
         }
-        if self.limits.keepalive
+        if self.limits.read().keepalive
             && let Err(error) = socket2::SockRef::from(&tcp).set_keepalive(true)
         {
             tracing::debug!(%peer, %error, "Cannot enable TCP keepalive on a client connection");
@@ -320,7 +328,8 @@ impl ClientPort {
     /// They are looked for on a grid: as in the reference, whose deadlines are rounded up to a multiple
     /// of the time without a session. So one that says nothing lives once to twice that time.
     pub async fn reap_idle(self: Arc<Self>) {
-        let grid = Duration::from_millis(self.limits.sessionless_timeout_ms).clamp(GRID.0, GRID.1);
+        let sessionless_ms = self.limits.read().sessionless_timeout_ms;
+        let grid = Duration::from_millis(sessionless_ms).clamp(GRID.0, GRID.1);
         let mut ticks = interval(grid);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
@@ -350,9 +359,10 @@ impl ClientPort {
 
     fn idle(&self) -> Vec<Arc<Client>> {
         let now_ms = self.clock.mono_ms();
+        let sessionless_ms = self.limits.read().sessionless_timeout_ms;
         let is_idle = |client: &&Arc<Client>| {
             let limit_ms = match client.session() {
-                0 => self.limits.sessionless_timeout_ms,
+                0 => sessionless_ms,
                 _ => client.timeout_ms().max(0) as u64,
             };
             client.heard_ms().saturating_add(limit_ms) < now_ms

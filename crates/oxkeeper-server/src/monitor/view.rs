@@ -60,6 +60,8 @@ const PIECE: usize = 8192;
 /// Answers four-letter words of one server.
 pub struct Inspector {
     config: ServerConfig,
+    /// `config` with the changes that reloads have applied.
+    current_config: Mutex<Arc<ServerConfig>>,
     mailbox: Arc<Mailbox<Event>>,
     disk: Arc<DiskStats>,
     clock: Clock,
@@ -134,6 +136,7 @@ impl Inspector {
         let trace_mask = AtomicI64::new(four_letter::DEFAULT_TRACE_MASK);
         Inspector {
             directories: Directories::new(&config),
+            current_config: Mutex::new(Arc::new(config.clone())),
             config,
             mailbox,
             disk,
@@ -209,7 +212,7 @@ impl Inspector {
     /// Every metric of the registry; without those of the role if the replica is busy. Blocks.
     pub fn gather(&self, port: &ClientPort, timeout: Duration) -> Vec<Metric> {
         let role = self.ask(timeout, look);
-        View { inspector: self, port, role: role.unwrap_or_default() }.metrics()
+        self.view(port, role.unwrap_or_default()).metrics()
     }
 
     /// Returns a counter that rises while [`Inspector::gather`] lists quotas, which can take long.
@@ -225,7 +228,7 @@ impl Inspector {
         look_at: impl FnOnce(&dyn ServerView) -> T,
     ) -> T {
         let role = self.ask(timeout, look).unwrap_or_default();
-        look_at(&View { inspector: self, port, role })
+        look_at(&self.view(port, role))
     }
 
     /// How the last restore went. Blocks; nothing is known of a busy replica.
@@ -236,6 +239,20 @@ impl Inspector {
     /// The server's configuration, as it was at the start.
     pub fn config(&self) -> &ServerConfig {
         &self.config
+    }
+
+    /// Returns the configuration in effect, which includes the changes of reloads.
+    pub fn current_config(&self) -> Arc<ServerConfig> {
+        self.current_config.lock().clone()
+    }
+
+    /// Shows `config` and obeys its whitelist from now on.
+    pub fn set_current_config(&self, config: ServerConfig) {
+        *self.current_config.lock() = Arc::new(config);
+    }
+
+    fn view<'a>(&'a self, port: &'a ClientPort, role: Role) -> View<'a> {
+        View { inspector: self, config: self.current_config(), port, role }
     }
 
     /// Moves the windows of all summaries on.
@@ -255,7 +272,7 @@ impl FourLetterCommands for Inspector {
     fn extra(&self, word: [u8; 4]) -> Option<usize> {
         match Word::from_bytes(word) {
             // A refusal waits for nothing.
-            Some(Word::Stmk) if self.config.words.allows(Word::Stmk) => Some(8),
+            Some(Word::Stmk) if self.current_config().words.allows(Word::Stmk) => Some(8),
             Some(_) => Some(0),
             None => four_letter::keeper_refusal(word).map(|_| 0),
         }
@@ -267,15 +284,16 @@ impl FourLetterCommands for Inspector {
         };
         port.shared.stats.received.fetch_add(1, Ordering::Relaxed);
         let mask = extra.first_chunk::<8>().map(|mask| i64::from_be_bytes(*mask));
-        let allowed = self.config.words.allows(word);
+        let config = self.current_config();
+        let allowed = config.words.allows(word);
         if allowed {
             connection_line!("Processing {} command from /{peer}", word.name());
         }
         // What has nothing to do with the role is answered even if the replica is stuck.
         let asks = allowed && !matches!(word, Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk);
         let answer = |role| {
-            let view = View { inspector: self, port, role };
-            four_letter::answer(word, mask, &self.config.words, &view).unwrap_or_default()
+            let view = self.view(port, role);
+            four_letter::answer(word, mask, &config.words, &view).unwrap_or_default()
         };
         let text = match asks {
             // Another thread takes over this one's clients while it gathers and formats.
@@ -390,6 +408,7 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
 /// The server at the moment a word is answered.
 struct View<'a> {
     inspector: &'a Inspector,
+    config: Arc<ServerConfig>,
     port: &'a ClientPort,
     role: Role,
 }
@@ -502,8 +521,7 @@ impl ServerView for View<'_> {
     }
 
     fn conf(&self) -> Conf<'_> {
-        let config = &self.inspector.config;
-        Conf { config, sizes: self.directory_sizes(), member: self.members() }
+        Conf { config: &self.config, sizes: self.directory_sizes(), member: self.members() }
     }
 
     fn metrics(&self) -> Vec<Metric> {

@@ -8,12 +8,13 @@ use oxkeeper_replica::Service;
 use sd_notify::NotifyState;
 
 use super::signals::{Dump, Signals};
-use super::{logging, system, termination};
+use super::{logging, reload, system, termination};
 use crate::base::lifecycle::Lifecycle;
 use crate::client::audit::AuditOutput;
 use crate::client::port::ClientPort;
-use crate::config::{Invocation, Level, LoadError, LogFormat, ServerConfig, Warning};
+use crate::config::{Invocation, Level, LoadError, Loaded, LogFormat, ServerConfig, Warning};
 use crate::server::StartError;
+use crate::server::reload::Reloader;
 use crate::server::resources::Resources;
 use crate::server::running::Running;
 
@@ -53,8 +54,10 @@ fn run(
     format: LogFormat,
     lifecycle: &Arc<Lifecycle>,
 ) -> Result<i32, StartError> {
-    let (config, warnings) = ServerConfig::load(invocation)?;
-    report(&config, &warnings);
+    let loaded = Loaded::read(invocation)?;
+    let config = loaded.config.clone();
+    logging::set_level(invocation, &config);
+    report(&config, &loaded.warnings);
     if let Some(path) = &config.security.krb5_conf {
         system::name_krb5_conf(path);
     }
@@ -62,9 +65,15 @@ fn run(
     // Neither the resources nor the server are dropped. Joining threads and freeing the tree would
     // only delay the exit.
     let mut resources = ManuallyDrop::new(Resources::new(&config, lifecycle.clone(), None, audit)?);
+    // The socket opens first, so that a reload during the start waits instead of failing.
+    let reload_socket = reload::listen(resources.runtime());
     let result = Running::start(&resources, config, oxkeeper_host::heap::give_back_free_memory)
         .map(|server| {
             let mut server = ManuallyDrop::new(server);
+            if let Some(socket) = reload_socket {
+                let reloader = Reloader::new(&server, &resources, loaded);
+                resources.runtime().spawn(reload::serve(socket, invocation.clone(), reloader));
+            }
             // Ready means that the data is loaded and the ports are open. Waiting for a quorum would
             // block `systemctl start` on the first server of an ensemble.
             let ready = || system::notify_systemd(NotifyState::Ready);

@@ -44,7 +44,8 @@ impl Resources {
         Ok(Resources { lifecycle, workers, audit, runtime: Some(runtime) })
     }
 
-    pub(super) fn runtime(&self) -> &Runtime {
+    /// Returns the runtime that serves connections.
+    pub fn runtime(&self) -> &Runtime {
         self.runtime.as_ref().expect("a server that has ended needs no runtime")
     }
 

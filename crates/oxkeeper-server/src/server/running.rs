@@ -42,10 +42,10 @@ pub struct Running {
     listeners: Vec<Arc<ClientListeners>>,
     http: Http,
     /// Declared before the replica, so that it ends while the replica still answers it.
-    backup: Option<Service>,
+    pub(super) backup: Option<Service>,
     replica: ReplicaTask,
     /// Owns the threads for TLS handshakes.
-    _transports: Transports,
+    pub(super) transports: Transports,
 }
 
 /// A server whose ports are open and whose data is loaded. It accepts no client yet.
@@ -253,16 +253,7 @@ impl Prepared {
         };
         let replica = ReplicaTask::spawn(Driver::new(node, clock, io), mailbox, lifecycle.clone());
         http.show(inspector.clone(), port.clone(), queue);
-        Ok(Running {
-            addresses,
-            inspector,
-            port,
-            listeners,
-            http,
-            backup,
-            replica,
-            _transports: transports,
-        })
+        Ok(Running { addresses, inspector, port, listeners, http, backup, replica, transports })
     }
 }
 

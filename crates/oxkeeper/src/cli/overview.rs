@@ -5,7 +5,7 @@ use oxkeeper_scripts::links::SCRIPTS;
 
 /// The headings of the help, each with its commands in the order in which they are listed.
 pub const GROUPS: &[(&str, &[&str])] = &[
-    ("Run servers", &["server", "ensemble", "test-server"]),
+    ("Run servers", &["server", "reload", "ensemble", "test-server"]),
     ("Work with znodes", &["shell", "context"]),
     ("Monitor and troubleshoot", &["status", "top", "sessions", "watches", "debug", "errors"]),
     ("Configure", &["init", "check", "check-config", "config", "certs", "digest"]),

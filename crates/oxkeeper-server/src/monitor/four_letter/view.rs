@@ -228,7 +228,7 @@ pub struct DirectorySizes {
 /// The configuration in effect.
 #[derive(Clone, Debug)]
 pub struct Conf<'a> {
-    /// What was loaded at the start.
+    /// The configuration of the start, with the changes that reloads have applied.
     pub config: &'a ServerConfig,
     /// Of its directories.
     pub sizes: DirectorySizes,

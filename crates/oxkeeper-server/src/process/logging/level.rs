@@ -26,7 +26,12 @@ pub(super) fn filter(
     if let Some(Ok(filter)) = asked.map(EnvFilter::try_new) {
         return filter;
     }
-    let mut directives = configured(directory, properties).to_string();
+    at(&configured(directory, properties).to_string())
+}
+
+/// Returns the filter for the level with this name.
+pub(super) fn at(level: &str) -> EnvFilter {
+    let mut directives = level.to_owned();
     for name in QUIET {
         directives.push_str(&format!(",{name}=error"));
     }

@@ -1,0 +1,155 @@
+//! Applies a changed configuration to a running server.
+//!
+//! Every step that can fail comes before the first change, so a reload applies all that it can or
+//! nothing. No step involves the replica, so a server without a quorum reloads too.
+
+use std::sync::Arc;
+
+use oxkeeper_backup_store::Credentials;
+
+use super::resources::Resources;
+use super::running::Running;
+use crate::auth::peer_access::Logins;
+use crate::auth::security;
+use crate::client::audit::AuditLog;
+use crate::client::port::ClientPort;
+use crate::config::reload::{Answer, Outcome};
+use crate::config::{
+    BackupLocation, BackupStoreConfig, Level, Loaded, SecurityConfig, ServerConfig, Warning,
+};
+use crate::monitor::view::Inspector;
+
+const WHITELIST: &str = "4lw.commands.whitelist";
+const JAAS_FILE: &str = "java.security.auth.login.config";
+const CREDENTIALS_FILE: &str = "oxkeeper.backup.credentialsFile";
+
+/// The keys whose change needs no restart. The log level belongs to the process, which applies it.
+const RELOADABLE: [&str; 9] = [
+    "oxkeeper.logLevel",
+    WHITELIST,
+    "maxClientCnxns",
+    "maxCnxns",
+    JAAS_FILE,
+    "sasl.serverconfig",
+    "SASLAuthenticationProvider.superPassword",
+    "quorum.auth.server.saslLoginContext",
+    "quorum.auth.learner.saslLoginContext",
+];
+
+/// The parts of a running server that a reload changes.
+pub struct Reloader {
+    at_start: Loaded,
+    inspector: Arc<Inspector>,
+    port: Arc<ClientPort>,
+    peer_logins: Logins,
+    backup: Option<Credentials>,
+    audit: Option<Arc<AuditLog>>,
+}
+
+impl Reloader {
+    /// Creates the reloader of `server`, which was started with the configuration `at_start`.
+    pub fn new(server: &Running, resources: &Resources, at_start: Loaded) -> Reloader {
+        Reloader {
+            at_start,
+            inspector: server.inspector.clone(),
+            port: server.port.clone(),
+            peer_logins: server.transports.peers.logins.clone(),
+            backup: server.backup.as_ref().map(|service| service.credentials()),
+            audit: resources.audit.clone(),
+        }
+    }
+
+    /// Reopens the audit file, if there is one. Blocks.
+    pub fn reopen_audit_file(&self) -> Answer {
+        let mut outcome = Outcome::default();
+        let file = self.at_start.config.audit.as_ref().and_then(|audit| audit.file.as_ref());
+        if let Some((audit, file)) = self.audit.as_ref().zip(file) {
+            let failed = |error| format!("cannot reopen the audit log {}: {error}", file.display());
+            audit.reopen().map_err(failed)?;
+            outcome.reopened.push("audit log".to_owned());
+        }
+        Ok(outcome)
+    }
+
+    /// Applies the settings of `new` that need no restart, and reopens the audit file. Blocks.
+    pub fn apply(&mut self, new: &Loaded) -> Answer {
+        security::check(&new.config.security).map_err(|error| error.to_string())?;
+        let backup = self.backup.as_ref().zip(self.same_bucket(&new.config));
+        if let Some((credentials, store)) = backup {
+            credentials.check(store.credentials_file.clone()).map_err(|error| error.to_string())?;
+        }
+        let mut outcome = self.reopen_audit_file()?;
+
+        outcome.needs_restart = new.changes_since(&self.at_start);
+        outcome.needs_restart.retain(|key| !RELOADABLE.contains(&key.as_str()));
+        let is_new =
+            |it: &&Warning| it.level != Level::Info && !self.at_start.warnings.contains(it);
+        outcome.warnings = new.warnings.iter().filter(is_new).map(|it| it.text.clone()).collect();
+
+        let mut config = ServerConfig::clone(&self.inspector.current_config());
+        copy_settings(&new.config, &mut config, &mut outcome);
+        copy_logins(&new.config.security, &mut config.security, &mut outcome);
+        self.port.reload(&config);
+        self.peer_logins.replace(config.security.peer_logins.clone());
+        self.inspector.set_current_config(config);
+        if let Some((credentials, store)) = backup {
+            if credentials.replace(store.credentials_file.clone()) {
+                outcome.applied.insert(CREDENTIALS_FILE.to_owned());
+            }
+            outcome.needs_restart.remove(CREDENTIALS_FILE);
+            outcome.reopened.push("backup store".to_owned());
+        }
+        Ok(outcome)
+    }
+
+    /// Returns the backup store of `new` if it is the bucket that the server uses. Credentials that
+    /// are meant for another store must not be sent to this one, and a folder has none.
+    fn same_bucket<'a>(&self, new: &'a ServerConfig) -> Option<&'a BackupStoreConfig> {
+        let (old, new) =
+            (&self.at_start.config.backup.as_ref()?.store, &new.backup.as_ref()?.store);
+        let is_bucket = matches!(old.check(), Ok(BackupLocation::Bucket { .. }));
+        (is_bucket && old.url == new.url && old.endpoint == new.endpoint).then_some(new)
+    }
+}
+
+/// Copies the whitelist, the connection limits and the properties that the AdminServer shows.
+fn copy_settings(new: &ServerConfig, config: &mut ServerConfig, outcome: &mut Outcome) {
+    let words = new.words.clone().with_read_only_mode(config.rules.read_only_mode);
+    let changes = [
+        (WHITELIST, set(&mut config.words, words)),
+        ("maxClientCnxns", set(&mut config.clients.max_per_address, new.clients.max_per_address)),
+        ("maxCnxns", set(&mut config.clients.max_total, new.clients.max_total)),
+    ];
+    let changed = changes.into_iter().filter(|(_, has_changed)| *has_changed);
+    outcome.applied.extend(changed.map(|(key, _)| key.to_owned()));
+    for name in RELOADABLE.map(|key| format!("zookeeper.{key}")) {
+        match new.properties.get(&name) {
+            Some(value) => config.properties.insert(name, value.clone()),
+            None => config.properties.remove(&name),
+        };
+    }
+}
+
+/// Assigns `value` to `field`, and returns whether that has changed it.
+fn set<T: PartialEq>(field: &mut T, value: T) -> bool {
+    std::mem::replace(field, value) != *field
+}
+
+/// Copies the credentials of the JAAS file. SASL itself is turned on or off only by a restart.
+fn copy_logins(new: &SecurityConfig, config: &mut SecurityConfig, outcome: &mut Outcome) {
+    if config.logins.is_some() != new.logins.is_some() {
+        outcome.needs_restart.insert(JAAS_FILE.to_owned());
+    }
+    let (peers, new_peers) = (&mut config.peer_logins, &new.peer_logins);
+    let clients = config.logins.as_mut().map(Arc::make_mut).zip(new.logins.as_deref());
+    let accepts = peers.accepts.as_mut().zip(new_peers.accepts.as_ref());
+    let proves = peers.proves.as_mut().zip(new_peers.proves.as_ref());
+    let changes = [
+        clients.is_some_and(|(own, new)| own.copy_credentials(new)),
+        accepts.is_some_and(|(own, new)| own.copy_credentials(new)),
+        proves.is_some_and(|(own, new)| own.copy_credentials(new)),
+    ];
+    if changes.contains(&true) {
+        outcome.applied.insert("JAAS credentials".to_owned());
+    }
+}
