@@ -74,6 +74,20 @@ def test_the_unit_takes_flags_and_a_log_directory_and_reports_a_failed_start(ins
     assert (unit(machine, "ActiveState"), unit(machine, "ExecMainStatus")) == ("failed", "2")
 
 
+def test_systemctl_reloads_the_server_and_logrotate_rotates_its_audit_file(installed):
+    machine = installed(packages=("logrotate",))
+    config, audit = "/etc/oxkeeper/zoo.cfg", "/var/log/oxkeeper/audit.log"
+    machine.do(f"echo 'audit.enable=true\noxkeeper.audit.file={audit}' >>{config}\nsystemctl start oxkeeper")
+    before = unit(machine, "MainPID")
+    machine.do(f"echo maxClientCnxns=77 >>{config}\nsystemctl reload oxkeeper")
+    assert "maxClientCnxns=77" in machine.do("exec 3<>/dev/tcp/127.0.0.1/2181; echo -n conf >&3; cat <&3")
+
+    assert machine.run(f"echo tickTime=soon >>{config}\nsystemctl reload oxkeeper").returncode != 0
+    machine.do("logrotate --force /etc/logrotate.d/oxkeeper")
+    assert machine.do(f"cat {audit}") == "" and "serverStart" in machine.do(f"cat {audit}-*")
+    assert (unit(machine, "ActiveState"), unit(machine, "MainPID")) == ("active", before)
+
+
 def test_three_hosts_are_upgraded_and_change_their_members(installed):
     hosts = [installed(name) for name in install_guide.NAMES]
     exports = install_guide.start_ensemble(hosts, tls=False)

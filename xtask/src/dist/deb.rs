@@ -43,6 +43,7 @@ fn installed_files(payload: &Payload, maintainer: &str) -> Outcome<Tree> {
     tree.add("usr/share/oxkeeper/conf", Node::link("/etc/oxkeeper"))?;
     for (path, source) in [
         ("etc/default/oxkeeper", "debian/default"),
+        ("etc/logrotate.d/oxkeeper", "logrotate"),
         ("etc/needrestart/conf.d/oxkeeper.conf", "debian/needrestart.conf"),
         ("etc/oxkeeper/zoo.cfg", "zoo.cfg"),
         ("lib/systemd/system/oxkeeper.service", "oxkeeper.service"),

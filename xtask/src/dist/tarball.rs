@@ -21,6 +21,8 @@ pub fn build(payload: &Payload, compression: Compression) -> Outcome<(String, Ve
     tree.add_file(&format!("{top}/conf/zoo_sample.cfg"), sample)?;
     let unit = template("oxkeeper.service", &[("PREFIX", "/opt/oxkeeper")])?;
     tree.add_file(&format!("{top}/systemd/oxkeeper.service"), unit)?;
+    let logrotate = template("logrotate", &[("PREFIX", "/opt/oxkeeper")])?;
+    tree.add_file(&format!("{top}/logrotate/oxkeeper"), logrotate)?;
     tree.add_file(&format!("{top}/LICENSE"), tools::read(&root().join("LICENSE"))?)?;
     for (folder, files) in [
         ("", payload.legal()?),
