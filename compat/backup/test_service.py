@@ -120,6 +120,29 @@ def test_damage_is_reported_and_a_new_chain_begins(backup, tmp_path):
     assert shown.code == 1 and "damaged chain" in shown.text, shown
 
 
+def test_a_reload_replaces_credentials_that_still_work(s3_backup, tmp_path):
+    first, second = tmp_path / "first", tmp_path / "second"
+    keys = f"AWS_ACCESS_KEY_ID={s3.ACCESS_KEY}\nAWS_SECRET_ACCESS_KEY="
+    for file in (first, second):
+        file.write_text(keys + s3.SECRET_KEY)
+    without = Backup(s3_backup.url, s3_backup.endpoint, {}, s3_backup.bucket)
+    server = without.standalone(tmp_path / "server", credentialsFile=first)
+    s3_backup.wait_for(write(server))
+
+    first.write_text(s3.SECRET_KEY)
+    broken = oxkeeper("reload", server.config)
+    assert broken.code == 1 and "has no = in line 1" in broken.errors and s3.SECRET_KEY not in broken.output
+    s3_backup.wait_for(write(server))
+
+    first.write_text(keys + "the-wrong-key")
+    oxkeeper("reload", server.config).ok()
+    logged(server, "The backup has failed")
+    server.config.write_text(server.config.read_text().replace(str(first), str(second)))
+    outcome = oxkeeper("reload", server.config, "-o", "json").ok().json
+    assert (outcome["applied"], outcome["needs_restart"]) == (["oxkeeper.backup.credentialsFile"], [])
+    s3_backup.wait_for(write(server))
+
+
 def test_credentials_may_appear_and_change_after_the_start(s3_backup, tmp_path):
     file = tmp_path / "credentials"
     without = Backup(s3_backup.url, s3_backup.endpoint, {}, s3_backup.bucket)

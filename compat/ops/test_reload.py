@@ -1,0 +1,229 @@
+"""`oxkeeper reload`, and the rotation of the audit file (docs/reload.md)."""
+
+import contextlib
+import itertools
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from compat.support import harness, rawclient
+from compat.support.commands import oxkeeper
+from compat.support.harness import Ensemble, Server, four_letter_word, until
+from compat.support.sessions import connect
+
+JAAS = "java.security.auth.login.config"
+WHITELIST = "4lw.commands.whitelist"
+SASL = {"fips-mode": "false", "authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"}
+
+
+@pytest.fixture
+def start(tmp_path):
+    return lambda settings=None: Server("oxkeeper", tmp_path / "server", settings=settings).start().wait_serving()
+
+
+def reload(server, settings=None, *flags):
+    """Appends `settings` to the server's zoo.cfg in place of their old lines, and reloads it."""
+    settings = settings or {}
+    kept = [line for line in server.config.read_text().splitlines() if line.partition("=")[0] not in settings]
+    server.config.write_text("\n".join(kept + [f"{key}={value}" for key, value in settings.items()]))
+    return oxkeeper("reload", server.config, "-o", "json", *flags)
+
+
+def section(name, options):
+    return f"{name} {{ org.apache.zookeeper.server.auth.DigestLoginModule required {options}; }};\n"
+
+
+def answers_ruok(server):
+    return four_letter_word(server.client_port, "ruok") == "imok"
+
+
+def needs(*probe):
+    """Skips the test unless this wrapper can run a command."""
+    if subprocess.run([*probe, "true"], capture_output=True, check=False).returncode:
+        pytest.skip(f"needs root, to run {probe[0]}")
+
+
+def test_a_member_without_a_quorum_changes_its_whitelist(tmp_path):
+    server = Ensemble(["oxkeeper"] * 3, tmp_path)[0].start()
+    until(lambda: answers_ruok(server), 20, "the server answers")
+    assert reload(server, {WHITELIST: "conf"}).ok().json["applied"] == [WHITELIST]
+    assert "not in the whitelist" in four_letter_word(server.client_port, "ruok")
+    assert reload(server).ok().json["applied"] == []
+
+
+@pytest.mark.parametrize("key", ["maxClientCnxns", "maxCnxns"])
+def test_a_connection_limit_applies_to_new_connections_only(start, clients, key):
+    server, events = start(), []
+    old = [clients.open(server) for _ in range(2)]
+    for client in old:
+        client.add_listener(events.append)
+    assert reload(server, {key: 1}).ok().json["applied"] == [key]
+    with pytest.raises((rawclient.Closed, ConnectionError)):
+        connect(server)
+    assert all(client.exists("/") for client in old) and not events
+    reload(server, {"maxClientCnxns": 77, "maxCnxns": 0}).ok()
+    assert "maxClientCnxns=77" in four_letter_word(server.client_port, "conf")
+
+
+def test_the_log_level_comes_from_the_setting_or_else_from_log4j(start):
+    server = start({"oxkeeper.logLevel": "warn"})
+    (server.directory / "log4j.properties").write_text("log4j.rootLogger=DEBUG\n")
+    for level, word in [("DEBUG", "ruok"), ("error", "envi"), ("", "conf")]:
+        assert reload(server, {"oxkeeper.logLevel": level}).ok().json["applied"] == ["log level"]
+        four_letter_word(server.client_port, word)
+    server.stop()
+    log = server.log_text()
+    assert [word for word in ("ruok", "envi", "conf") if f"Processing {word}" in log] == ["ruok", "conf"]
+    assert "tickTime set to" not in log
+
+
+def test_changes_that_need_a_restart_are_named_until_they_are_undone(start):
+    digest = "DigestAuthenticationProvider.superDigest"
+    server = start({digest: "super:hidden-1"})
+    first = reload(server, {digest: "super:hidden-2", "tickTime": 600, "maxClientCnxn": 5}).ok()
+    assert first.json["needs_restart"] == [digest, "tickTime"]
+    assert "did you mean maxClientCnxns" in str(first.json["warnings"])
+    again = oxkeeper("reload", "--pid", server.process.pid).ok()
+    assert f"Needs a restart:\n  {digest}\n  tickTime\n" in again.text
+    assert "tickTime=500" in four_letter_word(server.client_port, "conf")
+    assert reload(server, {"tickTime": 500}).ok().json["needs_restart"] == [digest]
+    assert "hidden" not in first.output + again.output + server.log_text()
+
+
+def test_the_servers_own_rewrite_of_its_file_needs_no_restart(tmp_path):
+    server = Ensemble(["oxkeeper"] * 3, tmp_path, {"reconfigEnabled": "true"}).start()[0]
+    until(lambda: "dynamicConfigFile" in server.config.read_text(), 20, "the file is rewritten")
+    assert reload(server).ok().json["needs_restart"] == []
+
+
+@pytest.mark.parametrize("key", ["tickTime", "oxkeeper.logLevel", JAAS])
+def test_a_broken_file_changes_nothing(start, key):
+    server = start()
+    result = reload(server, {WHITELIST: "conf", key: "nonsense"})
+    assert result.code == 1 and f"{server.config} line" in result.errors and key in result.errors, result
+    assert answers_ruok(server)
+
+
+def test_a_client_password_changes(start, tmp_path):
+    jaas, own = tmp_path / "jaas.conf", tmp_path / "client.conf"
+    jaas.write_text(section("Server", 'user_ann="hidden-1"'))
+    server = start({**SASL, JAAS: jaas, "sessionRequireClientSASLAuth": "true"})
+
+    def logs_in(password):
+        own.write_text(section("Client", f'username="ann" password="{password}"'))
+        return oxkeeper("shell", "--connect", server.address, "--jaas", own, "ls", "/").code == 0
+
+    jaas.write_text(section("Server", 'user_ann "hidden-2"'))
+    broken = reload(server)
+    assert broken.code == 1 and logs_in("hidden-1")
+    jaas.write_text(section("Server", 'user_ann="hidden-2"'))
+    assert reload(server).ok().json["applied"] == ["JAAS credentials"]
+    assert logs_in("hidden-2") and not logs_in("hidden-1")
+    jaas.write_text("")
+    assert reload(server).ok().json["needs_restart"] == [JAAS] and logs_in("hidden-2")
+    assert "hidden" not in broken.output + server.log_text()
+
+
+def test_members_use_their_new_password_at_the_next_election(tmp_path):
+    jaas = tmp_path / "jaas.conf"
+
+    def write(password):
+        learner = section("QuorumLearner", f'username="peer" password="{password}"')
+        jaas.write_text(section("QuorumServer", f'user_peer="{password}"') + learner)
+
+    write("old")
+    switches = {f"quorum.auth.{name}Sasl": "true" for name in ("enable", "learnerRequire", "serverRequire")}
+    group = Ensemble(["oxkeeper"] * 3, tmp_path, {"fips-mode": "false", JAAS: jaas, **switches}).start()
+    write("new")
+    for server in group:
+        assert reload(server).ok().json["applied"] == ["JAAS credentials"]
+    leader = group.leader()
+    leader.stop()
+    group.wait_serving()
+    leader.start().wait_serving()
+
+
+def test_the_audit_file_is_reopened_on_request_and_by_itself(start, clients, tmp_path):
+    audit, numbers = tmp_path / "audit.log", itertools.count()
+    server = start({"audit.enable": "true", "oxkeeper.audit.file": audit})
+    client = clients.open(server)
+    audit.rename(tmp_path / "audit.1")
+    audit.mkdir()
+    assert "cannot reopen the audit log" in reload(server, {WHITELIST: "conf"}).errors
+    audit.rmdir()
+    assert reload(server, {}, "--audit-only").ok().json["reopened"] == ["audit log"]
+    assert audit.stat().st_mode & 0o777 == 0o600 and answers_ruok(server)
+
+    audit.rename(tmp_path / "audit.2")
+    until(lambda: client.create(f"/{next(numbers)}") and audit.exists(), 20, "a new audit file appears")
+    server.stop()
+    assert "serverStop" in audit.read_text()
+    assert sum(file.read_text().count("operation=create") for file in tmp_path.glob("audit.*")) == next(numbers)
+
+
+def test_only_root_and_the_servers_user_may_reload(tmp_path):
+    def as_user(uid):
+        # The capability lets these users reach the binary and the directory of the test.
+        capability = ["--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
+        return ["setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups", *capability]
+
+    def reload_as(uid):
+        command = [*as_user(uid), harness.binary(), "reload", server.config]
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+    needs(*as_user(4001))
+    server = Server("oxkeeper", tmp_path)
+    server.wrapper = as_user(4001)
+    server.start().wait_serving()
+    server.settings[WHITELIST] = "conf"
+    server.write_config()
+    refused = reload_as(4002)
+    assert refused.returncode == 1 and "permission denied" in refused.stderr and answers_ruok(server), refused
+    assert reload_as(4001).returncode == 0 and not answers_ruok(server)
+    assert reload(server, {WHITELIST: "ruok"}).code == 0 and answers_ruok(server)
+
+
+def test_the_only_server_needs_no_argument(tmp_path):
+    # A network namespace hides all other servers of this machine.
+    needs("unshare", "--net")
+    first, second = (Server("oxkeeper", tmp_path / name) for name in "ab")
+
+    def reload_after_starting(server, wrapper):
+        server.wrapper = wrapper
+        server.start()
+        until(lambda: "binding to port" in server.log_text(), 20, server.log_tail)
+        command = [*enter(), harness.binary(), "reload"]
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+
+    def enter():
+        return ["nsenter", "--net", f"--target={first.process.pid}"]
+
+    assert reload_after_starting(first, ["unshare", "--net"]).returncode == 0
+    ambiguous = reload_after_starting(second, enter())
+    assert ambiguous.returncode == 2 and str(second.process.pid) in ambiguous.stderr
+
+
+def test_a_server_that_hangs_or_has_stopped_is_an_error(start):
+    server = start()
+    server.pause()
+    late = reload(server, {}, "--timeout", "200ms")
+    assert late.code == 1 and "did not answer" in late.errors
+    server.kill()
+    gone = reload(server)
+    assert gone.code == 1 and "found no server" in gone.errors
+
+
+def test_silent_and_malformed_requests_do_not_block_a_reload(start):
+    server = start()
+    prefix = f"@oxkeeper/reload/v1/{server.process.pid}/".encode()
+    name = next(word for word in Path("/proc/net/unix").read_bytes().split() if word.startswith(prefix))
+    with contextlib.ExitStack() as stack:
+        for request in (b"", b"\xff\n", b"[" * 5000):
+            caller = stack.enter_context(socket.socket(socket.AF_UNIX))
+            caller.settimeout(20)
+            caller.connect(b"\0" + name[1:])
+            caller.sendall(request)
+            assert not request or b"does not understand" in caller.recv(1024)
+        reload(server).ok()
