@@ -106,6 +106,13 @@ def test_a_broken_file_changes_nothing(start, key):
     assert answers_ruok(server)
 
 
+def test_a_file_with_which_the_server_could_not_start_changes_nothing(start):
+    server = start()
+    clash = {"admin.enableServer": "true", "admin.serverPort": server.client_port}
+    result = reload(server, {WHITELIST: "conf", **clash})
+    assert result.code == 1 and str(server.client_port) in result.errors and answers_ruok(server), result
+
+
 def test_a_client_password_changes(start, tmp_path):
     jaas, own = tmp_path / "jaas.conf", tmp_path / "client.conf"
     jaas.write_text(section("Server", 'user_ann="hidden-1"'))

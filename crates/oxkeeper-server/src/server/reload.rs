@@ -16,6 +16,7 @@ use crate::client::port::ClientPort;
 use crate::config::reload::{Answer, Outcome};
 use crate::config::{
     BackupLocation, BackupStoreConfig, Level, Loaded, SecurityConfig, ServerConfig, Warning,
+    WarningKind,
 };
 use crate::monitor::view::Inspector;
 
@@ -73,6 +74,9 @@ impl Reloader {
 
     /// Applies the settings of `new` that need no restart, and reopens the audit file. Blocks.
     pub fn apply(&mut self, new: &Loaded) -> Answer {
+        if let Some(fault) = new.warnings.iter().find(|it| it.kind == WarningKind::Unusable) {
+            return Err(fault.text.clone());
+        }
         security::check(&new.config.security).map_err(|error| error.to_string())?;
         let backup = self.backup.as_ref().zip(self.same_bucket(&new.config));
         if let Some((credentials, store)) = backup {
