@@ -55,6 +55,31 @@ def start_ensemble(hosts: Sequence[Host], tls: bool) -> str:
     return exports
 
 
+def start_generated_ensemble(hosts: Sequence[Host], later: Host) -> None:
+    """Starts three hosts with the files of `oxkeeper init`, and adds a fourth. The operator works on the first."""
+    operator = hosts[0]
+    install, check, start = blocks("install.md", "Install it on each host")
+
+    def set_up(host: Host) -> None:
+        shutil.copytree(operator.root / "root/oxkeeper-init" / host.name, host.root / "root/oxkeeper-files")
+        host.do(install)
+        checked = host.run(check)
+        assert checked.returncode in (0, 1) and checked.stdout, checked
+        host.do(start)
+
+    operator.do(*blocks("install.md", "Create the configuration"))
+    for host in hosts:
+        set_up(host)
+    (use,) = blocks("install.md", "Connect to it")
+    exports = use.splitlines(keepends=True)[0]
+    wait_for_ensemble(operator, exports)
+    assert operator.do(use).endswith("world\n")
+    write, add = blocks("install.md", "Adding a member")
+    operator.do(write)
+    set_up(later)
+    assert "4 of 4" in operator.do(exports + add)
+
+
 def wait_for_ensemble(host: Host, exports: str) -> None:
     """Waits until `oxkeeper status` shows a leader and two followers."""
 

@@ -68,3 +68,10 @@ def test_three_hosts_form_an_ensemble(start_host):
     for host in hosts:
         host.do(*blocks("install.md", "The tarball as a service"))
     install_guide.start_ensemble(hosts, tls=False)
+
+
+def test_the_files_of_init_form_an_ensemble_that_gains_a_member(start_host):
+    hosts = [start_host(name) for name in (*install_guide.NAMES, "zk4")]
+    for host in hosts:
+        host.do(*blocks("install.md", "The tarball as a service"))
+    install_guide.start_generated_ensemble(hosts[:3], hosts[3])

@@ -1,0 +1,195 @@
+"""`oxkeeper init` writes files with which the servers, the tools and the runbooks work."""
+
+import re
+import ssl
+import subprocess
+import urllib.request
+
+import pytest
+from kazoo.client import KazooClient
+
+from compat.support import commands, harness
+from compat.support.commands import Result, oxkeeper
+from compat.support.harness import free_port, until
+
+HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
+NAMES = ["zk1", "zk2", "zk3"]
+
+
+def contents(directory):
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        [],
+        ["--tls", "--san", "zk1=127.0.0.1", "--backup", "s3://bucket/zk"],
+        ["--backup", "/mnt/backup/zk", "--data-log-dir", "/srv/größe 1", "--set", "maxClientCnxns=0"],
+    ],
+)
+def test_the_files_are_private_and_pass_check_config(tmp_path, flags):
+    said = oxkeeper("init", *NAMES, "--dir", tmp_path, *flags).ok()
+    assert not said.errors and "systemctl enable --now oxkeeper" in said.text, said
+    for number, name in enumerate(NAMES, 1):
+        assert (tmp_path / name / "myid").read_text() == f"{number}\n"
+        assert f"member {number} of" in oxkeeper("check-config", tmp_path / name / "zoo.cfg").ok().text
+    files = contents(tmp_path)
+    assert all(path.stat().st_mode & 0o077 == 0 for path in files if path.name != "ca.pem")
+    password = files.pop(tmp_path / "super.auth").strip().removeprefix(b"digest:super:")
+    assert len(password) == 32 and password not in b"".join([said.output.encode(), *files.values()])
+
+
+def test_a_later_member_gets_the_same_settings_and_nothing_is_overwritten(tmp_path):
+    oxkeeper("init", *NAMES, "--dir", tmp_path, "--set", "tickTime=1000", "--set", "snapCount=500").ok()
+    before = contents(tmp_path)
+    for words in (["other"], ["--add", "ZK2"], ["--add", "zk4", "--id", "3"], ["--add", "zk4", "--tls"]):
+        assert oxkeeper("init", *words, "--dir", tmp_path).code in (1, 2)
+        assert contents(tmp_path) == before
+    (added,) = oxkeeper("init", "--add", "fd00::4", "--dir", tmp_path, "-o", "json").ok().json["members"]
+    assert added["line"] == "server.4=[fd00::4]:2888:3888;2181"
+    first = (tmp_path / "zk1/zoo.cfg").read_text()
+    assert "\ntickTime=1000\n" in first and "\nsnapCount=500\n" in first
+    assert (tmp_path / "fd00::4/zoo.cfg").read_text() == f"{first}{added['line']}\n"
+    assert before.items() <= contents(tmp_path).items()
+
+
+@pytest.mark.parametrize(
+    "words, expected",
+    [
+        (["zk1"], "already server 1"),
+        (["zk4:2181"], "without a port"),
+        (["../zk4"], "name or IP address"),
+        (["localhost"], "--local"),
+        (["--admin-port", "2181"], "are both 2181"),
+        (["--backup", "relative"], "absolute path"),
+        (["--data-dir", "relative"], "absolute path"),
+        (["--set", "tickTime=soon"], "tickTime"),
+        (["--set", "dataDir=/data"], "--data-dir"),
+        (["--san", "zk1=other"], "--tls"),
+    ],
+)
+def test_wrong_arguments_write_nothing(tmp_path, words, expected):
+    said = oxkeeper("init", *NAMES, *words, "--dir", tmp_path / "new")
+    assert said.code == 2 and expected in said.errors, said
+    assert not (tmp_path / "new").exists()
+
+
+class Site:
+    """An ensemble from `oxkeeper init --local`, and the shell of its operator."""
+
+    def __init__(self, root, tls):
+        self.root, self.tls, self.servers = root, tls, []
+        self.files = root / "oxkeeper-init"
+        self.ports = {name: free_port() for name in ("client", "quorum", "election", "admin", "metrics")}
+        (root / "oxkeeper").symlink_to(harness.binary())
+        self.environment = commands.environment({"PATH": f"{root}:/usr/bin:/bin"})
+
+    def shell(self, script):
+        done = subprocess.run(
+            ["sh", "-ec", script], cwd=self.root, env=self.environment, capture_output=True, text=True, timeout=60
+        )
+        return Result(done.returncode, done.stdout, done.stderr)
+
+    def run(self, line):
+        return self.shell(f". oxkeeper-init/admin.env\noxkeeper {line}")
+
+    def wait_for(self, line, expected):
+        until(lambda: (said := self.run(line)).code == 0 and expected in said.text, 30, lambda: self.run(line))
+
+    def start(self, steps):
+        """Starts the servers as the printed steps say."""
+        for line in re.findall(r"oxkeeper server .*", steps):
+            self.servers.append(subprocess.Popen(line.split(), cwd=self.root, env=self.environment))
+
+    def stop(self):
+        while self.servers:
+            server = self.servers.pop()
+            server.kill()
+            server.wait()
+
+    def get(self, port, path, certificate=None):
+        context = ssl.create_default_context(cafile=self.files / "ca.pem") if self.tls else None
+        if context and certificate:
+            context.load_cert_chain(self.files / certificate)
+        handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
+        url = f"{'https' if self.tls else 'http'}://{HOSTS[0]}:{self.ports[port]}{path}"
+        with urllib.request.build_opener(*handlers).open(url, timeout=10) as response:
+            return response.read().decode()
+
+    def client(self):
+        own, authority = str(self.files / "admin.pem"), str(self.files / "ca.pem")
+        tls = {"use_ssl": True, "ca": authority, "certfile": own, "keyfile": own} if self.tls else {}
+        return KazooClient(f"{HOSTS[0]}:{self.ports['client']}", **tls)
+
+
+@pytest.fixture(params=["plaintext", "tls"])
+def site(request, tmp_path):
+    site = Site(tmp_path, tls=request.param == "tls")
+    request.addfinalizer(site.stop)
+    flags = [f"--{name}-port {port}" for name, port in site.ports.items()] + ["--tls"] * site.tls
+    backup = '--backup "$PWD/backup" --set oxkeeper.backup.interval=100ms'
+    site.steps = site.shell(f"oxkeeper init {' '.join(HOSTS + flags)} --local {backup}").ok().text
+    site.start(site.steps)
+    site.wait_for("status", "3 of 3")
+    return site
+
+
+def test_the_tools_and_the_monitoring_work_at_once(site, request):
+    client = site.client()
+    client.start()
+    request.addfinalizer(client.stop)
+    client.create("/lock", ephemeral=True)
+    client.exists("/watched", watch=lambda event: None)
+    assert "/lock" in site.run("sessions --long").ok().text
+    assert "/watched" in site.run("watches").ok().text
+    assert hex(client.client_id[0]) in site.run("top --once --every 100ms").ok().text
+    assert "super" in site.run("shell whoami").ok().text
+    assert "\nznode_count" in site.get("metrics", "/metrics")
+    assert "leader_id" in site.get("admin", "/commands/leader", "admin.pem")
+    if site.tls:
+        with pytest.raises(OSError):
+            site.get("admin", "/commands/leader")
+        assert harness.four_letter_word(site.ports["client"], "ruok") != "imok"
+    config = site.files / HOSTS[0] / "zoo.cfg"
+    assert "dynamicConfigFile=" in config.read_text() and "\n# Prometheus" in config.read_text()
+    site.run(f"check-config {config}").ok()
+    site.run("migrate verify").ok()
+    site.run("members transfer-leader").ok()
+
+
+def test_a_member_is_added_by_the_printed_steps_and_removed(site):
+    site.run("shell create /hello world").ok()
+    steps = site.shell("oxkeeper init --add 127.0.0.4").ok().text
+    site.start(steps)
+    site.shell("\n".join(re.findall(r"^ +(\. .*|oxkeeper members add .*)$", steps, re.MULTILINE))).ok()
+    site.wait_for("members", "4 of 4")
+    assert site.run(f"shell --connect 127.0.0.4:{site.ports['client']} get /hello").ok().text == "world\n"
+    site.run("sessions").ok()
+    assert "3 of 3" in site.run("members remove 4").ok().text
+
+
+def test_the_backup_restores_all_members(site):
+    config = f"--config {site.files / HOSTS[0]}/zoo.cfg"
+    site.run("shell create /hello world").ok()
+    site.wait_for(f"backup history /hello {config}", "world")
+    site.run(f"backup verify {config}").ok()
+    site.run("backup now --file now.snapshot").ok()
+    site.stop()
+    for host in HOSTS:
+        data = site.files / host
+        (data / "version-2").rename(site.root / f"lost-{host}")
+        site.run(f"backup restore --to {data} --config {data}/zoo.cfg").ok()
+    site.start(site.steps)
+    site.wait_for("shell get /hello", "world")
+
+
+def test_one_member_recovers_the_ensemble(site):
+    site.run("shell create /hello world").ok()
+    site.run("migrate verify").ok()
+    site.stop()
+    for host in HOSTS[1:]:
+        (site.files / host / "version-2").rename(site.root / f"lost-{host}")
+    site.run(f"recover {site.files / HOSTS[0]}/zoo.cfg --yes").ok()
+    site.start(site.steps)
+    site.wait_for("shell get /hello", "world")
