@@ -79,6 +79,8 @@ fn check_features(settings: &Settings, config: &ServerConfig) {
     }
     if is_unset("admin.enableServer") && is_unset("admin.serverPort") {
         let keys = catalog::KEYS.iter().filter(|key| key.state == State::Used).map(|key| key.name);
+        // This key has its own rule, and the setting that it needs is reported here.
+        let keys = keys.filter(|key| *key != "admin.needClientAuth");
         let keys: Vec<_> = keys.filter(|key| key.starts_with("admin.")).collect();
         report_unused(settings, &keys, "admin.enableServer=true");
     }
