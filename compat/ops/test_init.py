@@ -54,6 +54,12 @@ def test_a_later_member_gets_the_same_settings_and_nothing_is_overwritten(tmp_pa
     assert before.items() <= contents(tmp_path).items()
 
 
+def test_a_later_tls_member_that_depends_on_reverse_dns_gets_a_warning(tmp_path):
+    oxkeeper("init", *NAMES, "--tls", "--dir", tmp_path).ok()
+    assert "--san zk4=ADDRESS" in oxkeeper("init", "--add", "zk4", "--dir", tmp_path).ok().errors
+    assert not oxkeeper("init", "--add", "zk5", "--san", "zk5=127.0.0.5", "--dir", tmp_path).ok().errors
+
+
 @pytest.mark.parametrize(
     "words, expected",
     [

@@ -75,7 +75,7 @@ def start_generated_ensemble(hosts: Sequence[Host], later: Host) -> None:
     wait_for_ensemble(operator, exports)
     assert operator.do(use).endswith("world\n")
     write, add = blocks("install.md", "Adding a member")
-    operator.do(write)
+    operator.do(write.replace("ADDRESS", operator.do(f"getent ahostsv4 {later.name}").split()[0]))
     set_up(later)
     assert "4 of 4" in operator.do(exports + add)
 

@@ -9,6 +9,7 @@ mod steps;
 mod zoo_cfg;
 
 use std::io::Write;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -32,7 +33,7 @@ and --add needs it.
 Examples:
   oxkeeper init zk1 zk2 zk3 --tls
   oxkeeper init zk1 zk2 zk3 --tls --backup /mnt/backup/zk
-  oxkeeper init --add zk4
+  oxkeeper init --add zk4 --san zk4=10.0.0.4
   oxkeeper init 127.0.0.1 127.0.0.2 127.0.0.3 --local";
 
 /// Write a production configuration for each host of an ensemble
@@ -75,7 +76,14 @@ pub fn run(args: &InitArgs) -> Result<(), Failure> {
         Some(host) => {
             let mut plan = directory::read(&dir)?;
             let new = vec![plan.add(host, args.id)?];
-            let warnings = check(&plan, &new, &args.san)?;
+            let mut warnings = check(&plan, &new, &args.san)?;
+            if plan.options.tls && args.san.is_empty() && host.parse::<IpAddr>().is_err() {
+                warnings.push(format!(
+                    "the members accept {host} only if their /etc/hosts or reverse DNS gives that \
+                     name for its address. Otherwise, remove its new directory and repeat this \
+                     command with --san {host}=ADDRESS"
+                ));
+            }
             (plan, new, warnings)
         }
         None => {
