@@ -67,7 +67,9 @@ def in_terminal(home, *words, name="oxkeeper"):
 
 
 def piped(*words, text=""):
-    return subprocess.run([harness.binary(), *words], input=text, capture_output=True, text=True, timeout=30, check=False)
+    return subprocess.run(
+        [harness.binary(), *words], input=text, capture_output=True, text=True, timeout=30, check=False
+    )
 
 
 def flags(server):
