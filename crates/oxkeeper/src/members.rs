@@ -72,7 +72,7 @@ enum Command {
     Add {
         /// A line as in zoo.cfg: server.ID=HOST:QUORUM_PORT:ELECTION_PORT[:observer][;[HOST:]CLIENT_PORT]
         #[allow(rustdoc::broken_intra_doc_links, reason = "the comment is help text")]
-        #[arg(required = true, value_name = "SERVER")]
+        #[arg(required = true, value_name = "SERVER", next_line_help = true)]
         servers: Vec<String>,
         /// Skip the check that a quorum is serving after the change
         #[arg(long)]
