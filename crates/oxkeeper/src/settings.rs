@@ -284,7 +284,7 @@ mod tests {
         ] {
             assert_eq!(find(name).unwrap().name, row);
         }
-        let text = explain("throttledOpWaitTime", 80).unwrap();
+        let text = explain("throttledOpWaitTime", usize::MAX).unwrap();
         assert!(text.contains("servers read only throttled_op_wait_time"), "{text}");
     }
 
