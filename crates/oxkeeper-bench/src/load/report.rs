@@ -185,7 +185,8 @@ impl Report {
             ),
         );
         line(&mut text, "");
-        line(&mut text, &self.latency_table().text());
+        text += &self.latency_table().text();
+        line(&mut text, "");
         self.put_footer(&mut text);
         terminal::fit(&text)
     }
