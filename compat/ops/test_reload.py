@@ -2,8 +2,10 @@
 
 import contextlib
 import itertools
+import shutil
 import socket
 import subprocess
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -170,18 +172,26 @@ def test_the_audit_file_is_reopened_on_request_and_by_itself(start, clients, tmp
     assert sum(file.read_text().count("operation=create") for file in tmp_path.glob("audit.*")) == next(numbers)
 
 
-def test_only_root_and_the_servers_user_may_reload(tmp_path):
+@pytest.fixture
+def public(monkeypatch):
+    """A directory that every user can read, with a copy of the binary."""
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory).chmod(0o755)
+        monkeypatch.setenv("OXKEEPER_BIN", shutil.copy(harness.binary(), directory))
+        yield Path(directory)
+
+
+def test_only_root_and_the_servers_user_may_reload(public):
     def as_user(uid):
-        # The capability lets these users reach the binary and the directory of the test.
-        capability = ["--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
-        return ["setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups", *capability]
+        return ["setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups"]
 
     def reload_as(uid):
         command = [*as_user(uid), harness.binary(), "reload", server.config]
         return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
 
     needs(*as_user(4001))
-    server = Server("oxkeeper", tmp_path)
+    server = Server("oxkeeper", public)
+    shutil.chown(server.data, 4001)
     server.wrapper = as_user(4001)
     server.start().wait_serving()
     server.settings[WHITELIST] = "conf"
@@ -190,6 +200,7 @@ def test_only_root_and_the_servers_user_may_reload(tmp_path):
     assert refused.returncode == 1 and "permission denied" in refused.stderr and answers_ruok(server), refused
     assert reload_as(4001).returncode == 0 and not answers_ruok(server)
     assert reload(server, {WHITELIST: "ruok"}).code == 0 and answers_ruok(server)
+    server.stop()
 
 
 def test_the_only_server_needs_no_argument(tmp_path):
