@@ -21,6 +21,12 @@ def own_cgroup() -> Path | None:
     return None
 
 
+def _remove(cgroup: Path) -> None:
+    # The process that delays a server's disk ends shortly after the server.
+    harness.until(lambda: not (cgroup / "cgroup.procs").read_text(), 30, f"{cgroup} is empty")
+    cgroup.rmdir()
+
+
 @contextlib.contextmanager
 def limited(group: harness.Ensemble, parent: Path, mebibytes: int) -> Iterator[None]:
     """Gives each member that starts inside the `with` block a cgroup below `parent`. Kills the members at the end."""
@@ -28,7 +34,7 @@ def limited(group: harness.Ensemble, parent: Path, mebibytes: int) -> Iterator[N
         for server in group:
             cgroup = parent / f"oxkeeper-test-{os.getpid()}-{server.sid}"
             cgroup.mkdir()
-            stack.callback(cgroup.rmdir)
+            stack.callback(_remove, cgroup)
             (cgroup / "memory.limit_in_bytes").write_text(str(mebibytes << 20))
             (cgroup / "memory.swappiness").write_text("0")
             server.wrapper = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(cgroup / "cgroup.procs"), *server.wrapper]

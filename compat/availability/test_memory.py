@@ -20,8 +20,8 @@ def write(servers, megabytes, size):
     def through(server):
         with connect(server) as client:
             for _ in range(batches):
-                for reply in client.call_all(batch):
-                    reply.ok()
+                for xid in client.send_all(batch):
+                    client.reply(xid, LIMIT_S).ok()
 
     with connect(servers[0]) as client:
         client.call(*wire.create("/state")).ok()
