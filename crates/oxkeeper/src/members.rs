@@ -70,7 +70,7 @@ enum Command {
     /// Add running servers, or change the role or the addresses of members
     #[command(visible_alias = "change")]
     Add {
-        /// A line as in zoo.cfg: server.ID=HOST:QUORUM_PORT:ELECTION_PORT[:observer][;[HOST:]CLIENT_PORT]
+        /// A line as in zoo.cfg: server.ID=HOST:PEER_PORT:ELECTION_PORT[:observer][;[HOST:]CLIENT_PORT]
         #[allow(rustdoc::broken_intra_doc_links, reason = "the comment is help text")]
         #[arg(required = true, value_name = "SERVER", next_line_help = true)]
         servers: Vec<String>,
