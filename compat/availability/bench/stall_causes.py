@@ -99,14 +99,14 @@ def multis(setup: Setup) -> Rows:
 def purge(setup: Setup) -> Rows:
     if is_apache(setup.kind):
         return  # Its shortest purge interval is one hour.
-    count = setup.scaled(100)
+    count = setup.scaled(10)
     server, client = setup.start({"snapCount": 1000, "autopurge.purgeInterval": "1s"})
     files = server.data / "version-2"
     old = [setup.directory / f"log.{zxid:x}" for zxid in range(1, count + 1)]
     for path in old:
         # The blocks must be on the disk and not in the page cache, like those of a log that was written long ago.
         with path.open("wb") as log:
-            log.write(b"ZKLG\0\0\0\2".ljust(15 << 20, b"\0"))
+            log.write(b"ZKLG\0\0\0\2".ljust(200 << 20, b"\1"))
             log.flush()
             os.fsync(log.fileno())
             os.posix_fadvise(log.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
@@ -117,10 +117,11 @@ def purge(setup: Setup) -> Rows:
         return min(int(path.suffix[1:], 16) for path in files.glob("log.*")) > count
 
     harness.until(has_left_the_old_zxids_behind, STEP_LIMIT_S, "the first logs are purged")
-    with bystanders(server) as waits:
+    # The space of the last log is freed after its name is gone.
+    with bystanders(server, after_s=1) as waits:
         old = [path.rename(files / path.name) for path in old]
         harness.until(lambda: not any(path.exists() for path in old), STEP_LIMIT_S, "the old logs are purged")
-    yield f"a purge of {count:,} logs of 15 MiB", waits
+    yield f"a purge of {count:,} logs of 200 MiB", waits
 
 
 def log_roll(setup: Setup) -> Rows:

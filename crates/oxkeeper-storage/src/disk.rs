@@ -8,6 +8,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::real_disk::RemovedFile;
+
 /// Which of the two directories a file is in. They may be the same directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Dir {
@@ -100,6 +102,11 @@ pub trait Disk: Clone + Send {
     fn rename(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError>;
     /// Removes a file.
     fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError>;
+    /// Removes a large file. If possible, it returns the file, so that the caller can free the
+    /// space in steps.
+    fn remove_gradually(&self, dir: Dir, name: &str) -> Result<Option<RemovedFile>, DiskError> {
+        self.remove(dir, name).map(|()| None)
+    }
     /// Persists all earlier file creations, renames and removals in `dir`.
     fn sync_dir(&self, dir: Dir) -> Result<(), DiskError>;
     /// Removes the `initialize` marker from dataLogDir, and returns whether it existed.

@@ -79,7 +79,7 @@ pub use mem_disk::MemDisk;
 pub use oxkeeper_proto::identity::HistoryRelation;
 pub use purge::{PurgeJob, PurgeStep, Purged, Purger, purge, purge_verified};
 pub use read_only_disk::ReadOnlyDisk;
-pub use real_disk::{RealDisk, RealFile};
+pub use real_disk::{RealDisk, RealFile, RemovedFile};
 pub use replay::Until;
 pub use roll::{Roll, RollPolicy};
 pub use snapshot_reader::{SnapshotDigest, SnapshotInfo, read_snapshot};

@@ -11,10 +11,13 @@ use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::StorageError;
 use crate::log_reader::log_files;
 use crate::pinned_logs::PinnedLogs;
+use crate::real_disk::RemovedFile;
 use crate::snapshot_reader::{Discard, looks_valid, read_snapshot, snapshot_files};
 
 /// Minimum number of snapshots that a purge keeps.
 pub const MIN_RETAIN: usize = 3;
+/// A step ends once it has freed this many bytes, because freeing blocks occupies the disk.
+const MAX_STEP_BYTES: u64 = 4 << 20;
 
 /// The files that a purge has removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,7 +57,7 @@ fn purge_if<D: Disk>(
     let mut purged = Purged::default();
     let mut plan = Plan::new(disk, retain, is_intact)?;
     while !plan.is_done() {
-        plan.remove_some(disk, usize::MAX, u64::MAX, &mut purged)?;
+        plan.remove_some(disk, usize::MAX, &mut purged)?;
     }
     Ok(purged)
 }
@@ -66,6 +69,8 @@ struct Plan {
     logs: VecDeque<String>,
     /// The logs that a backup still needed when this plan was made.
     pin: Option<PinnedLogs>,
+    /// A large file that is removed, but not freed yet.
+    removed: Option<RemovedFile>,
 }
 
 impl Plan {
@@ -95,11 +100,12 @@ impl Plan {
             snapshots: older.map(|(_, name)| name).collect(),
             logs: logs.into_iter().take(needed - pinned).map(|(_, name)| name).collect(),
             pin,
+            removed: None,
         })
     }
 
     fn is_done(&self) -> bool {
-        self.snapshots.is_empty() && self.logs.is_empty()
+        self.snapshots.is_empty() && self.logs.is_empty() && self.removed.is_none()
     }
 
     /// Whether a backup now pins more logs than when the plan was made.
@@ -109,14 +115,17 @@ impl Plan {
     }
 
     /// Durably removes planned snapshots, or logs if no snapshot is left to remove. It stops once
-    /// it has removed `max_files` files or `max_bytes` bytes.
+    /// it has removed `max_files` files or [`MAX_STEP_BYTES`]. A larger file takes several calls.
     fn remove_some<D: Disk>(
         &mut self,
         disk: &D,
         max_files: usize,
-        max_bytes: u64,
         purged: &mut Purged,
     ) -> Result<(), StorageError> {
+        if let Some(file) = self.removed.take() {
+            self.removed = file.free(MAX_STEP_BYTES);
+            return Ok(());
+        }
         // A snapshot must not outlive the logs that it needs, so persist all snapshot removals
         // before removing a log. An interrupted purge may have left such a removal unsynced.
         if self.snapshots.is_empty() && !self.logs.is_empty() && purged.logs.is_empty() {
@@ -129,13 +138,17 @@ impl Plan {
         let (mut files, mut bytes, mut result) = (0, 0_u64, Ok(()));
         while let Some(name) = planned.front() {
             let len = disk.open(dir, name).and_then(|file| file.len()).unwrap_or(0);
-            result = disk.remove(dir, name);
+            result = if len > MAX_STEP_BYTES {
+                disk.remove_gradually(dir, name).map(|file| self.removed = file)
+            } else {
+                disk.remove(dir, name)
+            };
             if result.is_err() {
                 break;
             }
             removed.extend(planned.pop_front());
             (files, bytes) = (files + 1, bytes.saturating_add(len));
-            if max_files <= files || max_bytes <= bytes {
+            if max_files <= files || MAX_STEP_BYTES <= bytes {
                 break;
             }
         }

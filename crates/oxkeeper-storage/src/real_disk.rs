@@ -1,6 +1,7 @@
 //! The disk of a running server: two directories of the file system.
 
 mod lock;
+mod removed;
 mod volume;
 
 use std::fs::{self, File, OpenOptions, Permissions};
@@ -13,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use self::lock::DirectoryLock;
 pub use self::lock::is_locked;
+pub use self::removed::RemovedFile;
 pub use self::volume::{Limitation, probe};
 use crate::direct_file::DirectFile;
 use crate::disk::{Dir, Disk, DiskError, DiskFile, copy_bytes, copy_file};
@@ -315,6 +317,16 @@ impl Disk for RealDisk {
         let path = self.directory(dir).join(name);
         self.free_in_background(&path, || fs::remove_file(&path))
             .map_err(|error| DiskError::new("remove", self.path(dir, name), error))
+    }
+
+    fn remove_gradually(&self, dir: Dir, name: &str) -> Result<Option<RemovedFile>, DiskError> {
+        let path = self.directory(dir).join(name);
+        let file = OpenOptions::new().write(true).open(&path);
+        fs::remove_file(&path)
+            .map_err(|error| DiskError::new("remove", self.path(dir, name), error))?;
+        // Without this sync, a power loss could bring the name back with a truncated file.
+        let is_durable = sync_directory(self.directory(dir))?;
+        Ok(file.ok().filter(|_| is_durable).map(RemovedFile))
     }
 
     fn sync_dir(&self, dir: Dir) -> Result<(), DiskError> {

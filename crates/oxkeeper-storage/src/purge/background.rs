@@ -11,9 +11,6 @@ use super::{Plan, Purged};
 use crate::disk::Disk;
 use crate::error::StorageError;
 
-/// A step ends once it has removed this many bytes, because freeing blocks occupies the disk.
-const MAX_STEP_BYTES: u64 = 4 << 20;
-
 /// Starts the purges of a running server, and suspends them while the history is truncated,
 /// replaced or loaded. Clones share their state.
 #[derive(Clone, Debug)]
@@ -97,7 +94,7 @@ impl<D: Disk> PurgeJob<D> {
             && *planned_at == now
             && !plan.has_outdated_pin(disk)?
         {
-            plan.remove_some(disk, max_files, MAX_STEP_BYTES, &mut self.purged)?;
+            plan.remove_some(disk, max_files, &mut self.purged)?;
             return Ok(match plan.is_done() {
                 true => PurgeStep::Done(std::mem::take(&mut self.purged)),
                 false => PurgeStep::More,
