@@ -1,5 +1,6 @@
 """Members stay within their memory limit, however much one of them misses."""
 
+import contextlib
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
@@ -101,3 +102,15 @@ def test_no_member_is_killed_when_it_replays_large_transactions(limited):
     group[0].stop()
     group[0].start()
     assert_caught_up(group, version)
+
+
+def test_no_member_is_killed_by_clients_that_do_not_read_their_notifications(limited):
+    group, _ = limited
+    path = "/" + "x" * 20_000
+    with contextlib.ExitStack() as stack, connect(group[2]) as writer:
+        writer.call(*wire.create(path)).ok()
+        for _ in range(20):
+            stack.enter_context(connect(group[2])).call(*wire.add_watch(path)).ok()
+        for _ in range(1500):
+            writer.call(*wire.set_data(path)).ok()
+        assert memory_limit.peak_mebibytes(group[2]) < LIMIT_MIB // 2

@@ -63,7 +63,8 @@ impl Default for LimitSettings {
     }
 }
 
-/// Back-pressure limits on bytes and work. A connection that reaches one is paused, not closed.
+/// Back-pressure limits on bytes and work. A connection that reaches one is paused. Only
+/// `unread_bytes` closes connections, because notifications cannot be paused.
 ///
 /// A server has at most `server_bytes + light_server_bytes` bytes in flight, plus one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +81,8 @@ pub struct FlowLimits {
     /// A connection's reads wait while its unread output exceeds this many bytes. A write also
     /// waits while the replies to the reads before it are expected to be larger than this.
     pub output_bytes: usize,
+    /// The slowest clients are closed once the unread notifications of all exceed this many bytes.
+    pub unread_bytes: usize,
     /// Units of [`work`](oxkeeper_state::serve::work) after which a connection yields to others. A
     /// costlier read is answered in steps. A write waits while the reads before it are expected to
     /// exceed this limit. A connection also waits while its multis in flight exceed the limit.
@@ -94,6 +97,7 @@ impl FlowLimits {
         light_connection_bytes: 64 << 10,
         light_server_bytes: 16 << 20,
         output_bytes: 1 << 20,
+        unread_bytes: 128 << 20,
         turn_work: 16_384,
     };
 }

@@ -15,20 +15,22 @@ use crate::client::output::SLOW_READER_BYTES;
 use crate::shared::Shared;
 
 /// Maximum unread bytes of all slow clients together, raised to twice `jute.maxbuffer` if that is
-/// larger. The total is checked whenever another `LIMIT` bytes have been queued for slow clients.
-pub const LIMIT: usize = 128 << 20;
+/// larger. The total is checked whenever this many more bytes have been queued for slow clients.
+pub fn limit(shared: &Shared) -> usize {
+    shared.settings.flow.unread_bytes
+}
 
-/// The unread bytes of the slow clients among `clients`, which count towards [`LIMIT`].
+/// The unread bytes of the slow clients among `clients`, which count towards [`limit`].
 pub fn unread<'a>(clients: impl Iterator<Item = &'a Arc<Client>>) -> usize {
     clients.map(|client| client.unread()).filter(|unread| SLOW_READER_BYTES <= *unread).sum()
 }
 
-/// Enforces [`LIMIT`] if a check is due. Returns the closed connections, which must be woken.
+/// Enforces [`limit`] if a check is due. Returns the closed connections, which must be woken.
 pub(super) fn disconnect_slowest(
     shared: &Shared,
     clients: &Map<WatcherId, Arc<Client>>,
 ) -> Vec<Arc<Client>> {
-    if shared.unread.load(Ordering::Relaxed) < LIMIT {
+    if shared.unread.load(Ordering::Relaxed) < limit(shared) {
         return Vec::new();
     }
     shared.unread.store(0, Ordering::Relaxed);
@@ -37,7 +39,7 @@ pub(super) fn disconnect_slowest(
     slow.sort_by_key(|(unread, _)| *unread);
     let mut total: usize = slow.iter().map(|(unread, _)| unread).sum();
     let mut gone = Vec::new();
-    let limit = LIMIT.max(shared.settings.limits.max_buffer.saturating_mul(2));
+    let limit = limit(shared).max(shared.settings.limits.max_buffer.saturating_mul(2));
     while limit < total
         && let Some((unread, client)) = slow.pop()
     {

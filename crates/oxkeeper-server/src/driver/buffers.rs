@@ -31,7 +31,7 @@ pub struct BufferLimits {
     pub diff: usize,
     /// The unsent large replies of all clients, unless the configuration's limit is lower.
     pub output: usize,
-    /// The writes of this server's clients that are in flight.
+    /// The writes in flight and the unread notifications of this server's clients.
     pub flow: FlowLimits,
 }
 
@@ -53,6 +53,7 @@ impl BufferLimits {
             flow: FlowLimits {
                 server_bytes: queue / 16,
                 light_server_bytes: queue / 32,
+                unread_bytes: queue / 4,
                 ..FlowLimits::DEFAULT
             },
         }

@@ -105,7 +105,7 @@ impl View<'_> {
         // Clients are locked while they are served, and want the state then: never one within the other.
         let clients = self.port.clients();
         let client_memory = clients.iter().map(|client| client.memory()).sum();
-        let unread = (slow_readers::unread(clients.iter()), slow_readers::LIMIT);
+        let unread = (slow_readers::unread(clients.iter()), slow_readers::limit(&self.port.shared));
         let watches = self.port.shared.watches.lock().memory();
         let state = self.port.shared.state.read();
         for (part, bytes) in [
