@@ -5,8 +5,17 @@ They measure $OXKEEPER_BIN, or else target/release/oxkeeper, and need `cargo xta
 the files of that run are kept. A missed performance target is only shown in the table.
 """
 
-
-from compat.availability.bench import applications, equal_load, kills, lone_write, silent, stalls, steady
+from compat.availability.bench import (
+    applications,
+    equal_load,
+    kills,
+    lone_write,
+    pauses,
+    silent,
+    sizing,
+    stalls,
+    steady,
+)
 from compat.support import runner
 
 BENCHMARKS = {
@@ -17,6 +26,8 @@ BENCHMARKS = {
     "clients": applications,
     "lone-write": lone_write,
     "equal-load": equal_load,
+    "pauses": pauses,
+    "sizing": sizing,
 }
 
 

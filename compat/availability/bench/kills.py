@@ -14,6 +14,7 @@ from pathlib import Path
 
 from compat.availability.bench.failover import Failovers, audit_cells, disconnects
 from compat.availability.bench.steady import LOAD
+from compat.availability.probes import Span, machine_probes, pauses
 from compat.availability.servers import LIMIT_S, leader_of, production
 from compat.support import harness
 from compat.support.measure import bench
@@ -50,7 +51,8 @@ def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[
         server.role = "observer"
     group.start(LIMIT_S)
     failovers = Failovers()
-    with Writers.pinned(group.servers * args.writers, args.depth) as writers:
+    gaps = []
+    with machine_probes(directory) as machine, Writers.pinned(group.servers * args.writers, args.depth) as writers:
         for number in range(1, args.rounds + 1):
             leader = leader_of(group)
             survivors = writers.without(leader)
@@ -60,10 +62,13 @@ def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[
                 leader.kill()
                 writers.wait_for_progress(survivors)
                 failovers.add(survivors, since, earlier)
+            gaps.append(Span(since, since + failovers.gaps_ms[-1] / 1000))
             progress(f"{kind}, kill {number}: {failovers.gaps_ms[-1]:.0f} ms, {failovers.disconnects} disconnects")
             writers.pause()
             leader.start().wait_serving(LIMIT_S)
             writers.resume()
+    for pause in pauses(gaps):
+        progress(f"{kind}: {machine.describe(pause)}")
     defects = writers.defects(group)
     group.kill_all()
     return failovers.cells() | audit_cells(writers, defects), defects
