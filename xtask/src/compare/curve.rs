@@ -11,20 +11,21 @@ use super::Effort;
 use super::load::{warm, with_cpu};
 use super::servers::{Ensemble, Kind};
 use super::table::{machine, median, number};
-use crate::tools::{Failure, Outcome, root};
+use crate::tools::{Failure, Outcome, target_dir};
 
 const CONNECTIONS: [usize; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 1024];
 /// Workloads and what they are called.
 const WORKLOADS: [(&str, &str); 2] = [("write", "writes"), ("mixed", "90 % reads, 10 % writes")];
-const PAGE: &str = "docs/performance-curve.md";
-const PICTURE: &str = "docs/performance-curve.svg";
+const PAGE: &str = "performance-curve.md";
+const PICTURE: &str = "performance-curve.svg";
 
 /// What is measured at one point: operations per second; p50, p99 and p99.9 in ms; processor time in us.
 type Point = [f64; 5];
 /// By workload, connections and kind.
 type Points = BTreeMap<(usize, usize, Kind), Vec<Point>>;
 
-/// Measures both kinds by turns, point by point, and writes page and picture.
+/// Measures both kinds by turns, point by point, and writes a page and a picture into the target
+/// directory.
 pub fn run(effort: &Effort, write: bool) -> Outcome {
     let kinds = [Kind::Apache, Kind::Oxkeeper];
     let mut ensembles = Vec::new();
@@ -57,8 +58,9 @@ pub fn run(effort: &Effort, write: bool) -> Outcome {
     let page = page(&medians, effort);
     println!("\n{page}");
     if write {
-        fs::write(root().join(PAGE), page)?;
+        fs::write(target_dir().join(PAGE), page)?;
         draw(&medians).map_err(|error| Failure(format!("cannot draw {PICTURE}: {error}")))?;
+        println!("Wrote {}.", target_dir().join(PAGE).display());
     }
     Ok(())
 }
@@ -74,7 +76,7 @@ fn page(points: &BTreeMap<(usize, usize, Kind), Point>, effort: &Effort) -> Stri
     let mut text = format!(
         "# Performance by number of clients\n\n\
          Each client waits for a reply before it sends the next request. Both ensembles have three servers, and are \
-         measured in alternating runs of 3 s, as described in [Performance](performance.md#method).\n\n\
+         measured in alternating runs of 3 s, as described in docs/performance.md.\n\n\
          Measured on {} with `cargo xtask compare --curve --rounds {}`, which writes this page.\n\n\
          ![Throughput and latency for 1 to 1,024 clients](performance-curve.svg)\n\n\
          Each cell shows Apache ZooKeeper 3.9.7 / Oxkeeper.\n",
@@ -112,7 +114,7 @@ fn page(points: &BTreeMap<(usize, usize, Kind), Point>, effort: &Effort) -> Stri
 type Drawn = Result<(), Box<dyn std::error::Error>>;
 
 fn draw(points: &BTreeMap<(usize, usize, Kind), Point>) -> Drawn {
-    let path = root().join(PICTURE);
+    let path = target_dir().join(PICTURE);
     let area = SVGBackend::new(&path, (1000, 720)).into_drawing_area();
     area.fill(&WHITE)?;
     let panels = area.split_evenly((2, WORKLOADS.len()));

@@ -1,13 +1,11 @@
-//! The summary of the performance page and the README: a small table, and a bar chart.
-
-use std::fmt::Write;
+//! The bar chart that summarizes the performance page.
 
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 use super::servers::Kind;
 use super::table::{Samples, number};
-use super::{load, outage, page};
+use super::{load, outage};
 use crate::tools::{Failure, Outcome, root};
 
 const PICTURE: &str = "docs/performance.svg";
@@ -24,22 +22,14 @@ struct Figure {
 /// Writes the summary, if this run has measured all of its figures.
 pub fn write(samples: &Samples) -> Outcome {
     let Some(figures) = figures(samples) else { return Ok(()) };
-    let [apache, ours] = KINDS.map(Kind::title);
-    let mut table = format!("| | {apache} | {ours} |\n|---|--:|--:|\n");
-    for Figure { label, unit, values } in &figures {
-        let [apache, ours] = values.map(number);
-        let _ = writeln!(table, "| {label} | {apache}{unit} | {ours}{unit} |");
-    }
-    page::write("summary", &table)?;
     draw(&figures).map_err(|error| Failure(format!("cannot draw {PICTURE}: {error}")))
 }
 
 fn figures(samples: &Samples) -> Option<Vec<Figure>> {
-    let write_tail = load::tail_of(load::WRITES);
     let lines = [
         ("Writes per second", "", load::WRITES),
         ("Reads per second", "", load::READS),
-        ("Write latency, p99.9", " ms", &write_tail),
+        ("Lock operations per second", "", load::LOCKS),
         ("Pause after the leader is killed", " ms", outage::FAILOVER),
         (
             "Memory with a million znodes",

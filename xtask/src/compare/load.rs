@@ -16,9 +16,10 @@ const WARMING_SECONDS: u64 = 3;
 /// Of a run that finds the limit.
 const LIMIT_TIME: &str = "2s";
 
-/// The names of the two loads that the summary shows.
+/// The names of the loads that the summary shows.
 pub const WRITES: &str = "Write 100 B";
 pub const READS: &str = "Read 100 B";
+pub const LOCKS: &str = "Lock recipe (create, list, delete)";
 
 /// A load on fresh servers.
 pub struct Load {
@@ -103,7 +104,7 @@ pub const LOADS: &[Load] = &[
         ..CLIENTS
     },
     Load {
-        words: "Lock recipe (create, list, delete)",
+        words: LOCKS,
         workload: "lock",
         goals: [Goal::TimesMore(4.0, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::None],
         ..CLIENTS
@@ -183,7 +184,7 @@ impl Load {
 }
 
 /// The name of a load's p99.9 latency.
-pub fn tail_of(load: &str) -> String {
+fn tail_of(load: &str) -> String {
     format!("{load}: p99.9")
 }
 
@@ -209,7 +210,7 @@ pub fn table(samples: &Samples, kinds: &[Kind]) -> String {
                 if nth == 0 { load.words } else { "" },
                 kind.title(),
                 cell(samples.values(load.words, *kind), ""),
-                middle(tail_of(load.words), "ms"),
+                cell(samples.values(&tail_of(load.words), *kind), "ms"),
                 middle(cpu_of(load.words), "µs"),
             );
         }

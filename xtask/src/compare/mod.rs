@@ -179,7 +179,6 @@ pub fn run(args: &CompareArgs) -> Outcome {
                     Row::Load | Row::Clients | Row::Mixes => load::table(&samples, &args.kinds),
                     _ => samples.for_manual(&args.kinds),
                 };
-                let table = format!("{table}\n{}", method(args, row, &effort));
                 page::write(&(name(&row) + if args.tls { "-tls" } else { "" }), &table)?;
             }
             Ok(()) => {}
@@ -190,7 +189,11 @@ pub fn run(args: &CompareArgs) -> Outcome {
     if !failed.is_empty() {
         return Err(Failure(format!("not measured: {}", failed.join("; "))));
     }
-    if writes_pages && !args.tls { headline::write(&all) } else { Ok(()) }
+    if writes_pages && !args.tls {
+        page::write("method", &method(args))?;
+        headline::write(&all)?;
+    }
+    Ok(())
 }
 
 /// Measures one row in all rounds.
@@ -236,16 +239,14 @@ fn alone(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcom
     }
 }
 
-/// Says how a table was measured.
-fn method(args: &CompareArgs, row: Row, effort: &Effort) -> String {
-    let kinds: Vec<_> = args.kinds.iter().map(name).collect();
-    let tls = if args.tls { " --tls" } else { "" };
-    let rounds = effort.rounds;
+/// Says how the tables were measured.
+fn method(args: &CompareArgs) -> String {
     format!(
-        "Measured on {} with `cargo xtask compare --rows {} --kinds {} --rounds {rounds}{tls}`.\n",
+        "Measured on {} with `cargo xtask compare --rows {} --kinds {} --rounds {}`.\n",
         table::machine(),
-        name(&row),
-        kinds.join(","),
+        args.rows().iter().map(name).collect::<Vec<_>>().join(","),
+        args.kinds.iter().map(name).collect::<Vec<_>>().join(","),
+        args.rounds,
     )
 }
 
