@@ -4,15 +4,10 @@ import re
 
 import pytest
 
+from compat.packages.service import GET, check_reload_and_log_rotation, unit
 from compat.pod import install_guide
 from compat.support.harness import until
 from compat.support.manual import blocks, blocks_in
-
-GET = "oxkeeper shell get /hello"
-
-
-def unit(machine, name):
-    return machine.do(f"systemctl show oxkeeper --value -p {name}").strip()
 
 
 def wait_for_zookeeper(machine):
@@ -75,17 +70,7 @@ def test_the_unit_takes_flags_and_a_log_directory_and_reports_a_failed_start(ins
 
 
 def test_systemctl_reloads_the_server_and_logrotate_rotates_its_audit_file(installed):
-    machine = installed(packages=("logrotate",))
-    config, audit = "/etc/oxkeeper/zoo.cfg", "/var/log/oxkeeper/audit.log"
-    machine.do(f"echo 'audit.enable=true\noxkeeper.audit.file={audit}' >>{config}\nsystemctl start oxkeeper")
-    before = unit(machine, "MainPID")
-    machine.do(f"echo maxClientCnxns=77 >>{config}\nsystemctl reload oxkeeper")
-    assert "maxClientCnxns=77" in machine.do("exec 3<>/dev/tcp/127.0.0.1/2181; echo -n conf >&3; cat <&3")
-
-    assert machine.run(f"echo tickTime=soon >>{config}\nsystemctl reload oxkeeper").returncode != 0
-    machine.do("logrotate --force /etc/logrotate.d/oxkeeper")
-    assert machine.do(f"cat {audit}") == "" and "serverStart" in machine.do(f"cat {audit}-*")
-    assert (unit(machine, "ActiveState"), unit(machine, "MainPID")) == ("active", before)
+    check_reload_and_log_rotation(installed(packages=("logrotate",)))
 
 
 def test_three_hosts_are_upgraded_and_change_their_members(installed):

@@ -1,16 +1,21 @@
 //! The Debian package. Its control files and maintainer scripts are in `packaging/debian`.
 
-use std::{env, fs};
+use std::fs;
 
 use chrono::DateTime;
 use flate2::Compression;
 
-use super::payload::{self, Payload, SCRIPTS};
-use super::template;
+use super::layout::{DOCUMENTS, Layout};
+use super::payload::Payload;
+use super::{maintainer, template};
 use crate::tools::{self, Outcome, VERSION, command, output};
 use crate::tree::{Node, Tree};
 
-const DOCUMENTS: &str = "usr/share/doc/oxkeeper";
+const LAYOUT: Layout = Layout {
+    units: "lib/systemd/system",
+    zsh_completions: "vendor-completions",
+    licenses: DOCUMENTS,
+};
 
 /// Returns the name and the content of the package.
 pub fn build(payload: &Payload) -> Outcome<(String, Vec<u8>)> {
@@ -32,43 +37,19 @@ pub fn build(payload: &Payload) -> Outcome<(String, Vec<u8>)> {
 }
 
 fn installed_files(payload: &Payload, maintainer: &str) -> Outcome<Tree> {
-    let gzip = |content: &[u8]| tools::gzip(content, Compression::best());
-    let mut tree = Tree::default();
-    tree.add("usr/bin/oxkeeper", Node::file(0o755, payload.executable.clone()))?;
-    // The scripts are not on the path, where they could hide those of Apache ZooKeeper. They look
-    // for the configuration in `../conf`.
-    for script in SCRIPTS {
-        tree.add(&format!("usr/share/oxkeeper/bin/{script}"), Node::link("../../../bin/oxkeeper"))?;
-    }
-    tree.add("usr/share/oxkeeper/conf", Node::link("/etc/oxkeeper"))?;
+    let mut tree = LAYOUT.files(payload)?;
     for (path, source) in [
-        ("etc/default/oxkeeper", "debian/default"),
-        ("etc/logrotate.d/oxkeeper", "logrotate"),
         ("etc/needrestart/conf.d/oxkeeper.conf", "debian/needrestart.conf"),
-        ("etc/oxkeeper/zoo.cfg", "zoo.cfg"),
-        ("lib/systemd/system/oxkeeper.service", "oxkeeper.service"),
         ("usr/share/doc/oxkeeper/copyright", "debian/copyright"),
     ] {
-        let values = [("PREFIX", "/usr"), ("DATA_DIR", "/var/lib/oxkeeper")];
-        tree.add_file(path, template(source, &values)?)?;
-    }
-    for (name, content) in payload.completions("vendor-completions")? {
-        tree.add_file(&format!("usr/share/{name}"), content)?;
-    }
-    for (name, content) in payload.man_pages()? {
-        tree.add_file(&format!("usr/share/man/man1/{name}.gz"), gzip(&content)?)?;
-    }
-    for (name, content) in payload::monitoring()? {
-        tree.add_file(&format!("usr/share/oxkeeper/{name}"), content)?;
-    }
-    for (name, content) in payload::manual()?.into_iter().chain(payload.legal()?) {
-        tree.add_file(&format!("{DOCUMENTS}/{name}"), content)?;
+        tree.add_file(path, template(source, &[])?)?;
     }
     let date = i64::try_from(payload.time).ok().and_then(|time| DateTime::from_timestamp(time, 0));
     let date = date.ok_or("SOURCE_DATE_EPOCH is out of range")?.format("%a, %d %b %Y %T +0000");
     let values = [("MAINTAINER", maintainer), ("DATE", &date.to_string())];
     let changelog = template("debian/changelog", &values)?;
-    tree.add_file(&format!("{DOCUMENTS}/changelog.gz"), gzip(changelog.as_bytes())?)?;
+    let changelog = tools::gzip(changelog.as_bytes(), Compression::best())?;
+    tree.add_file(&format!("{DOCUMENTS}/changelog.gz"), changelog)?;
     Ok(tree)
 }
 
@@ -105,14 +86,4 @@ fn add_control_files(tree: &mut Tree, payload: &Payload, maintainer: &str) -> Ou
         tree.add(&format!("DEBIAN/{script}"), Node::file(0o755, content.into_bytes()))?;
     }
     Ok(())
-}
-
-/// The package's `Maintainer`: `DEBFULLNAME` and `DEBEMAIL`, or else the last commit's committer.
-fn maintainer() -> Outcome<String> {
-    if let (Ok(name), Ok(address)) = (env::var("DEBFULLNAME"), env::var("DEBEMAIL")) {
-        return Ok(format!("{name} <{address}>"));
-    }
-    let committer = output(&mut command("git", &["log", "-1", "--format=%cn <%ce>"]))
-        .map_err(|why| format!("{why}; name the maintainer in DEBFULLNAME and DEBEMAIL"))?;
-    Ok(committer.trim().to_owned())
 }

@@ -5,13 +5,14 @@
 
 mod chart;
 mod deb;
+mod layout;
 mod payload;
 mod prerequisites;
 mod tarball;
 mod wheel;
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 use clap::{Args, ValueEnum};
 use flate2::Compression;
@@ -21,7 +22,7 @@ pub use self::prerequisites::debian_packages;
 use crate::binary::{self, Kind, Target};
 use crate::image;
 use crate::notices::Notices;
-use crate::tools::{self, Outcome, VERSION, root, target_dir};
+use crate::tools::{self, Outcome, VERSION, command, output, root, target_dir};
 
 /// The file with the checksums, in the format of `sha256sum`.
 const CHECKSUMS: &str = "SHA256SUMS";
@@ -194,6 +195,16 @@ fn template(file: &str, values: &[(&str, &str)]) -> Outcome<String> {
     let text = tools::read_text(&root().join("packaging").join(file))?;
     let values = values.iter().chain(&[("VERSION", VERSION)]);
     Ok(values.fold(text, |text, (name, value)| text.replace(&format!("@{name}@"), value)))
+}
+
+/// The packages' maintainer: `DEBFULLNAME` and `DEBEMAIL`, or else the last commit's committer.
+fn maintainer() -> Outcome<String> {
+    if let (Ok(name), Ok(address)) = (env::var("DEBFULLNAME"), env::var("DEBEMAIL")) {
+        return Ok(format!("{name} <{address}>"));
+    }
+    let committer = output(&mut command("git", &["log", "-1", "--format=%cn <%ce>"]))
+        .map_err(|why| format!("{why}; name the maintainer in DEBFULLNAME and DEBEMAIL"))?;
+    Ok(committer.trim().to_owned())
 }
 
 #[cfg(test)]
