@@ -19,7 +19,7 @@ def only(release, pattern):
 
 def test_the_checksums_match_and_cover_every_artifact(release):
     checked = pods.run("sha256sum", "--check", "--strict", "SHA256SUMS", cwd=release, limit=120)
-    for end in ("64.tar.gz", ".deb", ".whl", ".image.tar.gz", ".tgz", ".debug", ".cdx.json", ".licenses.txt"):
+    for end in ("64.tar.gz", ".deb", ".rpm", ".whl", ".image.tar.gz", ".tgz", ".debug", ".cdx.json", ".licenses.txt"):
         assert f"{end}: OK\n" in checked
 
 

@@ -1,6 +1,6 @@
 //! A file tree in memory, written as a tar archive whose bytes depend on nothing else.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::io::Write;
 use std::path::Path;
 
@@ -140,6 +140,15 @@ impl Tree {
         }
         builder.into_inner()?.flush()?;
         Ok(())
+    }
+}
+
+impl IntoIterator for Tree {
+    type Item = (String, Node);
+    type IntoIter = btree_map::IntoIter<String, Node>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
     }
 }
 

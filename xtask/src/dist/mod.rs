@@ -8,6 +8,8 @@ mod deb;
 mod layout;
 mod payload;
 mod prerequisites;
+#[cfg(feature = "rpm")]
+mod rpm;
 mod tarball;
 mod wheel;
 
@@ -33,6 +35,8 @@ enum Artifact {
     Tarball,
     /// The Debian package, with Kerberos and a systemd unit
     Deb,
+    /// The RPM package, with the static executable and a systemd unit
+    Rpm,
     /// The static executable and a pytest fixture, for pip
     Wheel,
     /// The production image
@@ -49,7 +53,9 @@ impl Artifact {
     /// The build of the executable that the artifact contains.
     fn kind(self) -> Option<Kind> {
         match self {
-            Artifact::Tarball | Artifact::Wheel | Artifact::Image => Some(Kind::Static),
+            Artifact::Tarball | Artifact::Rpm | Artifact::Wheel | Artifact::Image => {
+                Some(Kind::Static)
+            }
             Artifact::Deb | Artifact::KerberosImage => Some(Kind::Kerberos),
             Artifact::Chart | Artifact::Notices => None,
         }
@@ -98,6 +104,9 @@ pub fn run(args: &DistArgs) -> Outcome {
         named if named.iter().all(possible) => named.to_vec(),
         _ => return Err("build the deb and the Kerberos image on the target platform".into()),
     };
+    if artifacts.contains(&Artifact::Rpm) && !cfg!(feature = "rpm") {
+        return rerun_with_rpm_feature();
+    }
     prerequisites::install(&artifacts, args, target)?;
     let out = std::path::absolute(args.out.clone().unwrap_or_else(packages))?;
     fs::create_dir_all(&out)?;
@@ -112,6 +121,8 @@ pub fn run(args: &DistArgs) -> Outcome {
             let (name, bytes) = match artifact {
                 Artifact::Tarball => tarball::build(&payload, Compression::best())?,
                 Artifact::Deb => deb::build(&payload)?,
+                #[cfg(feature = "rpm")]
+                Artifact::Rpm => rpm::build(&payload)?,
                 Artifact::Wheel => wheel::build(&payload)?,
                 _ => {
                     let archive = image::production(&payload.unstripped, kind, target)?;
@@ -133,6 +144,13 @@ pub fn run(args: &DistArgs) -> Outcome {
     write(&out, CHECKSUMS, checksums(&out)?.as_bytes())?;
     println!("The files are in {}.", out.display());
     Ok(())
+}
+
+/// Compiles xtask with the library that writes the rpm, and runs the same command line with it.
+fn rerun_with_rpm_feature() -> Outcome {
+    let run = ["run", "--quiet", "--profile=quick", "--package=xtask", "--features=rpm", "--"];
+    // The arguments may contain relative paths.
+    tools::run(tools::cargo(&run).args(env::args_os().skip(1)).current_dir(env::current_dir()?))
 }
 
 /// Builds the tarball around a static server, beside the images for the tests.

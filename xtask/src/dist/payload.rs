@@ -1,4 +1,4 @@
-//! The contents that the tarball, the deb and the wheel have in common.
+//! The contents that the tarball, the deb, the rpm and the wheel have in common.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
