@@ -24,7 +24,9 @@ def site_with(directory, *settings, tls_only=False):
 def assert_refused(run, flags, reason="whitelist"):
     for command in COMMANDS:
         result = run(*command, *flags)
-        assert result.code == 1 and reason in result.output and "WATCHES" not in result.text, result
+        # `top` still gets the rates of operations and paths from `mntr`.
+        assert result.code == (0 if command[0] == "top" else 1), result
+        assert reason in result.output and "WATCHES" not in result.text, result
 
 
 def test_only_the_super_user_sees_the_clients_even_with_skip_acl(run, tmp_path, clients):

@@ -31,7 +31,7 @@ Keys:
   q           Quit
 
 Exit codes with --once:
-  0  All servers reported their rates and their clients
+  0  All servers reported rates. A note names any figures that are missing
   1  Some servers did not
   2  The arguments are wrong
   3  No server did
@@ -151,7 +151,7 @@ fn once(args: &TopArgs, format: Output, inspector: &Arc<Inspector>) -> Result<Ex
     if format != Output::Text {
         output::print_to_stderr(&view.missing_note());
     }
-    Ok(if rates.has_all_clients { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if rates.told.0 == rates.told.1 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Rates as lines, sorted.
