@@ -109,3 +109,8 @@ def test_a_server_reports_its_memory_for_a_remote_status(tmp_path):
     (server,) = site_with(tmp_path).start().members
     report = json.loads(harness.four_letter_word(server.client_port, "oxst"))
     assert 0.5 < report["memory_bytes"] / 2**20 / memory_mib(server, "VmRSS") < 2
+
+
+def test_a_server_that_refuses_mntr_does_not_report_its_memory(tmp_path):
+    (server,) = Site(Shape(Layout.STANDALONE, whitelist="srvr,conf,ruok"), (OURS,), tmp_path).start().members
+    assert json.loads(harness.four_letter_word(server.client_port, "oxst"))["memory_bytes"] is None

@@ -116,7 +116,10 @@ impl View<'_> {
             let learners = role.queues.iter().map(|(id, _)| *id);
             details.non_members.extend(learners.filter(|id| !members.servers.contains_key(id)));
         }
-        details.memory_bytes = oxkeeper_host::process::resident_bytes("self");
+        // No setting turns `oxst` off, so it shows resource usage only where `mntr` does.
+        if self.config.words.allows("mntr") {
+            details.memory_bytes = oxkeeper_host::process::resident_bytes("self");
+        }
         details.backup_problems = (inspector.backup.as_ref())
             .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
         details
