@@ -61,6 +61,8 @@ def test_a_tls_port_in_the_member_line_survives_a_restart(separator, run, tmp_pa
     joiner.config.write_text(text.replace("secureClientPort", "# secureClientPort") if separator == ";;" else text)
     joiner.start(write_config=False).wait_serving()
     run("members", "add", line, *site.flags(site.voters if separator == ";;" else None), *SUPER).ok()
+    until(lambda: "dynamicConfigFile=" in joiner.config.read_text(), 20, "it rewrites zoo.cfg")
+    assert run("reload", "--pid", joiner.process.pid, "-o", "json").ok().json["needs_restart"] == []
     restart(joiner)
     assert "Mode" not in harness.four_letter_word(joiner.client_port, "srvr")
     assert "cannot open" not in joiner.log_text()

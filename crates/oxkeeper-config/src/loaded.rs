@@ -48,7 +48,7 @@ impl Loaded {
         keys.retain(|key| self.entries.get(key) != earlier.entries.get(key) && has_effect(key));
         if let (Some(old), Some(new)) = (&earlier.config.quorum, &self.config.quorum) {
             if old.members.is_dynamic() && !new.members_in_file {
-                keys.retain(|key| !self.is_rewritten(key));
+                keys.retain(|key| !self.is_rewritten(key, earlier));
             } else if !new.members_in_file && old.members.committed() != new.members.committed() {
                 keys.insert("dynamicConfigFile".to_owned());
             }
@@ -60,11 +60,12 @@ impl Loaded {
     }
 
     /// Returns whether `key` changes when the server writes a dynamic configuration file.
-    fn is_rewritten(&self, key: &str) -> bool {
-        let has_moved = !self.entries.contains_key(key)
-            && (key.starts_with("clientPort") && self.config.client.is_some()
-                || key.starts_with("secureClientPort") && self.config.secure_client.is_some());
-        has_moved
+    fn is_rewritten(&self, key: &str, earlier: &Loaded) -> bool {
+        // The plaintext address moves into the `server.N` line, and the TLS address out of it.
+        let has_moved_in = !self.entries.contains_key(key) && self.config.client.is_some();
+        let has_same_tls_address = self.config.secure_client == earlier.config.secure_client;
+        key.starts_with("clientPort") && has_moved_in
+            || key.starts_with("secureClientPort") && has_same_tls_address
             || matches!(key, "dynamicConfigFile" | "peerType")
             || ["server.", "group", "weight"].iter().any(|prefix| key.starts_with(prefix))
     }
