@@ -1,5 +1,6 @@
 """`top`, `sessions` and `watches` need no whitelist for the super user, and tell others what is missing."""
 
+import contextlib
 import json
 import socket
 import struct
@@ -103,6 +104,25 @@ def test_every_exchange_ends_with_a_closed_connection(requests, errors, tmp_path
         while length := replies.read(4):
             found.append(struct.unpack_from(">iqi", replies.read(int.from_bytes(length)))[2])
     assert found == errors and server.serving()
+
+
+def damaged(body):
+    """Yields every truncation of a request, and every copy with one byte set to an extreme value."""
+    for at in range(len(body)):
+        yield body[:at]
+        yield from (body[:at] + bytes([byte]) + body[at + 1 :] for byte in (0, 0x7F, 0xFF))
+
+
+def test_damaged_requests_do_not_harm_the_server(tmp_path):
+    (server,) = site_with(tmp_path).start().members
+    exchanges = [sized(body) + query(b"dump") for body in damaged(AUTH[4:])]
+    exchanges += [AUTH + sized(body) for body in damaged(query(b"dump")[4:])]
+    for requests in exchanges:
+        with socket.create_connection((server.host, server.client_port), 20) as link, link.makefile("rb") as replies:
+            link.sendall(b"oxsu" + requests)
+            with contextlib.suppress(ConnectionResetError):
+                replies.read()
+    assert server.serving() and "panicked" not in server.log_text()
 
 
 def test_a_server_reports_its_memory_for_a_remote_status(tmp_path):
