@@ -1,5 +1,6 @@
 """`top`, `sessions` and `watches` need no whitelist for the super user, and tell others what is missing."""
 
+import contextlib
 import json
 import socket
 import struct
@@ -24,7 +25,9 @@ def site_with(directory, *settings, tls_only=False):
 def assert_refused(run, flags, reason="whitelist"):
     for command in COMMANDS:
         result = run(*command, *flags)
-        assert result.code == 1 and reason in result.output and "WATCHES" not in result.text, result
+        # `top` still gets the rates of operations and paths from `mntr`.
+        assert result.code == (0 if command[0] == "top" else 1), result
+        assert reason in result.output and "WATCHES" not in result.text, result
 
 
 def test_only_the_super_user_sees_the_clients_even_with_skip_acl(run, tmp_path, clients):
@@ -103,7 +106,31 @@ def test_every_exchange_ends_with_a_closed_connection(requests, errors, tmp_path
     assert found == errors and server.serving()
 
 
+def damaged(body):
+    """Yields every truncation of a request, and every copy with one byte set to an extreme value."""
+    for at in range(len(body)):
+        yield body[:at]
+        yield from (body[:at] + bytes([byte]) + body[at + 1 :] for byte in (0, 0x7F, 0xFF))
+
+
+def test_damaged_requests_do_not_harm_the_server(tmp_path):
+    (server,) = site_with(tmp_path).start().members
+    exchanges = [sized(body) + query(b"dump") for body in damaged(AUTH[4:])]
+    exchanges += [AUTH + sized(body) for body in damaged(query(b"dump")[4:])]
+    for requests in exchanges:
+        with socket.create_connection((server.host, server.client_port), 20) as link, link.makefile("rb") as replies:
+            link.sendall(b"oxsu" + requests)
+            with contextlib.suppress(ConnectionResetError):
+                replies.read()
+    assert server.serving() and "panicked" not in server.log_text()
+
+
 def test_a_server_reports_its_memory_for_a_remote_status(tmp_path):
     (server,) = site_with(tmp_path).start().members
     report = json.loads(harness.four_letter_word(server.client_port, "oxst"))
     assert 0.5 < report["memory_bytes"] / 2**20 / memory_mib(server, "VmRSS") < 2
+
+
+def test_a_server_that_refuses_mntr_does_not_report_its_memory(tmp_path):
+    (server,) = Site(Shape(Layout.STANDALONE, whitelist="srvr,conf,ruok"), (OURS,), tmp_path).start().members
+    assert json.loads(harness.four_letter_word(server.client_port, "oxst"))["memory_bytes"] is None
