@@ -450,7 +450,7 @@ spec:
               name: authorities
               items:
               - {key: ca.crt, path: ca.crt}
-      # The server reads the JAAS file when it starts: restart the pods after changing it.
+      # Once a changed JAAS file has reached the pods, `oxkeeper reload` in each applies it.
       - name: sasl
         projected:
           defaultMode: 0440

@@ -372,7 +372,7 @@ spec:
       - name: oxkeeper-pod-count
         configMap:
           name: zk-pod-count
-      # The server reads the JAAS file when it starts: restart the pods after changing it.
+      # Once a changed JAAS file has reached the pods, `oxkeeper reload` in each applies it.
       - name: sasl
         projected:
           defaultMode: 0440

@@ -260,7 +260,7 @@ spec:
               - {key: ca.crt, path: ca.crt}
       {{- end }}
       {{- if $sasl.jaasSecret }}
-      # The server reads the JAAS file when it starts: restart the pods after changing it.
+      # Once a changed JAAS file has reached the pods, `oxkeeper reload` in each applies it.
       - name: sasl
         projected:
           defaultMode: 0440
