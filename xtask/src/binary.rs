@@ -77,21 +77,34 @@ impl Target {
 
 /// Builds the executable with its symbols, and returns its path.
 pub fn build(kind: Kind, target: Target, profile: &str) -> Outcome<PathBuf> {
+    compile(kind, target, profile, &path_flags()?)
+}
+
+/// These builds have flags of their own, so they have a target directory of their own.
+fn directory() -> PathBuf {
+    root().join(target_dir()).join("packaged")
+}
+
+/// The flags of `rustc` that keep this machine's paths out of the executable.
+pub fn path_flags() -> Outcome<Vec<String>> {
     let sysroot = sysroot()?;
     let home = std::env::var("CARGO_HOME")
         .or_else(|_| std::env::var("HOME").map(|home| format!("{home}/.cargo")))
         .map_err(|_| Failure::from("neither CARGO_HOME nor HOME is set"))?;
-    // These builds have flags of their own, so they have a directory of their own.
-    let directory = root().join(target_dir()).join("packaged");
     // The last match wins: the workspace may be in the home directory, and so on.
     let places = [
         (home.into(), "/cargo".to_owned()),
         (sysroot.join("lib/rustlib/src/rust"), format!("/rustc/{}", rustc("commit-hash: ")?)),
         (root(), "/oxkeeper".to_owned()),
-        (directory.clone(), "/oxkeeper/target".to_owned()),
+        (directory(), "/oxkeeper/target".to_owned()),
     ];
     let flags = places.map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
-    let triple = target.triple();
+    Ok(flags.into())
+}
+
+/// Builds the executable with these flags of `rustc` for all crates, and returns its path.
+pub fn compile(kind: Kind, target: Target, profile: &str, flags: &[String]) -> Outcome<PathBuf> {
+    let (directory, triple) = (directory(), target.triple());
     let mut cargo = tools::cargo(&["rustc", "--locked", "-p", "oxkeeper", "--bin", "oxkeeper"]);
     cargo
         .args(["--features", kind.features(), "--target", &triple, "--profile", profile])

@@ -18,6 +18,7 @@ mod servers;
 mod snapshot;
 mod table;
 mod tls;
+mod training;
 mod trees;
 
 use clap::{Args, ValueEnum};
@@ -90,6 +91,9 @@ pub struct CompareArgs {
     /// Pairs of runs for each load
     #[arg(long, default_value_t = 10, requires = "against")]
     pairs: usize,
+    /// Only run the training load of `cargo xtask dist --pgo`
+    #[arg(long, exclusive = true)]
+    train: bool,
 }
 
 /// How long and how often, after `--quick`.
@@ -151,6 +155,9 @@ impl CompareArgs {
 pub fn run(args: &CompareArgs) -> Outcome {
     if std::env::var_os("OXKEEPER_BIN").is_none() {
         tools::run(&mut cargo(&["build", "-q", "--profile", "dist", "-p", "oxkeeper"]))?;
+    }
+    if args.train {
+        return training::run();
     }
     if let Some(commit) = &args.against {
         earlier::set_baseline(commit)?;

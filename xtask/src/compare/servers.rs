@@ -116,6 +116,16 @@ impl Server {
         }
     }
 
+    /// Sends SIGTERM, and waits until the process has exited.
+    pub fn stop(&mut self) -> Outcome {
+        if let Some(child) = &mut self.child {
+            Command::new("kill").arg(child.id().to_string()).status()?;
+            child.wait()?;
+        }
+        self.child = None;
+        Ok(())
+    }
+
     /// Changes a line of zoo.cfg from the next start on.
     pub fn set(&mut self, key: &str, value: &str) {
         self.config.push_str(&format!("{key}={value}\n"));

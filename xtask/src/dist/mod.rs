@@ -7,6 +7,7 @@ mod chart;
 mod deb;
 mod layout;
 mod payload;
+mod pgo;
 mod prerequisites;
 #[cfg(feature = "rpm")]
 mod rpm;
@@ -69,6 +70,9 @@ pub struct DistArgs {
     /// Cargo's profile for the executables
     #[arg(long, default_value = "dist")]
     profile: String,
+    /// Use profile-guided optimization, as releases do. It builds each executable twice
+    #[arg(long, conflicts_with = "target")]
+    pgo: bool,
     /// The platform to build for. A cross build has no Kerberos, and so no deb [default: this machine's]
     #[arg(long)]
     target: Option<Target>,
@@ -165,6 +169,7 @@ pub fn build_for_tests(server: &Path) -> Outcome {
 fn prepare(args: &DistArgs, kind: Kind, target: Target, out: &Path) -> Outcome<Payload> {
     let executable = match args.given(kind) {
         Some(file) => std::path::absolute(file)?,
+        None if args.pgo => pgo::build(kind, &args.profile)?,
         None => binary::build(kind, target, &args.profile)?,
     };
     binary::check(&executable, kind, target)?;
