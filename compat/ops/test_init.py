@@ -11,6 +11,7 @@ from kazoo.client import KazooClient
 from compat.support import commands, harness
 from compat.support.commands import Result, oxkeeper
 from compat.support.harness import free_port, until
+from compat.support.manual import blocks
 
 HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 NAMES = ["zk1", "zk2", "zk3"]
@@ -188,6 +189,21 @@ def test_the_backup_restores_all_members(site):
         site.run(f"backup restore --to {data} --config {data}/zoo.cfg").ok()
     site.start(site.steps)
     site.wait_for("shell get /hello", "world")
+
+
+def test_backup_now_reads_the_files_of_a_member_with_and_without_admin_env(site):
+    member = site.files / HOSTS[0]
+    site.run("shell create /hello world").ok()
+    site.wait_for(f"backup history /hello --config {member}/zoo.cfg", "world")
+    (command,) = blocks("backup.md", "Taking a snapshot now")
+    for variables in ("", ". oxkeeper-init/admin.env"):
+        said = site.shell(f"CONF={member}/zoo.cfg\n{variables}\n{command}").ok()
+        assert "timeline 1" in said.text and str(member) in said.text, said
+
+
+def test_backup_now_finds_the_admin_server_by_its_port(site):
+    said = site.run(f"backup now --file now.snapshot --admin {site.ports['admin']} -o json").ok()
+    assert said.json["source"].startswith("https:" if site.tls else "http:")
 
 
 def test_one_member_recovers_the_ensemble(site):

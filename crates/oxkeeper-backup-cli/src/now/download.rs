@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_admin::admin_server::{Admin, AdminError};
+use oxkeeper_admin::admin_server::{Admin, AdminAddress, AdminError, DEFAULT_PORT};
 use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_backup::manifest::Ensemble;
 use oxkeeper_cli::{Activity, Failure, block_on};
@@ -29,8 +29,9 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Maximum time without data. A server writes the whole snapshot before it sends the first byte.
 const SILENCE_LIMIT: Duration = Duration::from_secs(600);
 
-const USE_FILES: &str = "On the host of a member, `oxkeeper backup now --data-dir DIR` reads its \
-                         files instead, and needs no AdminServer.";
+const USE_FILES: &str = "On the host of a member, the command can read its files instead, and \
+                         needs no AdminServer. Give --config without --connect, OXKEEPER_CONNECT \
+                         or a context, or --data-dir with only that member in --connect.";
 
 /// Takes a snapshot of the leader, or else of another serving member with an AdminServer.
 pub fn take(inspector: Arc<Inspector>, scratch: &Scratch) -> Result<Taken, Failure> {
@@ -62,7 +63,11 @@ pub fn take(inspector: Arc<Inspector>, scratch: &Scratch) -> Result<Taken, Failu
 }
 
 async fn choose(inspector: &Arc<Inspector>) -> Result<(Server, Admin), Failure> {
-    let ensemble = inspector.look(&inspector.find().await).await;
+    let members = inspector.find().await;
+    let mut ensemble = inspector.look(&members).await;
+    if inspector.access.is_tls() && ensemble.servers.iter().all(|server| server.admin.is_none()) {
+        ensemble = with_https(inspector, &members.servers).look(&members).await;
+    }
     let leader = ensemble.leader().into_iter();
     // The leader comes first, because only it is sure to have every acknowledged write.
     let serving: Vec<_> = leader.chain(&ensemble.servers).filter(|it| it.serves()).collect();
@@ -74,10 +79,30 @@ async fn choose(inspector: &Arc<Inspector>) -> Result<(Server, Admin), Failure> 
     let found = serving.iter().find_map(|server| Some(((*server).clone(), server.admin.clone()?)));
     found.ok_or_else(|| {
         Failure::new("no AdminServer of a serving member answers").hint(format!(
-            "Set admin.enableServer=true on the servers, and name its port with --admin.\n\
+            "Name it with --admin PORT, or with --admin https://HOST:PORT, --ca and --cert. The \
+             file admin.env from `oxkeeper init` sets these. If the servers have no AdminServer, \
+             set admin.enableServer=true.\n\
              {USE_FILES}"
         ))
     })
+}
+
+/// Returns an inspector that uses HTTPS for the AdminServers of which only the port is known.
+fn with_https(inspector: &Inspector, servers: &[Server]) -> Arc<Inspector> {
+    let default = [AdminAddress::Port(DEFAULT_PORT)];
+    let named = if inspector.admins.is_empty() { &default[..] } else { &inspector.admins[..] };
+    let mut admins = Vec::new();
+    for admin in named {
+        match admin {
+            AdminAddress::At(_) => admins.push(admin.clone()),
+            AdminAddress::Port(port) => admins.extend(servers.iter().filter_map(|server| {
+                let host = &server.address.as_ref()?.host;
+                Some(AdminAddress::At(Admin { is_tls: true, ..Admin::new(host, *port) }))
+            })),
+        }
+    }
+    let (connect, access) = (inspector.connect.clone(), inspector.access.clone());
+    Arc::new(Inspector { connect, access, admins, limit: inspector.limit })
 }
 
 async fn last_zxid(inspector: &Inspector, admin: &Admin) -> Option<Zxid> {

@@ -2,17 +2,17 @@
 //!
 //! The log may end with proposals that are not committed, so the member is asked how far to read.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_admin::ensemble::{Inspector, Server};
-use oxkeeper_admin::recover::local_address;
+use oxkeeper_admin::recover::{local_address, own_keys};
 use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::{Until, restore, upload};
 use oxkeeper_cli::{Activity, Failure, block_on, errln};
 use oxkeeper_client::HostPort;
-use oxkeeper_config::BackupSettings;
+use oxkeeper_config::{BackupSettings, Invocation, ServerConfig};
 use oxkeeper_data::Error;
 use oxkeeper_data::new_directory::server_directory;
 use oxkeeper_data::point_in_time::{self, Files, ReadError, ReadOptions, Source, TreeAt};
@@ -29,6 +29,8 @@ use crate::common::Timestamp;
 const ATTEMPTS: u32 = 3;
 /// The time that the log gets to catch up before another attempt.
 const PAUSE: Duration = Duration::from_millis(500);
+
+const NAME_THE_SERVER: &str = "Add --data-dir, and name that one server with --connect HOST:PORT.";
 
 /// A server and its directories.
 #[derive(Debug)]
@@ -62,6 +64,11 @@ impl Member {
         let is_log_dir_known = log_dir.is_some();
         let log_dir = server_directory(log_dir.unwrap_or(&data_dir))?;
         let inspector = args.ask.inspector()?;
+        if let Some(file) = args.store.config.as_deref().filter(|_| !names_servers)
+            && let Some((inspector, address)) = through_tls_port(file, &inspector)?
+        {
+            return Ok(Some(Member { inspector, address, data_dir, log_dir, is_log_dir_known }));
+        }
         let address = match (settings.filter(|_| !names_servers), &inspector.connect.servers[..]) {
             (Some(settings), _) => settings.client.as_ref().map(local_address),
             (None, [only]) => Some(only.clone()),
@@ -69,7 +76,7 @@ impl Member {
         };
         let address = address.ok_or_else(|| {
             Failure::usage(format!("it is not clear which server uses {}", data_dir.display()))
-                .hint("Add --data-dir, and name that one server with --connect HOST:PORT.")
+                .hint(NAME_THE_SERVER)
         })?;
         Ok(Some(Member { inspector, address, data_dir, log_dir, is_log_dir_known }))
     }
@@ -172,4 +179,31 @@ impl Member {
             _ => Ok(tree),
         }
     }
+}
+
+/// Returns how and where to ask the server of `file`, if that must be at its `secureClientPort`.
+///
+/// The server's own keys replace the TLS flags, which would reject its certificate at a loopback
+/// address.
+fn through_tls_port(
+    file: &Path,
+    flags: &Inspector,
+) -> Result<Option<(Arc<Inspector>, HostPort)>, Failure> {
+    let loaded = Invocation::parse([file.to_string_lossy()]).and_then(|it| ServerConfig::load(&it));
+    // The backup commands also accept a file from which no server could start.
+    let Ok((config, _)) = loaded else { return Ok(None) };
+    let client_port_fits =
+        config.client.is_some() && (!flags.access.is_tls() || config.security.clients_either);
+    let Some(listener) = config.secure_client.as_ref().filter(|_| !client_port_fits) else {
+        return Ok(None);
+    };
+    let access = own_keys(&config)
+        .map_err(|error| Failure::usage(error.to_string()).hint(NAME_THE_SERVER))?;
+    let inspector = Inspector {
+        connect: flags.connect.clone(),
+        access,
+        admins: Vec::new(),
+        limit: flags.limit,
+    };
+    Ok(Some((Arc::new(inspector), local_address(listener))))
 }
