@@ -82,6 +82,24 @@ def test_wrong_arguments_write_nothing(tmp_path, words, expected):
     assert not (tmp_path / "new").exists()
 
 
+def test_check_covers_the_certificates_the_ports_and_the_backup_folder(tmp_path):
+    ports = {name: free_port() for name in ("client", "quorum", "election", "admin", "metrics")}
+    flags = [f"--{name}-port={port}" for name, port in ports.items()]
+    files, folder = tmp_path / "files", tmp_path / "backup"
+    oxkeeper("init", *HOSTS, *flags, "--local", "--tls", "--backup", folder, "--dir", files).ok()
+    text = oxkeeper("check", files / HOSTS[0] / "zoo.cfg").text
+    assert re.search(r"ok +keys .* expires in \d+ days", text), text
+    assert re.search(rf"ports are free: .*\b{ports['metrics']}\b", text), text
+    assert f"warning  backup    {folder} does not exist" in text, text
+
+    folder.mkdir()
+    oxkeeper("certs", "server", HOSTS[0], "--days", "3", "--dir", files).ok()
+    (files / f"{HOSTS[0]}.pem").replace(files / HOSTS[0] / "server.pem")
+    text = oxkeeper("check", files / HOSTS[0] / "zoo.cfg").text
+    assert f"ok       backup    {folder} is writable" in text, text
+    assert re.search(r"warning +keys .* expires in [23] days", text), text
+
+
 class Site:
     """An ensemble from `oxkeeper init --local`, and the shell of its operator."""
 

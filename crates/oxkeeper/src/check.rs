@@ -3,15 +3,16 @@
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
-use oxkeeper_admin::check::{data, disk, host, network, settings};
+use oxkeeper_admin::check::{backup, data, disk, host, network, settings};
 use oxkeeper_admin::{Finding, Level};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, block_on, out, output, terminal};
 use oxkeeper_config::ServerConfig;
-use oxkeeper_host::units::parse_timeout;
+use oxkeeper_host::units::{parse_timeout, plain_count};
 use oxkeeper_scripts::{environment, migration};
+use oxkeeper_security::tls::ServerTls;
 
 const AFTER_HELP: &str = "\
 Reads the configuration as the server does. Then checks keys and certificates, data directories, \
@@ -82,6 +83,8 @@ struct CommonArgs {
 
 /// The timeout of network checks for a debug bundle.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A certificate with fewer days left is a warning, as in `oxkeeper status`.
+const MIN_CERTIFICATE_DAYS: i64 = 14;
 /// The files next to zoo.cfg in which the start scripts find JVM flags.
 const ENV_FILES: [&str; 3] = ["zookeeper-env.sh", "java.env", "environment"];
 
@@ -171,8 +174,10 @@ fn examine(
     findings.extend(source.findings.iter().cloned());
     if let Some(config) = config.filter(|_| !config_only) {
         findings.extend(keys(&config));
+        findings.extend(certificates(&config));
         activity.set_message("Measuring fsync latency");
         findings.extend(disk::check(&config));
+        findings.extend(backup::check(&config, timeout));
         activity.set_message("Reading the transaction logs");
         findings.extend(data::check(&config));
         findings.extend(host::check());
@@ -192,4 +197,31 @@ pub fn keys(config: &ServerConfig) -> Option<Finding> {
     };
     let remedy = "check the file, its password and its permissions: the server will not start";
     Some(Finding::problem("keys", error.to_string(), remedy))
+}
+
+/// Reports when the first certificate expires. Returns `None` without TLS, and if a store cannot
+/// be loaded, which [`keys`] reports.
+fn certificates(config: &ServerConfig) -> Option<Finding> {
+    let security = &config.security;
+    let admin = security.admin.as_ref().map(|admin| &admin.settings);
+    let ports =
+        [security.clients.as_ref(), security.peers.as_ref(), security.metrics.as_ref(), admin];
+    let mut ends_s: Vec<i64> = Vec::new();
+    for settings in ports.into_iter().flatten() {
+        ends_s.extend(ServerTls::load(settings).ok()?.expires_s());
+    }
+    let left_s = ends_s.into_iter().min()? - UNIX_EPOCH.elapsed().ok()?.as_secs() as i64;
+    let remedy = "replace it in the key store or trust store";
+    if left_s <= 0 {
+        return Some(Finding::warning("keys", "a certificate has expired", remedy));
+    }
+    let days = left_s / (24 * 60 * 60);
+    let what = format!(
+        "the TLS files can be loaded, and the first certificate expires in {}",
+        plain_count(days as usize, "day")
+    );
+    Some(match days < MIN_CERTIFICATE_DAYS {
+        true => Finding::warning("keys", what, remedy),
+        false => Finding::ok("keys", what),
+    })
 }

@@ -73,7 +73,7 @@ fn purge_advice(config: &ServerConfig) -> String {
     )
 }
 
-fn is_same_disk(data: &Path, log: &Path) -> bool {
+pub(super) fn is_same_disk(data: &Path, log: &Path) -> bool {
     let disks = fs::metadata(data).ok().zip(fs::metadata(log).ok());
     disks.is_some_and(|(data, log)| data.dev() == log.dev())
 }
@@ -119,7 +119,7 @@ fn existing(dir: &Path) -> Option<PathBuf> {
     from.ancestors().find(|dir| dir.is_dir()).map(Path::to_owned)
 }
 
-fn directory(of: &'static str, dir: &Path, may_create: bool) -> Finding {
+pub(super) fn directory(of: &'static str, dir: &Path, may_create: bool) -> Finding {
     let shown = dir.display();
     match fs::metadata(dir) {
         Ok(found) if !found.is_dir() => Finding::problem(

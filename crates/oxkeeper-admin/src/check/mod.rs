@@ -3,6 +3,7 @@
 //!
 //! [`settings::check`] comes first, because the others need the configuration that it loads.
 
+pub mod backup;
 pub mod data;
 pub mod disk;
 pub mod host;

@@ -49,6 +49,7 @@ async fn own_ports(
         ("secure client", config.secure_client.clone()),
         ("AdminServer", config.admin.as_ref().map(|admin| admin.address.clone())),
         ("metrics", config.prometheus.as_ref().and_then(|metrics| metrics.address.clone())),
+        ("secure metrics", config.prometheus.as_ref().and_then(|it| it.secure_address.clone())),
     ];
     let ports = ports.into_iter().filter_map(|(what, at)| Some((what, at?)));
     let ports = ports.chain(peers.flat_map(|peer| {
