@@ -88,7 +88,7 @@ pub enum LoadError {
     /// A member of an ensemble has no `myid` file.
     #[error(
         "{path}: myid file is missing. Create it with this server's id, the N of its server.N \
-         line, for example: echo 1 > myid"
+         line: `echo 1 > myid` only for server.1, `echo 2 > myid` for server.2, and so on"
     )]
     MissingMyId {
         /// The path at which the file is expected.

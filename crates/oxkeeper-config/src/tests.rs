@@ -309,7 +309,12 @@ fn missing_settings_are_named() {
 
 #[test]
 fn the_own_id_must_be_a_number_and_a_members() {
-    assert_fails(THREE, None, 2, &["data/myid: myid file is missing", "echo 1 > myid"]);
+    assert_fails(
+        THREE,
+        None,
+        2,
+        &["data/myid: myid file is missing", "`echo 1 > myid` only for server.1"],
+    );
     assert_fails(THREE, Some("one\n2"), 2, &["data/myid: serverid one is not a number"]);
     assert_fails(THREE, Some("4"), 1, &["My id 4 not in the peer list", "servers 1, 2, 3"]);
     let (config, _) = Lab::new(THREE, Some("3\nsecond line")).load(&[]).unwrap();

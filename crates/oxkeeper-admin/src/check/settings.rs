@@ -105,8 +105,7 @@ fn load(
         quorum.me = 0;
     }
     let missing = format!("{} is missing", config.data.data_dir.join("myid").display());
-    let remedy =
-        "write this server's id into it, the N of its server.N line. For example: echo 1 > myid";
+    let remedy = "write this server's id into it, the N of the server.N line that names this host";
     findings.insert(0, Finding::problem(OF, missing, remedy));
     Ok(((config, warnings), findings))
 }
