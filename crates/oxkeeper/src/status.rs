@@ -60,17 +60,19 @@ pub const NOT_SERVING: u8 = 3;
 /// Runs `oxkeeper status`.
 pub fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
     let inspector = args.ask.inspector()?;
+    let is_default_address = !args.ask.names_servers()?;
     block_on(async {
         match args.watch {
             None => {
                 let activity = Activity::start("Querying the servers");
                 let mut found = inspector.find().await;
-                let overview = Overview::of(&inspector.look_with_outsiders(&mut found).await);
+                let ensemble = inspector.look_with_outsiders(&mut found).await;
+                let overview = summarize(&ensemble, is_default_address);
                 drop(activity);
                 print(&overview, args.output);
                 exit_code(&overview.status)
             }
-            Some(pause) => watch(&inspector, args.output, pause).await,
+            Some(pause) => watch(&inspector, args.output, pause, is_default_address).await,
         }
     })
 }
@@ -86,7 +88,12 @@ pub fn require_serving(ensemble: &Ensemble) -> Result<(), Failure> {
     Err(Failure { code: NOT_SERVING, ..failure })
 }
 
-async fn watch(inspector: &Arc<Inspector>, format: OutputArgs, pause: Duration) -> ExitCode {
+async fn watch(
+    inspector: &Arc<Inspector>,
+    format: OutputArgs,
+    pause: Duration,
+    is_default_address: bool,
+) -> ExitCode {
     let is_terminal = std::io::stdout().is_terminal();
     let mut activity = Some(Activity::start("Querying the servers"));
     let mut found = Ensemble::default();
@@ -97,10 +104,11 @@ async fn watch(inspector: &Arc<Inspector>, format: OutputArgs, pause: Duration) 
             found = again;
         }
         for refresh in 0..REFRESHES_PER_DISCOVERY {
-            let overview = Overview::of(&match refresh {
+            let ensemble = match refresh {
                 0 => inspector.look_with_outsiders(&mut found).await,
                 _ => inspector.look_settled(&mut found).await,
-            });
+            };
+            let overview = summarize(&ensemble, is_default_address);
             drop(activity.take());
             if is_terminal && !format.is_json() {
                 output::clear_screen();
@@ -114,6 +122,20 @@ async fn watch(inspector: &Arc<Inspector>, format: OutputArgs, pause: Duration) 
             }
         }
     }
+}
+
+/// Summarizes `ensemble`, and says how to name servers if the default address did not answer.
+fn summarize(ensemble: &Ensemble, is_default_address: bool) -> Overview {
+    let mut overview = Overview::of(ensemble);
+    if is_default_address && ensemble.servers.iter().all(|server| server.unreachable.is_some()) {
+        overview.status.hints.push(
+            "No server was named, so only the default address was tried. A server with another \
+             port, such as a TLS port, may be healthy. Name it with --connect HOST:PORT (for TLS, \
+             also --ca and --cert), or load the file admin.env from `oxkeeper init`."
+                .to_owned(),
+        );
+    }
+    overview
 }
 
 fn print(overview: &Overview, format: OutputArgs) -> bool {

@@ -106,3 +106,15 @@ fn the_leader_reveals_a_follower_that_is_down_and_has_no_known_address() {
     assert!(problems(&mut ensemble, 2).is_empty());
     assert!(problems(&mut ensemble, 1)[0].text.contains("only 1 of 2 followers"));
 }
+
+#[test]
+fn only_a_default_address_without_an_answer_gets_a_hint() {
+    let server = Server { unreachable: Some(Unreachable::Refused), ..Server::default() };
+    let down = Ensemble { config: None, servers: vec![server] };
+    let has_hint = |ensemble: &Ensemble, is_default_address: bool| {
+        Table(&summarize(ensemble, is_default_address)).to_string().contains("admin.env")
+    };
+    assert!(has_hint(&down, true));
+    assert!(!has_hint(&down, false));
+    assert!(!has_hint(&ensemble(), true));
+}
