@@ -55,6 +55,12 @@ def test_a_later_member_gets_the_same_settings_and_nothing_is_overwritten(tmp_pa
     assert before.items() <= contents(tmp_path).items()
 
 
+def test_an_even_number_of_members_is_explained(tmp_path):
+    oxkeeper("init", *NAMES, "--dir", tmp_path).ok()
+    errors = oxkeeper("init", "--add", "zk4", "--dir", tmp_path).ok().errors
+    assert "4 members tolerate 1 failure, the same as 3" in errors and "Non-optimal" not in errors
+
+
 def test_a_later_tls_member_that_depends_on_reverse_dns_gets_a_warning(tmp_path):
     oxkeeper("init", *NAMES, "--tls", "--dir", tmp_path).ok()
     assert "--san zk4=ADDRESS" in oxkeeper("init", "--add", "zk4", "--dir", tmp_path).ok().errors

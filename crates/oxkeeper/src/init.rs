@@ -16,6 +16,7 @@ use clap::Args;
 use oxkeeper_admin::check::settings;
 use oxkeeper_admin::{Finding, Level};
 use oxkeeper_cli::{Failure, OutputArgs, errln, output};
+use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::ServerId;
 use serde_json::json;
 
@@ -136,6 +137,7 @@ fn check(
         for Finding { level, what, .. } in
             findings.map_err(directory::cannot("write to", &std::env::temp_dir()))?
         {
+            let what = explain_even_size(what, plan.members.len());
             match level {
                 Level::Problem => return Err(Failure::usage(what).hint("Nothing was written.")),
                 Level::Warning if !warnings.contains(&what) => warnings.push(what),
@@ -144,6 +146,18 @@ fn check(
         }
     }
     Ok(warnings)
+}
+
+/// Rewords the warning about an even number of members, which has Apache ZooKeeper's text.
+fn explain_even_size(warning: String, members: usize) -> String {
+    if !warning.starts_with("Non-optimal configuration") {
+        return warning;
+    }
+    let fewer = members - 1;
+    format!(
+        "{members} members tolerate {}, the same as {fewer}. End with an odd number of members",
+        plain_count(fewer / 2, "failure")
+    )
 }
 
 /// Returns the findings of `oxkeeper check-config` for the text of a zoo.cfg.
