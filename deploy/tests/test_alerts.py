@@ -117,6 +117,21 @@ def test_an_uploader_is_missed_while_it_is_down_and_for_a_week_after_its_removal
     check(series, {"6d": "BackupNoUploader", "10d": after_ten_days}, step="6h")
 
 
+@pytest.mark.parametrize(
+    ("second", "alerts"),
+    [
+        ({"backup_uploading": "1x30"}, "BackupSeveralUploaders"),
+        ({"backup_uploading": "0x12 1x3 0x15"}, ""),
+        ({"backup_uploading": "1x30", 'backup_problem key="behind"': "1x30"}, "BackupMemberDisagrees"),
+    ],
+    ids=["separate stores", "takeover", "cut off from the store"],
+)
+def test_several_uploaders_of_one_ensemble_are_reported_if_they_last(check, second, alerts):
+    uploader = BUSY | LEADER | {"backup_uploading": "1x30", 'backup_problem key="behind"': "0x30"}
+    series = ensemble(uploader, BUSY | second, BUSY, namespace="a") + ensemble(uploader, BUSY, BUSY, namespace="b")
+    check(series, {"15m": alerts})
+
+
 def test_healthy_busy_ensembles_raise_nothing(check):
     series = [one for name in "ab" for one in ensemble(BUSY | LEADER, BUSY, BUSY, namespace=name)]
     check(series, dict.fromkeys(["10m", "20m", "30m"], ""))

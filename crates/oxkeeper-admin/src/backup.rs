@@ -114,6 +114,24 @@ pub(crate) fn hint(ensemble: &Ensemble) -> Option<String> {
     }
 }
 
+/// Warns that several members upload, which suggests that they do not share their store. This does
+/// not count as a problem, because a takeover and deliberately separate stores look the same.
+pub(crate) fn several_uploaders(ensemble: &Ensemble) -> Option<String> {
+    let uploaders: Vec<&Server> = Member::all(ensemble)
+        .into_iter()
+        .filter(|it| it.report.uploading && it.reaches_store() && it.server.is_working())
+        .map(|it| it.server)
+        .collect();
+    (uploaders.len() > 1).then(|| {
+        format!(
+            "Warning: {} each upload a backup. If this lasts, and they should share one store, \
+             check oxkeeper.backup.url and the mount of the backup folder on each. See \"The \
+             backup has several uploaders\" in the manual.",
+            name_list(&uploaders)
+        )
+    })
+}
+
 impl Backup {
     /// Takes the figures of the member that uploads, or else of the one that knows the latest
     /// upload, and the problems of all members. Returns `None` if no member reports a backup.
@@ -332,6 +350,24 @@ mod tests {
         let mut leader = Server::default();
         leader.summary.mode = Some("leader".to_owned());
         assert!(of([leader, member(2, standby(), &[])]).problems()[0].1.contains("no uploader"));
+    }
+
+    #[test]
+    fn several_working_uploaders_get_a_warning_but_are_no_problem() {
+        let with_second = |report: BackupReport, mode: Option<&str>| {
+            let mut servers = vec![member(1, healthy(), &[]), member(2, report, &[])];
+            servers[0].summary.mode = Some("leader".to_owned());
+            servers[1].summary.mode = mode.map(str::to_owned);
+            Ensemble { config: None, servers }
+        };
+        let both = with_second(healthy(), Some("follower"));
+        let hints = crate::status::Status::of(&both).hints;
+        assert!(hints.concat().contains("servers 1 and 2 each upload"), "{hints:?}");
+        assert!(Backup::of(&both).unwrap().problems().is_empty());
+        let failing = BackupReport { failing: true, ..healthy() };
+        assert_eq!(several_uploaders(&with_second(failing, Some("follower"))), None);
+        assert_eq!(several_uploaders(&with_second(standby(), Some("follower"))), None);
+        assert_eq!(several_uploaders(&with_second(healthy(), None)), None);
     }
 
     #[test]

@@ -151,6 +151,7 @@ fn non_member_rows(ensemble: &Ensemble) -> Vec<Row> {
 fn hints(ensemble: &Ensemble) -> Vec<String> {
     let mut hints = Vec::new();
     hints.extend(regaining_the_quorum(ensemble));
+    hints.extend(backup::several_uploaders(ensemble));
     hints.extend(backup::hint(ensemble));
     hints.extend(unknown_addresses(&ensemble.servers));
     let non_members = Vec::from_iter(ensemble.non_members());

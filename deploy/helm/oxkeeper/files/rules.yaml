@@ -314,6 +314,18 @@ groups:
       summary: The backup of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} has no uploader.
       description: Every process with a backup is down, has no quorum, or cannot open the store.
       runbook: docs/operations.md, "The backup has no uploader"
+  - alert: ZooKeeperBackupSeveralUploaders
+    # Two processes may report this role during a takeover, or while the earlier one cannot reach the store.
+    expr: |
+      count by (namespace) (backup_uploading{job="zk"} == 1
+        unless ignoring (key) backup_problem{job="zk", key="behind"} == 1) > 1
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} has several uploaders.
+      description: The members probably do not share one store, for example because a folder is not mounted.
+      runbook: docs/operations.md, "The backup has several uploaders"
   - alert: ZooKeeperBackupHistoryLost
     expr: max by (namespace) (backup_problem{job="zk", key="history_lost"}) == 1
     labels:
