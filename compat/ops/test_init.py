@@ -91,19 +91,20 @@ def test_wrong_arguments_write_nothing(tmp_path, words, expected):
 def test_check_covers_the_certificates_the_ports_and_the_backup_folder(tmp_path):
     ports = {name: free_port() for name in ("client", "quorum", "election", "admin", "metrics")}
     flags = [f"--{name}-port={port}" for name, port in ports.items()]
-    files, folder = tmp_path / "files", tmp_path / "backup"
+    files, folder = tmp_path / "files", tmp_path / "mount" / "backup"
     oxkeeper("init", *HOSTS, *flags, "--local", "--tls", "--backup", folder, "--dir", files).ok()
     text = oxkeeper("check", files / HOSTS[0] / "zoo.cfg").text
     assert re.search(r"ok +keys .* expires in \d+ days", text), text
     assert re.search(rf"ports are free: .*\b{ports['metrics']}\b", text), text
     assert f"warning  backup    {folder} does not exist" in text, text
 
-    folder.mkdir()
+    folder.mkdir(parents=True)
     oxkeeper("certs", "server", HOSTS[0], "--days", "3", "--dir", files).ok()
     (files / f"{HOSTS[0]}.pem").replace(files / HOSTS[0] / "server.pem")
     text = oxkeeper("check", files / HOSTS[0] / "zoo.cfg").text
     assert f"ok       backup    {folder} is writable" in text, text
-    assert re.search(r"warning +keys .* expires in [23] days", text), text
+    # Short-lived certificates are normal, so they must not change the exit code.
+    assert re.search(r"ok +keys .* expires in [23] days", text), text
 
 
 class Site:
@@ -239,3 +240,18 @@ def test_one_member_recovers_the_ensemble(site):
     site.run(f"recover {site.files / HOSTS[0]}/zoo.cfg --yes").ok()
     site.start(site.steps)
     site.wait_for("shell get /hello", "world")
+
+
+@pytest.mark.parametrize("site", ["tls"], indirect=True)
+def test_recover_reaches_a_running_member_whose_certificate_is_not_for_the_loopback_address(site):
+    """As on a real host, the member listens on all addresses, and its certificate has only its own name."""
+    site.stop()
+    config = site.files / HOSTS[1] / "zoo.cfg"
+    port = free_port()
+    config.write_text(config.read_text() + f"secureClientPortAddress=0.0.0.0\nsecureClientPort={port}\n")
+    oxkeeper("certs", "server", HOSTS[1], "--dir", site.files).ok()
+    (site.files / f"{HOSTS[1]}.pem").replace(config.with_name("server.pem"))
+    site.start(site.steps)
+    site.wait_for(f"shell --connect {HOSTS[1]}:{port} ls /", "zookeeper")
+    said = site.run(f"recover {config} --yes").ok()
+    assert re.search(r"This member is server 2 \((?!no answer)", said.text), said

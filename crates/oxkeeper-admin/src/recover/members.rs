@@ -127,11 +127,17 @@ impl Asker {
                 self.config.servers.keys().map(unknown).collect()
             }
         };
-        servers.retain(|server| server.id != Some(self.me));
+        let by_name = servers.extract_if(.., |server| server.id == Some(self.me)).last();
         servers.push(Server { id: Some(self.me), address: self.own.clone(), ..Server::default() });
         let asked = servers.into_iter().map(|server| self.inspector.clone().introduce(server));
         let mut others = join_all(asked).await;
-        let own = others.pop().expect("this member was added last");
+        let mut own = others.pop().expect("this member was added last");
+        // A certificate is usually valid for the member's host name, but not for loopback.
+        if let (Some(Unreachable::Certificate(_)), Some(by_name)) = (&own.unreachable, by_name) {
+            own = Some(self.inspector.clone().introduce(by_name).await)
+                .filter(answers)
+                .unwrap_or(own);
+        }
         let (config, me) = (self.config.clone(), self.me);
         Members { config, me, is_running: is_locked(&self.snapshot_dir), own, others }
     }
