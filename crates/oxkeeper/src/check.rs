@@ -83,8 +83,6 @@ struct CommonArgs {
 
 /// The timeout of network checks for a debug bundle.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A certificate with fewer days left is a warning, as in `oxkeeper status`.
-const MIN_CERTIFICATE_DAYS: i64 = 14;
 /// The files next to zoo.cfg in which the start scripts find JVM flags.
 const ENV_FILES: [&str; 3] = ["zookeeper-env.sh", "java.env", "environment"];
 
@@ -220,8 +218,5 @@ fn certificates(config: &ServerConfig) -> Option<Finding> {
         "the TLS files can be loaded, and the first certificate expires in {}",
         plain_count(days as usize, "day")
     );
-    Some(match days < MIN_CERTIFICATE_DAYS {
-        true => Finding::warning("keys", what, remedy),
-        false => Finding::ok("keys", what),
-    })
+    Some(Finding::ok("keys", what))
 }
