@@ -61,9 +61,13 @@ class Jvm:
         self.process.stdin.flush()
 
         def answer():
-            assert self.process.poll() is None, f"{self.name} has ended: {self.tail()}"
+            # A program may exit right after its last answer.
+            running = self.process.poll() is None
             text = self.answers.read_bytes()[known:].decode()
-            return text if text.endswith("\n") else None
+            if text.endswith("\n"):
+                return text
+            assert running, f"{self.name} has ended: {self.tail()}"
+            return None
 
         return until(answer, PATIENCE_S, f"{self.name} answers {line!r}").strip()
 
