@@ -8,13 +8,14 @@ import tempfile
 from pathlib import Path
 
 from compat.migration.applications.curator import Curator
+from compat.migration.applications.hbase import HBase
 from compat.migration.applications.jvm import install
 from compat.migration.applications.kafka import Kafka
 from compat.migration.applications.migration import OURS, PATIENCE_S, stages, unlike
 from compat.migration.applications.solr import Solr
 from compat.support import harness
 
-APPLICATIONS = {"kafka": Kafka, "curator": Curator, "solr": Solr}
+APPLICATIONS = {"kafka": Kafka, "curator": Curator, "solr": Solr, "hbase": HBase}
 #: As most run them; the harness' own are for short tests.
 LIMITS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5}
 
