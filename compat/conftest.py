@@ -11,7 +11,8 @@ OURS, APACHE = "oxkeeper", "apache-3.9.7"
 #: The ensembles that `--kinds mixed` stands for. The last server of an ensemble leads first.
 MIXED = f"{APACHE}+{APACHE}+{OURS},{OURS}+{OURS}+{APACHE}"
 #: The time limit of a test without the marker `limit`, by suite. Other suites have the default of the plugin.
-LIMITS_S = {"pod": 90} | dict.fromkeys(
+#: The first run of a test in `applications` includes a large download.
+LIMITS_S = {"applications": 1200, "pod": 90} | dict.fromkeys(
     ["availability", "backup", "blackbox", "clickhouse", "keeper", "membership", "ops", "security", "upgrade"], 120
 )
 #: These suites can test an image, a package or a running server, without the servers that `--kinds` names.

@@ -22,7 +22,7 @@ import org.apache.kafka.common.serialization.IntegerSerializer;
  * Numbers go through Kafka, and each must arrive. Argument: the brokers.
  *
  * <p>"topic NAME" makes a topic, which from then on takes its share; "gaps" tells the longest gaps since it was last
- * asked; "end" ends with the figures.
+ * asked; "count" prints the number of acknowledged messages; "end" ends with the figures.
  */
 public final class KafkaLoad {
     private static final long PERIOD_MS = 5;
@@ -53,7 +53,11 @@ public final class KafkaLoad {
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         String line;
         while ((line = input.readLine()) != null && !line.equals("end")) {
-            System.out.println(line.equals("gaps") ? gaps() : create(line.split(" ")[1]));
+            System.out.println(switch (line) {
+                case "gaps" -> gaps();
+                case "count" -> Integer.toString(acknowledged.count());
+                default -> create(line.split(" ")[1]);
+            });
         }
         ending = true;
         producing.join();

@@ -10,6 +10,7 @@ import java.util.Optional;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.solr.client.solrj.SolrQuery;
 import org.apache.solr.client.solrj.impl.CloudHttp2SolrClient;
 import org.apache.solr.client.solrj.impl.CloudSolrClient;
@@ -23,7 +24,8 @@ import org.apache.solr.embedded.JettySolrRunner;
  * Documents go into Solr, and each must be found. Arguments: "node", its home and its port; or "load", the servers of
  * ZooKeeper and Solr's root there.
  *
- * <p>"collection NAME" makes a collection, which from then on takes its share; "end" ends with the figures.
+ * <p>"collection NAME" makes a collection, which from then on takes its share; "count" prints the number of
+ * acknowledged documents; "end" ends with the figures.
  */
 public final class SolrLoad {
     private static final long PERIOD_MS = 5;
@@ -31,6 +33,7 @@ public final class SolrLoad {
     private final CloudSolrClient client;
     private final List<String> collections = new CopyOnWriteArrayList<>();
     private final Map<String, Set<String>> acknowledged = new HashMap<>();
+    private final AtomicInteger added = new AtomicInteger();
     private int refused;
     private long longestGapMs;
     private volatile boolean ending;
@@ -54,20 +57,19 @@ public final class SolrLoad {
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         String line;
         while ((line = input.readLine()) != null && !line.equals("end")) {
-            System.out.println(create(line.split(" ")[1]));
+            System.out.println(line.equals("count") ? added.toString() : create(line.split(" ")[1]));
         }
         ending = true;
         adding.join();
-        int added = 0;
         int lost = 0;
         for (String collection : collections) {
             Set<String> missing = acknowledged.getOrDefault(collection, Set.of());
-            added += missing.size();
             missing.removeAll(found(collection));
             lost += missing.size();
         }
         System.out.printf(
-                "added=%d; refused at first=%d; lost=%d; longest gap=%d ms%n", added, refused, lost, longestGapMs);
+                "added=%d; refused at first=%d; lost=%d; longest gap=%d ms%n",
+                added.get(), refused, lost, longestGapMs);
         System.exit(0);
     }
 
@@ -86,6 +88,7 @@ public final class SolrLoad {
                 String id = Integer.toString(number);
                 if (accepted(collection, id)) {
                     acknowledged.computeIfAbsent(collection, any -> new HashSet<>()).add(id);
+                    added.incrementAndGet();
                     long now = System.currentTimeMillis();
                     longestGapMs = Math.max(longestGapMs, last == 0 ? 0 : now - last);
                     last = now;

@@ -40,7 +40,7 @@ pub struct TestArgs {
     /// Run only these stages, whole, after the stages that they need
     #[arg(conflicts_with = "all")]
     stages: Vec<Stage>,
-    /// Run both tiers: whole suites, more seeds, Kerberos, ClickHouse, upgrades and long campaigns
+    /// Run both tiers: whole suites, more seeds, Kerberos, applications, upgrades and campaigns
     #[arg(long)]
     all: bool,
     /// Number of tests that run at a time [default: one more than the number of cores]
@@ -70,6 +70,9 @@ pub fn run(args: &TestArgs) -> Outcome {
     let binaries = install_and_build(&report);
     run_tests(&binaries, &suites, workers)?;
     run_second_tier(&suites, workers);
+    // Each application starts several JVMs, which would disturb the timing of the campaigns.
+    let applications = report.step(Stage::Applications, "list the tests", || suites.applications());
+    job::run_all(applications.unwrap_or_default(), 1, &report);
     run_heavy_stages(&report, cores);
     let packages = report.step(Stage::Packages, "cargo xtask dist", || suites.packages());
     job::run_all(packages.unwrap_or_default(), 1, &report);

@@ -73,6 +73,8 @@ pub enum Stage {
     Upgrade,
     /// Long runs of the storage-fault, lost-disk, backup, failover and Keeper campaigns (second tier)
     Campaigns,
+    /// Kafka, Solr and HBase through a leader kill and their own failovers (second tier)
+    Applications,
     /// Compare the offered Rust API with that of the last release (second tier)
     Api,
     /// Run every fuzz target for a few seconds (second tier)

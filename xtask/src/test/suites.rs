@@ -174,6 +174,12 @@ impl Suites<'_> {
         ])
     }
 
+    /// One job for each of Kafka, Solr and HBase. A job installs its application with Maven.
+    pub fn applications(&self) -> Outcome<Vec<Job>> {
+        let files = test_files("compat/applications")?;
+        Ok(files.iter().filter_map(|file| self.file(Stage::Applications, file)).collect())
+    }
+
     /// Builds the release. The jobs install its files on clean machines.
     pub fn packages(&self) -> Outcome<Vec<Job>> {
         crate::dist::debian_packages(&["debootstrap", "lintian", "systemd-container"])?;
