@@ -3,7 +3,7 @@
 //! The exchange opens no session. It therefore writes nothing to the transaction log, and does not
 //! wait behind the writes of an overloaded ensemble. Source: `docs/spec/operations.md` 2.4.
 
-use oxkeeper_proto::client::{AuthRequest, Id, ReplyHeader, RequestHeader, put_frame};
+use oxkeeper_proto::client::{AuthRequest, Id, ReplyHeader, RequestHeader};
 use oxkeeper_proto::diagnostics::OP_QUERY;
 use oxkeeper_proto::jute::put_buffer;
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader};
@@ -69,11 +69,12 @@ async fn read_frame(input: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>, Clo
 
 fn reply(xid: i32, outcome: Outcome) -> Vec<u8> {
     let err = outcome.as_ref().err().map_or(0, |error| error.code());
-    let mut frame = Vec::new();
-    put_frame(&mut frame, |out| {
-        ReplyHeader { xid, zxid: 0, err }.encode(out);
-        out.extend(outcome.unwrap_or_default());
-    });
+    let mut header = Vec::new();
+    ReplyHeader { xid, zxid: 0, err }.encode(&mut header);
+    // The body can have many megabytes, so it is extended in place instead of being copied.
+    let mut frame = outcome.unwrap_or_default();
+    let len = (header.len() + frame.len()) as u32;
+    frame.splice(..0, len.to_be_bytes().into_iter().chain(header));
     frame
 }
 

@@ -609,7 +609,7 @@ impl ServerView for View<'_> {
         Dump { local, sessions, ephemerals, connections }
     }
 
-    fn watches_by_session(&self) -> Vec<(SessionId, Vec<String>)> {
+    fn watches_by_session(&self) -> Vec<(SessionId, Vec<Arc<str>>)> {
         self.list_watches_by_session()
     }
 

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use oxkeeper_files::escape;
 use oxkeeper_proto::SessionId;
@@ -226,7 +227,7 @@ pub(super) fn watch_summary(summary: &WatchSummary) -> String {
     format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
 }
 
-pub(super) fn watches_by_session(watches: &[(SessionId, Vec<String>)]) -> String {
+pub(super) fn watches_by_session(watches: &[(SessionId, Vec<Arc<str>>)]) -> String {
     let mut out = String::new();
     for (session, paths) in watches {
         line!(out, "{session:#x}");

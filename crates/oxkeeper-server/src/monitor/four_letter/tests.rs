@@ -129,8 +129,8 @@ impl ServerView for Sample {
         }
     }
 
-    fn watches_by_session(&self) -> Vec<(i64, Vec<String>)> {
-        vec![(0x0100_000e_557a_0002, vec!["/hello".to_owned(), "/nope".to_owned()])]
+    fn watches_by_session(&self) -> Vec<(i64, Vec<Arc<str>>)> {
+        vec![(0x0100_000e_557a_0002, vec!["/hello".into(), "/nope".into()])]
     }
 
     fn watches_by_path(&self) -> Vec<(String, Vec<i64>)> {

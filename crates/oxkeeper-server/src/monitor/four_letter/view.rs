@@ -90,7 +90,7 @@ pub trait ServerView {
     /// For `dump`.
     fn dump(&self) -> Dump;
     /// The sorted paths of the data and exists watches of each connection's session; for `wchc`.
-    fn watches_by_session(&self) -> Vec<(SessionId, Vec<String>)>;
+    fn watches_by_session(&self) -> Vec<(SessionId, Vec<Arc<str>>)>;
     /// The sessions with a data or exists watch, sorted by path; for `wchp`.
     fn watches_by_path(&self) -> Vec<(String, Vec<SessionId>)>;
     /// For `wchs`.

@@ -7,6 +7,7 @@
 mod access;
 mod data;
 mod json;
+mod listing;
 mod show;
 
 use std::net::IpAddr;
@@ -22,7 +23,9 @@ use axum::response::{IntoResponse, Response};
 use oxkeeper_proto::{ErrorCode, diagnostics};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
+use serde::Serialize;
 
+use self::listing::Listing;
 use self::show::{Fields, Query};
 use super::{Http, METRICS_LIMIT, READY_LIMIT, Running};
 use crate::base::percent::decode;
@@ -61,6 +64,8 @@ type Show = fn(&dyn ServerView, &Query) -> Fields;
 enum Work {
     /// With GET.
     Look(Show),
+    /// With GET. The answer can be very long.
+    List(fn(&dyn ServerView) -> Listing),
     /// With GET, for who has all rights.
     Snapshot,
     Record,
@@ -85,6 +90,18 @@ impl Command {
     fn is_available(&self, view: &dyn ServerView) -> bool {
         !self.serving || view.serving() || view.report().is_some_and(|report| report.in_quorum)
     }
+
+    /// Runs a command that only looks at the server. Returns `None` if it is not available.
+    fn look(&self, view: &dyn ServerView, query: &Query) -> Option<Answer> {
+        match self.work {
+            _ if !self.is_available(view) => None,
+            Look(show) => Some(Answer::ok(show(view, query))),
+            List(list) => {
+                Some(Answer { listing: Some(Box::new(list(view))), ..Answer::ok(Fields::new()) })
+            }
+            _ => unreachable!("{} needs authorization", self.names[0]),
+        }
+    }
 }
 
 macro_rules! commands {
@@ -94,7 +111,7 @@ macro_rules! commands {
     };
 }
 
-use Work::Look;
+use Work::{List, Look};
 
 // Sorted by name.
 commands! {
@@ -103,7 +120,7 @@ commands! {
     "connection_stat_reset" | "crst" true Look(show::reset_connections),
     "connections" | "cons" true Look(show::connections),
     "dirs" true Look(show::directories),
-    "dump" true Look(show::dump),
+    "dump" true List(listing::dump),
     "environment" | "env" | "envi" false Look(show::environment),
     "get_trace_mask" | "gtmk" false Look(show::trace_mask),
     "hash" true Look(show::digests),
@@ -127,8 +144,8 @@ commands! {
     "transfer_leader" true Work::TransferLeader,
     "voting_view" true Look(show::voting_view),
     "watch_summary" | "wchs" true Look(show::watch_summary),
-    "watches" | "wchc" true Look(show::watches),
-    "watches_by_path" | "wchp" true Look(show::watches_by_path),
+    "watches" | "wchc" true List(listing::watches),
+    "watches_by_path" | "wchp" true List(listing::watches_by_path),
     "zabstate" false Look(show::zab_state),
 }
 
@@ -139,27 +156,35 @@ const DIAGNOSTICS: [&str; 7] =
 /// Answers a query of `oxsu` with the JSON of the command `name`.
 pub fn diagnostic_query(name: &str, view: &dyn ServerView) -> Result<Vec<u8>, ErrorCode> {
     let command = COMMANDS.iter().find(|it| it.names[0] == name && DIAGNOSTICS.contains(&name));
-    let Some(command @ Command { work: Look(show), .. }) = command else {
-        return Err(ErrorCode::Unimplemented);
-    };
-    if !command.is_available(view) {
-        return Err(diagnostics::NOT_SERVING);
-    }
-    Ok(json::text(&show(view, &Query::new())).into_bytes())
+    let answer = command.ok_or(ErrorCode::Unimplemented)?.look(view, &Query::new());
+    Ok(json::text(&answer.ok_or(diagnostics::NOT_SERVING)?).into_bytes())
 }
 
 /// An answer before it is text.
+#[derive(Serialize)]
 struct Answer {
+    #[serde(skip)]
     status: StatusCode,
-    headers: Vec<(&'static str, String)>,
+    #[serde(skip)]
+    headers: Box<[(&'static str, String)]>,
+    #[serde(flatten)]
+    listing: Option<Box<Listing>>,
+    #[serde(flatten)]
     fields: Fields,
     /// Instead of the fields.
+    #[serde(skip)]
     stream: Option<Body>,
 }
 
 impl Answer {
     fn ok(fields: Fields) -> Answer {
-        Answer { status: StatusCode::OK, headers: Vec::new(), fields, stream: None }
+        Answer {
+            status: StatusCode::OK,
+            headers: Box::default(),
+            listing: None,
+            fields,
+            stream: None,
+        }
     }
 
     fn status(status: StatusCode) -> Answer {
@@ -187,7 +212,7 @@ impl IntoResponse for Answer {
         let mut response = match self.stream {
             Some(stream) => ([(CONTENT_TYPE, "application/octet-stream")], stream).into_response(),
             None => {
-                let text = json::text(&self.fields);
+                let text = json::text(&self);
                 ([(CONTENT_TYPE, "application/json")], text).into_response()
             }
         };
@@ -257,7 +282,7 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         let error = format!("Unknown command: {name}");
         return error_of(name, &error);
     };
-    let by_post = !matches!(command.work, Look(_) | Work::Snapshot | Work::Record);
+    let by_post = !matches!(command.work, Look(_) | List(_) | Work::Snapshot | Work::Record);
     if posted != by_post {
         let needed = if by_post { "POST" } else { "GET" };
         let error = format!("The command {name} needs the HTTP method {needed}");
@@ -268,7 +293,7 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         return error_of(name, NOT_SERVING);
     };
     let answer = match command.work {
-        Look(show) => look(http, running, command, show, request.query).await,
+        Look(_) | List(_) => look(http, running, command, request.query).await,
         Work::Snapshot => data::snapshot(http, &running, request).await,
         Work::Record => data::record(&running, request),
         Work::Restore => data::restore(http, &running, request).await,
@@ -294,22 +319,18 @@ async fn look(
     http: &Http,
     running: Running,
     command: &'static Command,
-    show: Show,
     query: Query,
 ) -> Option<Answer> {
     let looking = http.shown.looking.clone();
-    let fields = async move {
+    let answer = async move {
         let permit = looking.acquire_owned().await.ok()?;
         let work = move || {
             let _permit = permit;
-            running.inspector.show(&running.port, READY_LIMIT, |view| {
-                command.is_available(view).then(|| show(view, &query))
-            })
+            running.inspector.show(&running.port, READY_LIMIT, |view| command.look(view, &query))
         };
         tokio::task::spawn_blocking(work).await.ok()?
     };
-    let fields = tokio::time::timeout(METRICS_LIMIT, fields).await.ok()??;
-    Some(Answer::ok(fields))
+    tokio::time::timeout(METRICS_LIMIT, answer).await.ok()?
 }
 
 /// A query's parameters; the first value of each counts.

@@ -151,10 +151,11 @@ impl View<'_> {
     }
 
     /// Returns the paths that each connection watches, with its session.
-    pub(super) fn list_watches_by_session(&self) -> Vec<(SessionId, Vec<String>)> {
+    pub(super) fn list_watches_by_session(&self) -> Vec<(SessionId, Vec<Arc<str>>)> {
         let (paths, sessions) = self.watched_paths();
         let mut by_watcher = BTreeMap::<_, Vec<_>>::new();
         for (path, watchers) in paths {
+            let path = Arc::<str>::from(path);
             for watcher in watchers {
                 by_watcher.entry(watcher).or_default().push(path.clone());
             }

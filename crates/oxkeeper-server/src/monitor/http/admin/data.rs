@@ -114,7 +114,7 @@ async fn wait_until_exact(running: &Running) -> io::Result<StateId> {
 fn sent(zxid: Zxid, file: Option<File>, len: u64) -> Answer {
     let mut answer = Answer::status(StatusCode::OK);
     answer.headers =
-        vec![("last_zxid", format!("{:#x}", zxid.0)), ("snapshot_size", len.to_string())];
+        [("last_zxid", format!("{:#x}", zxid.0)), ("snapshot_size", len.to_string())].into();
     answer.stream = file.map(|file| Body::new(Pieces::of(file)));
     answer
 }

@@ -1,20 +1,25 @@
 //! JSON as the reference's library writes it: blanks around colons, arrays on one line.
 
+use std::borrow::Cow;
 use std::io::{self, Write};
 
 use oxkeeper_files::escape;
 use serde::Serialize;
+use serde_json::Value;
 use serde_json::ser::{Formatter, Serializer};
-use serde_json::{Map, Value};
 
 use crate::monitor::metrics::{Number, real};
 
 /// The text of an answer.
-pub(super) fn text(fields: &Map<String, Value>) -> String {
+pub(super) fn text(fields: &impl Serialize) -> String {
     let mut text = Vec::new();
     let mut serializer = Serializer::with_formatter(&mut text, Pretty::default());
     fields.serialize(&mut serializer).expect("text into memory");
-    escape::json(&String::from_utf8(text).expect("JSON is UTF-8")).into_owned()
+    let text = String::from_utf8(text).expect("JSON is UTF-8");
+    match escape::json(&text) {
+        Cow::Borrowed(_) => text,
+        Cow::Owned(escaped) => escaped,
+    }
 }
 
 /// A metric's number. There is no number for NaN.

@@ -10,9 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::json::number;
 use crate::config::ServerConfig;
-use crate::monitor::four_letter::{
-    Connection, ConnectionSession, Mode, ServerView, Sessions, absolute,
-};
+use crate::monitor::four_letter::{Connection, ConnectionSession, Mode, ServerView, absolute};
 use crate::monitor::metrics::{self, Number, real};
 
 /// Fields of an answer, in order.
@@ -111,26 +109,6 @@ pub(super) fn connections(view: &dyn ServerView, _: &Query) -> Fields {
 pub(super) fn directories(view: &dyn ServerView, _: &Query) -> Fields {
     let sizes = view.directory_sizes();
     fields(json!({ "datadir_size": sizes.data, "logdir_size": sizes.log }))
-}
-
-pub(super) fn dump(view: &dyn ServerView, _: &Query) -> Fields {
-    let dump = view.dump();
-    let expiring = match dump.sessions {
-        Sessions::Expiring(buckets) => buckets,
-        // The leader lets them expire.
-        Sessions::Known(_) => Vec::new(),
-    };
-    let expiring: Fields =
-        expiring.into_iter().map(|one| (one.expires_ms.to_string(), one.entries.into())).collect();
-    let ephemerals: Fields = dump
-        .ephemerals
-        .into_iter()
-        .map(|(session, paths)| (session.to_string(), paths.into()))
-        .collect();
-    fields(json!({
-        "expiry_time_to_session_ids": expiring,
-        "session_id_to_ephemeral_paths": ephemerals,
-    }))
 }
 
 pub(super) fn environment(view: &dyn ServerView, _: &Query) -> Fields {
@@ -349,19 +327,6 @@ static EMPTY: EnsembleConfig = EnsembleConfig {
     weights: BTreeMap::new(),
     version: 0,
 };
-
-pub(super) fn watches(view: &dyn ServerView, _: &Query) -> Fields {
-    let by_session = view.watches_by_session().into_iter();
-    let shown: Fields =
-        by_session.map(|(session, paths)| (session.to_string(), paths.into())).collect();
-    fields(json!({ "session_id_to_watched_paths": shown }))
-}
-
-pub(super) fn watches_by_path(view: &dyn ServerView, _: &Query) -> Fields {
-    let by_path = view.watches_by_path().into_iter();
-    let shown: Fields = by_path.map(|(path, sessions)| (path, sessions.into())).collect();
-    fields(json!({ "path_to_session_ids": shown }))
-}
 
 pub(super) fn watch_summary(view: &dyn ServerView, _: &Query) -> Fields {
     let summary = view.watch_summary();

@@ -1,0 +1,51 @@
+//! The answers that have an entry for each watch or ephemeral znode.
+//!
+//! They are serialized directly, because a tree of JSON values would take several times the memory
+//! of the watches themselves.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use oxkeeper_proto::SessionId;
+use serde::Serialize;
+
+use super::show::Fields;
+use crate::monitor::four_letter::{ServerView, Sessions};
+
+/// The fields of such an answer, with the names that Apache ZooKeeper uses.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Listing {
+    Dump {
+        expiry_time_to_session_ids: Fields,
+        session_id_to_ephemeral_paths: BTreeMap<SessionId, Vec<String>>,
+    },
+    Watches {
+        session_id_to_watched_paths: BTreeMap<SessionId, Vec<Arc<str>>>,
+    },
+    WatchesByPath {
+        path_to_session_ids: BTreeMap<String, Vec<SessionId>>,
+    },
+}
+
+pub(super) fn dump(view: &dyn ServerView) -> Listing {
+    let dump = view.dump();
+    let buckets = match dump.sessions {
+        Sessions::Expiring(buckets) => buckets,
+        // Only the leader knows the expiry times.
+        Sessions::Known(_) => Vec::new(),
+    };
+    let by_time = buckets.into_iter().map(|it| (it.expires_ms.to_string(), it.entries.into()));
+    Listing::Dump {
+        expiry_time_to_session_ids: by_time.collect(),
+        session_id_to_ephemeral_paths: BTreeMap::from_iter(dump.ephemerals),
+    }
+}
+
+pub(super) fn watches(view: &dyn ServerView) -> Listing {
+    Listing::Watches { session_id_to_watched_paths: BTreeMap::from_iter(view.watches_by_session()) }
+}
+
+pub(super) fn watches_by_path(view: &dyn ServerView) -> Listing {
+    Listing::WatchesByPath { path_to_session_ids: BTreeMap::from_iter(view.watches_by_path()) }
+}
