@@ -26,6 +26,8 @@ use crate::net::transport;
 
 /// Bytes read at once.
 const READ_AT_ONCE: usize = 64 * 1024;
+/// Memory for up to this many bytes of a large request is reserved before they arrive.
+const MAX_RESERVED: usize = 1 << 20;
 /// After writing more bytes than this at once, a task with more to do lets other tasks run.
 const LONG_WRITE: usize = 256 << 10;
 /// Room for more requests than this is not kept.
@@ -50,6 +52,11 @@ fn poll_read(
     ARRIVAL.with_borrow_mut(|arrival| {
         let mut arrival = ReadBuf::new(arrival);
         ready!(Pin::new(half).poll_read(context, &mut arrival))?;
+        if input.len() >= READ_AT_ONCE && input.capacity() < MAX_RESERVED {
+            // Growing by doubling would leave as much free memory in the heap as the request needs.
+            let needed = liveness::input_limit(input, MAX_RESERVED) + READ_AT_ONCE;
+            input.reserve_exact(needed.saturating_sub(input.len()));
+        }
         input.extend_from_slice(arrival.filled());
         Poll::Ready(Ok(arrival.filled().len()))
     })

@@ -52,7 +52,12 @@ pub(super) fn timeout(client: &Client) -> Duration {
 
 /// Whether a waiting task must leave further input in the socket.
 pub(super) fn input_is_full(input: &[u8], max_buffer: usize) -> bool {
-    input.len() >= next_frame_len(input).min(max_buffer) + READ_AHEAD
+    input.len() >= input_limit(input, max_buffer)
+}
+
+/// The number of bytes that a task buffers while it cannot take the first request of `input`.
+pub(super) fn input_limit(input: &[u8], max_buffer: usize) -> usize {
+    next_frame_len(input).min(max_buffer) + READ_AHEAD
 }
 
 /// Whether `input` holds a complete request, which the client's pings cannot overtake.
