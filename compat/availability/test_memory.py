@@ -9,6 +9,8 @@ import pytest
 from compat.availability import memory_limit
 from compat.availability.servers import LIMIT_S, connect, production, slow_disk, start_led_by_last
 from compat.support import rawclient as wire
+from compat.support.commands import oxkeeper
+from compat.support.measure import bench
 
 LIMIT_MIB = 256
 
@@ -114,3 +116,37 @@ def test_no_member_is_killed_by_clients_that_do_not_read_their_notifications(lim
         for _ in range(1500):
             writer.call(*wire.set_data(path)).ok()
         assert memory_limit.peak_mebibytes(group[2]) < LIMIT_MIB // 2
+
+
+def test_a_follower_whose_data_does_not_fit_twice_gets_a_diff_and_a_warning(limited):
+    group, _ = limited
+    bench(group.hosts, 0.1, "--znodes", 12_000, "--size", 10_000, "--keep")
+    group[0].stop()
+    earlier = len(group[0].log_text())
+    version = write([group[2]], 30, 2000)
+    group[0].start()
+    assert_caught_up(group, version)
+    log = group[0].log_text()[earlier:]
+    assert "Getting a diff from" in log and "holds them twice" in log
+
+
+def test_no_member_is_killed_by_many_connections_with_large_writes(limited):
+    group, _ = limited
+    load = ["--workload", "write", "--connections", 240, "--outstanding", 2, "--size", 1_000_000, "--znodes", 4]
+    report = bench(group.hosts, 2, *load, "--timeout", "60s")
+    assert all(server.alive() for server in group), "a member was killed"
+    assert not report["errors"]
+
+
+def test_listing_the_watches_takes_little_memory(tmp_path):
+    digest = oxkeeper("digest", "super:secret").ok().text.split("->")[-1].strip()
+    settings = {"4lw.commands.whitelist": "srvr", "DigestAuthenticationProvider.superDigest": digest}
+    server = production("oxkeeper", tmp_path, settings, members=1)[0].start().wait_serving()
+    paths = [f"/services/discovery/instances/{number}" for number in range(10_000)]
+    with contextlib.ExitStack() as stack:
+        for _ in range(50):
+            stack.enter_context(connect(server)).call(*wire.set_watches(0, exist=paths)).ok()
+        before = memory_limit.peak_mebibytes(server)
+        words = ["--connect", server.address, "--admin", server.client_port, "--auth", "digest:super:secret"]
+        assert paths[0] in oxkeeper("watches", *words, "--timeout", "30s", seconds=120).ok().text
+        assert memory_limit.peak_mebibytes(server) - before < 50

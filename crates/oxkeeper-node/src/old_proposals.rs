@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
+use oxkeeper_replica::Shared;
 use oxkeeper_storage::{Disk, StorageError, diff_limit, read_range};
 use oxkeeper_zab::Proposal;
 
@@ -22,19 +23,29 @@ pub struct OldProposals<D> {
     factor: f64,
     /// See [`StoreSettings::max_diff_bytes`].
     max_bytes: usize,
+    /// See [`StoreSettings::memory_bytes`].
+    memory_bytes: usize,
+    shared: Arc<Shared>,
     /// Maximum size of a transaction, in bytes.
     record_limit: usize,
 }
 
 impl<D: Disk> OldProposals<D> {
     /// Creates a reader for the log on `disk`.
-    pub(crate) fn new(disk: D, proven_from: Zxid, settings: &StoreSettings) -> Self {
+    pub(crate) fn new(
+        disk: D,
+        shared: Arc<Shared>,
+        proven_from: Zxid,
+        settings: &StoreSettings,
+    ) -> Self {
         let proven_from = Arc::new(AtomicI64::new(proven_from.0));
         OldProposals {
             disk,
             proven_from,
             factor: settings.snapshot_size_factor,
             max_bytes: settings.max_diff_bytes,
+            memory_bytes: settings.memory_bytes,
+            shared,
             record_limit: settings.log.record_limit,
         }
     }
@@ -68,8 +79,20 @@ impl<D: Disk> OldProposals<D> {
         from: Zxid,
         to: Zxid,
     ) -> Result<Option<oxkeeper_storage::LogSpan>, StorageError> {
-        let Some(limit) = diff_limit(&self.disk, from, self.factor)? else { return Ok(None) };
+        let Some(limit) = self.limit(from)? else { return Ok(None) };
         let proven_from = Zxid(self.proven_from.load(Ordering::Acquire));
-        read_range(&self.disk, from, to, proven_from, self.record_limit, limit.min(self.max_bytes))
+        read_range(&self.disk, from, to, proven_from, self.record_limit, limit)
+    }
+
+    /// Returns the size of the largest DIFF from `from`, or `None` if a snapshot is preferred.
+    fn limit(&self, from: Zxid) -> Result<Option<usize>, StorageError> {
+        let tree = self.shared.state.read().tree.memory();
+        let free = self.memory_bytes.saturating_sub(tree);
+        // A learner holds two trees while it receives a snapshot. If they might not fit, any DIFF
+        // is better that fits twice into this server's memory, and once into a queue.
+        if free.saturating_sub(tree) < self.max_bytes && self.factor >= 0.0 {
+            return Ok(Some((free / 2).min((self.max_bytes / 4).saturating_mul(7))));
+        }
+        Ok(diff_limit(&self.disk, from, self.factor)?.map(|limit| limit.min(self.max_bytes)))
     }
 }

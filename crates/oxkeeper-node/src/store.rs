@@ -71,8 +71,11 @@ pub struct StoreSettings {
     pub log_size_kib: i64,
     /// `snapshotSizeFactor`.
     pub snapshot_size_factor: f64,
-    /// A learner that lacks more bytes of the log than this gets a snapshot, however large that is.
+    /// A learner that lacks more bytes of the log than this gets a snapshot, if that fits its memory.
+    /// It must not exceed half of the limit of a queue of proposals.
     pub max_diff_bytes: usize,
+    /// The memory of this server. Its learners are assumed to have as much.
+    pub memory_bytes: usize,
     /// How snapshots are written.
     pub snapshot: SnapshotSettings,
     /// How the directory is loaded.
@@ -138,7 +141,7 @@ impl<D: Disk> Store<D> {
             settings.log_size_kib,
             [random(), random()],
         );
-        let old_proposals = OldProposals::new(disk.clone(), proven_from, &settings);
+        let old_proposals = OldProposals::new(disk.clone(), shared.clone(), proven_from, &settings);
         Ok(Store {
             log: TxnLog::open(disk.clone(), settings.log.clone(), last)?,
             epochs: EpochFiles::new(disk.clone()),

@@ -16,7 +16,7 @@
 //! | [`settings`] | translates the configuration into the settings of each part |
 
 pub mod backup;
-mod buffers;
+pub mod buffers;
 pub mod disk;
 pub mod founding;
 pub mod member_files;

@@ -124,6 +124,7 @@ impl World<'_> {
             log_size_kib: -1,
             snapshot_size_factor: self.plan.snapshot_size_factor,
             max_diff_bytes: self.plan.shape.outbox / 2,
+            memory_bytes: usize::MAX,
             snapshot: SnapshotSettings {
                 compression: self.plan.disk.compression,
                 last_zxid_section: true,

@@ -23,6 +23,8 @@ static MEMORY: LazyLock<Option<u64>> = LazyLock::new(|| {
 /// The maximum size of each buffer, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct BufferLimits {
+    /// The memory for the data and all buffers together.
+    pub memory: usize,
     /// Each queue of proposals, and the packets that wait for one peer.
     pub queue: usize,
     /// The committed proposals that are cached for learners.
@@ -42,9 +44,23 @@ impl BufferLimits {
         BufferLimits::within(memory.unwrap_or(usize::MAX), config.max_record())
     }
 
+    /// Warns if a member with `tree` bytes of znodes could not receive a snapshot.
+    pub fn warn_if_too_small_for(&self, tree: usize) {
+        if self.memory < 2 * tree + self.diff {
+            tracing::warn!(
+                "The znodes take {} of the {} MiB that this server may use. It holds them twice \
+                 while it receives a snapshot from the leader, and may then run out of memory. \
+                 Raise the limit; see \"Sizing\" in the manual",
+                tree >> 20,
+                self.memory >> 20
+            );
+        }
+    }
+
     fn within(memory: usize, max_record: usize) -> BufferLimits {
         let queue = (memory / 4).clamp(MIN_QUEUED_BYTES, MAX_QUEUED_BYTES);
         BufferLimits {
+            memory,
             // A few of the longest transactions must fit, or one request could end a role.
             queue: queue.max(max_record.saturating_mul(4)),
             cache: queue / 16,

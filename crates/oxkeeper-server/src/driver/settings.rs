@@ -179,6 +179,7 @@ pub fn store_settings(config: &ServerConfig) -> StoreSettings {
         log_size_kib: kib(storage.log_size_limit_kib),
         snapshot_size_factor: storage.snapshot_size_factor,
         max_diff_bytes: BufferLimits::of(config).diff,
+        memory_bytes: BufferLimits::of(config).memory,
         snapshot: SnapshotSettings {
             compression: storage.compression,
             last_zxid_section: storage.last_zxid_section,

@@ -20,6 +20,7 @@ use crate::client::listeners::ClientListeners;
 use crate::client::port::ClientPort;
 use crate::config::ServerConfig;
 use crate::driver::backup::{self, Hold};
+use crate::driver::buffers::BufferLimits;
 use crate::driver::disk::{DiskStats, DiskThread, LoadTimer};
 use crate::driver::founding::{Founding, connect_to_earlier_members};
 use crate::driver::settings;
@@ -137,6 +138,9 @@ impl Prepared {
         let timer = LoadTimer::new(stats.clone());
         let loaded = load_state(&disk, load, &|milestone| timer.reached(milestone))?;
         after_load();
+        if config.quorum.is_some() {
+            BufferLimits::of(config).warn_if_too_small_for(loaded.state.tree.memory());
+        }
         for warning in &loaded.warnings {
             tracing::warn!("{warning}");
         }

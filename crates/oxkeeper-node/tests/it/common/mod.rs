@@ -22,6 +22,7 @@ pub fn store_settings() -> StoreSettings {
         log_size_kib: -1,
         snapshot_size_factor: 0.33,
         max_diff_bytes: 256 << 20,
+        memory_bytes: usize::MAX,
         snapshot: SnapshotSettings { compression: Compression::None, last_zxid_section: true },
         load: LoadSettings { options: LoadOptions::default(), seed: 1, state: Options::default() },
     }
