@@ -9,7 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from compat.availability import memory_limit
-from compat.availability.bench.steady import LOAD
 from compat.availability.servers import LIMIT_S, production, start_led_by_last
 from compat.support import harness
 from compat.support.measure import bench
@@ -19,6 +18,7 @@ from compat.support.report import progress, table
 MIB_PER_MILLION = 150
 #: What the rule adds to twice the data.
 BASE_MIB = 128
+LOAD = ("--workload", "write", "--connections", 64, "--outstanding", 8)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
