@@ -11,7 +11,7 @@ use oxkeeper_state::{Options, StateDatabase};
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::{
-    Dir, LoadOptions, LogOptions, MemDisk, OnLostTail, TxnLog, load, log_diff_allowed, read_range,
+    Dir, LoadOptions, LogOptions, MemDisk, OnLostTail, TxnLog, diff_limit, load, read_range,
 };
 
 const LIMIT: usize = 1 << 20;
@@ -42,7 +42,7 @@ fuzz_target!(|data: &[u8]| {
         on_lost_tail: if mode & 8 == 0 { OnLostTail::Report } else { OnLostTail::Accept },
         ..LoadOptions::default()
     };
-    let _ = log_diff_allowed(&disk, Zxid(1), 0.5);
+    let _ = diff_limit(&disk, Zxid(1), 0.5);
     let _ = read_range(&disk, Zxid(1), Zxid(1 << 40), Zxid(1 << 40), LIMIT, LIMIT);
     let loaded = load(&disk, &options, || StateDatabase::new(1, Options::default()));
     let Ok(loaded) = loaded else { return };
