@@ -87,10 +87,11 @@ impl<D: Disk> OldProposals<D> {
     /// Returns the size of the largest DIFF from `from`, or `None` if a snapshot is preferred.
     fn limit(&self, from: Zxid) -> Result<Option<usize>, StorageError> {
         let tree = self.shared.state.read().tree.memory();
-        let free = self.memory_bytes.saturating_sub(tree);
+        // The program and its other buffers get as much as a normal DIFF.
+        let free = self.memory_bytes.saturating_sub(tree).saturating_sub(self.max_bytes);
         // A learner holds two trees while it receives a snapshot. If they might not fit, any DIFF
         // is better that fits twice into this server's memory, and once into a queue.
-        if free.saturating_sub(tree) < self.max_bytes && self.factor >= 0.0 {
+        if free < tree && self.factor >= 0.0 {
             return Ok(Some((free / 2).min((self.max_bytes / 4).saturating_mul(7))));
         }
         Ok(diff_limit(&self.disk, from, self.factor)?.map(|limit| limit.min(self.max_bytes)))
