@@ -10,7 +10,7 @@ from compat.availability import memory_limit
 from compat.availability.servers import LIMIT_S, connect, production, slow_disk, start_led_by_last
 from compat.support import rawclient as wire
 from compat.support.commands import oxkeeper
-from compat.support.measure import bench
+from compat.support.measure import bench, memory_mib
 
 LIMIT_MIB = 256
 
@@ -150,3 +150,14 @@ def test_listing_the_watches_takes_little_memory(tmp_path):
         words = ["--connect", server.address, "--admin", server.client_port, "--auth", "digest:super:secret"]
         assert paths[0] in oxkeeper("watches", *words, "--timeout", "30s", seconds=120).ok().text
         assert memory_limit.peak_mebibytes(server) - before < 50
+
+
+def test_a_follower_gives_back_the_memory_of_the_tree_that_a_snapshot_has_replaced(group):
+    for server in group:
+        server.settings["forceSnapshotSync"] = "true"
+    start_led_by_last(group)
+    empty = memory_mib(group[0], "VmRSS")
+    bench(group.hosts, 0.1, "--znodes", 100_000, "--size", 900, "--keep")
+    group[0].stop()
+    group[0].start().wait_serving(LIMIT_S)
+    assert memory_mib(group[0], "VmRSS") - empty < 150, "the data takes about 100 MiB"

@@ -181,7 +181,7 @@ async fn run(driver: &SharedDriver, mailbox: &Mailbox<Event>, lifecycle: &Lifecy
             let mut slot = driver.lock();
             let (Some(current), None) = (slot.as_mut(), lifecycle.failure()) else { return };
             let goes_on = match events.iter().any(Event::is_long) {
-                true => block_in_place(|| current.step(&mut events)),
+                true => block_in_place(|| current.step_with_new_tree(&mut events)),
                 false => current.step(&mut events),
             };
             if !goes_on {
@@ -275,6 +275,14 @@ impl Driver {
         self.lightly_loaded.store(lightly_loaded, Ordering::Relaxed);
         let in_time = |by: Instant| Instant::now() < by;
         self.ends_by.is_none_or(|by| in_time(by) && self.node.replica().is_transferring())
+    }
+
+    /// Runs a step that may replace the tree. The old tree's memory would stay in the heap of the
+    /// thread that built it, where the next snapshot cannot reuse it.
+    fn step_with_new_tree(&mut self, events: &mut Vec<Event>) -> bool {
+        let goes_on = self.step(events);
+        oxkeeper_host::heap::give_back_free_memory();
+        goes_on
     }
 
     /// Logs the beginning and the end of read-only mode. Tools wait for "Read-only server

@@ -155,7 +155,10 @@ struct Discarded<S: Send + 'static>(Option<S>);
 impl<S: Send + 'static> Drop for Discarded<S> {
     fn drop(&mut self) {
         if let (Some(sink), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
-            runtime.spawn_blocking(move || drop(sink));
+            runtime.spawn_blocking(move || {
+                drop(sink);
+                oxkeeper_host::heap::give_back_free_memory();
+            });
         }
     }
 }
