@@ -15,7 +15,7 @@ from compat.support.measure import bench
 from compat.support.report import progress, table
 
 #: The manual's figure for the data of a million znodes of 100 bytes.
-MIB_PER_MILLION = 150
+MIB_PER_MILLION = 160
 #: What the rule adds to twice the data.
 BASE_MIB = 128
 LOAD = ("--workload", "write", "--connections", 64, "--outstanding", 8)
