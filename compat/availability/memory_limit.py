@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from compat.support import harness
+from compat.support.measure import memory_mib
 
 #: The memory controller of cgroup v1.
 CONTROLLER = Path("/sys/fs/cgroup/memory")
@@ -44,5 +45,4 @@ def limited(group: harness.Ensemble, parent: Path, mebibytes: int) -> Iterator[N
 
 def peak_mebibytes(server: harness.Server) -> int:
     """The highest resident memory of a running server."""
-    status = Path(f"/proc/{server.process.pid}/status").read_text()
-    return int(status.split("VmHWM:")[1].split()[0]) >> 10
+    return int(memory_mib(server, "VmHWM"))
