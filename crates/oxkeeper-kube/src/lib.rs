@@ -1,0 +1,21 @@
+//! The resources and the decisions of the Kubernetes operator. The crate does no I/O, and does not
+//! depend on a Kubernetes client: `oxkeeper-operator` and a simulator drive the same code.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`api`] | defines the three resources, and generates their definitions |
+//! | [`model`] | describes what the operator wants, what it sees and what it can do |
+//! | [`plan`] | decides the next step, and computes the status |
+//! | [`render`] | builds the Kubernetes objects of an ensemble |
+//! | [`read`] | turns Kubernetes objects into the types of [`model`] |
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
+
+pub mod api;
+
+pub mod model;
+
+pub mod plan;
+
+pub mod read;
+pub mod render;

@@ -1,0 +1,1 @@
+//! Turns Kubernetes objects into the types of [`crate::model`].
