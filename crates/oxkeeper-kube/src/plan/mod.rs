@@ -1,1 +1,146 @@
-//! Decides the next step for one ensemble.
+//! Decides the next step for one ensemble, and computes its status.
+//!
+//! The operator remembers no progress. Each step follows from the spec and from one observation,
+//! so it can be interrupted anywhere. `docs/internals/operator.md` gives the reasons for the rules.
+
+mod availability;
+mod record;
+mod rollout;
+mod scaling;
+mod shape;
+mod status;
+mod tasks;
+mod view;
+mod volumes;
+
+pub use self::status::status;
+use self::view::View;
+use crate::model::{Action, Check, Difference, Goal, LOCK_TIME, Observation, Plan, Seconds, Shape};
+
+/// The reason of a failed certificate check that does not keep TLS from being turned on.
+pub const EXPIRES_SOON: &str = "ExpiresSoon";
+
+/// An action, or a reason to wait.
+#[derive(Clone, Debug)]
+struct Step {
+    action: Option<Action>,
+    progress: Check,
+}
+
+impl Step {
+    fn act(action: Action, reason: &'static str, message: impl Into<String>) -> Step {
+        Step { action: Some(action), progress: Check::fail(reason, message) }
+    }
+
+    fn wait(reason: &'static str, message: impl Into<String>) -> Step {
+        Step { action: None, progress: Check::fail(reason, message) }
+    }
+
+    fn into_plan(self) -> Plan {
+        let Step { action, progress } = self;
+        Plan { record: None, tasks: vec![], objects: None, expansions: vec![], action, progress }
+    }
+}
+
+/// Returns the next step. `now` is the time at which the observation began.
+pub fn plan(goal: &Goal, seen: &Observation, now: Seconds) -> Plan {
+    if let Some(wait) = reason_to_change_nothing(goal, seen, now) {
+        return wait.into_plan();
+    }
+    let view = View::new(goal, seen, now);
+    let mut plan = match seen.set.as_ref().filter(|set| !set.is_managed) {
+        Some(set) => {
+            let message = format!("Taking over the StatefulSet {}.", goal.name);
+            Step::act(Action::Adopt(set.identity.clone()), "Adopting", message).into_plan()
+        }
+        None => manage(&view),
+    };
+    let mut record = view.record;
+    record.locked_until = plan.action.is_some().then_some(now + LOCK_TIME);
+    plan.record = Some(record).filter(|record| Some(record) != seen.record.as_ref());
+    plan
+}
+
+fn reason_to_change_nothing(goal: &Goal, seen: &Observation, now: Seconds) -> Option<Step> {
+    let name = &goal.name;
+    if goal.paused {
+        let message =
+            "The operator changes nothing and runs no task. Remove spec.paused to resume.";
+        return Some(Step::wait("Paused", message));
+    }
+    // A lock that lies far in the future was written with a wrong clock.
+    let locked_until = seen.record.as_ref().and_then(|record| record.locked_until);
+    if locked_until.is_some_and(|end| now < end && end <= now + 4 * LOCK_TIME) {
+        let message = format!("Waiting up to {LOCK_TIME} seconds for an earlier action to end.");
+        return Some(Step::wait("ActionInProgress", message));
+    }
+    let set = seen.set.as_ref()?;
+    if !set.is_managed && !goal.adopt {
+        let message = format!(
+            "The StatefulSet {name} exists, and the operator did not create it. Run \
+             `oxkeeper-operator adopt {name}` to take it over, or give this cluster another name."
+        );
+        return Some(Step::wait("NotAdopted", message));
+    }
+    if !set.is_managed && set.shape.pods == 0 {
+        let message = format!("The StatefulSet {name} has no pods. Start them before adopting it.");
+        return Some(Step::wait("NotAdopted", message));
+    }
+    if let Difference::Layout(difference) = &set.difference {
+        let message = format!(
+            "{difference} Delete this resource with --cascade=orphan, and create it with the \
+             layout that `oxkeeper-operator adopt {name}` prints."
+        );
+        return Some(Step::wait("LayoutDiffers", message));
+    }
+    None
+}
+
+/// Plans for a cluster whose StatefulSet is the operator's, or does not exist.
+fn manage(view: &View<'_>) -> Plan {
+    let shape = shape::next(view);
+    let tasks = tasks::advance(view);
+    let unrenderable = shape::missing_secret(view.goal, &shape.template);
+    let objects = unrenderable.is_none().then(|| shape.clone());
+    let step = (tasks.command.or(unrenderable))
+        .or_else(|| update_set(view, &shape))
+        .or_else(|| rollout::repair(view, &shape))
+        .or(tasks.replacement)
+        .or_else(|| scaling::grow(view, &shape))
+        .or_else(|| rollout::replace(view, &shape))
+        .or_else(|| shape::pending_modes(view, &shape.template))
+        .or_else(|| scaling::shrink_or_wait(view))
+        .or(tasks.waiting)
+        .unwrap_or_else(|| Step {
+            action: None,
+            progress: Check::pass("UpToDate", "All members match the spec."),
+        });
+    let expansions = volumes::expansions(view);
+    Plan { tasks: tasks.statuses, objects, expansions, ..step.into_plan() }
+}
+
+/// Brings the StatefulSet to `shape`. Returns `None` once new pods are sure to be made from it.
+fn update_set(view: &View<'_>, shape: &Shape) -> Option<Step> {
+    let Some(set) = &view.seen.set else {
+        let message = format!("Creating the StatefulSet with replicas: {}.", shape.pods);
+        return Some(Step::act(Action::CreateSet(shape.clone()), "CreatingStatefulSet", message));
+    };
+    if set.is_deleting || !set.is_observed {
+        let message = "Waiting for Kubernetes to process the last change of the StatefulSet. If \
+                       this lasts, read its events with `kubectl describe statefulset`.";
+        // A controller that cannot create a pod may never report, so a correction must not wait.
+        if set.is_deleting || set.difference == Difference::None {
+            return Some(Step::wait("WaitingForStatefulSet", message));
+        }
+    }
+    if set.difference == Difference::Immutable {
+        let action = Action::OrphanSet(set.identity.clone(), shape.clone());
+        let message =
+            "Recreating the StatefulSet to change an immutable field. Its pods keep running.";
+        return Some(Step::act(action, "RecreatingStatefulSet", message));
+    }
+    (set.shape != *shape || set.difference == Difference::Mutable).then(|| {
+        let action = Action::UpdateSet(set.identity.clone(), shape.clone());
+        Step::act(action, "UpdatingStatefulSet", shape::describe_change(&set.shape, shape))
+    })
+}

@@ -1,0 +1,131 @@
+//! Computes the status of a cluster.
+
+use super::view::View;
+use super::{availability, rollout, volumes};
+use crate::api::{ClusterStatus, MemberStatus};
+use crate::model::{Check, Failures, Goal, Observation, Ordinal, Plan, Pod, Seconds, Template};
+
+/// The time after which a pod that is not ready makes an updating cluster degraded.
+const STALL_TIME: Seconds = 90;
+
+/// The reasons to wait that only a person can remove.
+const NEEDS_A_PERSON: [&str; 6] = [
+    "NotAdopted",
+    "LayoutDiffers",
+    "MembersDiffer",
+    "MembersUnknown",
+    "SecretStillNeeded",
+    "WaitingForCertificate",
+];
+
+/// Returns the status for an observation and its plan.
+pub fn status(
+    goal: &Goal,
+    seen: &Observation,
+    plan: &Plan,
+    failures: &Failures,
+    previous: &ClusterStatus,
+    now: Seconds,
+) -> ClusterStatus {
+    let view = View::new(goal, seen, now);
+    // Empty pods know nothing of the timeline that would restore them.
+    let reported = seen.restorable.clone().filter(|_| view.leader.is_some());
+    let backup = reported.or_else(|| previous.backup.clone()).filter(|_| goal.has_backup);
+    let available = availability::check(&view, backup.as_ref());
+    let progress = failures.change.clone().unwrap_or_else(|| progress(&view, plan, previous));
+    let checks = [
+        ("Available", Some(available.clone())),
+        ("AllMembersReady", Some(all_members_ready(&view))),
+        ("UpToDate", Some(progress.clone())),
+        ("VolumesReady", failures.expansion.clone().or_else(|| Some(volumes::check(&view)))),
+        ("CertificateValid", seen.certificate.clone()),
+        ("BackupReady", seen.backup.clone()),
+    ];
+    let conditions: Vec<_> = (checks.into_iter())
+        .filter_map(|(kind, check)| {
+            Some(check?.condition(kind, goal.generation, &previous.conditions, now))
+        })
+        .collect();
+
+    let is_stalled = failures.change.is_some()
+        || NEEDS_A_PERSON.contains(&progress.reason)
+        || seen.pods.iter().any(|pod| has_failed(&view, pod));
+    let health = match available.passed {
+        Some(false) if available.reason == availability::STARTING && !is_stalled => "Starting",
+        Some(false) => "Unavailable",
+        None => "Unknown",
+        Some(true) if goal.paused => "Paused",
+        Some(true) if conditions.iter().all(|it| it.status == "True") => "Healthy",
+        Some(true) if progress.passed == Some(true) || is_stalled => "Degraded",
+        Some(true) if previous.health == "Starting" => "Starting",
+        Some(true) => "Updating",
+    };
+    let serving = view.member_pods().filter(|pod| view.serves(pod) && !pod.is_deleting).count();
+    let others = seen.pods.iter().map(|pod| pod.ordinal).filter(|it| !view.members().contains(it));
+    ClusterStatus {
+        observed_generation: goal.generation,
+        health: health.to_owned(),
+        ready: format!("{serving}/{}", view.record.members),
+        leader: view.leader.map(|pod| pod.identity.name.clone()),
+        connect_string: goal.connect_string.clone(),
+        ensemble_id: view.record.ensemble_id.clone(),
+        members: view.members().chain(others).map(|ordinal| member(&view, ordinal)).collect(),
+        backup,
+        conditions,
+    }
+}
+
+/// Whether a pod has been unready for long, or its node has stopped reporting.
+fn has_failed(view: &View<'_>, pod: &Pod) -> bool {
+    let has_lost_node = pod.ready_since.or(pod.unready_since).is_none() && pod.answer.is_err();
+    has_lost_node || view.is_unready_for(pod, STALL_TIME)
+}
+
+/// Returns the condition `UpToDate`. A change is complete only when its last pod serves.
+fn progress(view: &View<'_>, plan: &Plan, previous: &ClusterStatus) -> Check {
+    let was_complete =
+        previous.conditions.iter().any(|it| it.kind == "UpToDate" && it.status == "True");
+    let has_just_ended = plan.progress.passed == Some(true) && !was_complete;
+    match view.members().find_map(|member| view.problem(member)).filter(|_| has_just_ended) {
+        Some(problem) => Check::fail("WaitingForMember", problem),
+        None => plan.progress.clone(),
+    }
+}
+
+fn all_members_ready(view: &View<'_>) -> Check {
+    let problems: Vec<_> = view.members().filter_map(|member| view.problem(member)).collect();
+    let damage =
+        |pod: &Pod| Some(format!("{}: {}", pod.identity.name, pod.answer()?.damage.as_ref()?));
+    let damages: Vec<_> = view.member_pods().filter_map(damage).collect();
+    if let Some(gap) = view.gap_in_voters() {
+        gap
+    } else if !problems.is_empty() {
+        Check::fail("MemberNotReady", [problems, damages].concat().join(" "))
+    } else if !damages.is_empty() {
+        Check::fail("DataNeedsAttention", damages.join(" "))
+    } else {
+        Check::pass("AllMembersReady", "All members serve clients.")
+    }
+}
+
+fn member(view: &View<'_>, ordinal: Ordinal) -> MemberStatus {
+    let Goal { revision, tls, sasl, .. } = view.goal.clone();
+    let wanted = Template { revision, tls, sasl, reconfig: view.record.reconfig };
+    let pod = view.seen.pod(ordinal);
+    let role = match pod {
+        Some(pod) if pod.is_leading() => "leader",
+        Some(pod) if pod.is_serving() && view.members().contains(&ordinal) => "follower",
+        Some(pod) if pod.is_serving() => "non-voter",
+        Some(pod) if pod.is_empty() => "empty",
+        Some(pod) if pod.has_data() => "not-serving",
+        Some(pod) if pod.stopped.is_none() && !pod.is_deleting => "unreachable",
+        _ => "down",
+    };
+    MemberStatus {
+        name: view.goal.pod_name(ordinal),
+        role: role.to_owned(),
+        zxid: pod.and_then(|pod| pod.answer()?.zxid).map(|zxid| format!("{zxid:#x}")),
+        claim_uid: view.seen.data_claim(ordinal).map(|claim| claim.identity.uid.clone()),
+        up_to_date: pod.is_some_and(|pod| !rollout::is_outdated(view, pod, &wanted)),
+    }
+}

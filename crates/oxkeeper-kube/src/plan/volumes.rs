@@ -1,0 +1,61 @@
+//! Expands claims, and reports those that differ from the spec.
+
+use super::view::View;
+use crate::model::{Check, Claim, Identity, VolumeGoal};
+
+/// Returns the claims of existing members and pods, with what the spec asks of each.
+fn in_use<'a>(view: &View<'a>) -> impl Iterator<Item = (&'a Claim, &'a VolumeGoal)> {
+    let is_used = |claim: &&Claim| {
+        view.members().contains(&claim.ordinal) || view.seen.pod(claim.ordinal).is_some()
+    };
+    let claims = view.seen.claims.iter().filter(is_used);
+    claims.filter_map(|claim| Some((claim, view.goal.volumes.get(claim.volume)?)))
+}
+
+/// Returns the claims that are too small, with their new sizes. Only a bound claim can grow.
+pub fn expansions(view: &View<'_>) -> Vec<(Identity, u64)> {
+    in_use(view)
+        .filter(|(claim, _)| claim.capacity.is_some() && !claim.is_deleting)
+        .filter(|(claim, wanted)| claim.requested < wanted.size)
+        .map(|(claim, wanted)| (claim.identity.clone(), wanted.size))
+        .collect()
+}
+
+/// Returns the condition `VolumesReady`.
+pub fn check(view: &View<'_>) -> Check {
+    if let Some(problem) = in_use(view).find_map(|(claim, wanted)| problem(claim, wanted)) {
+        return problem;
+    }
+    let lacks_claim = |member: &u32| view.seen.claims_of(*member).count() < view.goal.volumes.len();
+    match view.members().find(lacks_claim).map(|member| view.goal.pod_name(member)) {
+        Some(pod) => Check::fail(
+            "ClaimMissing",
+            format!("A claim of {pod} does not exist. Kubernetes creates it with the pod."),
+        ),
+        None => Check::pass("VolumesReady", "All claims are bound, and match the spec."),
+    }
+}
+
+fn problem(claim: &Claim, wanted: &VolumeGoal) -> Option<Check> {
+    let name = &claim.identity.name;
+    let other_class = wanted.class.as_ref().filter(|_| wanted.class != claim.class);
+    let (reason, text) = if claim.is_deleting {
+        ("ClaimDeleted", "is being deleted. Its data is gone once its pod stops.".to_owned())
+    } else if claim.capacity.is_none() {
+        let advice = match other_class {
+            Some(_) => "It has an earlier storage class, so delete it if it never had data.".into(),
+            None => format!("If this lasts, run `kubectl describe pvc {name}`."),
+        };
+        ("ClaimNotBound", format!("has no volume. {advice}"))
+    } else if let Some(class) = other_class {
+        let advice = "Run a replaceVolume task for each member.";
+        ("StorageClassDiffers", format!("does not have the storage class {class}. {advice}"))
+    } else if claim.capacity < Some(wanted.size) {
+        let state = claim.resize_message.as_ref().map(|text| format!(" ({text})"));
+        let advice = "If its driver expands only unmounted volumes, run a restart task.";
+        ("Expanding", format!("is being expanded{}. {advice}", state.unwrap_or_default()))
+    } else {
+        return None;
+    };
+    Some(Check::fail(reason, format!("The claim {name} {text}")))
+}
