@@ -32,7 +32,8 @@ use std::time::Duration;
 
 use oxkeeper_client::Access;
 
-pub use self::format::date;
+pub use self::format::{date, parse_acl_entry};
+pub use self::run::Track;
 
 /// Returns whether `name` is a command of `oxkeeper shell`.
 pub fn is_command(name: &str) -> bool {

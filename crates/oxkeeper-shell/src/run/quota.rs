@@ -220,8 +220,8 @@ impl Track {
         track
     }
 
-    /// As stored; the `=;` is real.
-    fn text(&self) -> String {
+    /// Formats the limits as a server stores them. The `=;` is part of that format.
+    pub fn text(&self) -> String {
         let [count, bytes, byte_hard, count_hard] = self.0;
         format!(
             "count={count},bytes={bytes}=;byteHardLimit={byte_hard};countHardLimit={count_hard}"
