@@ -114,7 +114,7 @@ pub struct Bootstrap {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Record {
-    /// The number of voters that a leader last reported.
+    /// The number of voters that a leader last reported, including one that is being added.
     pub members: u32,
     /// The id of the ensemble, once it has formed.
     pub ensemble_id: Option<String>,

@@ -22,28 +22,32 @@ pub fn check(view: &View<'_>, backup: Option<&BackupStatus>) -> Check {
     if let Some(leader) = view.leader {
         return Check::pass("QuorumServing", format!("{} leads a quorum.", leader.identity.name));
     }
-    let problems = || {
-        // A member that does not answer is the cause. The others only lack a quorum.
-        let is_silent = |it: &u32| view.seen.pod(*it).is_none_or(|pod| pod.answer.is_err());
-        let mut members = view.members().filter(is_silent).chain(view.members());
-        members.find_map(|member| view.problem(member)).unwrap_or_default()
-    };
     let may_serve =
         |pod: &Pod| pod.is_serving() || (pod.answer.is_err() && pod.ready_since.is_some());
     if count(may_serve) >= view.quorum() {
-        let message = format!("The operator cannot confirm a leader. {}", problems());
+        let message = format!("The operator cannot confirm a leader. {}", view.main_problem());
         return Check::unknown("LeaderUnknown", message.trim_end());
     }
     let Some(id) = &view.record.ensemble_id else {
         let reason = if view.goal.adopt { "NoQuorum" } else { STARTING };
-        return Check::fail(reason, format!("The members have no quorum yet. {}", problems()));
+        return Check::fail(
+            reason,
+            format!("The members have no quorum yet. {}", view.main_problem()),
+        );
     };
     let (members, empty) = (view.members().len(), count(Pod::is_empty));
     let restorable = backup.map_or_else(String::new, |backup| {
         let BackupStatus { timeline, zxid, last_restorable_time: time } = backup;
         format!(" The backup has timeline {timeline}, at least up to {zxid} at {time}.")
     });
-    if empty == members {
+    let copy = view.seen.pods.iter().find(|pod| pod.has_data() && !view.is_foreign(pod));
+    if let Some(name) = copy.filter(|_| empty == members).map(|pod| &pod.identity.name) {
+        let message = format!(
+            "No voter has data, but {name}, which has no vote, has a copy.{restorable} Keep its \
+             claims. Copy its version-2 directories to a voter's volumes, and recover from there."
+        );
+        Check::fail("OnlyNonVoterHasData", message)
+    } else if empty == members {
         let message = format!(
             "No member has data.{restorable} Create a restore task with the ensembleId \"{id}\", \
              and with a timeline or with empty: true."
@@ -57,7 +61,7 @@ pub fn check(view: &View<'_>, backup: Option<&BackupStatus>) -> Check {
         );
         Check::fail("MajorityLost", message)
     } else {
-        Check::fail("NoQuorum", format!("The members have no quorum. {}", problems()))
+        Check::fail("NoQuorum", format!("The members have no quorum. {}", view.main_problem()))
     }
 }
 

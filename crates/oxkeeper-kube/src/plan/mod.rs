@@ -8,6 +8,8 @@ mod record;
 mod rollout;
 mod scaling;
 mod shape;
+#[cfg(test)]
+mod simulation;
 mod status;
 mod tasks;
 mod view;
@@ -56,6 +58,10 @@ pub fn plan(goal: &Goal, seen: &Observation, now: Seconds) -> Plan {
         None => manage(&view),
     };
     let mut record = view.record;
+    if let Some(Action::Scale { members, .. }) = plan.action {
+        // A new voter is recorded first, so that a recreated StatefulSet gives it a pod.
+        record.members = record.members.max(members);
+    }
     record.locked_until = plan.action.is_some().then_some(now + LOCK_TIME);
     plan.record = Some(record).filter(|record| Some(record) != seen.record.as_ref());
     plan

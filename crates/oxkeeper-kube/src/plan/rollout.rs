@@ -40,21 +40,29 @@ fn reason_to_delete(view: &View<'_>, pod: &Pod, shape: &Shape) -> Option<&'stati
     if is_down && !pod.is_serving() {
         return Some("is outdated and not running");
     }
-    // A running server may be unready only because others are down. It is the last one that could
-    // form a quorum with them, so it stays unless the new template is seen to start.
-    let allows_it = |other: &Pod| {
-        let is_old = is_outdated(view, other, &shape.template);
-        let works = if pod.is_serving() {
-            view.serves(other) && (is_old || other.ready_since.is_some())
-        } else {
-            is_old || (other.stopped.is_none() && other.answer.is_ok())
-        };
-        works && !other.is_deleting
+    (view.is_unready_for(pod, STUCK_TIME) && can_be_spared(view, pod, &shape.template))
+        .then_some("is outdated and does not become ready")
+}
+
+/// Whether a server that runs, but is not ready, may be stopped.
+///
+/// It may be unready only because others are down, and they need it to form a quorum again. It
+/// therefore stays unless the pods with the new template do at least as well as it does.
+fn can_be_spared(view: &View<'_>, pod: &Pod, template: &Template) -> bool {
+    let others = || view.member_pods().filter(|other| other.ordinal != pod.ordinal);
+    let does_as_well = |other: &Pod| match pod.is_serving() {
+        true => other.ready_since.is_some(),
+        false => other.stopped.is_none() && other.answer.is_ok(),
     };
-    let mut others = view.members().filter(|other| *other != pod.ordinal);
-    (view.is_unready_for(pod, STUCK_TIME)
-        && others.all(|other| view.seen.pod(other).is_some_and(allows_it)))
-    .then_some("is outdated and does not become ready")
+    let is_settled = view.member_pods().count() == view.members().len()
+        && others()
+            .all(|it| !it.is_deleting && (is_outdated(view, it, template) || does_as_well(it)));
+
+    // A server that fails its probe, or that does not answer, can still be part of a quorum.
+    let shows_quorum = |other: &Pod| other.is_serving() || other.ready_since.is_some();
+    let may_be_needed = pod.is_serving() || (pod.answer.is_err() && others().any(shows_quorum));
+    let serving = others().filter(|other| view.serves(other)).count();
+    is_settled && (!may_be_needed || serving >= view.quorum().min(others().count()))
 }
 
 /// Evicts the next outdated member, once all members serve.

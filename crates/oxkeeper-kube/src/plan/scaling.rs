@@ -19,6 +19,10 @@ pub fn must_grow_first(view: &View<'_>) -> bool {
 }
 
 fn is_growing(view: &View<'_>, template: &Template) -> bool {
+    // A new pod that does not become ready would use up the disruption budget.
+    if view.seen.running_tasks().any(|task| task.spec.replace_volume.is_some()) {
+        return false;
+    }
     let is_rolled_out = (template.tls, template.sasl) == (view.goal.tls, view.goal.sasl)
         && !view.member_pods().any(|pod| rollout::is_outdated(view, pod, template));
     let may_grow = template.reconfig && view.record.ensemble_id.is_some();
@@ -30,15 +34,12 @@ pub fn pod_count(view: &View<'_>, template: &Template) -> u32 {
     if view.knows_members() {
         return view.record.members + u32::from(is_growing(view, template));
     }
-    // Without a leader's word, any pod may be a voter. A member's own list shows a change that was
-    // committed just before the StatefulSet was deleted.
+    // Without a leader's word, any pod may be a voter.
     let current = match &view.seen.set {
         Some(set) => Some(set.shape.pods),
         None => view.seen.pods.last().map(|pod| pod.ordinal + 1),
     };
-    let with_data = view.member_pods().filter(|pod| pod.has_data() && !view.is_foreign(pod));
-    let reported = with_data.filter_map(|pod| Some(pod.voters()?.last()?.saturating_add(1)));
-    reported.chain(current).fold(view.record.members, u32::max)
+    current.unwrap_or(0).max(view.record.members).max(view.members().end)
 }
 
 /// Gives the next pod a vote, once it has synchronized without one.

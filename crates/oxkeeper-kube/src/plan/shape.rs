@@ -22,13 +22,19 @@ pub fn next(view: &View<'_>) -> Shape {
 /// Returns the mode nearest to `wanted` that is at most one step from that of every pod.
 fn next_mode<M: Mode>(view: &View<'_>, wanted: M, of: fn(&Template) -> M, may_raise: bool) -> M {
     let (set, pods) = (view.seen.set.as_ref(), &view.seen.pods);
-    let has_never_served = |pod: &Pod| pod.is_empty() || pod.stopped.is_some();
-    if view.record.ensemble_id.is_none() && !view.goal.adopt && pods.iter().all(has_never_served) {
+    // Before the ensemble has formed, there is no quorum to keep.
+    let is_inactive = |pod: &Pod| pod.is_empty() || pod.stopped.is_some();
+    if view.record.ensemble_id.is_none() && !view.goal.adopt && pods.iter().all(is_inactive) {
         return wanted;
     }
     // Pods may be created from the current template at any moment, so it counts like one of them.
     let current = set.map(|set| &set.shape.template);
-    let templates = pods.iter().map(|pod| &pod.template).chain(current);
+    let is_left_behind = |pod: &Pod| {
+        is_inactive(pod)
+            && current.is_some_and(|it| of(it).step().abs_diff(of(&pod.template).step()) > 1)
+    };
+    let templates =
+        pods.iter().filter(|pod| !is_left_behind(pod)).map(|pod| &pod.template).chain(current);
     let steps = templates.map(|template| of(template).step());
     let (Some(lowest), Some(highest)) = (steps.clone().min(), steps.max()) else { return wanted };
 

@@ -65,7 +65,7 @@ pub fn status(
     ClusterStatus {
         observed_generation: goal.generation,
         health: health.to_owned(),
-        ready: format!("{serving}/{}", view.record.members),
+        ready: format!("{serving}/{}", view.members().len()),
         leader: view.leader.map(|pod| pod.identity.name.clone()),
         connect_string: goal.connect_string.clone(),
         ensemble_id: view.record.ensemble_id.clone(),

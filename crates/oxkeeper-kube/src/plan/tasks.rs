@@ -6,8 +6,8 @@
 use super::Step;
 use super::scaling::FAULT_TOLERANT;
 use super::view::View;
-use crate::api::{Phase, Recover, ReplaceVolume, Restore, TaskStatus};
-use crate::model::{Action, Claim, Identity, Task};
+use crate::api::{Phase, Recover, ReplaceVolume, Restore, TaskSpec, TaskStatus};
+use crate::model::{Action, Claim, Identity, Pod, Task};
 
 /// What the tasks of a cluster need now.
 #[derive(Default)]
@@ -73,6 +73,13 @@ pub fn advance(view: &View<'_>) -> Tasks {
 
 fn is_pending(task: &Task) -> bool {
     task.status.phase == Phase::Pending
+}
+
+/// Waits while an older task of the same kind has not ended.
+fn wait_for_older(view: &View<'_>, task: &Task, is_alike: fn(&TaskSpec) -> bool) -> Option<Next> {
+    let first = &view.seen.tasks.iter().find(|other| is_alike(&other.spec))?.identity;
+    let message = format!("The task {} came first. Delete it if it is wrong.", first.name);
+    (*first != task.identity).then_some(Next::Wait(message))
 }
 
 fn next(view: &View<'_>, task: &Task) -> Next {
@@ -186,7 +193,13 @@ fn recover(view: &View<'_>, task: &Task, spec: &Recover) -> Next {
     else {
         return Next::Wait(view.problem(ordinal).unwrap_or_default());
     };
-    if pod.is_serving() || (answer.is_recovering && !is_pending(task)) {
+    // Two recoveries could give the same zxids to different writes.
+    if let Some(wait) = wait_for_older(view, task, |spec| spec.recover.is_some()) {
+        return wait;
+    }
+    let is_recovering = |pod: &&Pod| pod.answer().is_some_and(|answer| answer.is_recovering);
+    let recovering = view.member_pods().find(is_recovering).or(pod.is_serving().then_some(pod));
+    if let Some(name) = recovering.map(|pod| &pod.identity.name) {
         return Next::Wait(format!("Waiting until a majority of the members has joined {name}."));
     }
     let expected = i64::from_str_radix(spec.zxid.trim_start_matches("0x"), 16).ok();
@@ -210,41 +223,29 @@ fn recover(view: &View<'_>, task: &Task, spec: &Recover) -> Next {
 
 /// The pods do the work: while the task runs, their template lets them start a new ensemble.
 fn restore(view: &View<'_>, task: &Task, spec: &Restore) -> Next {
-    let problem = || view.members().find_map(|member| view.problem(member));
     if view.record.ensemble_id.as_ref() != Some(&spec.ensemble_id) {
         return if is_pending(task) {
             let text = "restore.ensembleId is not the ensembleId in the cluster's status. That \
                         ensemble may have been replaced already.";
             Next::Refuse(text.to_owned())
-        } else if view.leader.is_some() {
-            Next::Succeed(
-                "A new ensemble serves. Restart the clients: their sessions are gone.".into(),
-            )
         } else {
-            Next::Wait(problem().unwrap_or_default())
+            Next::Succeed(
+                "A new ensemble has formed. Restart the clients: their sessions are gone.".into(),
+            )
         };
     }
     if !is_pending(task) && view.leader.is_none() {
-        let failing = view.member_pods().find(|pod| pod.stopped.is_some());
-        let problem = failing.and_then(|pod| view.problem(pod.ordinal)).or_else(problem);
-        return Next::Wait(format!(
-            "Waiting for the new ensemble. {}",
-            problem.unwrap_or_default()
-        ));
+        return Next::Wait(format!("Waiting for the new ensemble. {}", view.main_problem()));
     }
-    let mut restores = view.seen.tasks.iter().filter(|other| other.spec.restore.is_some());
-    if let Some(first) = restores.next().filter(|first| first.identity != task.identity) {
-        let name = &first.identity.name;
-        return Next::Wait(format!(
-            "The restore task {name} came first. Delete it if it is wrong."
-        ));
+    if let Some(wait) = wait_for_older(view, task, |spec| spec.restore.is_some()) {
+        return wait;
     }
     if !is_pending(task) && view.leader.is_some_and(|leader| leader.ensemble_id().is_none()) {
         return Next::Wait("Waiting until the new ensemble has an id.".to_owned());
     }
-    if let Some(name) =
-        view.seen.pods.iter().find(|pod| pod.has_data()).map(|pod| &pod.identity.name)
-    {
+    let is_involved = |pod: &&Pod| view.members().contains(&pod.ordinal) || !view.is_foreign(pod);
+    if let Some(pod) = view.seen.pods.iter().filter(is_involved).find(|pod| pod.has_data()) {
+        let name = &pod.identity.name;
         return Next::Refuse(format!(
             "{name} has data, and a restore never replaces data. Use a recover task, or delete \
              the claims and the pods of all members first."
@@ -253,7 +254,9 @@ fn restore(view: &View<'_>, task: &Task, spec: &Restore) -> Next {
     if !spec.empty && spec.point.url.is_empty() && !view.goal.has_backup {
         return Next::Refuse("No backup is named. Set the cluster's spec.backup.url.".to_owned());
     }
-    match view.members().find(|member| !view.seen.pod(*member).is_some_and(|pod| pod.is_empty())) {
+    // The pod beyond the recorded members may have been given a vote, and may have a copy.
+    let pods = view.seen.set.as_ref().map_or(0, |set| set.shape.pods).max(view.record.members);
+    match (0..pods).find(|member| !view.seen.pod(*member).is_some_and(|pod| pod.answer.is_ok())) {
         Some(member) => Next::Wait(format!(
             "Every member must confirm that it has no data. {}",
             view.problem(member).unwrap_or_default()

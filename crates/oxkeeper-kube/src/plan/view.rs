@@ -19,6 +19,7 @@ pub struct View<'a> {
     pub record: Record,
     /// The leader of the recorded ensemble, if a quorum confirms it.
     pub leader: Option<&'a Pod>,
+    voters: u32,
 }
 
 impl Pod {
@@ -91,17 +92,23 @@ impl Observation {
 impl<'a> View<'a> {
     pub fn new(goal: &'a Goal, seen: &'a Observation, now: Seconds) -> View<'a> {
         let (record, leader) = record::update(goal, seen);
-        View { goal, seen, now, record, leader }
+        // If the quorum was lost just after a change of the voters, only the members know of it.
+        let newest = (seen.pods.iter())
+            .filter(|pod| pod.has_data() && !pod.is_foreign_to(record.ensemble_id.as_deref()))
+            .filter_map(|pod| Some((pod.answer()?.zxid, pod.voters()?.last()?.saturating_add(1))))
+            .max();
+        let voters = newest.filter(|_| leader.is_none()).map_or(record.members, |(_, count)| count);
+        View { goal, seen, now, record, leader, voters }
     }
 
-    /// Returns the ordinals of the voters.
+    /// Returns the ordinals of the voters, according to the leader or to the newest data.
     pub fn members(&self) -> Range<Ordinal> {
-        0..self.record.members
+        0..self.voters
     }
 
     /// Returns the pods of the voters, as far as they exist.
     pub fn member_pods(&self) -> impl DoubleEndedIterator<Item = &'a Pod> {
-        self.seen.pods.iter().filter(|pod| pod.ordinal < self.record.members)
+        self.seen.pods.iter().filter(|pod| pod.ordinal < self.voters)
     }
 
     pub fn quorum(&self) -> usize {
@@ -140,6 +147,11 @@ impl<'a> View<'a> {
         };
         Some(if pod.is_deleting {
             format!("{name} is terminating. If its node has failed, start or delete that node.")
+        } else if self.seen.has_deleted_claim(ordinal) && pod.is_scheduled {
+            format!(
+                "A claim of {name} is being deleted, so its data is gone once the pod is deleted. \
+                 Delete the pod only if other members or a backup have the data."
+            )
         } else if let Some(reason) = &pod.stopped {
             let reason = reason.trim_end_matches('.');
             format!("{name} is not running ({reason}). See `kubectl describe pod {name}`.")
@@ -155,14 +167,16 @@ impl<'a> View<'a> {
             format!("{name} has not synchronized with a leader. See `kubectl logs {name}`.")
         } else if pod.ready_since.is_none() {
             format!("{name} serves, but is not ready yet. See `kubectl describe pod {name}`.")
-        } else if self.seen.has_deleted_claim(ordinal) {
-            format!(
-                "A claim of {name} is being deleted, so its data is gone once the pod stops. A \
-                 replaceVolume task completes that safely."
-            )
         } else {
             return None;
         })
+    }
+
+    /// Returns the likely cause of a missing quorum. Members that answer only suffer from it.
+    pub fn main_problem(&self) -> String {
+        let is_silent = |it: &Ordinal| self.seen.pod(*it).is_none_or(|pod| pod.answer.is_err());
+        let mut members = self.members().filter(is_silent).chain(self.members());
+        members.find_map(|member| self.problem(member)).unwrap_or_default()
     }
 
     /// Reports a member that somebody has removed from the middle of the list.

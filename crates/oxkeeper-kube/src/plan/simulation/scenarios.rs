@@ -1,0 +1,146 @@
+//! Single situations, in which the exact actions matter.
+
+use super::Simulation;
+use super::servers::{CRASHES, ISOLATED, NEVER_READY};
+use crate::api::{Phase, TlsMode};
+use crate::model::{Action, Seconds};
+
+impl Simulation {
+    fn healthy(replicas: u32) -> Simulation {
+        let mut simulation = Simulation::new(0, replicas);
+        simulation.converge();
+        simulation.world.history.clear();
+        simulation
+    }
+
+    /// Runs for five minutes without a user.
+    fn wait(&mut self) {
+        (0..100).for_each(|_| self.tick(false));
+    }
+
+    fn stopped_pods(&self) -> Vec<&str> {
+        let actions = self.world.history.iter().filter_map(|(_, action)| match action {
+            Action::EvictPod(pod) | Action::DeletePod(pod) => Some(pod.name.as_str()),
+            _ => None,
+        });
+        actions.collect()
+    }
+
+    fn reason(&self, condition: &str) -> &str {
+        &self.world.status.conditions.iter().find(|it| it.kind == condition).unwrap().reason
+    }
+
+    fn phases(&self) -> Vec<Phase> {
+        self.world.tasks.iter().map(|task| task.status.phase).collect()
+    }
+}
+
+#[test]
+fn a_rollout_replaces_the_leader_last() {
+    let mut simulation = Simulation::healthy(3);
+    simulation.world.ensemble.as_mut().unwrap().leader = Some(1);
+    simulation.world.goal.revision = "second".to_owned();
+    simulation.converge();
+    assert_eq!(simulation.stopped_pods(), ["zk-2", "zk-0", "zk-1"]);
+}
+
+#[test]
+fn a_bad_template_stops_one_pod_and_reverting_repairs_it() {
+    for revision in [CRASHES, ISOLATED, NEVER_READY] {
+        let mut simulation = Simulation::healthy(5);
+        simulation.world.goal.revision = revision.to_owned();
+        simulation.wait();
+        assert_eq!(simulation.stopped_pods().len(), 1);
+        assert_eq!(simulation.world.status.health, "Degraded");
+        simulation.world.correct_spec();
+        simulation.converge();
+        assert_eq!(simulation.stopped_pods().len(), 2);
+    }
+}
+
+#[test]
+fn a_member_that_does_not_answer_blocks_rollouts_and_scaling() {
+    for (replicas, revision) in [(5, "second"), (3, "first")] {
+        let mut simulation = Simulation::healthy(5);
+        simulation.world.ensemble.as_mut().unwrap().leader = Some(0);
+        simulation.world.pods.get_mut(&4).unwrap().hidden_until = Seconds::MAX;
+        simulation.world.goal.replicas = replicas;
+        simulation.world.goal.revision = revision.to_owned();
+        simulation.wait();
+        assert_eq!((simulation.stopped_pods().len(), simulation.world.voters()), (0, 5));
+        assert_eq!(simulation.reason("UpToDate"), "WaitingForMember");
+    }
+}
+
+#[test]
+fn one_member_grows_before_it_is_restarted() {
+    let mut simulation = Simulation::healthy(1);
+    (simulation.world.goal.replicas, simulation.world.goal.tls) = (3, TlsMode::Only);
+    simulation.world.goal.revision = "second".to_owned();
+    while simulation.stopped_pods().is_empty() && simulation.world.now < 1000 {
+        simulation.tick(false);
+    }
+    assert_eq!(simulation.world.voters(), 3);
+    simulation.converge();
+}
+
+#[test]
+fn expansion_restarts_no_pod() {
+    let mut simulation = Simulation::healthy(3);
+    let before = simulation.world.now;
+    simulation.world.goal.volumes[0].size = 2;
+    simulation.converge();
+    assert!(simulation.world.pods.values().all(|pod| pod.object.created < before));
+}
+
+#[test]
+fn a_rollout_does_not_complete_the_deletion_of_a_claim() {
+    let mut simulation = Simulation::healthy(1);
+    simulation.world.claims.get_mut(&0).unwrap().object.is_deleting = true;
+    simulation.world.goal.revision = "second".to_owned();
+    simulation.wait();
+    simulation.world.pods.get_mut(&0).unwrap().starts = Seconds::MAX;
+    simulation.wait();
+    assert!(simulation.world.has_copy(0));
+    assert_eq!(simulation.reason("VolumesReady"), "ClaimDeleted");
+}
+
+#[test]
+fn lost_data_waits_for_a_task_that_cannot_be_applied_twice() {
+    for (lost, reason) in [(2, "MajorityLost"), (3, "AllDataLost")] {
+        let mut simulation = Simulation::healthy(3);
+        (0..lost).for_each(|ordinal| simulation.world.lose_volume(ordinal));
+        simulation.wait();
+        assert_eq!((simulation.reason("Available"), simulation.world.history.len()), (reason, 0));
+        simulation.converge();
+
+        (0..lost).for_each(|ordinal| simulation.world.lose_volume(ordinal));
+        simulation.world.create_task(Some(simulation.world.tasks[0].spec.clone()));
+        simulation.wait();
+        assert_eq!(simulation.phases(), [Phase::Succeeded, Phase::Rejected]);
+        assert_eq!(simulation.reason("Available"), reason);
+    }
+}
+
+#[test]
+fn a_restore_needs_every_member_to_confirm_that_it_is_empty() {
+    let mut simulation = Simulation::healthy(3);
+    (0..2).for_each(|ordinal| simulation.world.lose_volume(ordinal));
+    simulation.world.pods.get_mut(&2).unwrap().starts = Seconds::MAX;
+    simulation.world.create_task(simulation.world.restore_task());
+    simulation.wait();
+    assert_eq!(simulation.phases(), [Phase::Pending]);
+    simulation.world.pods.get_mut(&2).unwrap().starts = 0;
+    simulation.wait();
+    assert_eq!(simulation.phases(), [Phase::Rejected]);
+}
+
+#[test]
+fn nothing_is_taken_over_without_adopt() {
+    let mut simulation = Simulation::new(0, 3);
+    simulation.world.install_apache();
+    simulation.world.goal.adopt = false;
+    simulation.wait();
+    assert!(simulation.world.history.is_empty() && simulation.world.record.is_none());
+    assert_eq!(simulation.reason("UpToDate"), "NotAdopted");
+}
