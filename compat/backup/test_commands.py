@@ -345,6 +345,24 @@ def test_a_bootstrap_restores_only_an_ensemble_that_has_not_lived_since(store, t
     assert store.json("restore", "--to", tmp_path / "plain", "--timeline", 1)["epoch"] > 2000
 
 
+def test_a_bootstrap_replaces_a_recorded_ensemble_only_if_it_names_it(store, tmp_path):
+    members, target = tmp_path / "members.json", tmp_path / "new"
+
+    def bootstrap(replaces=""):
+        variables = {"OXKEEPER_MEMBERS_FILE": str(members), "OXKEEPER_REPLACES_ENSEMBLE": replaces}
+        words = ["restore", "--to", target, "--bootstrap", "--timeline", 1, "-o", "json"]
+        return oxkeeper("backup", *words, *store.flags, variables=variables)
+
+    missing = bootstrap()
+    assert missing.code == 1 and "members file cannot be read" in missing.output
+    members.write_text('{"format": 1, "members": 3, "ensembleId": "aa"}')
+    assert bootstrap().ok().json["reason"] == bootstrap("bb").ok().json["reason"] == "ensemble_recorded"
+    assert not target.exists()
+    assert bootstrap("aa").ok().json["restored"]
+    members.unlink()
+    assert bootstrap().ok().json["reason"] == "has_data"
+
+
 def oxst(server):
     with contextlib.suppress(OSError, ValueError, TypeError):
         return {

@@ -19,6 +19,7 @@ use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
 use oxkeeper_backup::{Catalog, Manifest, Point, Store};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers, signals};
 use oxkeeper_config::BackupSettings;
+use oxkeeper_config::members_file::MembersFile;
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::new_directory::{Obstacle, Staging, Target};
 use oxkeeper_data::{operation, progress};
@@ -52,7 +53,9 @@ directory TMPDIR selects.
 
 --bootstrap is for init containers, in which every member runs the command before each start. It \
 succeeds without a change if DIR or the log directory holds data, or if one of --peers serves or has \
-been part of an ensemble. A replaced member then gets the current data from the leader.
+been part of an ensemble. A replaced member then gets the current data from the leader. Nothing is \
+restored either while the file in OXKEEPER_MEMBERS_FILE records an ensemble, unless \
+OXKEEPER_REPLACES_ENSEMBLE has that ensemble's id.
 
 Examples:
   oxkeeper backup restore --config zoo.cfg --to /var/lib/oxkeeper
@@ -229,7 +232,8 @@ fn catalog(backup: &Backup) -> Result<Catalog, Failure> {
     Ok(catalog)
 }
 
-/// Checks the directories and the peers. Returns why `--bootstrap` has nothing to do, if so.
+/// Checks the directories, the members file and the peers. Returns why `--bootstrap` has nothing to
+/// do, if so.
 fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure> {
     let peers = args.peers.as_deref().filter(|peers| !peers.is_empty());
     let peers = peers.map(servers::parse).transpose()?;
@@ -238,6 +242,11 @@ fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure
         directory.filter(|_| args.bootstrap).map(|found| Skipped::has_data(target, found))
     };
     let mut obstacle = target.obstacle()?;
+    let file = MembersFile::from_env().filter(|_| args.bootstrap && has_data(&obstacle).is_none());
+    let recorded_id = file.map_or(Ok(None), |file| file.read().map(|it| it.ensemble_id));
+    if let Ok(Some(id)) = &recorded_id {
+        return Ok(Some(Skipped::ensemble_recorded(target, id)));
+    }
     if let Some(peers) = peers.filter(|_| has_data(&obstacle).is_none()) {
         let _activity = Activity::start("Asking the peers");
         if let Some(living) = peers::living(&peers.servers, &args.into.access()?)? {
@@ -248,6 +257,13 @@ fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure
     }
     if let Some(skipped) = has_data(&obstacle) {
         return Ok(Some(skipped));
+    }
+    // An unreadable file must not keep this member from joining peers that have the data.
+    if let Err(error) = recorded_id {
+        return Err(Failure::new(error.to_string()).hint(
+            "An ensemble may exist, so nothing was restored. Repair the file and try again. If \
+             members have lost their data, create an OxkeeperTask with `recover` or `restore`.",
+        ));
     }
     obstacle.map_or(Ok(None), |obstacle| Err(operation::Error::from(obstacle).into()))
 }

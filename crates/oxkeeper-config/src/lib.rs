@@ -10,6 +10,7 @@
 //! | [`catalog`] | declares every setting with its default and its help text |
 //! | [`properties`] | parses and writes Java properties files |
 //! | [`compat`] | lists the differences between the releases that `oxkeeper.compat` can name |
+//! | [`members_file`] | reads the file in which the Kubernetes operator records an ensemble |
 //! | [`reload`] | defines the messages between `oxkeeper reload` and the server |
 //! | [`report`] | defines the answer to `oxst`, which the server writes and the tools read |
 //! | [`voters`] | reads the file that lists the servers that have had a vote |
@@ -46,6 +47,7 @@ mod loaded;
 mod log_format;
 mod log_level;
 mod logins;
+pub mod members_file;
 mod membership;
 mod numbers;
 mod ports;

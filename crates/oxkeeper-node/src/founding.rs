@@ -2,7 +2,7 @@
 //!
 //! An empty pod knows only the initial members. If the ensemble has grown since, a quorum of the
 //! initial members can be a minority of the current ones. So the pod first asks all other pods.
-//! Source: `docs/spec/kubernetes.md` 8.6.
+//! Source: `docs/spec/kubernetes.md` 8.6, 8.7.
 
 /// With reconfig enabled, how long an empty pod waits before it founds an ensemble, in ms. This
 /// gives members that the pod cannot find by name time to connect, which they try once a second.
@@ -30,6 +30,8 @@ pub enum Decision {
     Found,
     /// Another pod has data, so this pod must get that data from a leader.
     Join,
+    /// The members file forbids a new ensemble, so only a member with data can end the wait.
+    AwaitRecordedEnsemble,
     /// The pods that have not answered may hold an ensemble's data.
     AwaitAnswers,
     /// A new ensemble would be allowed, but the other pods get more time to appear.
@@ -40,8 +42,18 @@ pub enum Decision {
 ///
 /// `pods` is indexed by ordinal, includes the deciding pod as [`Pod::Empty`], and reaches to the
 /// highest pod that is known to exist. The `first` pods are the members of the first start.
-/// `dynamic` says whether reconfiguration is enabled.
-pub fn decide(pods: &[Pod], first: usize, dynamic: bool, waited_ms: u64) -> Decision {
+/// `dynamic` says whether reconfiguration is enabled. `is_recorded` says whether a members file
+/// records an ensemble that the pod may not replace, or cannot be read.
+pub fn decide(
+    pods: &[Pod],
+    first: usize,
+    dynamic: bool,
+    is_recorded: bool,
+    waited_ms: u64,
+) -> Decision {
+    if is_recorded {
+        return Decision::AwaitRecordedEnsemble;
+    }
     if pods.contains(&Pod::HasData) {
         return Decision::Join;
     }
@@ -74,7 +86,7 @@ mod tests {
     }
 
     fn ever_founds(pods: &[Pod], first: usize) -> bool {
-        [false, true].iter().any(|it| decide(pods, first, *it, u64::MAX) == Decision::Found)
+        [false, true].iter().any(|it| decide(pods, first, *it, false, u64::MAX) == Decision::Found)
     }
 
     #[test]
@@ -96,6 +108,15 @@ mod tests {
     }
 
     #[test]
+    fn a_recorded_ensemble_is_never_founded_again() {
+        for (pods, first) in views() {
+            for dynamic in [false, true] {
+                assert_ne!(decide(&pods, first, dynamic, true, u64::MAX), Decision::Found);
+            }
+        }
+    }
+
+    #[test]
     fn a_first_start_needs_only_a_majority_of_the_pods() {
         for (pods, first) in views().filter(|(pods, first)| pods.len() == *first) {
             let count = |kind| pods.iter().filter(|pod| **pod == kind).count();
@@ -109,11 +130,11 @@ mod tests {
 
     #[test]
     fn only_a_complete_fixed_list_founds_at_once() {
-        assert_eq!(decide(&[Empty; 3], 3, false, 0), Decision::Found);
+        assert_eq!(decide(&[Empty; 3], 3, false, false, 0), Decision::Found);
         for (last, dynamic, ms) in [(Empty, true, LISTEN_MS), (Down, false, GRACE_MS)] {
             let pods = [Empty, Empty, last];
-            assert_eq!(decide(&pods, 3, dynamic, ms - 1), Decision::AwaitLatePods);
-            assert_eq!(decide(&pods, 3, dynamic, ms), Decision::Found);
+            assert_eq!(decide(&pods, 3, dynamic, false, ms - 1), Decision::AwaitLatePods);
+            assert_eq!(decide(&pods, 3, dynamic, false, ms), Decision::Found);
         }
     }
 }

@@ -239,7 +239,14 @@ impl World<'_> {
         }
         let (first, dynamic) =
             (self.plan.ensemble.servers.len(), self.plan.shape.joiners.is_some());
-        let decision = founding::decide(&pods, first, dynamic, search.waited_ms);
+        // Half of the ensembles have a members file. It must suffice if the search overlooks the
+        // added pods and the silent ones.
+        let is_recorded = self.scaling.id.is_some_and(|id| id.0.is_multiple_of(2));
+        if is_recorded {
+            pods.truncate(first);
+            pods.iter_mut().filter(|pod| **pod == Pod::Silent).for_each(|pod| *pod = Pod::Down);
+        }
+        let decision = founding::decide(&pods, first, dynamic, is_recorded, search.waited_ms);
         self.zab_input(server, Z::MayFound(decision == Decision::Found));
         search.waited_ms += STEP / 1000;
         self.scaling.searches.insert(key, search);

@@ -53,7 +53,7 @@ pub struct Skipped {
     /// Always false.
     restored: bool,
     directory: String,
-    /// `has_data`, `peer_serves` or `peer_has_data`.
+    /// `has_data`, `ensemble_recorded`, `peer_serves` or `peer_has_data`.
     reason: &'static str,
     peer: Option<String>,
     /// The reason as a sentence.
@@ -109,6 +109,18 @@ impl Skipped {
         let message = format!("Nothing was restored, because {} holds data.", found.display());
         let directory = target.data_dir.display().to_string();
         Skipped { restored: false, directory, reason: "has_data", peer: None, message }
+    }
+
+    /// The members file records the ensemble `id`, which may have newer data than the backup.
+    pub fn ensemble_recorded(target: &Target, id: &str) -> Skipped {
+        let message = format!(
+            "Nothing was restored, because the members file records ensemble {}. This member will \
+             get the data from the leader. If a majority of the members has lost its data, create \
+             an OxkeeperTask with `recover`. If all have, create one with `restore`.",
+            escape::field(id)
+        );
+        let directory = target.data_dir.display().to_string();
+        Skipped { restored: false, directory, reason: "ensemble_recorded", peer: None, message }
     }
 
     /// The ensemble has lived on since the backup was restored or taken.

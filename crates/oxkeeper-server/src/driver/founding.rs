@@ -3,7 +3,7 @@
 //! The pod asks the other pods on the election port, because that port is open between members
 //! under every network policy, and with any TLS and SASL settings. [`oxkeeper_node::founding`]
 //! decides. Meanwhile the server runs as usual, so it answers probes and can join an ensemble.
-//! Source: `docs/spec/kubernetes.md` 8.6.
+//! Source: `docs/spec/kubernetes.md` 8.6, 8.7.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use self::pods::{Pods, Probe};
 use self::survey::Survey;
 use crate::base::mailbox::Mailbox;
+use crate::config::members_file::MembersFile;
 use crate::config::{POD_CONFIG_HEADER, ServerConfig};
 use crate::driver::task::Event;
 use crate::quorum::election_links::{ElectionEvent, ElectionLinks};
@@ -40,6 +41,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// Decides for one pod, until it has data, whether it may help to found an ensemble.
 pub struct Founding {
     pods: Pods,
+    members_file: Option<MembersFile>,
     survey: Mutex<Survey>,
 }
 
@@ -48,7 +50,12 @@ impl Founding {
     pub fn of_pod(config: &ServerConfig) -> Option<Arc<Founding>> {
         let quorum =
             config.quorum.as_ref().filter(|_| config.text.starts_with(POD_CONFIG_HEADER))?;
-        if std::env::var(ALLOW_NEW_ENSEMBLE).is_ok_and(|it| matches!(&*it, "yes" | "true")) {
+        let members_file = MembersFile::from_env();
+        let is_allowed =
+            std::env::var(ALLOW_NEW_ENSEMBLE).is_ok_and(|it| matches!(&*it, "yes" | "true"));
+        if is_allowed && members_file.is_some() {
+            tracing::warn!("{ALLOW_NEW_ENSEMBLE} is ignored, because this pod has a members file");
+        } else if is_allowed {
             tracing::warn!(
                 "{ALLOW_NEW_ENSEMBLE} is set, so this pod can start a second ensemble if it loses \
                  its data. Remove the variable once the ensemble has formed"
@@ -58,7 +65,7 @@ impl Founding {
         let client = config.client.as_ref().or(config.secure_client.as_ref())?;
         let pods = Pods::new(quorum.me, &quorum.members, client.port)?;
         let survey = Survey::new(quorum.me, pods.first_count(), quorum.members.is_dynamic());
-        Some(Arc::new(Founding { pods, survey: Mutex::new(survey) }))
+        Some(Arc::new(Founding { pods, members_file, survey: Mutex::new(survey) }))
     }
 
     /// Records an event of the election port.
@@ -115,8 +122,10 @@ impl Founding {
     /// Looks for the other pods, and connects to those that run.
     async fn keep_searching(&self, mailbox: &Mailbox<Event>) {
         loop {
+            // No ensemble is founded before the first search has ended, so the file is read first.
+            let min_count = self.read_members_file();
             let connected = self.survey.lock().connected();
-            let found = self.pods.search(&connected).await;
+            let found = self.pods.search(&connected, min_count).await;
             for (&id, probe) in found.iter().flatten() {
                 // The election itself connects to the configured members.
                 if matches!(probe, Probe::Open | Probe::Failed(_)) && !self.pods.is_listed(id) {
@@ -128,6 +137,14 @@ impl Founding {
             sleep(CONNECT_INTERVAL).await;
         }
     }
+
+    /// Gives the members file to the survey. Returns its number of members, or 0 if that is unknown.
+    fn read_members_file(&self) -> u8 {
+        let Some(recorded) = self.members_file.as_ref().map(MembersFile::read) else { return 0 };
+        let members = recorded.as_ref().map_or(0, |recorded| recorded.members);
+        self.survey.lock().set_recorded(recorded);
+        members
+    }
 }
 
 /// Tells the operator what a waiting pod waits for. Returns `None` if the pod does not wait.
@@ -137,6 +154,10 @@ fn advice(decision: Decision) -> Option<&'static str> {
         Decision::Join => Some(
             "It will copy the data from a leader. If the members with data cannot form a quorum, \
              start the missing ones, or run `oxkeeper recover` on one that has data",
+        ),
+        Decision::AwaitRecordedEnsemble => Some(
+            "It will copy the data from a leader. If a majority of the members has lost its data, \
+             create an OxkeeperTask with `recover`. If all have, create one with `restore`",
         ),
         Decision::AwaitAnswers => Some(
             "Pods that have not answered may hold the data. Start them, and restart any that is \

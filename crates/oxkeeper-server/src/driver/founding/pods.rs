@@ -107,7 +107,8 @@ impl Pods {
         }
     }
 
-    /// Probes every pod from ordinal 0 to the highest one that exists, in parallel.
+    /// Probes every pod from ordinal 0 to the highest one that exists, in parallel. At least
+    /// `min_count` pods are taken to exist.
     ///
     /// # Errors
     ///
@@ -115,8 +116,10 @@ impl Pods {
     pub async fn search(
         &self,
         connected: &BTreeSet<ServerId>,
+        min_count: u8,
     ) -> Result<BTreeMap<ServerId, Probe>, String> {
-        let count = self.declared_count()?.max(self.first_count() as ServerId);
+        let count =
+            self.declared_count()?.max(self.first_count() as ServerId).max(min_count.into());
         let last_known = self.lowest.saturating_add(count - 1);
         let ids = (self.lowest..=last_known.saturating_add(LOOKAHEAD)).chain([self.me]);
         let (mut found, mut probes) = (BTreeMap::new(), JoinSet::new());

@@ -6,6 +6,7 @@ use oxkeeper_node::founding::{self, Decision, Pod};
 use oxkeeper_proto::{ServerId, Zxid};
 
 use super::pods::Probe;
+use crate::config::members_file::{Recorded, Unreadable};
 use crate::quorum::election_links::ElectionEvent;
 
 /// The number of consecutive rounds in which a new connection gets this server's vote.
@@ -33,6 +34,8 @@ pub struct Survey {
     probes: Result<BTreeMap<ServerId, Probe>, String>,
     /// The last sign of each server that has been seen running. It outlasts that server's restart.
     last_seen: BTreeMap<ServerId, Pod>,
+    /// Why the members file forbids a new ensemble, if it does.
+    recorded: Option<String>,
 }
 
 impl Survey {
@@ -40,7 +43,7 @@ impl Survey {
     pub fn new(me: ServerId, first_count: usize, dynamic: bool) -> Survey {
         let probes = Err("it is still looking for the other pods".to_owned());
         let (links, last_seen) = (BTreeMap::new(), BTreeMap::new());
-        Survey { me, first_count, dynamic, links, probes, last_seen }
+        Survey { me, first_count, dynamic, links, probes, last_seen, recorded: None }
     }
 
     /// Records an event of the election port.
@@ -69,6 +72,15 @@ impl Survey {
         if has_room && (has_data || link.is_empty) {
             self.last_seen.insert(from, if has_data { Pod::HasData } else { Pod::Empty });
         }
+    }
+
+    /// Records the result of reading the members file.
+    pub fn set_recorded(&mut self, recorded: Result<Recorded, Unreadable>) {
+        self.recorded = match recorded {
+            Ok(Recorded { ensemble_id, .. }) => ensemble_id
+                .map(|id| format!("the members file records ensemble {}", id.escape_debug())),
+            Err(error) => Some(error.to_string()),
+        };
     }
 
     /// Records the result of a search for the pods.
@@ -104,10 +116,10 @@ impl Survey {
         if self.probes.is_err() {
             pods.push(Pod::Silent);
         }
-        founding::decide(&pods, self.first_count, self.dynamic, waited_ms)
+        founding::decide(&pods, self.first_count, self.dynamic, self.recorded.is_some(), waited_ms)
     }
 
-    /// Describes the servers that are not known to be empty.
+    /// Describes the members file and the servers that are not known to be empty.
     pub fn describe(&self, name: impl Fn(ServerId) -> String) -> String {
         let clauses = self.servers().filter_map(|id| {
             let clause = match (self.state(id), self.probe(id)) {
@@ -122,6 +134,7 @@ impl Survey {
             };
             Some(format!("{} {clause}", name(id)))
         });
+        let clauses = self.recorded.iter().cloned().chain(clauses);
         clauses.chain(self.probes.as_ref().err().cloned()).collect::<Vec<_>>().join("; ")
     }
 
