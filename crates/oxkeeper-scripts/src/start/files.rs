@@ -157,6 +157,10 @@ pub fn zoo_cfg(options: &Options, member: Option<&Member>, kept: Option<&KeptMem
         set("reconfigEnabled", "true");
         set("standaloneEnabled", "false");
     }
+    for (key, value) in &options.set {
+        set(key, value);
+    }
+    // This line must be the last, where the start script of Pravega's image expects it.
     if let Some(KeptMembers { file, .. }) = kept {
         set("dynamicConfigFile", file);
     }

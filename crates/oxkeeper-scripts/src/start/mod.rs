@@ -7,6 +7,7 @@ mod confluent;
 pub mod container;
 pub(crate) mod data;
 mod detect;
+mod extra_settings;
 pub(crate) mod files;
 pub(crate) mod identity;
 mod official;
@@ -91,13 +92,16 @@ fn prepare(options: &Options) -> Result<Command, (String, u8)> {
     let member = files::membership(options, &Host::this()).map_err(|text| (text, 1))?;
     let kept = kept_members(options, member.as_ref());
     let zoo_cfg = files::zoo_cfg(options, member.as_ref(), kept.as_ref());
-    output::print_to_stderr(&zoo_cfg);
+    output::print_to_stderr(&extra_settings::without_secrets(&zoo_cfg));
     outln!("Creating ZooKeeper log4j configuration");
-    let generated = [
+    let mut generated = vec![
         ("zoo.cfg", zoo_cfg),
-        ("java.env", files::java_env(options)),
         ("log4j.properties", files::log4j_properties(&options.log_level)),
     ];
+    // On the data volume, java.env would set the heap of Apache ZooKeeper after a rollback.
+    if !options.reconfig {
+        generated.push(("java.env", files::java_env(options)));
+    }
     let user = rustix::process::geteuid().as_raw();
     let private = format!("oxkeeper-{user}-{}", options.client_port);
     let conf_dir = options.kept_conf_dir();

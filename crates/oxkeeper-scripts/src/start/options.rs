@@ -7,6 +7,8 @@ use std::fmt::Write;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use super::extra_settings;
+
 /// A flag `--name=value`.
 struct Flag {
     name: &'static str,
@@ -155,6 +157,12 @@ const FLAGS: &[Flag] = &[
          others) or required (also refuse members that do not log in).",
     ),
     ours("quorum_principal", "none", "Kerberos principal of the members, such as zkquorum/_HOST."),
+    ours(
+        "set",
+        "none",
+        "A zoo.cfg setting that has no flag, as in --set=quorumListenOnAllIPs=true. Repeat it for \
+         each setting.",
+    ),
 ];
 
 /// The variables that stand for a flag.
@@ -276,6 +284,8 @@ pub struct Options {
     pub quorum_sasl: QuorumSasl,
     /// `quorum.auth.kerberos.servicePrincipal`; empty for the server's default.
     pub quorum_principal: String,
+    /// Further settings of zoo.cfg, by key.
+    pub set: BTreeMap<String, String>,
 }
 
 impl Options {
@@ -335,6 +345,10 @@ Other environment variables:
                              new ensemble only if most of these pods report that they are empty.
   OXKEEPER_ALLOW_NEW_ENSEMBLE
                              With \"yes\", a pod without data does not ask the other pods first.
+  OXKEEPER_MEMBERS_FILE      The operator's members file. While it records an ensemble, a pod
+                             without data starts no new one.
+  OXKEEPER_REPLACES_ENSEMBLE
+                             The id of a recorded ensemble that pods without data may replace.
 
 Examples:
   start-zookeeper --servers=3 --heap=512M --purge_interval=12
@@ -350,7 +364,7 @@ pub fn parse(
     words: &[String],
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Request, String> {
-    let mut given = Given { values: BTreeMap::new(), names: None };
+    let mut given = Given::default();
     let mut print = false;
     for word in words {
         let Some(text) = word.strip_prefix("--") else {
@@ -364,6 +378,11 @@ pub fn parse(
             continue;
         }
         let (name, rest) = text.split_once('=').unwrap_or((text, ""));
+        if name == "set" {
+            let (key, value) = extra_settings::parse(rest)?;
+            given.set.insert(key, value);
+            continue;
+        }
         let known = FLAGS.iter().find(|flag| flag.name == name && text.contains('='));
         let Some(flag) = known else { return Err(format!("Unknown option {word}")) };
         if rest.contains(char::is_control) {
@@ -379,9 +398,11 @@ pub fn parse(
 }
 
 /// What has been given, by the name of its flag: where, and the text.
+#[derive(Default)]
 struct Given {
     values: BTreeMap<&'static str, (String, String)>,
     names: Option<Vec<String>>,
+    set: BTreeMap<String, String>,
 }
 
 impl Given {
@@ -495,6 +516,7 @@ impl Given {
                 |text| !text.contains(char::is_whitespace),
             )?,
             names: self.names,
+            set: self.set,
         };
         if options.min_session_timeout > options.max_session_timeout {
             return Err(format!(
