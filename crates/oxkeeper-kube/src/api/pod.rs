@@ -1,8 +1,5 @@
 //! The parts of a cluster's spec that describe the pods and their volumes.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
 sections! {
     /// The image of the servers.
     pub struct Image {
@@ -54,43 +51,37 @@ sections! {
     /// The timing of the health checks.
     pub struct Probes {
         /// Waits until the process answers, which it does before it loads its data.
-        pub startup: Probe<5, 3, 60>,
+        pub startup: StartupProbe,
         /// Restarts a process that no longer answers. It does not depend on the quorum.
-        pub liveness: Probe<10, 5, 6>,
+        pub liveness: LivenessProbe,
         /// Checks that the member is synchronized with a quorum.
-        pub readiness: Probe<5, 3, 2>,
+        pub readiness: ReadinessProbe,
     }
 }
 
-/// The timing of one probe, which serializes as Kubernetes expects it. The parameters are the
-/// defaults.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Probe<const PERIOD: u32, const TIMEOUT: u32, const FAILURES: u32> {
-    /// The time between two checks.
-    pub period_seconds: u32,
-    /// The time after which a check fails.
-    pub timeout_seconds: u32,
-    /// The number of failed checks in a row after which the probe fails.
-    pub failure_threshold: u32,
-    /// The time before the first check.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub initial_delay_seconds: Option<u32>,
-    /// The number of passed checks in a row after which the probe passes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub success_threshold: Option<u32>,
-}
-
-impl<const PERIOD: u32, const TIMEOUT: u32, const FAILURES: u32> Default
-    for Probe<PERIOD, TIMEOUT, FAILURES>
-{
-    fn default() -> Self {
-        Self {
-            period_seconds: PERIOD,
-            timeout_seconds: TIMEOUT,
-            failure_threshold: FAILURES,
-            initial_delay_seconds: None,
-            success_threshold: None,
+/// Defines a type for one probe, because each probe has its own defaults.
+macro_rules! probe {
+    ($name:ident, period: $period:expr, timeout: $timeout:expr, failures: $failures:expr) => {
+        sections! {
+            /// The timing of one probe, which serializes as Kubernetes expects it.
+            pub struct $name {
+                /// The time between two checks.
+                pub period_seconds: u32 = $period,
+                /// The time after which a check fails.
+                pub timeout_seconds: u32 = $timeout,
+                /// The number of failed checks in a row after which the probe fails.
+                pub failure_threshold: u32 = $failures,
+                /// The time before the first check.
+                #[serde(skip_serializing_if = "Option::is_none")]
+                pub initial_delay_seconds: Option<u32>,
+                /// The number of passed checks in a row after which the probe passes.
+                #[serde(skip_serializing_if = "Option::is_none")]
+                pub success_threshold: Option<u32>,
+            }
         }
-    }
+    };
 }
+
+probe!(StartupProbe, period: 5, timeout: 3, failures: 60);
+probe!(LivenessProbe, period: 10, timeout: 5, failures: 6);
+probe!(ReadinessProbe, period: 5, timeout: 3, failures: 2);
