@@ -31,6 +31,7 @@ macro_rules! sections {
 
 mod backup;
 mod cluster;
+mod crd;
 mod layout;
 mod modes;
 mod objects;
@@ -43,6 +44,7 @@ mod znode;
 
 pub use backup::*;
 pub use cluster::*;
+pub use crd::crds;
 pub use layout::*;
 pub use modes::*;
 pub use objects::*;

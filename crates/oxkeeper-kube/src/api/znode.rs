@@ -30,10 +30,10 @@ pub struct Quota {
     /// The size of the data above which the servers log a warning.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<i64>,
-    /// The number of znodes above which writes fail.
+    /// The number of znodes above which writes fail, if the servers have enforceQuota set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hard_count: Option<i64>,
-    /// The size of the data above which writes fail.
+    /// The size of the data above which writes fail, if the servers have enforceQuota set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hard_bytes: Option<i64>,
 }
