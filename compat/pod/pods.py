@@ -87,7 +87,8 @@ def archives():
     target = Path(os.environ.get("CARGO_TARGET_DIR", COMPAT.parent / "target"))
     found = {}
     for path in sorted(Path(os.environ.get("OXKEEPER_IMAGES", target / "images")).glob("oxkeeper-*.tar")):
-        found["tutorial" if path.stem == "oxkeeper-tutorial" else "production"] = path
+        if not path.name.startswith("oxkeeper-operator-"):
+            found["tutorial" if path.stem == "oxkeeper-tutorial" else "production"] = path
     return found
 
 

@@ -1,6 +1,7 @@
 # The images of `cargo xtask image`, built with a container engine instead:
 #   docker build -f deploy/image/Dockerfile --target production -t oxkeeper:0.2.0 .
 #   docker build -f deploy/image/Dockerfile --target tutorial -t oxkeeper:tutorial .
+#   docker build -f deploy/image/Dockerfile --target operator -t oxkeeper-operator:0.2.0 .
 # Files, links, users and modes come from the table `contents`, which the chore reads as well; a test keeps the rest
 # of this file in step with it.
 ARG DEBIAN=bookworm
@@ -30,6 +31,24 @@ VOLUME /datalog
 VOLUME /logs
 EXPOSE 2181 2888 3888
 CMD ["oxkeeper", "start"]
+
+FROM rust:${RUST}-${DEBIAN} AS build-operator
+WORKDIR /oxkeeper
+COPY . .
+RUN CARGO_PROFILE_DIST_STRIP=debuginfo \
+    cargo rustc --profile dist --locked -p oxkeeper-operator --bin oxkeeper-operator -- -C target-feature=+crt-static && \
+    install -D target/dist/oxkeeper-operator /out/oxkeeper-operator
+RUN SOURCE_DATE_EPOCH=0 cargo xtask dist operator-notices --out /notices && \
+    cp /notices/*.licenses.txt /out/THIRD-PARTY-LICENSES.txt && \
+    cp /notices/*.cdx.json /out/sbom.cdx.json
+RUN sh deploy/image/apply.sh operator /out/oxkeeper-operator /rootfs
+
+FROM scratch AS operator
+COPY --from=build-operator /rootfs/ /
+ENV PATH=/usr/bin
+USER 1000:1000
+EXPOSE 8080
+CMD ["oxkeeper-operator", "run"]
 
 FROM debian:${DEBIAN}-slim AS tutorial
 RUN apt-get update && \

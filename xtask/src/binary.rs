@@ -1,4 +1,4 @@
-//! Builds the `oxkeeper` executable for packages and images.
+//! Builds the executables `oxkeeper` and `oxkeeper-operator` for packages and images.
 //!
 //! The static build and the Kerberos build share one target directory and all third-party crates,
 //! because only the final link differs. Paths of the build machine are kept out of the result.
@@ -13,22 +13,34 @@ use crate::tools::{self, Failure, Outcome, command, output, root, target_dir};
 /// Separates flags in `CARGO_ENCODED_RUSTFLAGS`.
 const UNIT: &str = "\x1f";
 
-/// How the executable is linked.
+/// An executable, and how it is linked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// It needs no shared library, and has no Kerberos support.
+    /// The server without shared libraries, and so without Kerberos support.
     Static,
-    /// It needs the shared C library and that of MIT Kerberos.
+    /// The server with the shared C library and that of MIT Kerberos.
     Kerberos,
+    /// The Kubernetes operator, without shared libraries.
+    Operator,
 }
 
 impl Kind {
+    /// The name of the Cargo package, of the executable, and of its image and Helm chart.
+    pub fn program(self) -> &'static str {
+        if self == Kind::Operator { "oxkeeper-operator" } else { "oxkeeper" }
+    }
+
+    /// Whether the executable contains the C library.
+    pub fn is_static(self) -> bool {
+        self != Kind::Kerberos
+    }
+
     /// The suffix of image tags and file names.
     pub fn suffix(self) -> &'static str {
         if self == Kind::Kerberos { "-kerberos" } else { "" }
     }
 
-    /// The Cargo features of the package `oxkeeper`.
+    /// The Cargo features of the package.
     pub fn features(self) -> &'static str {
         if self == Kind::Kerberos { "gssapi" } else { "" }
     }
@@ -104,8 +116,8 @@ pub fn path_flags() -> Outcome<Vec<String>> {
 
 /// Builds the executable with these flags of `rustc` for all crates, and returns its path.
 pub fn compile(kind: Kind, target: Target, profile: &str, flags: &[String]) -> Outcome<PathBuf> {
-    let (directory, triple) = (directory(), target.triple());
-    let mut cargo = tools::cargo(&["rustc", "--locked", "-p", "oxkeeper", "--bin", "oxkeeper"]);
+    let (directory, triple, program) = (directory(), target.triple(), kind.program());
+    let mut cargo = tools::cargo(&["rustc", "--locked", "-p", program, "--bin", program]);
     cargo
         .args(["--features", kind.features(), "--target", &triple, "--profile", profile])
         .arg("--target-dir")
@@ -116,16 +128,20 @@ pub fn compile(kind: Kind, target: Target, profile: &str, flags: &[String]) -> O
         let variable = format!("CARGO_TARGET_{}_LINKER", triple.to_uppercase().replace('-', "_"));
         cargo.env(variable, target.tool("gcc"));
     }
-    if kind == Kind::Static {
+    if kind.is_static() {
         // `cargo rustc` passes this flag to the last crate only.
         cargo.args(["--", "-Ctarget-feature=+crt-static"]);
     }
     tools::run(&mut cargo)?;
 
     let built = directory.join(triple).join(if profile == "dev" { "debug" } else { profile });
-    // The build of the other kind will replace Cargo's file.
-    let binary = built.join(if kind == Kind::Static { "static" } else { "kerberos" });
-    fs::copy(built.join("oxkeeper"), &binary)?;
+    // The other build of the server will replace Cargo's file.
+    let binary = built.join(match kind {
+        Kind::Static => "static",
+        Kind::Kerberos => "kerberos",
+        Kind::Operator => "operator",
+    });
+    fs::copy(built.join(program), &binary)?;
     check(&binary, kind, target)?;
     Ok(binary)
 }
@@ -157,7 +173,7 @@ pub fn check(binary: &Path, kind: Kind, target: Target) -> Outcome {
     let problem = match interpreter(&bytes) {
         None => "is not a 64-bit ELF file",
         Some(_) if bytes.get(18..20) != Some(machine) => "is built for another processor",
-        Some(dynamic) if dynamic == (kind == Kind::Kerberos) => return Ok(()),
+        Some(dynamic) if dynamic != kind.is_static() => return Ok(()),
         Some(false) => "is linked statically, so it has no Kerberos support",
         Some(true) => "is linked dynamically, but a static executable is needed",
     };

@@ -47,7 +47,7 @@ enum Chore {
     Mutations(mutations::MutationsArgs),
     /// Build a container image, without an engine: `cargo xtask image tutorial`
     Image(image::ImageArgs),
-    /// Build the release: tarball, deb, rpm, Python wheel, images and Helm chart
+    /// Build the release: tarball, deb, rpm, Python wheel, images, Helm charts and the operator
     Dist(dist::DistArgs),
     /// Lines of code by crate, tests by level
     Loc,

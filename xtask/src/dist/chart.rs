@@ -1,4 +1,4 @@
-//! The packaged Helm chart. `helm package` writes the same layout, but with the current time.
+//! The packaged Helm charts. `helm package` writes the same layout, but with the current time.
 
 use flate2::Compression;
 
@@ -6,14 +6,14 @@ use super::payload::read_all;
 use crate::tools::{self, Outcome, VERSION, files_below, root};
 use crate::tree::Tree;
 
-/// Returns the name and the content of the chart's archive.
-pub fn build() -> Outcome<(String, Vec<u8>)> {
-    let source = root().join("deploy/helm/oxkeeper");
+/// Returns the name and the content of the archive of a chart in `deploy/helm`.
+pub fn build(chart: &str) -> Outcome<(String, Vec<u8>)> {
+    let source = root().join("deploy/helm").join(chart);
     let legal = read_all(&root(), ["LICENSE", "NOTICE"].map(String::from))?;
     let mut tree = Tree::default();
     for (name, content) in read_all(&source, files_below(&source)?)?.into_iter().chain(legal) {
-        tree.add_file(&format!("oxkeeper/{name}"), content)?;
+        tree.add_file(&format!("{chart}/{name}"), content)?;
     }
     let archive = tree.tar(tools::source_time()?)?;
-    Ok((format!("oxkeeper-{VERSION}.tgz"), tools::gzip(&archive, Compression::best())?))
+    Ok((format!("{chart}-{VERSION}.tgz"), tools::gzip(&archive, Compression::best())?))
 }

@@ -48,6 +48,14 @@ enum Artifact {
     Chart,
     /// The third-party licenses and the SBOM of the static executable, without building it
     Notices,
+    /// The operator's static executable, for `oxkeeper-operator adopt`
+    OperatorTarball,
+    /// The operator's image
+    OperatorImage,
+    /// The operator's Helm chart
+    OperatorChart,
+    /// The third-party licenses and the SBOM of the operator, without building it
+    OperatorNotices,
 }
 
 impl Artifact {
@@ -58,7 +66,11 @@ impl Artifact {
                 Some(Kind::Static)
             }
             Artifact::Deb | Artifact::KerberosImage => Some(Kind::Kerberos),
-            Artifact::Chart | Artifact::Notices => None,
+            Artifact::OperatorTarball | Artifact::OperatorImage => Some(Kind::Operator),
+            Artifact::Chart
+            | Artifact::Notices
+            | Artifact::OperatorChart
+            | Artifact::OperatorNotices => None,
         }
     }
 }
@@ -70,7 +82,7 @@ pub struct DistArgs {
     /// Cargo's profile for the executables
     #[arg(long, default_value = "dist")]
     profile: String,
-    /// Use profile-guided optimization, as releases do. It builds each executable twice
+    /// Use profile-guided optimization, as releases do. It builds each server twice
     #[arg(long, conflicts_with = "target")]
     pgo: bool,
     /// The platform to build for. A cross build has no Kerberos, and so no deb [default: this machine's]
@@ -82,6 +94,9 @@ pub struct DistArgs {
     /// Package this executable with Kerberos support instead of building one
     #[arg(long, value_name = "FILE")]
     kerberos_binary: Option<PathBuf>,
+    /// Package this static executable of the operator instead of building one
+    #[arg(long, value_name = "FILE")]
+    operator_binary: Option<PathBuf>,
     /// Where to write the files [default: target/packages]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
@@ -89,7 +104,11 @@ pub struct DistArgs {
 
 impl DistArgs {
     fn given(&self, kind: Kind) -> Option<&Path> {
-        if kind == Kind::Static { self.binary.as_deref() } else { self.kerberos_binary.as_deref() }
+        match kind {
+            Kind::Static => self.binary.as_deref(),
+            Kind::Kerberos => self.kerberos_binary.as_deref(),
+            Kind::Operator => self.operator_binary.as_deref(),
+        }
     }
 }
 
@@ -115,7 +134,7 @@ pub fn run(args: &DistArgs) -> Outcome {
     let out = std::path::absolute(args.out.clone().unwrap_or_else(packages))?;
     fs::create_dir_all(&out)?;
 
-    for kind in [Kind::Static, Kind::Kerberos] {
+    for kind in [Kind::Static, Kind::Kerberos, Kind::Operator] {
         let mut wanted = artifacts.iter().filter(|one| one.kind() == Some(kind)).peekable();
         if wanted.peek().is_none() {
             continue;
@@ -128,8 +147,9 @@ pub fn run(args: &DistArgs) -> Outcome {
                 #[cfg(feature = "rpm")]
                 Artifact::Rpm => rpm::build(&payload)?,
                 Artifact::Wheel => wheel::build(&payload)?,
+                Artifact::OperatorTarball => tarball::operator(&payload)?,
                 _ => {
-                    let archive = image::production(&payload.unstripped, kind, target)?;
+                    let archive = image::released(&payload.unstripped, kind, target)?;
                     let name = format!("{}.image.tar.gz", stem(kind, target));
                     (name, tools::gzip(&archive, Compression::default())?)
                 }
@@ -137,13 +157,18 @@ pub fn run(args: &DistArgs) -> Outcome {
             write(&out, &name, &bytes)?;
         }
     }
-    let has_static = artifacts.iter().any(|artifact| artifact.kind() == Some(Kind::Static));
-    if artifacts.contains(&Artifact::Notices) && !has_static {
-        write_notices(&out, &stem(Kind::Static, target), &Notices::collect(Kind::Static, target)?)?;
-    }
-    if artifacts.contains(&Artifact::Chart) {
-        let (name, bytes) = chart::build()?;
-        write(&out, &name, &bytes)?;
+    for (kind, notices, chart) in [
+        (Kind::Static, Artifact::Notices, Artifact::Chart),
+        (Kind::Operator, Artifact::OperatorNotices, Artifact::OperatorChart),
+    ] {
+        let is_built = artifacts.iter().any(|artifact| artifact.kind() == Some(kind));
+        if artifacts.contains(&notices) && !is_built {
+            write_notices(&out, &stem(kind, target), &Notices::collect(kind, target)?)?;
+        }
+        if artifacts.contains(&chart) {
+            let (name, bytes) = chart::build(kind.program())?;
+            write(&out, &name, &bytes)?;
+        }
     }
     write(&out, CHECKSUMS, checksums(&out)?.as_bytes())?;
     println!("The files are in {}.", out.display());
@@ -169,7 +194,7 @@ pub fn build_for_tests(server: &Path) -> Outcome {
 fn prepare(args: &DistArgs, kind: Kind, target: Target, out: &Path) -> Outcome<Payload> {
     let executable = match args.given(kind) {
         Some(file) => std::path::absolute(file)?,
-        None if args.pgo => pgo::build(kind, &args.profile)?,
+        None if args.pgo && kind != Kind::Operator => pgo::build(kind, &args.profile)?,
         None => binary::build(kind, target, &args.profile)?,
     };
     binary::check(&executable, kind, target)?;
@@ -184,7 +209,7 @@ fn prepare(args: &DistArgs, kind: Kind, target: Target, out: &Path) -> Outcome<P
 
 /// The beginning of the names of the files that belong to one build of the executable.
 fn stem(kind: Kind, target: Target) -> String {
-    format!("oxkeeper-{VERSION}{}-linux-{}", kind.suffix(), target.machine())
+    format!("{}-{VERSION}{}-linux-{}", kind.program(), kind.suffix(), target.machine())
 }
 
 fn write_notices(out: &Path, stem: &str, notices: &Notices) -> Outcome {
@@ -202,7 +227,8 @@ fn write(out: &Path, name: &str, bytes: &[u8]) -> Outcome {
 /// The checksums of this version's files in `out`, including those of earlier runs, so that the
 /// files for several platforms can be collected in one directory.
 fn checksums(out: &Path) -> Outcome<String> {
-    let starts = [format!("oxkeeper-{VERSION}"), format!("oxkeeper_{VERSION}")];
+    let starts =
+        ["oxkeeper-", "oxkeeper_", "oxkeeper-operator-"].map(|name| format!("{name}{VERSION}"));
     let mut lines = String::new();
     for name in tools::files_below(out)? {
         if !name.contains('/') && starts.iter().any(|start| name.starts_with(start)) {
@@ -238,11 +264,15 @@ mod tests {
     fn checksums_cover_the_files_of_this_version_only() {
         let out = tempfile::tempdir().unwrap();
         let ours = format!("oxkeeper-{VERSION}.tgz");
-        for name in [ours.as_str(), "oxkeeper-0.0.1.tgz", CHECKSUMS] {
+        let operator = format!("oxkeeper-operator-{VERSION}.tgz");
+        for name in [ours.as_str(), &operator, "oxkeeper-0.0.1.tgz", CHECKSUMS] {
             fs::write(out.path().join(name), "abc").unwrap();
         }
         let digest = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-        assert_eq!(checksums(out.path()).unwrap(), format!("{digest}  {ours}\n"));
+        assert_eq!(
+            checksums(out.path()).unwrap(),
+            format!("{digest}  {ours}\n{digest}  {operator}\n")
+        );
     }
 
     #[test]
@@ -250,6 +280,9 @@ mod tests {
         for (file, before) in [
             ("helm/oxkeeper/Chart.yaml", "\nversion: "),
             ("helm/oxkeeper/Chart.yaml", "\nappVersion: "),
+            ("helm/oxkeeper-operator/Chart.yaml", "\nversion: "),
+            ("helm/oxkeeper-operator/Chart.yaml", "\nappVersion: "),
+            ("image/Dockerfile", "-t oxkeeper-operator:"),
             ("image/Dockerfile", "-t oxkeeper:"),
             ("kubernetes/migrate_there_and_back", "\"oxkeeper:"),
             ("kubernetes/production/base/kustomization.yaml", "newTag: "),

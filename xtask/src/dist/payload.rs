@@ -21,10 +21,11 @@ pub const SCRIPTS: [&str; 8] = [
 ];
 
 /// The files outside `docs/` that are part of the manual. They keep their paths, so links work.
-const MANUAL: [&str; 9] = [
+const MANUAL: [&str; 10] = [
     "ARCHITECTURE.md",
     "CONTRIBUTING.md",
     "deploy/helm/oxkeeper/README.md",
+    "deploy/helm/oxkeeper-operator/README.md",
     "deploy/kubernetes/README.md",
     "README.md",
     "CHANGELOG.md",

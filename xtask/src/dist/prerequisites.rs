@@ -37,7 +37,7 @@ pub fn install(artifacts: &[Artifact], args: &DistArgs, target: Target) -> Outco
     debian_packages(&packages)?;
 
     let standard_library = binary::sysroot()?.join("lib/rustlib").join(target.triple());
-    if builds(Kind::Static) && !standard_library.exists() {
+    if (builds(Kind::Static) || builds(Kind::Operator)) && !standard_library.exists() {
         tools::run(&mut command("rustup", &["target", "add", &target.triple()]))?;
     }
     if artifacts.contains(&Artifact::Wheel) {

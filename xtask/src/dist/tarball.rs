@@ -1,4 +1,4 @@
-//! The tarball. It has the layout of Apache ZooKeeper's, with `bin/` and `conf/`.
+//! The tarballs. The server's has the layout of Apache ZooKeeper's, with `bin/` and `conf/`.
 
 use flate2::Compression;
 
@@ -8,7 +8,7 @@ use crate::binary::Kind;
 use crate::tools::{self, Outcome, VERSION, root};
 use crate::tree::{Node, Tree};
 
-/// Returns the name and the content of the tarball.
+/// Returns the name and the content of the server's tarball.
 pub fn build(payload: &Payload, compression: Compression) -> Outcome<(String, Vec<u8>)> {
     let top = format!("oxkeeper-{VERSION}");
     let mut tree = Tree::default();
@@ -37,4 +37,18 @@ pub fn build(payload: &Payload, compression: Compression) -> Outcome<(String, Ve
     }
     let name = format!("{}.tar.gz", stem(Kind::Static, payload.target));
     Ok((name, tools::gzip(&tree.tar(payload.time)?, compression)?))
+}
+
+/// Returns the name and the content of the operator's tarball.
+pub fn operator(payload: &Payload) -> Outcome<(String, Vec<u8>)> {
+    let program = Kind::Operator.program();
+    let top = format!("{program}-{VERSION}");
+    let mut tree = Tree::default();
+    tree.add(&format!("{top}/bin/{program}"), Node::file(0o755, payload.executable.clone()))?;
+    tree.add_file(&format!("{top}/LICENSE"), tools::read(&root().join("LICENSE"))?)?;
+    for (name, content) in payload.legal()? {
+        tree.add_file(&format!("{top}/{name}"), content)?;
+    }
+    let name = format!("{}.tar.gz", stem(Kind::Operator, payload.target));
+    Ok((name, tools::gzip(&tree.tar(payload.time)?, Compression::best())?))
 }

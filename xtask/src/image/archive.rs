@@ -90,7 +90,7 @@ pub fn write(parts: Parts<'_>) -> Outcome<Archive> {
                 "WorkingDir": "/",
                 "Volumes": set(contents.volumes.clone()),
                 "ExposedPorts": set(contents.ports.iter().map(|port| format!("{port}/tcp")).collect()),
-                "Labels": labels(parts.version, parts.revision),
+                "Labels": labels(parts.name, parts.version, parts.revision),
             },
             "rootfs": {
                 "type": "layers",
@@ -141,9 +141,9 @@ pub fn write(parts: Parts<'_>) -> Outcome<Archive> {
     Ok(Archive { bytes: tree.tar(parts.time)?, id, digest })
 }
 
-fn labels(version: &str, revision: Option<&str>) -> Value {
+fn labels(name: &str, version: &str, revision: Option<&str>) -> Value {
     let mut labels = json!({
-        "org.opencontainers.image.title": "oxkeeper",
+        "org.opencontainers.image.title": name.split(':').next(),
         "org.opencontainers.image.version": version,
         "org.opencontainers.image.licenses": "Apache-2.0",
     });

@@ -13,6 +13,8 @@ pub enum Image {
     Tutorial,
     /// The binary alone
     Production,
+    /// The Kubernetes operator
+    Operator,
 }
 
 impl Image {
@@ -21,6 +23,7 @@ impl Image {
         match self {
             Image::Tutorial => "tutorial",
             Image::Production => "production",
+            Image::Operator => "operator",
         }
     }
 }
@@ -60,7 +63,7 @@ pub enum Kind {
     File(String),
     /// A file that the build generates, with its name.
     Generated(String),
-    /// The server.
+    /// The executable.
     Binary,
     /// With the text of the link.
     Link(String),
@@ -81,11 +84,11 @@ impl Contents {
             let words: Vec<&str> = line.split_whitespace().collect();
             let Some((&images, words)) = words.split_first() else { continue };
             match images {
-                "both" | "tutorial" | "production" => {}
+                "both" | "tutorial" | "production" | "operator" => {}
                 _ if images.starts_with('#') => continue,
                 _ => return Err(Failure(format!("line {}: no image {images:?}", index + 1))),
             }
-            let mine = images == "both" || images == image.word();
+            let mine = (images == "both" && image != Image::Operator) || images == image.word();
             let parsed = contents.line(words, mine);
             parsed.ok_or_else(|| Failure(format!("line {}: cannot be read", index + 1)))?;
         }
@@ -172,7 +175,7 @@ mod tests {
     use super::*;
     use crate::image::{deploy, table};
 
-    const IMAGES: [Image; 2] = [Image::Tutorial, Image::Production];
+    const IMAGES: [Image; 3] = [Image::Tutorial, Image::Production, Image::Operator];
 
     /// The instructions of one target of the Dockerfile, a continued line as one.
     fn dockerfile(image: Image) -> Vec<(String, String)> {
@@ -229,7 +232,7 @@ mod tests {
     fn the_dockerfile_lays_out_files_by_the_table_alone() {
         for image in IMAGES {
             let text = fs::read_to_string(deploy().join("Dockerfile")).unwrap();
-            assert!(text.contains(&format!("apply.sh {} /out/oxkeeper /", image.word())));
+            assert!(text.contains(&format!("apply.sh {} /out/oxkeeper", image.word())));
             for words in ["ln ", "mkdir ", "chown ", "chmod ", "useradd", "ADD "] {
                 assert!(!text.contains(words), "{words:?} belongs into the table");
             }
@@ -265,13 +268,25 @@ mod tests {
             "zkOk.sh",
             "zkMetrics.sh",
         ];
-        for image in IMAGES {
+        for image in [Image::Tutorial, Image::Production] {
             let contents = Contents::read(&table(), image).unwrap();
             for command in commands {
                 let path = format!("/usr/bin/{command}");
                 let entry = contents.entries.iter().find(|entry| entry.path == path).unwrap();
                 assert_eq!(entry.kind, Kind::Link("oxkeeper".to_owned()), "{image:?} {command}");
             }
+        }
+    }
+
+    #[test]
+    fn the_server_and_the_operator_never_share_an_image() {
+        for (image, program) in
+            IMAGES.into_iter().zip(["oxkeeper", "oxkeeper", "oxkeeper-operator"])
+        {
+            let mut entries = Contents::read(&table(), image).unwrap().entries;
+            entries.retain(|entry| entry.kind == Kind::Binary);
+            let paths: Vec<String> = entries.into_iter().map(|entry| entry.path).collect();
+            assert_eq!(paths, [format!("/usr/bin/{program}")]);
         }
     }
 

@@ -47,15 +47,27 @@ pub struct ImageArgs {
     /// Cargo's profile for the binary
     #[arg(long, default_value = "dist")]
     profile: String,
+    /// Package this executable instead of building one
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
 }
 
 /// Builds the executable and one image, and prints the image's packages and sizes.
 pub fn run(args: &ImageArgs) -> Outcome {
     let directory = args.out.clone().unwrap_or_else(images);
-    let kind = if args.kerberos { Kind::Kerberos } else { Kind::Static };
+    let kind = match (args.image, args.kerberos) {
+        (Image::Operator, true) => return Err("the operator has no build with Kerberos".into()),
+        (Image::Operator, false) => Kind::Operator,
+        (_, true) => Kind::Kerberos,
+        (_, false) => Kind::Static,
+    };
     let target = Target::host()?;
-    let server = binary::build(kind, target, &args.profile)?;
-    let inputs = Inputs::new(&server, kind, target, KEEP_FUNCTION_NAMES)?;
+    let executable = match &args.binary {
+        Some(file) => std::path::absolute(file)?,
+        None => binary::build(kind, target, &args.profile)?,
+    };
+    binary::check(&executable, kind, target)?;
+    let inputs = Inputs::new(&executable, kind, target, KEEP_FUNCTION_NAMES)?;
     inputs.write(args.image, &directory, true)
 }
 
@@ -70,10 +82,11 @@ pub fn build_for_tests(server: &Path) -> Outcome {
     crate::dist::build_for_tests(server)
 }
 
-/// Returns the archive of the production image with this executable.
-pub fn production(server: &Path, kind: Kind, target: Target) -> Outcome<Vec<u8>> {
-    let inputs = Inputs::new(server, kind, target, KEEP_FUNCTION_NAMES)?;
-    Ok(inputs.archive(Image::Production, false)?.bytes)
+/// Returns the archive of the image that a release has for this executable.
+pub fn released(executable: &Path, kind: Kind, target: Target) -> Outcome<Vec<u8>> {
+    let inputs = Inputs::new(executable, kind, target, KEEP_FUNCTION_NAMES)?;
+    let image = if kind == Kind::Operator { Image::Operator } else { Image::Production };
+    Ok(inputs.archive(image, false)?.bytes)
 }
 
 /// Where archives are written.
@@ -92,7 +105,7 @@ struct Inputs {
 
 impl Inputs {
     /// `strip` is the option of `objcopy` that removes symbols from the executable.
-    fn new(server: &Path, kind: Kind, target: Target, strip: &str) -> Outcome<Inputs> {
+    fn new(executable: &Path, kind: Kind, target: Target, strip: &str) -> Outcome<Inputs> {
         let notices = Notices::collect(kind, target)?;
         let (certificates, copyright) = debian::ca_bundle(&root().join(images()).join("debian"))?;
         let generated = [
@@ -101,7 +114,12 @@ impl Inputs {
             ("ca-certificates.crt", certificates),
             ("ca-certificates.copyright", copyright),
         ];
-        Ok(Inputs { kind, target, binary: binary::objcopy(server, target, &[strip])?, generated })
+        Ok(Inputs {
+            kind,
+            target,
+            binary: binary::objcopy(executable, target, &[strip])?,
+            generated,
+        })
     }
 
     fn tag(&self, image: Image) -> String {
@@ -111,12 +129,12 @@ impl Inputs {
 
     fn write(&self, image: Image, directory: &Path, describe: bool) -> Outcome {
         let Archive { bytes, id, digest } = self.archive(image, describe)?;
-        let tag = self.tag(image);
+        let (program, tag) = (self.kind.program(), self.tag(image));
         fs::create_dir_all(directory)?;
-        let path = directory.join(format!("oxkeeper-{tag}.tar"));
+        let path = directory.join(format!("{program}-{tag}.tar"));
         fs::write(&path, bytes).map_err(|error| Failure(format!("{}: {error}", path.display())))?;
         if describe {
-            println!("image    oxkeeper:{tag}\nid       {id}\ndigest   {digest}");
+            println!("image    {program}:{tag}\nid       {id}\ndigest   {digest}");
             println!("written  {}", path.display());
         }
         Ok(())
@@ -141,12 +159,12 @@ impl Inputs {
             own.insert(PACKAGES, Node::file(0o644, list.into_bytes()))?;
             layers.push(("Debian packages", base.tar(time)?));
         }
-        layers.push(("oxkeeper", own.tar(time)?));
+        layers.push((self.kind.program(), own.tar(time)?));
         if describe {
             print_sizes(&layers)?;
         }
         archive::write(Parts {
-            name: &format!("oxkeeper:{}", self.tag(image)),
+            name: &format!("{}:{}", self.kind.program(), self.tag(image)),
             version: VERSION,
             architecture: self.target.architecture(),
             revision: revision().as_deref(),

@@ -44,7 +44,7 @@ struct Package {
 pub fn crates(kind: Kind, target: Target) -> Outcome<Vec<Component>> {
     let triple = target.triple();
     // `cargo metadata` alone would include the optional dependencies of the whole workspace.
-    let mut tree = cargo(&["tree", "-q", "--locked", "-p", "oxkeeper", "--prefix", "none"]);
+    let mut tree = cargo(&["tree", "-q", "--locked", "-p", kind.program(), "--prefix", "none"]);
     tree.args(["-e", "normal,no-proc-macro", "--target", &triple, "--features", kind.features()]);
     let tree = output(&mut tree)?;
     let linked: BTreeSet<Vec<&str>> =

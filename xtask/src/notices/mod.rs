@@ -24,10 +24,11 @@ impl Notices {
     pub fn collect(kind: Kind, target: Target) -> Outcome<Notices> {
         let mut components = components::crates(kind, target)?;
         components.push(components::standard_library()?);
-        if kind == Kind::Static {
+        if kind.is_static() {
             components.push(components::c_library(target)?);
         }
-        Ok(Notices { licenses: licenses(&components), sbom: format!("{:#}\n", sbom(&components)) })
+        let sbom = format!("{:#}\n", sbom(kind.program(), &components));
+        Ok(Notices { licenses: licenses(&components), sbom })
     }
 }
 
@@ -56,7 +57,7 @@ fn licenses(components: &[Component]) -> String {
 }
 
 /// The SBOM has no time stamp and no serial number, so that it is reproducible.
-fn sbom(components: &[Component]) -> Value {
+fn sbom(program: &str, components: &[Component]) -> Value {
     let components = components.iter().map(|component| {
         json!({
             "type": "library",
@@ -73,7 +74,7 @@ fn sbom(components: &[Component]) -> Value {
         "version": 1,
         "metadata": {"component": {
             "type": "application",
-            "name": "oxkeeper",
+            "name": program,
             "version": VERSION,
             "licenses": [{"expression": "Apache-2.0"}],
         }},
