@@ -24,6 +24,8 @@ pub fn deny(report: &Report) {
 }
 
 /// The checks that need the compiler. They share build scripts and macros with the build.
+///
+/// Clippy and rustdoc both include the operator, so that they share all checked dependencies.
 pub fn compiler_checks() -> [Job; 3] {
     let clippy =
         rust::cargo("clippy", &["--all-targets", "--all-features", "--", "-D", "warnings"]);

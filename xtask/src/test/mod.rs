@@ -139,6 +139,7 @@ fn run_second_tier(suites: &Suites<'_>, workers: usize) {
 
 /// Runs the stages that keep all cores busy. They would disturb the campaigns, which measure time.
 fn run_heavy_stages(report: &Report, cores: usize) {
+    job::run_all(rust::build_operator(report).unwrap_or_default(), cores, report);
     let api = report.step(Stage::Api, "describe both versions", api::jobs);
     job::run_all(api.unwrap_or_default(), cores, report);
     Job::new(Stage::Fuzzing, "short run", cargo(&["xtask", "fuzz", "--short"])).run(report);

@@ -19,6 +19,8 @@ const TEST_LIMIT: Duration = Duration::from_secs(600);
 const SHORT_ZAB_SEEDS: &str = "300";
 /// The package whose `java::` and `gssapi::` tests belong to stages of their own.
 const SECURITY: &str = "oxkeeper-security";
+/// The package that only the stage `operator` builds, because its dependencies take minutes.
+const OPERATOR: &str = "oxkeeper-operator";
 
 /// A Cargo subcommand on the whole workspace, in the profile of the tests.
 ///
@@ -36,9 +38,15 @@ pub fn cargo_in_profile(subcommand: &str) -> Command {
     cargo
 }
 
-/// Like [`cargo`], and links the server statically, as the images need it.
-fn cargo_build(subcommand: &str, args: &[&str]) -> Command {
-    let mut cargo = cargo(subcommand, args);
+/// A Cargo subcommand that links the programs statically, as the images need them.
+/// The stage `operator` builds only the operator, and the other stages build all else.
+fn cargo_build(stage: Stage, subcommand: &str, args: &[&str]) -> Command {
+    let mut cargo = cargo_in_profile(subcommand);
+    match stage {
+        Stage::Operator => cargo.args(["--package", OPERATOR]),
+        _ => cargo.args(["--workspace", "--exclude", OPERATOR]),
+    };
+    cargo.arg("--locked").args(args);
     cargo.env("RUSTC_WORKSPACE_WRAPPER", root().join("xtask/link-static"));
     cargo
 }
@@ -60,7 +68,7 @@ pub struct TestBinary {
     executable: PathBuf,
 }
 
-/// Builds all programs, and the Rust tests if a selected stage runs them.
+/// Builds all programs but the operator, and the Rust tests if a selected stage runs them.
 pub fn build(report: &Report) -> Vec<TestBinary> {
     let with_tests = report.selection.has(Stage::Test) || report.selection.has(Stage::Java);
     // Examples also turn on the features of dev-dependencies, so both builds share all libraries.
@@ -82,11 +90,18 @@ pub fn build_with_kerberos(report: &Report) -> Option<Job> {
     })
 }
 
+/// Builds the operator, and returns its Rust tests.
+pub fn build_operator(report: &Report) -> Option<Vec<Job>> {
+    let binaries = build_targets(Stage::Operator, &["--bins", "--tests"], report)?;
+    report
+        .step(Stage::Operator, "list the tests", || tests(&binaries, &SecondTier::default(), true))
+}
+
 fn build_targets(stage: Stage, targets: &[&str], report: &Report) -> Option<Vec<TestBinary>> {
-    Job::new(stage, "cargo build", cargo_build("build", targets)).run(report)?;
+    Job::new(stage, "cargo build", cargo_build(stage, "build", targets)).run(report)?;
     // The second run builds nothing. It keeps Cargo's JSON messages out of the first run's log.
     report.step(stage, "find the test binaries", || {
-        let messages = output(cargo_build("build", targets).arg("--message-format=json"))?;
+        let messages = output(cargo_build(stage, "build", targets).arg("--message-format=json"))?;
         Ok(messages.lines().filter_map(TestBinary::from_message).collect())
     })
 }
@@ -103,7 +118,7 @@ fn copy(from: &Path, to: &Path) -> Outcome {
 pub fn doctests() -> Job {
     // With --quiet alone, the harness would print dots instead of the names of ignored tests.
     let args = ["--doc", "--no-fail-fast", "--", "--format", "pretty"];
-    Job::new(Stage::Test, "doctests", cargo_build("test", &args))
+    Job::new(Stage::Test, "doctests", cargo_build(Stage::Test, "test", &args))
 }
 
 /// One job for each Rust test. A process for each test gives it a time limit and its own log.
@@ -114,6 +129,8 @@ pub fn tests(binaries: &[TestBinary], left_out: &SecondTier, whole: bool) -> Out
         for test in list.lines().filter_map(|line| line.strip_suffix(": test")) {
             if binary.package() == SECURITY && test.starts_with("java::") {
                 jobs.push(binary.job(Stage::Java, test, |test| _ = test.arg("--include-ignored")));
+            } else if binary.package() == OPERATOR {
+                jobs.push(binary.job(Stage::Operator, test, |_| {}));
             } else if !left_out.contains(&binary.name_of(test)) {
                 jobs.push(binary.job(Stage::Test, test, |test| {
                     if !whole {

@@ -33,7 +33,7 @@ pub enum Stage {
     Sim,
     /// The explorer's short run
     Explore,
-    /// Kubernetes manifests, the Helm chart and the alerts
+    /// Kubernetes manifests, the Helm charts and the alerts
     Deploy,
     /// The images in containers
     Pod,
@@ -75,6 +75,8 @@ pub enum Stage {
     Campaigns,
     /// Kafka, Solr and HBase through a leader kill and their own failovers (second tier)
     Applications,
+    /// Build the operator and run its Rust tests, without a cluster (second tier)
+    Operator,
     /// Compare the offered Rust API with that of the last release (second tier)
     Api,
     /// Run every fuzz target for a few seconds (second tier)
@@ -106,7 +108,7 @@ impl Stage {
             Install => {
                 !matches!(self, Install | Fmt | Deny | Manual | Fuzz | Build | Sim | Explore)
             }
-            Build => Build < self && !matches!(self, Deploy | Kerberos | Api | Packages),
+            Build => Build < self && !matches!(self, Deploy | Kerberos | Operator | Api | Packages),
             Image => self == Pod,
             _ => false,
         }
