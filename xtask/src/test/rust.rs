@@ -127,11 +127,14 @@ pub fn tests(binaries: &[TestBinary], left_out: &SecondTier, whole: bool) -> Out
     for binary in binaries {
         let list = output(&mut command(&binary.executable, &["--list", "--format", "terse"]))?;
         for test in list.lines().filter_map(|line| line.strip_suffix(": test")) {
+            if left_out.contains(&binary.name_of(test)) {
+                continue;
+            }
             if binary.package() == SECURITY && test.starts_with("java::") {
                 jobs.push(binary.job(Stage::Java, test, |test| _ = test.arg("--include-ignored")));
             } else if binary.package() == OPERATOR {
                 jobs.push(binary.job(Stage::Operator, test, |_| {}));
-            } else if !left_out.contains(&binary.name_of(test)) {
+            } else {
                 jobs.push(binary.job(Stage::Test, test, |test| {
                     if !whole {
                         test.env("SEEDS", SHORT_ZAB_SEEDS);
