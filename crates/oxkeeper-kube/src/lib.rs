@@ -8,6 +8,7 @@
 //! | [`plan`] | decides the next step, and computes the status |
 //! | [`render`] | builds the Kubernetes objects of an ensemble |
 //! | [`read`] | turns Kubernetes objects into the types of [`model`] |
+//! | [`quantity`] | parses and formats sizes, such as `20Gi` |
 //!
 //! This crate is internal to Oxkeeper, and its API may change in any release.
 
@@ -17,5 +18,7 @@ pub mod model;
 
 pub mod plan;
 
+mod json;
+pub mod quantity;
 pub mod read;
 pub mod render;

@@ -1,1 +1,0 @@
-//! Turns Kubernetes objects into the types of [`crate::model`].

@@ -1,0 +1,95 @@
+//! Derives the goal from a spec, including the revision of its pods.
+
+use serde_json::{Map, Value, json};
+use sha2::{Digest, Sha256};
+
+use super::requested;
+use crate::api::{Cluster, ClusterSpec};
+use crate::json::{is_empty, merged};
+use crate::model::{Goal, VolumeGoal};
+use crate::render::{Names, claim_templates};
+
+/// Returns what the spec asks for.
+///
+/// # Errors
+///
+/// Returns a sentence that names the field if the size of a volume is invalid.
+pub fn goal(cluster: &Cluster) -> Result<Goal, String> {
+    let (spec, service) = (&cluster.spec, Names::of(cluster).client_service);
+    let mut volumes = Vec::new();
+    for (claim, field) in claim_templates(cluster).iter().zip(["data", "log"]) {
+        let size = requested(claim).filter(|size| *size > 0).ok_or_else(|| {
+            format!("spec.storage.{field}.size must be a positive quantity, such as 20Gi.")
+        })?;
+        let class = claim["spec"]["storageClassName"].as_str().map(str::to_owned);
+        volumes.push(VolumeGoal { size, class });
+    }
+    Ok(Goal {
+        name: cluster.name.clone(),
+        generation: cluster.generation,
+        connect_string: format!("{service}.{}.svc:{}", cluster.namespace, spec.ports.client),
+        replicas: spec.replicas,
+        revision: revision(spec),
+        tls: spec.tls.mode,
+        has_certificate: !spec.tls.secret.is_empty() || !is_empty(&spec.tls.issuer_ref["name"]),
+        sasl: spec.sasl.quorum,
+        has_jaas: !spec.sasl.jaas_secret.is_empty(),
+        volumes,
+        has_backup: !spec.backup.url.is_empty(),
+        restore: (spec.backup.restore.timeline > 0).then(|| spec.backup.restore.clone()),
+        min_ready: spec.min_ready_seconds.into(),
+        adopt: spec.adopt,
+        paused: spec.paused,
+    })
+}
+
+/// Hashes the fields that affect pods.
+///
+/// Any change of the result restarts every cluster after an upgrade of the operator. Defaults are
+/// therefore left out, so that fields can be added, and the order of the fields does not matter.
+fn revision(spec: &ClusterSpec) -> String {
+    let mut chosen = difference(&pod_fields(spec), &pod_fields(&ClusterSpec::default()));
+    chosen.sort_all_objects();
+    Sha256::digest(chosen.to_string()).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Returns the spec without the fields that affect no pod, and those that a shape carries.
+fn pod_fields(spec: &ClusterSpec) -> Value {
+    let mut removed = json!({
+        "adopt": null,
+        "backup": {"egress": null, "restore": null, "verify": null},
+        "clientService": null,
+        "dashboard": null,
+        "layout": {"metricsService": null, "podDisruptionBudget": null, "reconfig": null},
+        "minReadySeconds": null,
+        "networkPolicy": null,
+        "paused": null,
+        "podDisruptionBudget": null,
+        "podMonitor": null,
+        "prometheusRule": null,
+        "replicas": null,
+        "sasl": {"quorum": null},
+        "serviceAccount": {"annotations": null},
+        "serviceMonitor": null,
+        "storage": {"data": null, "log": {"accessMode": null, "size": null, "storageClass": null}},
+        "tls": {"extraNames": null, "issuerRef": null, "mode": null},
+    });
+    if !spec.image.digest.is_empty() {
+        removed["image"]["tag"] = Value::Null;
+    }
+    if !spec.service_account.name.is_empty() {
+        removed["serviceAccount"]["create"] = Value::Null;
+    }
+    merged(json!(spec), removed)
+}
+
+/// Returns the parts of `value` that differ from `default`. A missing field becomes null.
+fn difference(value: &Value, default: &Value) -> Value {
+    let (Some(fields), Some(defaults)) = (value.as_object(), default.as_object()) else {
+        return value.clone();
+    };
+    let names = fields.keys().chain(defaults.keys().filter(|name| !fields.contains_key(*name)));
+    let changed = names.filter(|name| fields.get(*name) != defaults.get(*name));
+    let changes = changed.map(|name| (name.clone(), difference(&value[name], &default[name])));
+    changes.collect::<Map<_, _>>().into()
+}

@@ -1,0 +1,130 @@
+//! The Certificate, and the files and settings for TLS and SASL.
+
+use serde_json::{Value, json};
+
+use super::container::Inputs;
+use super::{CERTIFICATE, Renderer};
+use crate::api::TlsMode;
+use crate::json::compact;
+
+const TLS_DIR: &str = "/etc/zookeeper/tls";
+const SASL_DIR: &str = "/etc/zookeeper/sasl";
+/// The permissions of mounted secrets. The server reads them through the pod's `fsGroup`.
+pub(super) const SECRET_MODE: u32 = 0o440;
+
+impl Renderer<'_> {
+    pub(super) fn requires_tls(&self) -> bool {
+        self.shape.template.tls == TlsMode::Only
+    }
+
+    pub(super) fn uses_kerberos(&self) -> bool {
+        !self.spec.sasl.kerberos.keytab_secret.is_empty()
+    }
+
+    /// Returns the Certificate in every TLS mode, so that it is issued before a pod needs it.
+    pub(super) fn certificate(&self) -> Option<Value> {
+        let issuer = compact(self.spec.tls.issuer_ref.clone());
+        issuer.get("name")?;
+        let (namespace, domain) = (&self.cluster.namespace, &self.names.domain);
+        let (headless, client) = (&self.names.headless_service, &self.names.client_service);
+        let mut hosts = Vec::new();
+        for host in [&format!("*.{headless}"), headless, client] {
+            hosts.extend([format!("{host}.{domain}"), format!("{host}.{namespace}.svc")]);
+        }
+        hosts.extend([format!("{client}.{namespace}"), client.clone(), "localhost".to_owned()]);
+        hosts.extend_from_slice(&self.spec.tls.extra_names);
+        let spec = json!({
+            "secretName": self.names.tls_secret,
+            "issuerRef": issuer,
+            "commonName": self.cluster.name,
+            "usages": ["digital signature", "server auth", "client auth"],
+            "privateKey": {
+                "algorithm": "ECDSA",
+                "size": 256,
+                "encoding": "PKCS8",
+                "rotationPolicy": "Always",
+            },
+            "dnsNames": hosts,
+            "ipAddresses": ["127.0.0.1"],
+        });
+        Some(self.object(CERTIFICATE, &self.cluster.name, json!({"spec": spec})))
+    }
+
+    /// Mounts the certificate, and makes commands use it if the servers require that.
+    pub(super) fn add_tls(&self, inputs: &mut Inputs) {
+        if self.shape.template.tls == TlsMode::Plain {
+            return;
+        }
+        let [key, cert, ca] = ["tls.key", "tls.crt", "ca.crt"].map(|file| (file, file));
+        let secret = &self.names.tls_secret;
+        let sources = match self.spec.tls.trust_bundle.as_str() {
+            "" => vec![source("secret", secret, &[key, cert, ca])],
+            bundle => {
+                vec![source("secret", secret, &[key, cert]), source("configMap", bundle, &[ca])]
+            }
+        };
+        inputs.mount_read_only("tls", TLS_DIR, projected(&sources));
+        if self.requires_tls() {
+            inputs.variable("OXKEEPER_CA", format!("{TLS_DIR}/ca.crt"));
+            inputs.variable("OXKEEPER_CERT", format!("{TLS_DIR}/tls.crt"));
+            inputs.variable("OXKEEPER_KEY", format!("{TLS_DIR}/tls.key"));
+        }
+    }
+
+    pub(super) fn add_sasl(&self, inputs: &mut Inputs) {
+        let (sasl, kerberos) = (&self.spec.sasl, &self.spec.sasl.kerberos);
+        if sasl.jaas_secret.is_empty() {
+            return;
+        }
+        let files = [(&*sasl.jaas_key, "jaas.conf"), (&*sasl.tools_jaas_key, "tools.conf")];
+        let mut sources = vec![source("secret", &sasl.jaas_secret, &files)];
+        inputs.property("java.security.auth.login.config", format!("{SASL_DIR}/jaas.conf"));
+        if self.uses_kerberos() {
+            let keytab = (&*kerberos.keytab_key, "zookeeper.keytab");
+            sources.push(source("secret", &kerberos.keytab_secret, &[keytab]));
+            sources.push(source("configMap", &kerberos.config_map, &[("krb5.conf", "krb5.conf")]));
+            inputs.property("java.security.krb5.conf", format!("{SASL_DIR}/krb5.conf"));
+            inputs.property("pod.host", self.names.host("$(POD_NAME)"));
+            inputs.variable("KRB5_CONFIG", format!("{SASL_DIR}/krb5.conf"));
+            // The default directory of the replay cache is on the read-only root file system.
+            inputs.variable("KRB5RCACHEDIR", "/tmp");
+        } else {
+            // FIPS mode forbids DIGEST-MD5, which is the mechanism for passwords.
+            inputs.property("zookeeper.fips-mode", false);
+        }
+        inputs.mount_read_only("sasl", SASL_DIR, projected(&sources));
+        if sasl.clients != "disabled" {
+            self.add_client_logins(inputs);
+        }
+    }
+
+    fn add_client_logins(&self, inputs: &mut Inputs) {
+        let is_required = self.spec.sasl.clients == "required";
+        let has_tools_file = !self.spec.sasl.tools_jaas_key.is_empty();
+        let provider = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+        inputs.property("zookeeper.authProvider.sasl", provider);
+        // If the section is named, the server refuses to start with a file that lacks it.
+        inputs.property("zookeeper.sasl.serverconfig", "Server");
+        if is_required {
+            inputs.property("zookeeper.sessionRequireClientSASLAuth", true);
+        }
+        if is_required || has_tools_file {
+            let file = format!("{SASL_DIR}/{}.conf", if has_tools_file { "tools" } else { "jaas" });
+            let fips = if self.uses_kerberos() { "" } else { " -Dzookeeper.fips-mode=false" };
+            let flags = format!("-Djava.security.auth.login.config={file}{fips}");
+            inputs.variable("CLIENT_JVMFLAGS", flags);
+            inputs.variable("OXKEEPER_JAAS", file);
+        }
+    }
+}
+
+fn projected(sources: &[Value]) -> Value {
+    json!({"projected": {"defaultMode": SECRET_MODE, "sources": sources}})
+}
+
+/// Returns a source of a projected volume. Each file is a key, which may be unset, and a path.
+fn source(kind: &str, name: &str, files: &[(&str, &str)]) -> Value {
+    let files = files.iter().filter(|(key, _)| !key.is_empty());
+    let items: Value = files.map(|(key, path)| json!({"key": key, "path": path})).collect();
+    json!({kind: {"name": name, "items": items}})
+}
