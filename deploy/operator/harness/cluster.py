@@ -158,6 +158,10 @@ class Cluster:
             if "deletionTimestamp" not in pod["metadata"]
         }
 
+    def restarted_since(self, before: dict[str, tuple[str, int]]) -> set[str]:
+        """The pods in an earlier result of `processes` that have since stopped or restarted."""
+        return {name for name, _ in before.items() - self.processes().items()}
+
     def claim_uids(self, pod: str = "") -> set[str]:
         """The UIDs of the claims that are not being deleted."""
         claims = [claim["metadata"] for claim in self.claims(pod).values()]
