@@ -12,10 +12,11 @@ pub struct ZnodeSpec {
     pub cluster: String,
     /// The path of the znode, such as /solr.
     pub path: String,
-    /// The entries of the znode's ACL as scheme:id:permissions, such as sasl:solr:cdrwa.
+    /// The entries of the znode's ACL as scheme:id:permissions, such as sasl:solr:cdrwa. Without
+    /// any, the ACL stays as it is.
     #[serde(default)]
     pub acl: Vec<String>,
-    /// The limits of the znode and its descendants.
+    /// The limits of the znode and its descendants. Without them, the quota stays as it is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
 }
@@ -24,16 +25,16 @@ pub struct ZnodeSpec {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Quota {
-    /// The number of znodes above which the servers log a warning.
+    /// A soft limit of the number of znodes. The metrics report it, and no write fails.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<i64>,
-    /// The size of the data above which the servers log a warning.
+    /// A soft limit of the size of the data. The metrics report it, and no write fails.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<i64>,
-    /// The number of znodes above which writes fail, if the servers have enforceQuota set.
+    /// The number of znodes above which writes fail, if zookeeper.enforceQuota is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hard_count: Option<i64>,
-    /// The size of the data above which writes fail, if the servers have enforceQuota set.
+    /// The size of the data above which writes fail, if zookeeper.enforceQuota is true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hard_bytes: Option<i64>,
 }

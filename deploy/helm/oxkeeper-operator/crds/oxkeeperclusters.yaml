@@ -1464,9 +1464,9 @@ spec:
                 operator adds, such as conf, tmp or tls
               rule: >-
                 self.extraVolumes.all(volume, !(volume.name in [self.layout.dataClaim,
-                self.layout.logClaim, 'conf', 'tmp', 'tls', 'sasl', 'oxkeeper-members']) &&
-                ((self.backup.url == '' && self.backup.restore.timeline == 0) || !(volume.name in ['backup',
-                'backup-credentials', 'backup-ca', 'backup-identity'])))
+                self.layout.logClaim, 'conf', 'tmp', 'tls', 'sasl', 'oxkeeper-members',
+                'oxkeeper-pod-count']) && ((self.backup.url == '' && self.backup.restore.timeline == 0) ||
+                !(volume.name in ['backup', 'backup-credentials', 'backup-ca', 'backup-identity'])))
               fieldPath: .extraVolumes
             - message: extraVolumeMounts must not hide the directories of the data
               rule: >-
@@ -1474,13 +1474,17 @@ spec:
                 self.layout.logMount, self.layout.dataDir, self.layout.dataLogDir,
                 self.layout.dataMount + '/log']))
               fieldPath: .extraVolumeMounts
-            - message: >-
-                podLabels must not set a label of layout.selector, or without one app,
-                app.kubernetes.io/name or app.kubernetes.io/instance
+            - message: podLabels must not set a label of layout.selector, which is app by default
               rule: >-
-                self.podLabels.all(key, !(key in self.layout.selector) &&
-                (size(self.layout.selector) > 0 || !(key in ['app', 'app.kubernetes.io/name',
-                'app.kubernetes.io/instance'])))
+                self.podLabels.all(key, !(key in self.layout.selector) && (key != 'app' ||
+                size(self.layout.selector) > 0))
+              fieldPath: .podLabels
+            - message: >-
+                podLabels can set app.kubernetes.io/name and app.kubernetes.io/instance only
+                with adopt or layout.selector
+              rule: >-
+                self.adopt || size(self.layout.selector) > 0 || !('app.kubernetes.io/name' in
+                self.podLabels || 'app.kubernetes.io/instance' in self.podLabels)
               fieldPath: .podLabels
             - message: podAnnotations must not use the operator's prefix oxkeeper.internal
               rule: self.podAnnotations.all(key, !key.startsWith('oxkeeper.internal/'))

@@ -75,7 +75,7 @@ spec:
                   maxLength: 4096
                 description: >-
                   The entries of the znode's ACL as scheme:id:permissions, such as
-                  sasl:solr:cdrwa.
+                  sasl:solr:cdrwa. Without any, the ACL stays as it is.
                 default: []
                 maxItems: 128
               quota:
@@ -84,30 +84,28 @@ spec:
                   count:
                     type: integer
                     format: int64
-                    description: The number of znodes above which the servers log a warning.
+                    description: A soft limit of the number of znodes. The metrics report it, and no write fails.
                     minimum: 1
                     maximum: 2147483647
                   bytes:
                     type: integer
                     format: int64
-                    description: The size of the data above which the servers log a warning.
+                    description: A soft limit of the size of the data. The metrics report it, and no write fails.
                     minimum: 1
                   hardCount:
                     type: integer
                     format: int64
-                    description: >-
-                      The number of znodes above which writes fail, if the servers have enforceQuota
-                      set.
+                    description: The number of znodes above which writes fail, if zookeeper.enforceQuota is true.
                     minimum: 1
                     maximum: 2147483647
                   hardBytes:
                     type: integer
                     format: int64
-                    description: >-
-                      The size of the data above which writes fail, if the servers have enforceQuota
-                      set.
+                    description: The size of the data above which writes fail, if zookeeper.enforceQuota is true.
                     minimum: 1
-                description: The limits of the znode and its descendants.
+                description: >-
+                  The limits of the znode and its descendants. Without them, the quota stays as
+                  it is.
             required:
             - cluster
             - path

@@ -140,7 +140,7 @@ rules:
   server.minSessionTimeout must not exceed server.maxSessionTimeout:
     self.server.minSessionTimeout <= self.server.maxSessionTimeout
 
-  # Settings that the operator controls.
+  # Settings that the operator controls. The keys of server.config include all that `start-zookeeper --set` refuses.
   server.extraFlags allows only --log_dir, --heap and --whitelist, each as --flag=value:
     self.server.extraFlags.all(flag, flag.matches(r'^--(log_dir|heap|whitelist)=[^\s=]+$'))
   server.config allows only letters, digits, dots, hyphens and underscores in a key:
@@ -172,14 +172,16 @@ rules:
     'OXKEEPER_ALLOW_STANDALONE']))
   extraVolumes must not use the name of a claim or of another volume that the operator adds, such as conf, tmp or tls:
     self.extraVolumes.all(volume, !(volume.name in [self.layout.dataClaim, self.layout.logClaim, 'conf', 'tmp', 'tls',
-    'sasl', 'oxkeeper-members']) && ((self.backup.url == '' && self.backup.restore.timeline == 0)
+    'sasl', 'oxkeeper-members', 'oxkeeper-pod-count']) && ((self.backup.url == '' && self.backup.restore.timeline == 0)
     || !(volume.name in ['backup', 'backup-credentials', 'backup-ca', 'backup-identity'])))
   extraVolumeMounts must not hide the directories of the data:
     self.extraVolumeMounts.all(mount, !(mount.mountPath in [self.layout.dataMount, self.layout.logMount,
     self.layout.dataDir, self.layout.dataLogDir, self.layout.dataMount + '/log']))
-  podLabels must not set a label of layout.selector, or without one app, app.kubernetes.io/name or app.kubernetes.io/instance:
-    self.podLabels.all(key, !(key in self.layout.selector)
-    && (size(self.layout.selector) > 0 || !(key in ['app', 'app.kubernetes.io/name', 'app.kubernetes.io/instance'])))
+  podLabels must not set a label of layout.selector, which is app by default:
+    self.podLabels.all(key, !(key in self.layout.selector) && (key != 'app' || size(self.layout.selector) > 0))
+  podLabels can set app.kubernetes.io/name and app.kubernetes.io/instance only with adopt or layout.selector:
+    self.adopt || size(self.layout.selector) > 0
+    || !('app.kubernetes.io/name' in self.podLabels || 'app.kubernetes.io/instance' in self.podLabels)
   podAnnotations must not use the operator's prefix oxkeeper.internal:
     self.podAnnotations.all(key, !key.startsWith('oxkeeper.internal/'))
 
