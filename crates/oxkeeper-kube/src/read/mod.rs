@@ -6,6 +6,8 @@
 mod goal;
 mod pod;
 mod set;
+#[cfg(test)]
+mod tests;
 
 pub use goal::goal;
 pub use pod::pod;

@@ -12,6 +12,8 @@ mod network;
 mod patch;
 mod pod;
 mod security;
+#[cfg(test)]
+pub(crate) mod tests;
 
 pub use names::*;
 use serde_json::{Value, json};
