@@ -16,8 +16,6 @@ spec:
   - port: metrics
     path: /metrics
     interval: {{ .Values.podMonitor.interval }}
-    # The metrics of a cluster keep the cluster's namespace, instead of getting the operator's.
-    honorLabels: true
     relabelings:
     - {action: replace, targetLabel: job, replacement: {{ quote $job }}}
 {{- end }}
