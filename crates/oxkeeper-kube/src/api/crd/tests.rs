@@ -1,3 +1,5 @@
+#![allow(clippy::disallowed_methods, reason = "these tests compare and rewrite generated files")]
+
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
