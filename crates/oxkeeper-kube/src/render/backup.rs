@@ -1,4 +1,4 @@
-//! The server's backup settings, the container that restores a backup, and the job that verifies it.
+//! The server's backup settings, the restore container, and the job that verifies the backup.
 
 use serde_json::{Value, json};
 

@@ -150,7 +150,11 @@ fn an_adopted_release_is_up_to_date() {
 #[test]
 fn every_object_that_can_be_switched_off_is_pruned() {
     let off = json!({"enabled": false});
-    let minimal = json!({"networkPolicy": off, "podDisruptionBudget": off, "serviceAccount": {"create": false}});
+    let minimal = json!({
+        "networkPolicy": off,
+        "podDisruptionBudget": off,
+        "serviceAccount": {"create": false},
+    });
     let minimal = cluster(minimal).spec;
     for Release { objects, cluster, shape } in releases() {
         let cluster = Cluster { spec: minimal.clone(), ..cluster };

@@ -155,7 +155,11 @@ fn an_adopted_layout_keeps_its_selector_paths_and_user() {
 fn verification_pods_never_match_the_selector() {
     for (key, value) in [("app", "zk"), (INSTANCE_LABEL, "zk"), ("team", "data")] {
         let labels = json!({key: value});
-        let spec = json!({"layout": {"selector": labels}, "podLabels": labels, "backup": {"url": "s3://b"}});
+        let spec = json!({
+            "layout": {"selector": labels},
+            "podLabels": labels,
+            "backup": {"url": "s3://b"},
+        });
         let job = &object(&cluster(spec), "CronJob")["spec"]["jobTemplate"]["spec"];
         assert_ne!(job["template"]["metadata"]["labels"][key], value);
     }

@@ -39,7 +39,9 @@ fn a_patch_of_a_protected_field_changes_nothing() {
     let mount = |mount: Value| on_server(json!({"volumeMounts": [mount]}));
     for patch in [
         json!({"metadata": {"labels": {"app": null}}}),
-        json!({"metadata": {"annotations": {REVISION_ANNOTATION: "x", BOOTSTRAP_ANNOTATION: "{}"}}}),
+        json!({
+            "metadata": {"annotations": {REVISION_ANNOTATION: "x", BOOTSTRAP_ANNOTATION: "{}"}},
+        }),
         json!({"spec": {"volumes": [{"name": "oxkeeper-members", "emptyDir": {}}]}}),
         json!({"spec": {"initContainers": [{"name": "restore", "resources": {}}]}}),
         on_server(json!({"$patch": "delete"})),

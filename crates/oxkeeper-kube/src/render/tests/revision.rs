@@ -67,6 +67,10 @@ fn the_revision_ignores_spelled_out_defaults_and_the_order_of_keys() {
 /// If this value changes, an upgrade of the operator restarts the pods of existing clusters.
 #[test]
 fn the_revision_is_stable_across_releases() {
-    let spec = json!({"replicas": 5, "server": {"tickTime": 500}, "resources": {"limits": {"memory": "2Gi"}}});
+    let spec = json!({
+        "replicas": 5,
+        "server": {"tickTime": 500},
+        "resources": {"limits": {"memory": "2Gi"}},
+    });
     assert_eq!(revision(&cluster(spec)), "fe2f22ac9ed2b864");
 }
