@@ -323,7 +323,7 @@ pub(crate) fn session_id(text: &str) -> Option<SessionId> {
 }
 
 /// The members, as the answer to `conf` lists them behind `membership:`.
-pub(crate) fn membership(conf: &str) -> Option<&str> {
+pub fn membership(conf: &str) -> Option<&str> {
     conf.split_once("\nmembership:").map(|(_, rest)| rest.trim()).filter(|rest| !rest.is_empty())
 }
 

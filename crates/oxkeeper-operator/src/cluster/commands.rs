@@ -1,0 +1,166 @@
+//! The actions that run `oxkeeper` in a pod.
+
+use std::time::Duration;
+
+use oxkeeper_kube::api::{Phase, TlsMode};
+use oxkeeper_kube::model::{ACTION_LIMIT, Identity, Ordinal};
+use oxkeeper_kube::quantity;
+use oxkeeper_kube::render::Names;
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::members::Member;
+use super::observe::Pass;
+use super::worker::Worker;
+use crate::error::{Error, Result};
+use crate::exec::exec;
+use crate::objects::{POD, items, text};
+
+/// The limit of a membership change.
+const CHANGE_LIMIT: Duration = Duration::from_secs(ACTION_LIMIT.unsigned_abs());
+/// A membership change waits up to three times, and must give up within [`CHANGE_LIMIT`].
+const CHANGE_TIMEOUT: &str = "--timeout=4s";
+/// The limit of a task's command, which copies all data.
+const TASK_LIMIT: Duration = Duration::from_secs(30 * 60);
+/// The time between two checks that a task's command is still worth waiting for.
+const TASK_CHECK_PERIOD: Duration = Duration::from_secs(10);
+
+/// The flags with which a command uses the certificate of its pod.
+const TLS_FLAGS: [&str; 3] = [
+    "--ca=/etc/zookeeper/tls/ca.crt",
+    "--cert=/etc/zookeeper/tls/tls.crt",
+    "--key=/etc/zookeeper/tls/tls.key",
+];
+
+impl Worker {
+    pub async fn scale(&self, pass: &Pass, pod: Ordinal, members: u32) -> Result<()> {
+        let words = ["members", "scale", &members.to_string(), CHANGE_TIMEOUT];
+        self.command(member(pass, pod)?, &words, CHANGE_LIMIT).await.map(drop)
+    }
+
+    pub async fn transfer_leader(&self, pass: &Pass, to: Ordinal) -> Result<()> {
+        let member = member(pass, to)?;
+        let words = ["members", "transfer-leader", &member.id().to_string(), CHANGE_TIMEOUT];
+        self.command(member, &words, CHANGE_LIMIT).await.map(drop)
+    }
+
+    /// Requests a recovery. It is safe to repeat, so only a refusal ends the task.
+    pub async fn recover(&self, pass: &Pass, pod: Ordinal, task: &Identity) -> Result<()> {
+        let words = ["recover", "--yes", "--wait=10s"];
+        let result = self.task_command(member(pass, pod)?, &words, task).await;
+        if let Err(error @ (Error::Command { code: 1 | 2, .. } | Error::ExecForbidden)) = &result {
+            self.end_task(task, Phase::Failed, error.to_string()).await?;
+            return Err(Error::Other(error.to_string()));
+        }
+        result.map(drop)
+    }
+
+    /// Uploads a snapshot, and ends the task.
+    pub async fn snapshot(&self, pass: &Pass, pod: Ordinal, task: &Identity) -> Result<()> {
+        match self.upload(pass, member(pass, pod)?, task).await {
+            Ok(message) => self.end_task(task, Phase::Succeeded, message).await,
+            Err(error) => {
+                self.end_task(task, Phase::Failed, error.to_string()).await?;
+                // An upload that still runs does not change the ensemble, so it needs no lock.
+                Err(Error::Other(error.to_string()))
+            }
+        }
+    }
+
+    async fn upload(&self, pass: &Pass, member: &Member, task: &Identity) -> Result<String> {
+        ensure_room_for_snapshot(member)?;
+        let names = Names::of(&pass.cluster);
+        let words =
+            ["backup", "now", "--data-dir", &names.data_dir, "--log-dir", &names.data_log_dir];
+        let report = self.task_command(member, &words, task).await?;
+        let (zxid, timeline) = (text(&report["zxid"]), &report["timeline"]);
+        Ok(format!("Added the snapshot at zxid {zxid} to timeline {timeline}."))
+    }
+
+    /// Runs a long command. The connection to a failed node stays open, so the pod is checked too.
+    async fn task_command(
+        &self,
+        member: &Member,
+        words: &[&str],
+        task: &Identity,
+    ) -> Result<Value> {
+        let abandoned = async {
+            loop {
+                sleep(TASK_CHECK_PERIOD).await;
+                if let Ok(None) = self.reread_task(task).await {
+                    break "the task was deleted";
+                }
+                if self.objects.get(POD, &member.name).await.is_ok_and(|pod| is_lost(pod.as_ref()))
+                {
+                    break "the pod was deleted, or its node has failed";
+                }
+            }
+        };
+        tokio::select! {
+            result = self.command(member, words, TASK_LIMIT) => result,
+            cause = abandoned => {
+                let what = format!("finish the task {} in {}", task.name, member.name);
+                Err(Error::Unanswered { what, cause: cause.to_owned() })
+            }
+        }
+    }
+
+    /// Runs a subcommand against the pod's own server, and returns its JSON output.
+    async fn command(&self, member: &Member, words: &[&str], limit: Duration) -> Result<Value> {
+        let mut command = [&["oxkeeper"], words, &["--output=json"]].concat();
+        let needs_tls = member.tls == TlsMode::Only;
+        // An adopted pod may lack these variables. `recover` finds all members in zoo.cfg.
+        let address = member.target.as_ref().map(|target| match needs_tls {
+            true => format!("--connect={target}"),
+            false => format!("--connect=127.0.0.1:{}", target.address.port()),
+        });
+        if !has_variable(member, "OXKEEPER_CONNECT") && words[0] != "recover" {
+            command.extend(address.as_deref());
+        }
+        if needs_tls && !has_variable(member, "OXKEEPER_CERT") {
+            command.extend(TLS_FLAGS);
+        }
+        let container = text(&member.container["name"]);
+        let output = exec(&self.objects, &member.name, container, &command, limit).await?;
+        Ok(serde_json::from_str(&output).unwrap_or_default())
+    }
+}
+
+fn member(pass: &Pass, ordinal: Ordinal) -> Result<&Member> {
+    let member = pass.members.iter().find(|member| member.ordinal == ordinal);
+    member.ok_or_else(|| Error::Other(format!("The pod {}-{ordinal} is gone.", pass.cluster.name)))
+}
+
+fn has_variable(member: &Member, name: &str) -> bool {
+    items(&member.container["env"]).iter().any(|variable| variable["name"] == name)
+}
+
+/// Whether a pod is gone, or its node has stopped reporting.
+fn is_lost(pod: Option<&Value>) -> bool {
+    pod.is_none_or(|pod| {
+        let conditions = items(&pod["status"]["conditions"]);
+        let is =
+            |kind: &str| conditions.iter().any(|it| it["type"] == kind && it["status"] == "True");
+        pod["metadata"]["deletionTimestamp"].is_string() || (is("ContainersReady") && !is("Ready"))
+    })
+}
+
+/// Refuses a snapshot for which Kubernetes would kill or evict the server.
+fn ensure_room_for_snapshot(member: &Member) -> Result<()> {
+    let name = &member.name;
+    let used = member.server.as_ref().and_then(|server| server.details.memory_bytes);
+    let limit = quantity::parse(text(&member.container["resources"]["limits"]["memory"]));
+    if used.zip(limit).is_some_and(|(used, limit)| used > limit / 5 * 2) {
+        return Err(Error::Other(format!(
+            "A snapshot loads a second copy of the data, and {name} already uses over 40% of its \
+             memory limit. Raise the limit, or rely on the snapshots of the continuous backup."
+        )));
+    }
+    if !has_variable(member, "TMPDIR") {
+        return Err(Error::Other(format!(
+            "{name} was started before the adoption, and its /tmp may be too small for a \
+             snapshot. Run a restart task first."
+        )));
+    }
+    Ok(())
+}
