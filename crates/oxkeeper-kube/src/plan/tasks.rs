@@ -256,7 +256,7 @@ fn restore(view: &View<'_>, task: &Task, spec: &Restore) -> Next {
     }
     // The pod beyond the recorded members may have been given a vote, and may have a copy.
     let pods = view.seen.set.as_ref().map_or(0, |set| set.shape.pods).max(view.record.members);
-    match (0..pods).find(|member| !view.seen.pod(*member).is_some_and(|pod| pod.answer.is_ok())) {
+    match (0..pods).find(|member| view.seen.pod(*member).is_none_or(|pod| pod.answer.is_err())) {
         Some(member) => Next::Wait(format!(
             "Every member must confirm that it has no data. {}",
             view.problem(member).unwrap_or_default()

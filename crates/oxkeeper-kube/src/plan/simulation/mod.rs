@@ -175,6 +175,7 @@ impl Drop for Simulation {
 
 /// `OPERATOR_SEEDS=0..100000` selects other seeds.
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the seeds come from the environment")]
 fn no_action_costs_the_quorum_and_every_run_converges() {
     let range = std::env::var("OPERATOR_SEEDS").unwrap_or_else(|_| "0..100".to_owned());
     let (first, end) = range.split_once("..").expect("OPERATOR_SEEDS has the form FIRST..END");
