@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`run`], [`lease`] | elects one operator, and starts its controllers |
 //! | [`cluster`] | observes each ensemble, carries out its plan, and writes its status |
+//! | [`znode`] | creates the znodes of applications, with their ACLs and quotas |
 //! | [`objects`], [`exec`], [`context`] | requests to the API server, commands in pods, and events |
 //! | [`tls`] | loads the certificate of an ensemble |
 //! | [`metrics`], [`http`] | serves metrics and probes |
@@ -18,6 +19,7 @@ mod metrics;
 mod objects;
 mod run;
 mod tls;
+mod znode;
 
 use std::process::ExitCode;
 

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::lease::Lease;
 use crate::metrics::Metrics;
 use crate::objects::MANAGER;
-use crate::{cluster, http};
+use crate::{cluster, http, znode};
 
 /// The flags of `oxkeeper-operator run`.
 #[derive(Args)]
@@ -94,6 +94,7 @@ async fn lead(
             "Managing the clusters in {}.",
             namespace.as_deref().unwrap_or("all namespaces")
         );
+        controllers.spawn(znode::controller(context.clone(), namespace.clone()));
         controllers.spawn(cluster::controller(context.clone(), namespace));
     }
     tokio::select! {

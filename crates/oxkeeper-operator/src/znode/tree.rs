@@ -1,0 +1,127 @@
+//! Creates a znode and sets its ACL. Nothing is written if the znode already matches.
+
+use std::collections::BTreeSet;
+
+use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode};
+use oxkeeper_kube::api::ZnodeSpec;
+use oxkeeper_kube::model::Check;
+use oxkeeper_state::path;
+
+use super::session;
+
+/// The reason and the message of an event.
+type Event = (&'static str, String);
+
+/// Checks the path and the ACL of a spec, and returns the ACL.
+pub fn validate(spec: &ZnodeSpec) -> Result<Vec<Acl>, Check> {
+    let invalid = |message: String| Check::fail("InvalidSpec", message);
+    if spec.path == "/" || !path::is_valid(&spec.path) || path::is_system(&spec.path) {
+        return Err(invalid("spec.path must be a valid path below /, outside /zookeeper.".into()));
+    }
+    let parse = |(index, entry): (usize, &String)| {
+        let mut complaints = Vec::new();
+        // The scheme auth would stand for the operator's own identities.
+        let acl = oxkeeper_shell::parse_acl_entry(entry, &mut complaints);
+        acl.filter(|acl| complaints.is_empty() && acl.id.scheme != "auth").ok_or_else(|| {
+            invalid(format!(
+                "spec.acl[{index}] must be scheme:id:permissions, with permissions from cdrwa and \
+                 a scheme other than auth."
+            ))
+        })
+    };
+    spec.acl.iter().enumerate().map(parse).collect()
+}
+
+/// Creates the znode or corrects its ACL, and returns the change. An empty `acl` accepts any.
+pub async fn apply(client: &Client, path: &str, acl: &[Acl]) -> Result<Option<Event>, Check> {
+    client.sync(path).await.map_err(failure)?;
+    match client.get_acl(path).await {
+        Err(Error::Refused(ErrorCode::NoNode)) => {
+            let acl = if acl.is_empty() { Acl::open_unsafe() } else { acl.to_vec() };
+            create(client, path, "", &acl).await.map_err(failure)?;
+            Ok(Some(("Created", format!("Created the znode {path}."))))
+        }
+        Err(error) => Err(failure(error)),
+        Ok((_, stat)) if stat.ephemeral_owner != 0 => {
+            Err(failure(Error::Refused(ErrorCode::NoChildrenForEphemerals)))
+        }
+        Ok((found, _)) if acl.is_empty() || is_same(&found, acl) => Ok(None),
+        Ok((_, stat)) => {
+            client.set_acl(path, acl, stat.aversion).await.map_err(failure)?;
+            Ok(Some(("AclSet", format!("Set the ACL of {path}."))))
+        }
+    }
+}
+
+/// Compares two ACLs. Their order has no meaning, and the servers drop duplicates.
+fn is_same(left: &[Acl], right: &[Acl]) -> bool {
+    BTreeSet::from_iter(left) == BTreeSet::from_iter(right)
+}
+
+/// Creates a znode. Its missing parents get the open ACL, because applications may share them.
+pub async fn create(client: &Client, path: &str, data: &str, acl: &[Acl]) -> Result<(), Error> {
+    let mode = CreateMode::Persistent;
+    for parent in ancestors(path) {
+        if client.exists(parent, false).await?.is_none() {
+            match client.create(parent, Some(b""), &Acl::open_unsafe(), mode).await {
+                Ok(_) | Err(Error::Refused(ErrorCode::NodeExists)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    client.create(path, Some(data.as_bytes()), acl, mode).await.map(drop)
+}
+
+/// Returns the paths above `path` from the top down, without the root.
+pub fn ancestors(path: &str) -> Vec<&str> {
+    path.match_indices('/').skip(1).map(|(at, _)| &path[..at]).collect()
+}
+
+fn failure(error: Error) -> Check {
+    match error {
+        Error::Refused(ErrorCode::InvalidAcl) => Check::fail(
+            "AclRefused",
+            "The servers refuse spec.acl. Check its ids. The scheme sasl needs sasl.clients in \
+             the cluster's spec, and x509 needs TLS.",
+        ),
+        Error::Refused(ErrorCode::NoChildrenForEphemerals) => Check::fail(
+            "PathTaken",
+            "The znode or one above it is ephemeral. Stop its client, or choose another path.",
+        ),
+        other => session::failure(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(path: &str, acl: &[&str]) -> Result<Vec<Acl>, Check> {
+        let acl = acl.iter().map(ToString::to_string).collect();
+        validate(&ZnodeSpec { path: path.into(), acl, ..ZnodeSpec::default() })
+    }
+
+    #[test]
+    fn only_paths_of_applications_are_accepted() {
+        for path in ["", "/", "app", "/app/", "/a/../b", "/zookeeper", "/zookeeper/config"] {
+            assert!(check(path, &[]).unwrap_err().message.starts_with("spec.path"), "{path}");
+        }
+        assert_eq!(check("/zookeepers/a", &[]), Ok(vec![]));
+    }
+
+    #[test]
+    fn one_bad_entry_rejects_the_whole_acl() {
+        for entry in ["solr", "sasl:solr:rx", "auth::cdrwa"] {
+            let refusal = check("/app", &["world:anyone:r", entry]).unwrap_err();
+            assert!(refusal.message.starts_with("spec.acl[1]"), "{entry}");
+        }
+    }
+
+    #[test]
+    fn order_and_duplicates_are_no_drift() {
+        let acl = |entries| check("/app", entries).unwrap();
+        let stored = acl(&["x509:CN=a,O=b:rw", "ip:::1:r"]);
+        assert!(is_same(&stored, &acl(&["ip:::1:r", "x509:CN=a,O=b:wr", "ip:::1:r"])));
+        assert!(!is_same(&stored, &acl(&["ip:::1:r", "x509:CN=a,O=b:r"])));
+    }
+}
