@@ -19,8 +19,10 @@ pub use self::status::status;
 use self::view::View;
 use crate::model::{Action, Check, Difference, Goal, LOCK_TIME, Observation, Plan, Seconds, Shape};
 
-/// The reason of a failed certificate check that does not keep TLS from being turned on.
+/// The reason for a certificate that still works, but should have been renewed.
 pub const EXPIRES_SOON: &str = "ExpiresSoon";
+/// The reason for a valid certificate that a running server has not loaded.
+pub const NOT_RELOADED: &str = "NotReloaded";
 
 /// An action, or a reason to wait.
 #[derive(Clone, Debug)]

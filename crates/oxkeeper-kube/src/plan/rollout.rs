@@ -1,6 +1,7 @@
 //! Replaces outdated pods: first those that do not work, then the followers, and then the leader.
 
 use super::Step;
+use super::shape::wait_for_certificate;
 use super::view::{STUCK_TIME, View};
 use crate::model::{Action, Pod, Seconds, Shape, Template};
 
@@ -69,7 +70,7 @@ fn can_be_spared(view: &View<'_>, pod: &Pod, template: &Template) -> bool {
 pub fn replace(view: &View<'_>, shape: &Shape) -> Option<Step> {
     let outdated = || view.member_pods().filter(|pod| is_outdated(view, pod, &shape.template));
     let pod = outdated().max_by_key(|pod| (!pod.is_leading(), pod.ordinal))?;
-    if let Some(wait) = view.wait_for(view.members()) {
+    if let Some(wait) = wait_for_certificate(view).or_else(|| view.wait_for(view.members())) {
         return Some(wait);
     }
     let role = if pod.is_leading() { "leader" } else { "follower" };

@@ -1,14 +1,14 @@
 //! Chooses the number of pods and the template that the StatefulSet should have now.
 
 use super::view::{STUCK_TIME, View};
-use super::{EXPIRES_SOON, Step, scaling};
+use super::{EXPIRES_SOON, NOT_RELOADED, Step, scaling};
 use crate::api::{Mode, QuorumSasl, TlsMode};
-use crate::model::{Bootstrap, Check, Goal, Pod, Shape, Template};
+use crate::model::{Bootstrap, Goal, Pod, Shape, Template};
 
 /// Returns the shape that is the next step toward the spec.
 pub fn next(view: &View<'_>) -> Shape {
     let is_healthy = view.wait_for(view.members()).is_none();
-    let may_raise_tls = is_healthy && unusable_certificate(view).is_none();
+    let may_raise_tls = is_healthy && wait_for_certificate(view).is_none();
     let template = Template {
         revision: view.goal.revision.clone(),
         tls: next_mode(view, view.goal.tls, |template| template.tls, may_raise_tls),
@@ -49,9 +49,11 @@ fn next_mode<M: Mode>(view: &View<'_>, wanted: M, of: fn(&Template) -> M, may_ra
     M::STEPS[wanted.step().max(highest.saturating_sub(1)).min(limit)].0
 }
 
-fn unusable_certificate<'a>(view: &View<'a>) -> Option<&'a Check> {
-    let check = view.seen.certificate.as_ref()?;
-    (check.passed == Some(false) && check.reason != EXPIRES_SOON).then_some(check)
+/// Waits while a pod with TLS could not start with the certificate that the spec names.
+pub fn wait_for_certificate(view: &View<'_>) -> Option<Step> {
+    let check = view.seen.certificate.as_ref().filter(|check| check.passed == Some(false))?;
+    let is_usable = [EXPIRES_SOON, NOT_RELOADED].contains(&check.reason);
+    (!is_usable).then(|| Step::wait("WaitingForCertificate", &check.message))
 }
 
 fn bootstrap(view: &View<'_>) -> Bootstrap {
@@ -87,12 +89,9 @@ pub fn pending_modes(view: &View<'_>, template: &Template) -> Option<Step> {
     if (template.tls, template.sasl) == (view.goal.tls, view.goal.sasl) {
         return None;
     }
-    if let Some(check) = unusable_certificate(view) {
-        let message = format!("tls.mode stays {}. {}", template.tls.name(), check.message);
-        return Some(Step::wait("WaitingForCertificate", message));
-    }
     let message = "Waiting until the pods of the previous TLS or SASL mode have terminated.";
-    Some(view.wait_for(view.members()).unwrap_or_else(|| Step::wait("WaitingForMember", message)))
+    let wait = wait_for_certificate(view).or_else(|| view.wait_for(view.members()));
+    Some(wait.unwrap_or_else(|| Step::wait("WaitingForMember", message)))
 }
 
 /// Returns the message for an update of the StatefulSet.

@@ -5,6 +5,7 @@
 
 use super::Step;
 use super::scaling::FAULT_TOLERANT;
+use super::shape::wait_for_certificate;
 use super::view::View;
 use crate::api::{Phase, Recover, ReplaceVolume, Restore, TaskSpec, TaskStatus};
 use crate::model::{Action, Claim, Identity, Pod, Task};
@@ -160,6 +161,9 @@ fn replace_volume(view: &View<'_>, task: &Task, spec: &ReplaceVolume) -> Next {
     }
     if let Some(wait) = view.wait_for_others(ordinal) {
         return Next::Wait(format!("All other members must serve. {}", wait.progress.message));
+    }
+    if let Some(wait) = wait_for_certificate(view) {
+        return Next::Wait(wait.progress.message);
     }
     if old.iter().any(|claim| !claim.is_deleting) {
         let action = Action::DeleteClaims(old.iter().map(|claim| claim.identity.clone()).collect());

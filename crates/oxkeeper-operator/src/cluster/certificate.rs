@@ -8,7 +8,7 @@ use oxkeeper_admin::ensemble::Unreachable;
 use oxkeeper_client::{Access, Stream};
 use oxkeeper_kube::api::{Cluster, TlsMode};
 use oxkeeper_kube::model::{Check, Seconds, timestamp};
-use oxkeeper_kube::plan::EXPIRES_SOON;
+use oxkeeper_kube::plan::{EXPIRES_SOON, NOT_RELOADED};
 use oxkeeper_security::certificate::Certificate;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -142,7 +142,7 @@ impl Renewal {
         let message = format!(
             "has not been loaded by {name}, which presents another one. See `kubectl logs {name}`."
         );
-        Some(Check::fail("NotReloaded", message))
+        Some(Check::fail(NOT_RELOADED, message))
     }
 
     /// Returns `None` if the server cannot be reached.

@@ -3,7 +3,8 @@
 use super::Simulation;
 use super::servers::{CRASHES, ISOLATED, NEVER_READY};
 use crate::api::{Phase, TlsMode};
-use crate::model::{Action, Seconds};
+use crate::model::{Action, Check, Seconds};
+use crate::plan::{EXPIRES_SOON, plan};
 
 impl Simulation {
     fn healthy(replicas: u32) -> Simulation {
@@ -82,6 +83,24 @@ fn one_member_grows_before_it_is_restarted() {
     }
     assert_eq!(simulation.world.voters(), 3);
     simulation.converge();
+}
+
+#[test]
+fn no_pod_is_stopped_whose_successor_lacks_a_usable_certificate() {
+    let mut simulation = Simulation::new(0, 3);
+    simulation.world.goal.tls = TlsMode::Only;
+    simulation.converge();
+    simulation.wait();
+    let mut seen = simulation.world.observe();
+    seen.pods[0].template.revision = "earlier".to_owned();
+    for (problem, reason) in [("Expired", "WaitingForCertificate"), (EXPIRES_SOON, "ReplacingPod")]
+    {
+        seen.certificate = Some(Check::fail(problem, ""));
+        assert_eq!(
+            plan(&simulation.world.goal, &seen, simulation.world.now).progress.reason,
+            reason
+        );
+    }
 }
 
 #[test]
