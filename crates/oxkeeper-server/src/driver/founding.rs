@@ -123,7 +123,10 @@ impl Founding {
     async fn keep_searching(&self, mailbox: &Mailbox<Event>) {
         loop {
             // No ensemble is founded before the first search has ended, so the file is read first.
-            let min_count = self.read_members_file();
+            if let Some(recorded) = self.members_file.as_ref().map(MembersFile::read) {
+                self.survey.lock().set_recorded(recorded);
+            }
+            let min_count = self.survey.lock().min_count();
             let connected = self.survey.lock().connected();
             let found = self.pods.search(&connected, min_count).await;
             for (&id, probe) in found.iter().flatten() {
@@ -136,14 +139,6 @@ impl Founding {
             self.survey.lock().set_probes(found);
             sleep(CONNECT_INTERVAL).await;
         }
-    }
-
-    /// Gives the members file to the survey. Returns its number of members, or 0 if that is unknown.
-    fn read_members_file(&self) -> u8 {
-        let Some(recorded) = self.members_file.as_ref().map(MembersFile::read) else { return 0 };
-        let members = recorded.as_ref().map_or(0, |recorded| recorded.members);
-        self.survey.lock().set_recorded(recorded);
-        members
     }
 }
 

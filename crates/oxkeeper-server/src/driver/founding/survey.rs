@@ -36,6 +36,8 @@ pub struct Survey {
     last_seen: BTreeMap<ServerId, Pod>,
     /// Why the members file forbids a new ensemble, if it does.
     recorded: Option<String>,
+    /// The number of members in the members file, or 0.
+    min_count: u8,
 }
 
 impl Survey {
@@ -43,7 +45,7 @@ impl Survey {
     pub fn new(me: ServerId, first_count: usize, dynamic: bool) -> Survey {
         let probes = Err("it is still looking for the other pods".to_owned());
         let (links, last_seen) = (BTreeMap::new(), BTreeMap::new());
-        Survey { me, first_count, dynamic, links, probes, last_seen, recorded: None }
+        Survey { me, first_count, dynamic, links, probes, last_seen, recorded: None, min_count: 0 }
     }
 
     /// Records an event of the election port.
@@ -76,11 +78,17 @@ impl Survey {
 
     /// Records the result of reading the members file.
     pub fn set_recorded(&mut self, recorded: Result<Recorded, Unreadable>) {
+        self.min_count = recorded.as_ref().map_or(0, |recorded| recorded.members);
         self.recorded = match recorded {
             Ok(Recorded { ensemble_id, .. }) => ensemble_id
                 .map(|id| format!("the members file records ensemble {}", id.escape_debug())),
             Err(error) => Some(error.to_string()),
         };
+    }
+
+    /// The number of pods that a search must cover, according to the members file.
+    pub fn min_count(&self) -> u8 {
+        self.min_count
     }
 
     /// Records the result of a search for the pods.
@@ -113,7 +121,8 @@ impl Survey {
     /// Decides for a pod that has run for `waited_ms`.
     pub fn decide(&self, waited_ms: u64) -> Decision {
         let mut pods: Vec<_> = self.servers().map(|id| self.state(id)).collect();
-        if self.probes.is_err() {
+        // The last search may be older than the members file.
+        if !self.probes.as_ref().is_ok_and(|found| usize::from(self.min_count) <= found.len()) {
             pods.push(Pod::Silent);
         }
         founding::decide(&pods, self.first_count, self.dynamic, self.recorded.is_some(), waited_ms)
@@ -208,6 +217,15 @@ mod tests {
         let mut survey = two_empty_pods();
         assert_eq!(decide_with(&mut survey, Probe::Open), Decision::AwaitAnswers);
         assert_eq!(decide_with(&mut survey, Probe::NoRecord), Decision::AwaitAnswers);
+    }
+
+    #[test]
+    fn a_search_is_void_if_the_members_file_counts_more_pods() {
+        let (mut survey, mut recorded) = (two_empty_pods(), Recorded::default());
+        assert_eq!(decide_with(&mut survey, Probe::NoRecord), Decision::Found);
+        recorded.members = 5;
+        survey.set_recorded(Ok(recorded));
+        assert_eq!(survey.decide(u64::MAX), Decision::AwaitAnswers);
     }
 
     #[test]
