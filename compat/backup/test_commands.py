@@ -460,6 +460,17 @@ def test_now_explains_the_rate_limit(tmp_path):
     assert "too recently" in oxkeeper(*now).errors
 
 
+def test_now_joins_the_timeline_of_an_ensemble_without_transactions(backup, tmp_path):
+    leader = backup.ensemble(tmp_path).leader()
+    harness.until(lambda: backup.read("timeline-1/manifest.json"), LIMIT_S, "the timeline has begun")
+    assert backup.json("now", "--config", leader.config)["timeline"] == 1
+    with session(leader) as client:
+        client.create("/a")
+    backup.wait_for(last_zxid(leader))
+    backup.run("verify", "--all").ok()
+    assert backup.json("restore", "--to", tmp_path / "restored")["znodes"] == 6
+
+
 def test_now_reads_a_member_that_has_not_written_since_its_election(backup, tmp_path):
     group = Ensemble(["oxkeeper"] * 3, tmp_path).start(LIMIT_S)
     assert backup.json("now", "--config", group.leader().config)["znodes"] == 5

@@ -87,9 +87,10 @@ pub fn add_snapshot_to(
         }
         let mut related = catalog.timelines.iter().filter(|it| may_be_related(it, single));
         let is_catching_up = |manifest: &Manifest| {
+            let is_starting = manifest.ranges.last().is_none_or(|range| range.recorded.is_none());
             manifest.writer != WRITER
                 && single.taken_ms - ACTIVE_MS < manifest.written_ms
-                && manifest.highest_zxid() < zxid
+                && (is_starting || manifest.highest_zxid() < zxid)
         };
         if related.clone().any(is_catching_up) && wait() {
             continue;
@@ -193,7 +194,9 @@ fn find_range<'a>(
     for manifest in catalog.timelines.iter().rev().filter(|it| may_be_related(it, single)) {
         let holds = |range: &&Range| range.first().zxid <= zxid && zxid <= range.end.through;
         let Some(range) = manifest.ranges.iter().rfind(holds) else { continue };
-        let mut stored = range.recorded.filter(|it| it.zxid == zxid).and_then(|it| it.digest);
+        // After the last transaction, elections raise the zxid without changing the tree.
+        let has_same_tree = |it: &Recorded| it.zxid == zxid || range.end.last <= zxid.min(it.zxid);
+        let mut stored = range.recorded.filter(has_same_tree).and_then(|it| it.digest);
         // In a mixed ensemble, the leader's digest in the log can differ from the uploader's.
         let is_recorded = stored.is_some();
         let log = range.logs.iter().rfind(|log| log.after < zxid).filter(|_| stored != digest);
