@@ -71,4 +71,23 @@
       </exclusions>
     </dependency>
   </dependencies>
+  <profiles>
+    <!-- This release uses SLF4J 1.7, which does not find the Logback above. -->
+    <profile>
+      <id>slf4j-1.7</id>
+      <activation>
+        <property>
+          <name>zookeeper.version</name>
+          <value>3.7.1</value>
+        </property>
+      </activation>
+      <dependencies>
+        <dependency>
+          <groupId>org.slf4j</groupId>
+          <artifactId>slf4j-simple</artifactId>
+          <version>1.7.35</version>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>

@@ -9,7 +9,7 @@ from compat.membership.group import Group
 from compat.security.certificates import Authority
 from compat.security.guarded import JAAS
 
-RELEASES = ("3.8.0", "3.8.6", "3.9.5", "3.9.7")
+RELEASES = ("3.7.1", "3.8.0", "3.8.6", "3.9.5", "3.9.7")
 #: Whether the leader is replaced after all others, so that Apache's leads as long as possible, or before them.
 LEADER_LAST, LEADER_FIRST = ORDERS = ("leader-last", "leader-first")
 #: Three voters, or five and an observer.
@@ -39,9 +39,9 @@ class Cell:
     def kind(self):
         return f"apache-{self.release}"
 
-    def group(self, directory):
+    def group(self, directory, **settings):
         """Its servers, all of Apache, not started."""
-        return make_group([self.kind] * (3 if self.size == SMALL else 6), directory, self.peers)
+        return make_group([self.kind] * (3 if self.size == SMALL else 6), directory, self.peers, **settings)
 
 
 ALL = [Cell(*fields) for fields in itertools.product(RELEASES, ORDERS, SIZES, PEERS)]

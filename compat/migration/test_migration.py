@@ -24,9 +24,21 @@ SEED, LOAD_S = 1, 0.3
     ids=["3.9.7, there and back", "3.9.5 with SASL, there", "3.8.6 over TLS, there"],
 )
 def test_an_ensemble_of_apache_is_replaced_and_nothing_is_lost(cell, targets, tmp_path):
+    migrate(cell, targets, tmp_path)
+
+
+@pytest.mark.limit(600)
+@pytest.mark.parametrize("order", cells.ORDERS)
+@pytest.mark.parametrize("reconfig", ["false", "true"], ids=["static", "reconfig"])
+def test_apache_3_7_1_is_replaced_and_comes_back(order, reconfig, tmp_path):
+    cell = cells.Cell("3.7.1", order, cells.SMALL, cells.PLAIN)
+    migrate(cell, [OURS, cell.kind], tmp_path, reconfigEnabled=reconfig)
+
+
+def migrate(cell, targets, directory, **settings):
     if reason := harness.unavailable(cell.kind) or harness.unavailable(OURS):
         pytest.fail(reason)
-    run = Migration(cell.group(tmp_path), SEED, LOAD_S, cell.order)
+    run = Migration(cell.group(directory, **settings), SEED, LOAD_S, cell.order)
     try:
         run.run(targets)
     finally:

@@ -7,7 +7,7 @@
 //! | Debian | ZooKeeper 3.8.0, Prometheus, a KDC; unpacked, not installed | `debian-*`, `bin` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
 //! | PyPI | chDB, for the stage `clickhouse` only | `chdb`, `chdb-<version>` |
-//! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5 and 3.8.6 | `zookeeper-<version>` |
+//! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5, 3.8.6 and 3.7.1 | `zookeeper-<version>` |
 //! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee | `<package>-<version>`, `bin` |
 //! | crates.io | cargo-semver-checks and cargo-fuzz, for the second tier | `<package>-<version>` |
 //!
@@ -27,7 +27,7 @@ use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 
 /// The versions of Apache ZooKeeper that come from Maven Central. The first is the reference of the
 /// differential, migration and mixed tests.
-const APACHE: [&str; 3] = ["3.9.7", "3.9.5", "3.8.6"];
+const APACHE: [&str; 4] = ["3.9.7", "3.9.5", "3.8.6", "3.7.1"];
 
 /// The releases of chDB, which is ClickHouse as a Python library, each after its directory.
 ///

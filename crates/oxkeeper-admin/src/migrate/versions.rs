@@ -28,7 +28,7 @@ pub fn judge(version: &str, members: &str) -> Finding {
             format!("{members}: {version} is not a known release of Apache ZooKeeper"),
             update,
         ),
-        Some([3, 8, 0..=4] | [3, 9, 0..=1]) => Finding::warning(
+        Some([3, 7, 1] | [3, 8, 0..=4] | [3, 9, 0..=1]) => Finding::warning(
             OF,
             format!(
                 "{what} can lose transactions if a follower fails during synchronization \
@@ -47,7 +47,7 @@ pub fn judge(version: &str, members: &str) -> Finding {
         ),
         Some(_) => Finding::problem(
             OF,
-            format!("{what} cannot share an ensemble with Oxkeeper, which supports 3.8 and 3.9"),
+            format!("{what} is not supported in a mixed ensemble, which needs 3.7.1, 3.8 or 3.9"),
             update,
         ),
     }
@@ -62,6 +62,7 @@ mod tests {
     fn releases_are_told_apart() {
         for (version, level) in [
             ("3.4.14", Level::Problem),
+            ("3.7.1", Level::Warning),
             ("3.7.2", Level::Problem),
             ("3.8.0", Level::Warning),
             ("3.8.4", Level::Warning),

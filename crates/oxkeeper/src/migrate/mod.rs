@@ -15,8 +15,8 @@ use clap::{Args, Subcommand};
 use oxkeeper_cli::Failure;
 
 const AFTER_HELP: &str = "\
-Oxkeeper can join an ensemble of Apache ZooKeeper 3.8 or 3.9 and uses the same data files. You \
-replace one server at a time while the others keep serving, and you can roll back in the same \
+Oxkeeper can join an ensemble of Apache ZooKeeper 3.7.1, 3.8 or 3.9 and uses the same data files. \
+You replace one server at a time while the others keep serving, and you can roll back in the same \
 way. Take a backup first. See \"Migrating from Apache ZooKeeper\" in the manual.
 
 ClickHouse Keeper cannot share an ensemble with Oxkeeper. Take over its data with `convert`, or \
