@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use oxkeeper_kube::api::{Phase, TlsMode};
 use oxkeeper_kube::model::{ACTION_LIMIT, Identity, Ordinal};
-use oxkeeper_kube::quantity;
-use oxkeeper_kube::render::Names;
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -57,7 +55,7 @@ impl Worker {
 
     /// Uploads a snapshot, and ends the task.
     pub async fn snapshot(&self, pass: &Pass, pod: Ordinal, task: &Identity) -> Result<()> {
-        match self.upload(pass, member(pass, pod)?, task).await {
+        match self.upload(member(pass, pod)?, task).await {
             Ok(message) => self.end_task(task, Phase::Succeeded, message).await,
             Err(error) => {
                 self.end_task(task, Phase::Failed, error.to_string()).await?;
@@ -67,12 +65,16 @@ impl Worker {
         }
     }
 
-    async fn upload(&self, pass: &Pass, member: &Member, task: &Identity) -> Result<String> {
-        ensure_room_for_snapshot(member)?;
-        let names = Names::of(&pass.cluster);
-        let words =
-            ["backup", "now", "--data-dir", &names.data_dir, "--log-dir", &names.data_log_dir];
-        let report = self.task_command(member, &words, task).await?;
+    async fn upload(&self, member: &Member, task: &Identity) -> Result<String> {
+        // Kubernetes would evict a pod whose snapshot does not fit into its small /tmp.
+        if !has_variable(member, "TMPDIR") {
+            return Err(Error::Other(format!(
+                "{} was started before the adoption, and lacks the settings for a snapshot. Run a \
+                 restart task first.",
+                member.name
+            )));
+        }
+        let report = self.task_command(member, &["backup", "now"], task).await?;
         let (zxid, timeline) = (text(&report["zxid"]), &report["timeline"]);
         Ok(format!("Added the snapshot at zxid {zxid} to timeline {timeline}."))
     }
@@ -143,24 +145,4 @@ fn is_lost(pod: Option<&Value>) -> bool {
             |kind: &str| conditions.iter().any(|it| it["type"] == kind && it["status"] == "True");
         pod["metadata"]["deletionTimestamp"].is_string() || (is("ContainersReady") && !is("Ready"))
     })
-}
-
-/// Refuses a snapshot for which Kubernetes would kill or evict the server.
-fn ensure_room_for_snapshot(member: &Member) -> Result<()> {
-    let name = &member.name;
-    let used = member.server.as_ref().and_then(|server| server.details.memory_bytes);
-    let limit = quantity::parse(text(&member.container["resources"]["limits"]["memory"]));
-    if used.zip(limit).is_some_and(|(used, limit)| used > limit / 5 * 2) {
-        return Err(Error::Other(format!(
-            "A snapshot loads a second copy of the data, and {name} already uses over 40% of its \
-             memory limit. Raise the limit, or rely on the snapshots of the continuous backup."
-        )));
-    }
-    if !has_variable(member, "TMPDIR") {
-        return Err(Error::Other(format!(
-            "{name} was started before the adoption, and its /tmp may be too small for a \
-             snapshot. Run a restart task first."
-        )));
-    }
-    Ok(())
 }
