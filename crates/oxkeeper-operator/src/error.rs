@@ -24,6 +24,9 @@ pub enum Error {
     /// A command in a pod has ended with an exit code other than 0.
     #[error("`{command}` failed in {pod} with exit code {code}: {output}")]
     Command { command: String, pod: String, code: i32, output: String },
+    /// An observation is no longer a safe basis for a change.
+    #[error("{0}")]
+    Outdated(String),
     /// Any other failure. It has no delayed effect.
     #[error("{0}")]
     Other(String),
@@ -46,9 +49,11 @@ impl Error {
         matches!(self, Error::Api { code, .. } if *code == status.as_u16())
     }
 
-    /// Whether the object has changed or disappeared since it was read.
+    /// Whether the state has changed since it was read, so that a new attempt may succeed.
     pub fn is_stale(&self) -> bool {
-        self.is(StatusCode::CONFLICT) || self.is(StatusCode::NOT_FOUND)
+        matches!(self, Error::Outdated(_))
+            || self.is(StatusCode::CONFLICT)
+            || self.is(StatusCode::NOT_FOUND)
     }
 }
 

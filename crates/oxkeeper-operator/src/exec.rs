@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, AttachParams};
 use kube::client::UpgradeConnectionError::ProtocolSwitch;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::error::{Error, Result};
 use crate::objects::{Objects, REQUEST_LIMIT};
@@ -25,6 +25,7 @@ pub async fn exec(
     command: &[&str],
     limit: Duration,
 ) -> Result<String> {
+    let deadline = Instant::now() + limit;
     let what = format!("run `{}` in {pod}", command.join(" "));
     let unanswered = |cause: &str| Error::Unanswered { what: what.clone(), cause: cause.into() };
     let pods: Api<Pod> = Api::namespaced(objects.client.clone(), &objects.namespace);
@@ -43,7 +44,7 @@ pub async fn exec(
     };
     let (stdout, stderr, status) = (process.stdout(), process.stderr(), process.take_status());
     let ended = async { tokio::join!(read(stdout), read(stderr), async { status?.await }) };
-    let (stdout, stderr, status) = (timeout(limit, ended).await)
+    let (stdout, stderr, status) = (timeout_at(deadline, ended).await)
         .map_err(|_| unanswered(&format!("it did not end within {limit:?}")))?;
     let status = status.ok_or_else(|| unanswered("the connection was lost"))?;
     if status.status.as_deref() == Some("Success") {

@@ -142,13 +142,14 @@ impl Worker {
     /// Remembers the result of the plan's action, and publishes it.
     async fn report(&mut self, pass: &Pass, plan: &Plan, change: u64, result: Result<()>) {
         let Check { reason, message, .. } = &plan.progress;
+        let is_persistent = self.memory.action.as_ref().is_some_and(|it| it.pause > 2 * PAUSE_STEP);
         let (severity, failure) = match (result, &plan.action) {
             (Ok(()), _) => {
                 *self.metrics.actions.entry(reason).or_default() += 1;
                 self.context.event(&pass.object, EventType::Normal, reason, message).await;
                 (EventType::Normal, None)
             }
-            (Err(error), _) if error.is_stale() => (EventType::Normal, None),
+            (Err(error), _) if error.is_stale() && !is_persistent => (EventType::Normal, None),
             (Err(error), Some(Action::EvictPod(pod)))
                 if error.is(StatusCode::TOO_MANY_REQUESTS) =>
             {
@@ -209,7 +210,7 @@ fn ensure_fresh(pass: &Pass) -> Result<()> {
     if pass.began.elapsed().as_secs() < OBSERVATION_LIMIT.unsigned_abs() {
         return Ok(());
     }
-    Err(Error::Other(format!(
+    Err(Error::Outdated(format!(
         "An action was postponed, because examining the cluster took over {OBSERVATION_LIMIT} \
          seconds. If this lasts, check the API server's latency and the operator's CPU."
     )))
@@ -221,7 +222,7 @@ fn may_take_effect(error: &Error) -> bool {
         Error::Api { code, .. } => *code >= 500,
         // A command may have given up on a reconfiguration that is committed later.
         Error::Unanswered { .. } | Error::Command { .. } => true,
-        Error::ExecForbidden | Error::Other(_) => false,
+        Error::ExecForbidden | Error::Outdated(_) | Error::Other(_) => false,
     }
 }
 
