@@ -10,6 +10,7 @@ use oxkeeper_kube::model::{Difference, Identity, Shape, StatefulSet};
 use oxkeeper_kube::{read, render};
 use serde_json::Value;
 
+use super::supporting::ensure_not_orphaned;
 use super::worker::Worker;
 use crate::error::{Error, Result};
 use crate::objects::{CLUSTER, STATEFUL_SET, fingerprint, items, only};
@@ -25,6 +26,7 @@ const IMMUTABLE_FIELDS: [&str; 5] = [
 impl Worker {
     /// Reads the StatefulSet. If it or the spec has changed, a dry run shows whether they differ.
     pub async fn examine_set(&mut self, cluster: &Cluster, live: &Value) -> Result<StatefulSet> {
+        ensure_not_orphaned(&self.objects, cluster, live).await?;
         let mut set = read::stateful_set(cluster, live);
         if !set.is_managed || !matches!(set.difference, Difference::None | Difference::Mutable) {
             return Ok(set);

@@ -49,7 +49,11 @@ impl Worker {
         let mut states = HashSet::new();
         let wanted = render::supporting(cluster, shape, &self.context.namespace);
         for object in &wanted {
-            match apply(objects, cluster, object, &applied.states).await {
+            let mut result = apply(objects, cluster, object, &applied.states).await;
+            if result.as_ref().is_err_and(Error::is_stale) {
+                result = apply(objects, cluster, object, &applied.states).await;
+            }
+            match result {
                 Ok(state) => states.extend([state]),
                 Err(error) => errors.push(error),
             }
@@ -60,6 +64,7 @@ impl Worker {
                 errors.extend(prune(objects, cluster, kind, &name).await.err());
             }
         }
+        let is_complete = errors.extract_if(.., |error| error.is_stale()).count() == 0;
         let messages: Vec<_> = errors.iter().map(Error::to_string).collect();
         let failure = (!errors.is_empty()).then(|| Check::fail("ApplyFailed", messages.join(" ")));
         if let Some(check) = failure.as_ref().filter(|_| failure != applied.failure) {
@@ -68,7 +73,7 @@ impl Worker {
                 .await;
         }
         self.metrics.errors += i64::from(failure.is_some());
-        let last = Some((cluster.generation, shape.clone(), Instant::now()));
+        let last = is_complete.then(|| (cluster.generation, shape.clone(), Instant::now()));
         self.memory.supporting = Applied { last, states, failure };
     }
 }
@@ -82,7 +87,7 @@ async fn apply(
 ) -> Result<u64> {
     let (kind, name) = (Kind::of(wanted), name_of(wanted));
     let live = objects.get(kind, name).await?;
-    let exists = live.is_some();
+    let (exists, mut change) = (live.is_some(), wanted.clone());
     if let Some(live) = live {
         if !may_change(cluster, &live) {
             return Err(Error::Other(format!(
@@ -91,16 +96,19 @@ async fn apply(
                 kind.1
             )));
         }
+        ensure_not_orphaned(objects, cluster, &live).await?;
+        change["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
         if let Some(state) = known.get(&state(wanted, live)) {
             return Ok(*state);
         }
     }
-    let stored = match objects.apply(wanted).await {
+    let stored = match objects.apply(&change).await {
         // Applying merges lists, so a port that another tool has set may clash with ours by name.
         Err(error) if exists && error.is(StatusCode::UNPROCESSABLE_ENTITY) => {
             let patch = json!({"spec": wanted["spec"]});
-            objects.patch(kind, name, &patch).await.map_err(|_| error)?;
-            objects.apply(wanted).await?
+            let patched = objects.patch(kind, name, &patch).await.map_err(|_| error)?;
+            change["metadata"]["resourceVersion"] = patched["metadata"]["resourceVersion"].clone();
+            objects.apply(&change).await?
         }
         Err(error) if error.is(StatusCode::NOT_FOUND) => {
             let Kind(api_version, kind) = kind;
@@ -129,6 +137,23 @@ fn may_change(cluster: &Cluster, object: &Value) -> bool {
         Some(owner) => owner["kind"] == CLUSTER.1 && owner["name"] == cluster.name,
         None => cluster.spec.adopt || metadata["labels"][render::MANAGED_BY_LABEL] == MANAGER,
     }
+}
+
+/// Fails if `object` has lost its owner because the cluster has been deleted during this pass.
+/// Writing the owner reference again would make Kubernetes delete the object.
+pub async fn ensure_not_orphaned(
+    objects: &Objects,
+    cluster: &Cluster,
+    object: &Value,
+) -> Result<()> {
+    if !is_owned_by(object, &cluster.uid) {
+        let current = objects.get(CLUSTER, &cluster.name).await?.unwrap_or_default();
+        let metadata = &current["metadata"];
+        if metadata["uid"] != cluster.uid || metadata["deletionTimestamp"].is_string() {
+            return Err(Error::Outdated("The cluster has been deleted.".to_owned()));
+        }
+    }
+    Ok(())
 }
 
 async fn prune(objects: &Objects, cluster: &Cluster, kind: Kind<'_>, name: &str) -> Result<()> {
