@@ -3,6 +3,9 @@
 //! Every write names the version that was read, and expiry is measured by the local monotonic
 //! clock, so the nodes' clocks need not agree. Two active operators would only waste work, because
 //! the lock in each members file keeps their actions apart.
+//!
+//! The crate kube-lease-manager is not used, because it writes without a version, and its holder
+//! keeps leading while renewals fail.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
