@@ -50,6 +50,7 @@ impl fmt::Display for Metrics {
             clusters.iter().flat_map(of_cluster).collect()
         };
         let version = format!("version={:?}", env!("CARGO_PKG_VERSION"));
+        let resident = oxkeeper_host::process::resident_bytes("self").map(u64::cast_signed);
         let metrics = [
             ("build_info", "The version of the operator.", vec![(version, 1)]),
             (
@@ -57,6 +58,7 @@ impl fmt::Display for Metrics {
                 "Whether this operator holds the Lease.",
                 one(self.is_leader.load(Relaxed).into()),
             ),
+            ("resident_memory_bytes", "The memory in use.", resident.map(one).unwrap_or_default()),
             ("watch_errors_total", "Failed watches.", one(self.watch_errors.load(Relaxed))),
             ("reconciles_total", "Reconciliations of a cluster.", each(|it| one(it.reconciles))),
             ("reconcile_errors_total", "Failed steps and actions.", each(|it| one(it.errors))),
