@@ -174,10 +174,12 @@ impl Member {
             || report.ensemble_id.is_some()
             || report.lost_tail
             || details.epoch.is_some_and(|epoch| epoch > 0);
+        // Empty members spend most of their time in discovery, with a survivor that refuses them.
+        let is_before_sync = matches!(report.phase.as_deref(), Some("election" | "discovery"));
         Ok(Answer {
             role,
             is_apache: false,
-            is_empty: !has_history && report.phase.as_deref() == Some("election"),
+            is_empty: !has_history && is_before_sync,
             zxid: report.zxid.map(|zxid| zxid.0.0),
             ensemble_id: report.ensemble_id.clone(),
             voters,
@@ -237,9 +239,10 @@ mod tests {
     }
 
     #[test]
-    fn only_an_electing_member_without_any_history_is_empty() {
+    fn a_member_without_any_history_is_empty_until_it_synchronizes() {
         for (report, expected) in [
             (json!({"phase": "election", "epoch": 0}), true),
+            (json!({"phase": "discovery", "epoch": 0}), true),
             (json!({"phase": "election", "epoch": 1}), false),
             (json!({"phase": "election", "zxid": "0x5"}), false),
             (json!({"phase": "synchronization"}), false),
