@@ -1,5 +1,6 @@
 //! The environment of Bitnami's image and of its chart: variables, directories, user.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::container::{Entry, Layout, Number, line};
@@ -141,6 +142,14 @@ pub fn asks_for_protection(variables: &Variables) -> bool {
 pub fn directories(variables: &Variables) -> (&str, Option<&str>) {
     let log_dir = variables.get("ZOO_CFG_dataLogDir").or(variables.get("ZOO_DATA_LOG_DIR"));
     (variables.get("ZOO_CFG_dataDir").unwrap_or(DATA_DIR), log_dir)
+}
+
+/// Returns the zoo.cfg that Bitnami's image generates from the variables of another container.
+/// Variables that name files are ignored.
+pub fn zoo_cfg(mut variables: BTreeMap<String, String>) -> Result<String, String> {
+    variables.retain(|name, _| !name.ends_with("_FILE"));
+    variables.insert(ANYBODY[0].to_owned(), "yes".to_owned());
+    Ok(layout(&Variables(variables))?.zoo_cfg)
 }
 
 /// The server that these variables describe.

@@ -30,6 +30,7 @@ use crate::script_env::{self, ScriptEnv};
 use crate::supervise::Supervisor;
 use crate::{environment, server_process};
 
+pub use self::bitnami::{reads as bitnami_reads, zoo_cfg as bitnami_zoo_cfg};
 pub(crate) use self::confluent::CONF_DIR as CONFLUENT_CONF_DIR;
 
 /// Exit code for a configuration that cannot be used (`docs/spec/operations.md` 9.1).

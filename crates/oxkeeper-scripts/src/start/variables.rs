@@ -9,7 +9,7 @@ const WITH_FILE: [&str; 3] = ["JVMFLAGS", "ALLOW_ANONYMOUS_LOGIN", "ALLOW_EMPTY_
 
 /// The variables of a container, without empty ones and those that Kubernetes makes for Services.
 #[derive(Clone, Debug, Default)]
-pub struct Variables(BTreeMap<String, String>);
+pub struct Variables(pub(super) BTreeMap<String, String>);
 
 impl Variables {
     /// Returns the variables of this process.
