@@ -6,9 +6,11 @@
 //! | [`cluster`] | observes each ensemble, carries out its plan, and writes its status |
 //! | [`znode`] | creates the znodes of applications, with their ACLs and quotas |
 //! | [`objects`], [`exec`], [`context`] | requests to the API server, commands in pods, and events |
+//! | [`adopt`] | takes over an ensemble from a chart or another operator |
 //! | [`tls`] | loads the certificate of an ensemble |
 //! | [`metrics`], [`http`] | serves metrics and probes |
 
+mod adopt;
 mod cluster;
 mod context;
 mod error;
@@ -32,6 +34,8 @@ use oxkeeper_cli::{Failure, errln, outln, single_threaded_runtime};
 enum Command {
     /// Manage the clusters, tasks and znodes of some or all namespaces
     Run(run::RunArgs),
+    /// Print the resource and the steps that take over a running StatefulSet
+    Adopt(adopt::AdoptArgs),
     /// Print the CustomResourceDefinitions as YAML
     Crds,
 }
@@ -39,6 +43,7 @@ enum Command {
 fn main() -> ExitCode {
     let result = match Command::parse() {
         Command::Run(args) => block_on(run::run(args)),
+        Command::Adopt(args) => block_on(adopt::run(args)),
         Command::Crds => print_crds(),
     };
     match result {

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::observe::Pass;
 use super::worker::Worker;
+use crate::adopt;
 use crate::context::EventType;
 use crate::error::{Error, Result};
 use crate::objects::{CLAIM, CONFIG_MAP, POD, fingerprint, name_of, only};
@@ -117,7 +118,7 @@ impl Worker {
         }
         ensure_fresh(pass)?;
         match action {
-            Action::Adopt(set) => Err(Error::Other(format!("Cannot adopt {}.", set.name))),
+            Action::Adopt(set) => adopt::take_over(&self.objects, cluster, set).await,
             Action::CreateSet(shape) => self.store_set(cluster, None, shape).await,
             Action::UpdateSet(_, shape) => self.store_set(cluster, Some(&pass.set), shape).await,
             Action::OrphanSet(set, _) => self.orphan_set(set).await,

@@ -1,0 +1,194 @@
+//! Reads a StatefulSet and the objects that belong to it.
+
+use std::io::Read;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use flate2::read::GzDecoder;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use kube::Api;
+use kube::core::{Selector, SelectorExt};
+use oxkeeper_kube::api::{Cluster, StringMap};
+use oxkeeper_kube::{read, render};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+
+use crate::error::{Error, Result};
+use crate::objects::{
+    CONFIG_MAP, Kind, Objects, POD, REQUEST_LIMIT, SECRET, STATEFUL_SET, items, name_of,
+    secret_value, text,
+};
+
+pub const SERVICE: Kind = Kind("v1", "Service");
+pub const BUDGET: Kind = Kind("policy/v1", "PodDisruptionBudget");
+pub const ACCOUNT: Kind = Kind("v1", "ServiceAccount");
+const POLICY: Kind = Kind("networking.k8s.io/v1", "NetworkPolicy");
+
+/// The largest Helm release record that is decompressed.
+const MAX_RELEASE_BYTES: u64 = 64 << 20;
+
+/// An ensemble as its previous owner has installed it.
+#[derive(Default)]
+pub struct Installation {
+    pub set: Value,
+    /// The Services and budgets that select its pods, the account and ConfigMaps that they use, and
+    /// the network policy with its name.
+    pub related: Vec<Value>,
+    /// Its pods. This field and the following ones are filled by [`Installation::read_details`].
+    pub pods: Vec<Value>,
+    /// All network policies that select its pods.
+    pub policies: Vec<Value>,
+    /// Helm's record of the deployed release.
+    pub release: Option<Value>,
+    /// The lowest version among the servers, if all of them have reported one.
+    pub version: Option<[u32; 3]>,
+}
+
+impl Installation {
+    pub async fn read(objects: &Objects, name: &str) -> Result<Installation> {
+        let set = objects.get(STATEFUL_SET, name).await?.ok_or_else(|| {
+            Error::Other(format!("The namespace {} has no StatefulSet {name}.", objects.namespace))
+        })?;
+        let found = Installation { set, ..Installation::default() };
+        let is_service = |service: &Value| {
+            let labels = &service["spec"]["selector"];
+            labels.is_object() && found.is_selected_by(&json!({"matchLabels": labels}))
+        };
+        let is_budget = |budget: &Value| found.is_selected_by(&budget["spec"]["selector"]);
+        let mut related = objects.list_where(SERVICE, "", is_service).await?;
+        related.extend(objects.list_where(BUDGET, "", is_budget).await?);
+        let policy = objects.get(POLICY, name).await?;
+        related.extend(policy.filter(|it| found.is_selected_by(&it["spec"]["podSelector"])));
+        for volume in items(&found.pod_spec()["volumes"]) {
+            if let Some(name) = volume["configMap"]["name"].as_str() {
+                related.extend(objects.get(CONFIG_MAP, name).await?);
+            }
+        }
+        let account = text(&found.pod_spec()["serviceAccountName"]);
+        if !["", "default"].contains(&account) {
+            related.extend(objects.get(ACCOUNT, account).await?);
+        }
+        Ok(Installation { related, ..found })
+    }
+
+    /// Reads what only the translation needs. The operator's own Role does not permit this.
+    pub async fn read_details(&mut self, objects: &Objects) -> Result<()> {
+        let is_member = |pod: &Value| self.is_pod_name(name_of(pod));
+        self.pods = objects.list_where(POD, &self.selector(), is_member).await?;
+        let applies = |policy: &Value| self.is_selected_by(&policy["spec"]["podSelector"]);
+        self.policies = objects.list_where(POLICY, "", applies).await?;
+        if let Some(name) =
+            self.set["metadata"]["annotations"]["meta.helm.sh/release-name"].as_str()
+        {
+            let selector = format!("owner=helm,status=deployed,name={name}");
+            self.release = objects.list(SECRET, &selector).await?.last().and_then(decode_release);
+        }
+        if self.container()["name"] == "zookeeper" {
+            let port = &named(&self.container()["ports"], "client")["containerPort"];
+            let versions = self.pods.iter().map(|pod| async move {
+                let answer = ask_version(objects, name_of(pod), u16::deserialize(port).ok()?);
+                tokio::time::timeout(REQUEST_LIMIT, answer).await.ok()?
+            });
+            self.version =
+                futures_util::future::join_all(versions).await.into_iter().min().flatten();
+        }
+        Ok(())
+    }
+
+    /// Returns the existing objects that the operator will apply over, and those that it will add.
+    pub async fn split_supporting(
+        &self,
+        objects: &Objects,
+        cluster: &Cluster,
+    ) -> Result<(Vec<Value>, Vec<Value>)> {
+        let shape = read::stateful_set(cluster, &self.set).shape;
+        let (mut replaced, mut added) = (Vec::new(), Vec::new());
+        for wanted in render::supporting(cluster, &shape, "") {
+            match objects.get(Kind::of(&wanted), name_of(&wanted)).await? {
+                Some(existing) => replaced.push(existing),
+                None => added.push(wanted),
+            }
+        }
+        Ok((replaced, added))
+    }
+
+    pub fn name(&self) -> &str {
+        name_of(&self.set)
+    }
+
+    pub fn namespace(&self) -> &str {
+        text(&self.set["metadata"]["namespace"])
+    }
+
+    fn is_pod_name(&self, pod: &str) -> bool {
+        pod.rsplit_once('-').is_some_and(|(set, n)| set == self.name() && n.parse::<u32>().is_ok())
+    }
+
+    pub fn pod_spec(&self) -> &Value {
+        &self.set["spec"]["template"]["spec"]
+    }
+
+    /// Returns the server's container, or null.
+    pub fn container(&self) -> &Value {
+        let is_server =
+            |c: &&Value| matches!(text(&c["name"]), "zookeeper" | "kubernetes-zookeeper");
+        items(&self.pod_spec()["containers"]).iter().find(is_server).unwrap_or(&Value::Null)
+    }
+
+    /// Returns the related objects of one kind.
+    pub fn all(&self, kind: Kind<'static>) -> impl Iterator<Item = &Value> {
+        self.related.iter().filter(move |object| Kind::of(object) == kind)
+    }
+
+    /// Returns the release if it holds only this ensemble, and not a parent chart such as Kafka's.
+    pub fn own_release(&self) -> Option<&Value> {
+        self.release.as_ref().filter(|release| {
+            matches!(text(&release["chart"]["metadata"]["name"]), "oxkeeper" | "zookeeper")
+        })
+    }
+
+    pub fn selector_labels(&self) -> StringMap {
+        string_map(&self.set["spec"]["selector"]["matchLabels"])
+    }
+
+    /// Returns the selector of the pods and claims in the syntax of `kubectl -l`.
+    pub fn selector(&self) -> String {
+        Selector::from_iter(self.selector_labels()).to_string()
+    }
+
+    fn is_selected_by(&self, selector: &Value) -> bool {
+        let labels = string_map(&self.set["spec"]["template"]["metadata"]["labels"]);
+        let selector = LabelSelector::deserialize(selector).map(Selector::try_from);
+        matches!(selector, Ok(Ok(selector)) if selector.matches(&labels))
+    }
+}
+
+/// Returns the element of a JSON array that has this `name`, or null.
+pub fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
+    items(list).iter().find(|item| item["name"] == name).unwrap_or(&Value::Null)
+}
+
+pub fn string_map(value: &Value) -> StringMap {
+    StringMap::deserialize(value).unwrap_or_default()
+}
+
+/// Helm stores a release as JSON, which it compresses and then encodes in Base64 once more.
+fn decode_release(secret: &Value) -> Option<Value> {
+    let compressed = BASE64_STANDARD.decode(secret_value(secret, "release")?).ok()?;
+    let mut json = Vec::new();
+    GzDecoder::new(&compressed[..]).take(MAX_RELEASE_BYTES).read_to_end(&mut json).ok()?;
+    serde_json::from_slice(&json).ok()
+}
+
+/// Asks a server with `srvr`, because the tags of Pravega's images do not show its version.
+async fn ask_version(objects: &Objects, pod: &str, port: u16) -> Option<[u32; 3]> {
+    let pods = Api::<Pod>::namespaced(objects.client.clone(), &objects.namespace);
+    let mut forwarder = pods.portforward(pod, &[port]).await.ok()?;
+    let mut stream = forwarder.take_stream(port)?;
+    stream.write_all(b"srvr").await.ok()?;
+    let line = BufReader::new(stream.take(1024)).lines().next_line().await.ok()??;
+    let mut parts = line.strip_prefix("Zookeeper version: ")?.split(['.', '-', ',']);
+    let mut next = || parts.next()?.parse().ok();
+    Some([next()?, next()?, next()?])
+}
