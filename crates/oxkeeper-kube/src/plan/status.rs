@@ -2,8 +2,10 @@
 
 use super::view::View;
 use super::{availability, rollout, volumes};
-use crate::api::{ClusterStatus, MemberStatus};
-use crate::model::{Check, Failures, Goal, Observation, Ordinal, Plan, Pod, Seconds, Template};
+use crate::api::{ClusterStatus, Condition, MemberStatus};
+use crate::model::{
+    Check, Failures, Goal, Observation, Ordinal, Plan, Pod, Seconds, Template, timestamp,
+};
 
 /// The time after which a pod that is not ready makes an updating cluster degraded.
 const STALL_TIME: Seconds = 90;
@@ -50,13 +52,14 @@ pub fn status(
     let is_stalled = failures.change.is_some()
         || NEEDS_A_PERSON.contains(&progress.reason)
         || seen.pods.iter().any(|pod| has_failed(&view, pod));
+    let is_settling = conditions.iter().all(|it| it.status == "True" || is_transient(it, now));
     let health = match available.passed {
         Some(false) if available.reason == availability::STARTING && !is_stalled => "Starting",
         Some(false) => "Unavailable",
         None => "Unknown",
         Some(true) if goal.paused => "Paused",
         Some(true) if conditions.iter().all(|it| it.status == "True") => "Healthy",
-        Some(true) if progress.passed == Some(true) || is_stalled => "Degraded",
+        Some(true) if is_stalled || (progress.passed == Some(true) && !is_settling) => "Degraded",
         Some(true) if previous.health == "Starting" => "Starting",
         Some(true) => "Updating",
     };
@@ -73,6 +76,12 @@ pub fn status(
         backup,
         conditions,
     }
+}
+
+/// Whether a false condition only says that a recent change has not taken effect yet.
+fn is_transient(condition: &Condition, now: Seconds) -> bool {
+    ["WaitingForBackup", "Expanding"].contains(&condition.reason.as_str())
+        && timestamp(now - STALL_TIME) < condition.last_transition_time
 }
 
 /// Whether a pod has been unready for long, or its node has stopped reporting.

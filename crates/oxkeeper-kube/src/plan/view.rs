@@ -146,7 +146,7 @@ impl<'a> View<'a> {
             ));
         };
         Some(if pod.is_deleting {
-            format!("{name} is terminating. If its node has failed, start or delete that node.")
+            format!("{name} is terminating. If this lasts, check its node.")
         } else if self.seen.has_deleted_claim(ordinal) && pod.is_scheduled {
             format!(
                 "A claim of {name} is being deleted, so its data is gone once the pod is deleted. \
@@ -157,12 +157,17 @@ impl<'a> View<'a> {
             format!("{name} is not running ({reason}). See `kubectl describe pod {name}`.")
         } else if let Err(error) = &pod.answer {
             let error = error.trim_end_matches('.');
-            format!("{name} does not answer ({error}). Check its node and the network policies.")
+            format!(
+                "{name} does not answer ({error}). If this lasts, check its log, its node and the \
+                 network policies."
+            )
         } else if self.is_foreign(pod) {
             format!(
                 "{name} has the data of another ensemble. Attach the right volume, or discard \
                  that data with a replaceVolume task."
             )
+        } else if pod.is_empty() {
+            format!("{name} has no data, and waits for a leader. See `kubectl logs {name}`.")
         } else if !pod.is_serving() {
             format!("{name} has not synchronized with a leader. See `kubectl logs {name}`.")
         } else if pod.ready_since.is_none() {

@@ -1,7 +1,7 @@
 //! Expands claims, and reports those that differ from the spec.
 
 use super::view::View;
-use crate::model::{Check, Claim, Identity, VolumeGoal};
+use crate::model::{Check, Claim, Identity, Pod, VolumeGoal};
 
 /// Returns the claims of existing members and pods, with what the spec asks of each.
 fn in_use<'a>(view: &View<'a>) -> impl Iterator<Item = (&'a Claim, &'a VolumeGoal)> {
@@ -25,6 +25,15 @@ pub fn expansions(view: &View<'_>) -> Vec<(Identity, u64)> {
 pub fn check(view: &View<'_>) -> Check {
     if let Some(problem) = in_use(view).find_map(|(claim, wanted)| problem(claim, wanted)) {
         return problem;
+    }
+    let is_full =
+        |pod: &&Pod| pod.stopped.as_ref().is_some_and(|it| it.contains("No space left on device"));
+    if let Some(name) = view.seen.pods.iter().find(is_full).map(|pod| &pod.identity.name) {
+        let message = format!(
+            "{name} has stopped because a volume is full. Raise storage.log.size or \
+             storage.data.size. The condition AllMembersReady has the server's message."
+        );
+        return Check::fail("VolumeFull", message);
     }
     let lacks_claim = |member: &u32| view.seen.claims_of(*member).count() < view.goal.volumes.len();
     match view.members().find(lacks_claim).map(|member| view.goal.pod_name(member)) {
