@@ -199,6 +199,10 @@ class Cluster:
             answers = pool.map(lambda pod: self.ask(pod, "oxst"), pods)
         return {pod: json.loads(text) for pod, text in zip(pods, answers, strict=True) if text.rstrip().endswith("}")}
 
+    def voters(self, pod: str) -> set[int]:
+        """The ids of the voters according to a serving member. The previous release lacks them in `oxst`."""
+        return {int(voter) for voter in re.findall(r"^server\.(\d+)=.*:participant", self.ask(pod, "conf"), re.M)}
+
     def leader(self) -> str:
         return wait("a server leads", lambda: [pod for pod, r in self.reports().items() if r["mode"] == "leader"])[0]
 
@@ -209,12 +213,12 @@ class Cluster:
         """Waits until exactly this many servers serve, all as voters of one ensemble. Returns the leader's report."""
 
         def agreed() -> Json | None:
-            reports = list(self.reports().values())
-            ids = sorted(report["server_id"] for report in reports)
-            leader = next((report for report in reports if report["mode"] == "leader"), None)
-            if not leader or len(reports) != members or sorted(leader["voters"]) != ids:
+            reports = self.reports()
+            leaders = [pod for pod, report in reports.items() if report["mode"] == "leader"]
+            states = {(report["in_quorum"], report["ensemble_id"]) for report in reports.values()}
+            if (len(reports), len(leaders), len(states)) != (members, 1, 1):
                 return None
-            shared = ("in_quorum", "ensemble_id", "epoch", "voters")
-            return leader if all(report[key] == leader[key] for report in reports for key in shared) else None
+            ids = {report["server_id"] for report in reports.values()}
+            return reports[leaders[0]] if self.voters(leaders[0]) == ids else None
 
         return wait(f"{members} servers form one ensemble", agreed)
