@@ -45,7 +45,7 @@ pub async fn exec(
     let (stdout, stderr, status) = (process.stdout(), process.stderr(), process.take_status());
     let ended = async { tokio::join!(read(stdout), read(stderr), async { status?.await }) };
     let (stdout, stderr, status) = (timeout_at(deadline, ended).await)
-        .map_err(|_| unanswered(&format!("it did not end within {limit:?}")))?;
+        .map_err(|_| unanswered("it did not end in time, and may still succeed"))?;
     let status = status.ok_or_else(|| unanswered("the connection was lost"))?;
     if status.status.as_deref() == Some("Success") {
         return Ok(stdout);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use oxkeeper_kube::api::{Phase, TlsMode};
-use oxkeeper_kube::model::{ACTION_LIMIT, Identity, Ordinal};
+use oxkeeper_kube::model::{ACTION_LIMIT, Identity, OBSERVATION_LIMIT, Ordinal};
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -14,9 +14,7 @@ use crate::error::{Error, Result};
 use crate::exec::exec;
 use crate::objects::{POD, items, text};
 
-/// The limit of a membership change.
-const CHANGE_LIMIT: Duration = Duration::from_secs(ACTION_LIMIT.unsigned_abs());
-/// A membership change waits up to three times, and must give up within [`CHANGE_LIMIT`].
+/// A membership change waits more than once, and must give up within [`ACTION_LIMIT`].
 const CHANGE_TIMEOUT: &str = "--timeout=4s";
 /// The limit of a task's command, which copies all data.
 const TASK_LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -33,13 +31,13 @@ const TLS_FLAGS: [&str; 3] = [
 impl Worker {
     pub async fn scale(&self, pass: &Pass, pod: Ordinal, members: u32) -> Result<()> {
         let words = ["members", "scale", &members.to_string(), CHANGE_TIMEOUT];
-        self.command(member(pass, pod)?, &words, CHANGE_LIMIT).await.map(drop)
+        self.command(member(pass, pod)?, &words, time_left(pass)).await.map(drop)
     }
 
     pub async fn transfer_leader(&self, pass: &Pass, to: Ordinal) -> Result<()> {
         let member = member(pass, to)?;
         let words = ["members", "transfer-leader", &member.id().to_string(), CHANGE_TIMEOUT];
-        self.command(member, &words, CHANGE_LIMIT).await.map(drop)
+        self.command(member, &words, time_left(pass)).await.map(drop)
     }
 
     /// Requests a recovery. It is safe to repeat, so only a refusal ends the task.
@@ -131,6 +129,12 @@ impl Worker {
 fn member(pass: &Pass, ordinal: Ordinal) -> Result<&Member> {
     let member = pass.members.iter().find(|member| member.ordinal == ordinal);
     member.ok_or_else(|| Error::Other(format!("The pod {}-{ordinal} is gone.", pass.cluster.name)))
+}
+
+/// Returns the time for which the lock of a pass still covers its action.
+fn time_left(pass: &Pass) -> Duration {
+    let covered = Duration::from_secs((OBSERVATION_LIMIT + ACTION_LIMIT).unsigned_abs());
+    covered.saturating_sub(pass.began.elapsed())
 }
 
 fn has_variable(member: &Member, name: &str) -> bool {

@@ -144,10 +144,14 @@ impl Worker {
     async fn report(&mut self, pass: &Pass, plan: &Plan, change: u64, result: Result<()>) {
         let Check { reason, message, .. } = &plan.progress;
         let is_persistent = self.memory.action.as_ref().is_some_and(|it| it.pause > 2 * PAUSE_STEP);
+        // An action with an unknown result is not planned again if it succeeds.
+        let is_first = self.memory.action.as_ref().is_none_or(|it| it.failure.is_none());
+        if result.as_ref().err().is_none_or(|error| is_first && may_take_effect(error)) {
+            self.context.event(&pass.object, EventType::Normal, reason, message).await;
+        }
         let (severity, failure) = match (result, &plan.action) {
             (Ok(()), _) => {
                 *self.metrics.actions.entry(reason).or_default() += 1;
-                self.context.event(&pass.object, EventType::Normal, reason, message).await;
                 (EventType::Normal, None)
             }
             (Err(error), _) if error.is_stale() && !is_persistent => (EventType::Normal, None),
