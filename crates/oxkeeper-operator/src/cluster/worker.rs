@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use oxkeeper_kube::api::{Cluster, ClusterStatus, Condition};
-use oxkeeper_kube::model::{Check, Goal, Observation, Record};
+use oxkeeper_kube::model::{Check, Goal, Observation, Record, Seconds, timestamp};
 use oxkeeper_kube::{plan, read};
 use serde::Deserialize;
 use serde_json::Value;
@@ -26,6 +26,8 @@ const BUSY_PERIOD: Duration = Duration::from_secs(2);
 const IDLE_PERIOD: Duration = Duration::from_secs(15);
 /// The pause before each pass, in which related triggers are merged.
 const DEBOUNCE: Duration = Duration::from_millis(250);
+/// Unknown availability is announced only after this time, because one slow answer causes it.
+const UNKNOWN_GRACE: Seconds = 15;
 /// The number of failed passes in a row after which the status is withdrawn.
 const TOLERATED_FAILURES: u32 = 3;
 
@@ -52,6 +54,8 @@ pub struct Worker {
 pub struct Memory {
     /// The UID of the cluster that the other fields describe.
     uid: String,
+    /// The status of the condition `Available` in the last event.
+    announced: Option<String>,
     /// The fingerprint of the StatefulSet when it was last known to match the spec.
     pub matching_set: Option<u64>,
     pub supporting: supporting::Applied,
@@ -200,19 +204,26 @@ impl Worker {
         if status.conditions != previous.conditions {
             self.changed = Instant::now();
         }
-        let before = availability(&previous).map(|it| it.status.as_str());
-        if let Some(after) = availability(&status).filter(|it| Some(it.status.as_str()) != before) {
-            let (severity, reason) = match after.status.as_str() {
-                "True" => (EventType::Normal, "Available"),
-                "False" => (EventType::Warning, "Unavailable"),
-                _ => (EventType::Warning, "AvailabilityUnknown"),
-            };
-            if severity == EventType::Normal || (before.is_some() && status.health != "Starting") {
-                self.context.event(object, severity, reason, &after.message).await;
-            }
-        }
+        self.announce(object, &previous, &status).await;
         self.metrics.status = Some(status);
         Ok(())
+    }
+
+    /// Publishes the loss and the return of availability.
+    async fn announce(&mut self, object: &Value, previous: &ClusterStatus, status: &ClusterStatus) {
+        let Some(current) = availability(status) else { return };
+        let stored = availability(previous).map_or("", |it| &it.status);
+        let announced = self.memory.announced.get_or_insert_with(|| stored.to_owned());
+        let has_lasted = current.last_transition_time <= timestamp(now() - UNKNOWN_GRACE);
+        let (severity, reason) = match current.status.as_str() {
+            same if same == announced => return,
+            "True" => (EventType::Normal, "Available"),
+            "False" if status.health != "Starting" => (EventType::Warning, "Unavailable"),
+            "Unknown" if has_lasted => (EventType::Warning, "AvailabilityUnknown"),
+            _ => return,
+        };
+        announced.clone_from(&current.status);
+        self.context.event(object, severity, reason, &current.message).await;
     }
 }
 
