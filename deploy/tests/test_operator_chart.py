@@ -139,6 +139,12 @@ def test_the_readme_lists_every_value_and_alert():
         assert f"`{name}" in (CHART / "README.md").read_text()
 
 
+def test_the_alerts_use_metrics_that_the_operator_has():
+    source = (ROOT / "crates/oxkeeper-operator/src/metrics.rs").read_text()
+    used = set(re.findall(r"oxkeeper_operator_(\w+)", (CHART / "files/rules.yaml").read_text()))
+    assert used and used <= set(re.findall(r'"(\w+)"', source))
+
+
 def condition(kind, status, reason="Any"):
     return f'cluster_condition condition="{kind}" status="{status}" reason="{reason}"'
 

@@ -6,7 +6,7 @@
   verbs: [get, list, watch]
 - apiGroups: [oxkeeper.internal]
   resources: [oxkeeperclusters/status, oxkeepertasks/status, oxkeeperznodes/status]
-  verbs: [patch, update]
+  verbs: [update]
 # Some clusters require this for owner references. The operator sets no finalizers.
 - apiGroups: [oxkeeper.internal]
   resources: [oxkeeperclusters/finalizers, oxkeeperznodes/finalizers]
@@ -39,7 +39,7 @@
   verbs: [get, create, update, patch, delete]
 - apiGroups: [events.k8s.io]
   resources: [events]
-  verbs: [create, patch]
+  verbs: [create]
 # The remaining objects are applied, and deleted when the spec turns them off. Adoption lists two of the kinds.
 - apiGroups: [""]
   resources: [services]
@@ -73,5 +73,5 @@
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [{{ include "oxkeeper-operator.name" . }}]
-  verbs: [get, update, patch]
+  verbs: [get, update]
 {{- end }}
