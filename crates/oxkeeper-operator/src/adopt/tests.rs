@@ -117,6 +117,13 @@ fn bitnami_keeps_what_clients_and_the_scheduler_rely_on() {
 }
 
 #[test]
+fn a_standalone_server_keeps_the_id_that_it_needs_to_grow() {
+    let mut found = bitnami(&[("ZOO_SERVERS", "zk-0.zk-headless:2888:3888::11 ")]);
+    (found.set["spec"]["replicas"], found.set["status"]["readyReplicas"]) = (1.into(), 1.into());
+    assert_eq!(adopt(&found, &args()).cluster.spec.layout.myid_offset, 11);
+}
+
+#[test]
 fn a_log_directory_needs_a_claim() {
     let mut found = bitnami(&[("ZOO_DATA_LOG_DIR", "/log")]);
     assert!(refusal(&found, &args()).contains("claim templates"));

@@ -29,6 +29,10 @@ pub fn translate(draft: &mut Draft<'_>) {
         let level = level.to_uppercase().replace("TRACE", "DEBUG");
         draft.set(json!({"server": {"logLevel": level}}));
     }
+    // A standalone server has its id in `myid`, although its zoo.cfg lists no members.
+    if let Some((_, id)) = variables.get("ZOO_SERVERS").and_then(|list| list.split_once("::")) {
+        draft.set(json!({"layout": {"myidOffset": id.trim().parse::<u32>().ok()}}));
+    }
     match bitnami_zoo_cfg(variables) {
         Ok(zoo_cfg) => {
             let mut config = settings::parse(draft, &zoo_cfg);
