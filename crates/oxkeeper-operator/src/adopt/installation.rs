@@ -102,7 +102,9 @@ impl Installation {
         objects: &Objects,
         cluster: &Cluster,
     ) -> Result<(Vec<Value>, Vec<Value>)> {
-        let shape = read::stateful_set(cluster, &self.set).shape;
+        let mut shape = read::stateful_set(cluster, &self.set).shape;
+        // Include the objects that the first scaling adds.
+        shape.template.reconfig = true;
         let (mut replaced, mut added) = (Vec::new(), Vec::new());
         for wanted in render::supporting(cluster, &shape, "") {
             match objects.get(Kind::of(&wanted), name_of(&wanted)).await? {
