@@ -229,10 +229,12 @@ kubectl replace -f {saved}/statefulset.json"#
     }
 
     /// Returns a command that saves objects without the fields that would prevent restoring them.
+    /// It overwrites no file, so that a repeated step cannot destroy the way back.
     fn save(&self, objects: &str, file: &str) -> String {
         let Writer { kubectl, saved, .. } = self;
         format!(
-            r#"{kubectl} get {objects} -o json |
+            r#"test ! -s {saved}/{file}.json &&
+  {kubectl} get {objects} -o json |
   kubectl patch --local -f - -o json --type=merge \
   -p '{{"metadata":{{"uid":null,"resourceVersion":null}}}}' > {saved}/{file}.json"#
         )
