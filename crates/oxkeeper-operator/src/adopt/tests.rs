@@ -14,7 +14,9 @@ fn file(path: &str) -> String {
 }
 
 fn installed(manifests: &str) -> Installation {
-    let mut related: Vec<Value> = serde_saphyr::from_multiple(manifests).expect("it is YAML");
+    // Kubernetes reads YAML 1.1, in which a leading zero means octal.
+    let manifests = manifests.replace("Mode: 0", "Mode: 0o");
+    let mut related: Vec<Value> = serde_saphyr::from_multiple(&manifests).expect("it is YAML");
     let index = related.iter().position(|object| object["kind"] == "StatefulSet");
     let mut set = related.remove(index.expect("there is a StatefulSet"));
     set["metadata"]["namespace"] = "default".into();

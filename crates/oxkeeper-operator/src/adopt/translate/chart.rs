@@ -37,11 +37,12 @@ const IRRELEVANT: [&str; 9] = [
 ];
 
 /// Parts of the paths that only the operator's pods need to have.
-const ADDED_BY_OPERATOR: [&str; 5] = [
+const ADDED_BY_OPERATOR: [&str; 6] = [
     ".oxkeeper.internal/",
     ".oxkeeper-members.",
     ".env.OXKEEPER_",
     ".env.POD_NAME.",
+    ".env.TMPDIR.",
     ".env.ZK_SUPER_PASSWORD.",
 ];
 
