@@ -35,7 +35,8 @@ class Ensembles(threading.Thread):
                 self.samples += 1
                 self.ids.update(member["ensemble_id"] for member in [report, *report["foreign_members"]])
                 self.ids.discard(None)
-                if report["mode"] == "leader":
+                # Until it has a quorum, a newly elected leader reports the epoch of its predecessor.
+                if report["mode"] == "leader" and report["in_quorum"]:
                     self.leaders.setdefault(report["epoch"], set()).add(pod)
 
     def check(self):

@@ -166,6 +166,8 @@ impl Member {
         let may_lead = details.leader.is_none_or(|leader| leader == self.id());
         let role = match report.mode.as_deref() {
             _ if details.cut_off_ms.is_some() => Role::NotServing,
+            // A member keeps its mode while it holds its clients during a change of the leader.
+            _ if report.server_id.is_some() && !report.in_quorum => Role::NotServing,
             None if server.leads_without_clients() && may_lead => Role::Leader,
             mode => role(mode),
         };
@@ -232,6 +234,7 @@ mod tests {
             (json!({"mode": "leader", "cut_off_ms": 2500}), Role::NotServing),
             (json!({"in_quorum": true, "leader": 1}), Role::Leader),
             (json!({"in_quorum": true, "leader": 2}), Role::NotServing),
+            (json!({"mode": "follower", "server_id": 1, "in_quorum": false}), Role::NotServing),
             (json!({"mode": "read-only"}), Role::NotServing),
         ] {
             assert_eq!(answer(report.clone()).map(|it| it.role), Ok(expected), "{report}");
