@@ -28,6 +28,7 @@ use oxkeeper_data::progress;
 use oxkeeper_data::scratch::Scratch;
 use oxkeeper_host::units::{grouped, size};
 use oxkeeper_proto::Zxid;
+use oxkeeper_scripts::environment::super_auth;
 use serde::Serialize;
 
 use crate::backup::{Backup, StoreArgs};
@@ -49,8 +50,9 @@ AdminServer and no credentials, but as much memory as the server. It also works 
 ZooKeeper.
 
 Otherwise the command downloads the snapshot from the AdminServer of a serving member. This needs \
---auth for the super user, or for a user with all permissions on /. Apache ZooKeeper 3.9 gives an \
-exact snapshot in this way only while no client writes, and the command refuses any other.
+--auth for the super user, or for a user with all permissions on /. In a pod, the default is the \
+super user with ZK_SUPER_PASSWORD. Apache ZooKeeper 3.9 gives an exact snapshot in this way only \
+while no client writes, and the command refuses any other.
 
 Examples:
   oxkeeper backup now --config zoo.cfg
@@ -131,7 +133,7 @@ pub fn run(args: &NowArgs) -> Outcome {
     let scratch = scratch.map_err(|error| write_failure(&parent, &error))?;
     let taken = match member {
         Some(member) => member.take(&scratch)?,
-        None => download::take(args.ask.inspector()?, &scratch)?,
+        None => download::take(args.ask.or_auth(super_auth).inspector()?, &scratch)?,
     };
     let mut report = Report {
         source: taken.source.clone(),

@@ -27,8 +27,7 @@ impl Renderer<'_> {
         inputs.property("oxkeeper.backup.retention", &backup.retention);
         inputs.property("oxkeeper.backup.verifyInterval", &backup.verify_interval);
         inputs.property("oxkeeper.backup.maxPendingSize", &backup.max_pending_size);
-        // Only the super user can download a snapshot, and one in /tmp would get the pod evicted.
-        inputs.variable("OXKEEPER_AUTH", "digest:super:$(ZK_SUPER_PASSWORD)");
+        // A snapshot in the small /tmp would get the pod evicted.
         inputs.variable("TMPDIR", &self.names.data_mount);
     }
 

@@ -31,7 +31,6 @@ const ADDED: &[&str] = &[
     "/env/OXKEEPER_CA/",
     "/env/OXKEEPER_CERT/",
     "/env/OXKEEPER_KEY/",
-    "/env/OXKEEPER_AUTH/",
     "/env/TMPDIR/",
     // The snapshots have only the names of the groups of alerts.
     "/rules/",
