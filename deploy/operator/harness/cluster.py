@@ -22,7 +22,7 @@ def small_spec() -> Json:
         "image": image(),
         "antiAffinity": "soft",
         "minReadySeconds": 2,
-        "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "512Mi"}},
+        "resources": {"requests": {"cpu": "100m", "memory": "32Mi"}, "limits": {"memory": "512Mi"}},
         "storage": {"data": volume, "log": volume},
         "probes": {
             "startup": {"periodSeconds": 2, "timeoutSeconds": 5, "failureThreshold": 150},

@@ -43,7 +43,7 @@ def tool_pod(name: str, command: list[str], volumes: dict[str, Json] | None = No
         "command": command,
         "volumeMounts": [{"name": volume, "mountPath": f"/{volume}"} for volume in volumes],
         "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
-        "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}},
+        "resources": {"requests": {"cpu": "100m", "memory": "16Mi"}},
     }
     defaults = {
         "restartPolicy": "Never",

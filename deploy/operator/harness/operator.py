@@ -25,7 +25,7 @@ class Operator:
 
     def __init__(self, namespace: Namespace) -> None:
         self.namespace = namespace
-        self.values: Json = {"image": image("OXKEEPER_OPERATOR_IMAGE")}
+        self.values: Json = {"image": image("OXKEEPER_OPERATOR_IMAGE"), "resources": {"requests": {"cpu": "100m"}}}
 
     def install(self, **values: object) -> None:
         """Installs or upgrades the release with these further values, and waits for its pods."""
