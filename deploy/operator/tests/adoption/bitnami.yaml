@@ -25,7 +25,7 @@ spec:
         image: ${image}
         command: [/scripts/setup.sh]
         securityContext: {runAsUser: 1001, runAsGroup: 1001, runAsNonRoot: true, readOnlyRootFilesystem: true}
-        resources: {requests: {cpu: 10m, memory: 64Mi}}
+        resources: {requests: {cpu: 200m, memory: 64Mi}}
         env:
         - {name: BITNAMI_DEBUG, value: "false"}
         - {name: ZOO_DATA_LOG_DIR, value: ""}

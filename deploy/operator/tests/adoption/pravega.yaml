@@ -52,6 +52,7 @@ spec:
       - name: zookeeper
         image: ${image}
         command: [/bin/zookeeperStart.sh]
+        resources: {requests: {cpu: 200m}}
         env:
         - name: ENVOY_SIDECAR_STATUS
           valueFrom: {fieldRef: {fieldPath: "metadata.annotations['sidecar.istio.io/status']"}}
