@@ -363,6 +363,31 @@ def test_a_bootstrap_replaces_a_recorded_ensemble_only_if_it_names_it(store, tmp
     assert bootstrap().ok().json["reason"] == "has_data"
 
 
+def test_a_bootstrap_replaces_the_files_of_a_waiting_member_and_no_others(store, tmp_path):
+    members = tmp_path / "members.json"
+    members.write_text('{"format": 1, "members": 3, "ensembleId": "aa"}')
+    variables = {"OXKEEPER_MEMBERS_FILE": str(members), "OXKEEPER_REPLACES_ENSEMBLE": "aa"}
+
+    def restores(target):
+        words = ["restore", "--to", target, "--bootstrap", "--timeline", 1, "-o", "json"]
+        return oxkeeper("backup", *words, *store.flags, variables=variables).ok().json["restored"]
+
+    member = Ensemble(["oxkeeper"] * 3, tmp_path, store.settings())[0]
+    member.start()
+    harness.until(lambda: oxst(member).get("phase") == "election", LIMIT_S, "the member waits")
+    assert not restores(member.data)
+    member.kill()
+    assert restores(tmp_path / "full")
+    (snapshot,) = (tmp_path / "full/version-2").glob("snapshot.*")
+    for name, content in {"acceptedEpoch": b"1", "log.1": b"", "snapshot.0": snapshot.read_bytes()}.items():
+        copy = shutil.copytree(member.data, tmp_path / name)
+        (copy / "version-2" / name).write_bytes(content)
+        before = contents(copy)
+        assert not restores(copy) and contents(copy) == before
+    assert restores(member.data)
+    assert not restores(member.data)
+
+
 def oxst(server):
     with contextlib.suppress(OSError, ValueError, TypeError):
         return {

@@ -127,7 +127,9 @@ def test_empty_pods_elect_the_pod_that_has_restored_a_backup(cluster):
     first, *others = cluster.create(3)
     store = "--store=/shared/backup"
     first.says("oxkeeper", "backup", "now", store, f"--config={VOLUME}/data/conf/zoo.cfg")
-    stop(first, *others, empty=True)
+    cluster.restart(first, *others, empty=True)
+    assert_waiting(cluster.members, f"records ensemble {cluster.id}")
+    stop(first, *others)
     first.command = ["oxkeeper", "backup", "restore", store, "--bootstrap", "--timeline=1", f"--to={VOLUME}/data"]
     first.env = {**cluster.env, "OXKEEPER_REPLACES_ENSEMBLE": cluster.id}
     assert first.start().ended(60) == 0

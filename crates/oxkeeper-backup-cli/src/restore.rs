@@ -136,6 +136,11 @@ fn restore_into(args: &RestoreArgs) -> Outcome {
 
 /// Restores to `target`. The inner error says why `--bootstrap` has nothing to do.
 fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipped>, Failure> {
+    // Under the operator, an empty member runs while it waits for a restore, and so leaves files.
+    let permits_restore = |file: MembersFile| file.read().is_ok_and(|it| it.ensemble_id.is_none());
+    if args.bootstrap && MembersFile::from_env().is_some_and(permits_restore) {
+        target.clear_if_blank()?;
+    }
     // A member with data must start even if the store is gone, so this comes first.
     if let Some(skipped) = check(args, target)? {
         return Ok(Err(skipped));

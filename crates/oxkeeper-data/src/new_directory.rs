@@ -2,6 +2,7 @@
 //!
 //! [`Target`] checks the directory, [`Staging`] writes it, and [`NewDirectory`] does both.
 
+mod blank;
 mod staging;
 mod target;
 

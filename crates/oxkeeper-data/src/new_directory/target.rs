@@ -215,7 +215,7 @@ fn is_empty_layout(path: &Path) -> bool {
 }
 
 /// The sorted names in `directory`, except the [`IGNORED`] ones. A missing directory has none.
-fn entries(directory: &Path) -> Result<Vec<String>, Error> {
+pub(super) fn entries(directory: &Path) -> Result<Vec<String>, Error> {
     let read = fs::read_dir(directory).and_then(|entries| {
         let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         names.collect::<io::Result<Vec<_>>>()
