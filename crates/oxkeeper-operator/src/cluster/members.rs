@@ -176,12 +176,12 @@ impl Member {
             || report.ensemble_id.is_some()
             || report.lost_tail
             || details.epoch.is_some_and(|epoch| epoch > 0);
-        // Empty members spend most of their time in discovery, with a survivor that refuses them.
-        let is_before_sync = matches!(report.phase.as_deref(), Some("election" | "discovery"));
+        // An empty member gets as far as synchronization with a survivor that refuses its vote.
+        let is_joining = report.phase.as_deref().is_some_and(|phase| phase != "broadcast");
         Ok(Answer {
             role,
             is_apache: false,
-            is_empty: !has_history && is_before_sync,
+            is_empty: !has_history && is_joining,
             zxid: report.zxid.map(|zxid| zxid.0.0),
             ensemble_id: report.ensemble_id.clone(),
             voters,
@@ -242,13 +242,15 @@ mod tests {
     }
 
     #[test]
-    fn a_member_without_any_history_is_empty_until_it_synchronizes() {
+    fn a_member_without_any_history_is_empty_until_it_has_synchronized() {
         for (report, expected) in [
             (json!({"phase": "election", "epoch": 0}), true),
             (json!({"phase": "discovery", "epoch": 0}), true),
             (json!({"phase": "election", "epoch": 1}), false),
             (json!({"phase": "election", "zxid": "0x5"}), false),
-            (json!({"phase": "synchronization"}), false),
+            (json!({"phase": "synchronization", "epoch": 0}), true),
+            (json!({"phase": "synchronization", "epoch": 1}), false),
+            (json!({"phase": "broadcast"}), false),
             (json!({"mode": "standalone"}), false),
         ] {
             assert_eq!(answer(report.clone()).map(|it| it.is_empty), Ok(expected), "{report}");
