@@ -26,7 +26,7 @@ deletionProtection:
   enabled: false
 
 resources:
-  requests: {cpu: 10m, memory: 64Mi}
+  requests: {cpu: 100m, memory: 64Mi}
   limits: {memory: 256Mi}
 
 # On a platform that assigns user ids, such as OpenShift, set runAsUser and runAsGroup to null.
