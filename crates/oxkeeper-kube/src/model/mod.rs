@@ -5,6 +5,8 @@
 mod action;
 mod observation;
 
+use std::collections::BTreeMap;
+
 pub use action::*;
 pub use observation::*;
 use serde::{Deserialize, Serialize};
@@ -39,6 +41,8 @@ pub struct Goal {
     pub has_jaas: bool,
     /// The data volume, and then the log volume if there is one.
     pub volumes: Vec<VolumeGoal>,
+    /// The fields by which members find their data and each other, with their effective values.
+    pub layout: BTreeMap<String, String>,
     /// Whether `backup.url` is set.
     pub has_backup: bool,
     /// `backup.restore`, if it names a timeline.
@@ -120,6 +124,9 @@ pub struct Record {
     pub ensemble_id: Option<String>,
     /// Whether reconfiguration is enabled. It is never turned off again.
     pub reconfig: bool,
+    /// The [`Goal::layout`] with which the data was written.
+    #[serde(default)]
+    pub layout: BTreeMap<String, String>,
     /// The time until which an operator may be carrying out an action. See [`Plan`].
     pub locked_until: Option<Seconds>,
 }

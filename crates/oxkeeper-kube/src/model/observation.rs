@@ -17,6 +17,8 @@ pub struct Observation {
     pub claims: Vec<Claim>,
     /// The pods, in the order of their ordinals.
     pub pods: Vec<Pod>,
+    /// The name of a pod that matches the selector, but does not belong to the StatefulSet.
+    pub unrelated_pod: Option<String>,
     /// The state of the certificate, if the spec asks for TLS.
     pub certificate: Option<Check>,
     /// The state of the backup, if the spec asks for one.

@@ -4,6 +4,7 @@
 //! so it can be interrupted anywhere. `docs/internals/operator.md` gives the reasons for the rules.
 
 mod availability;
+mod obstacles;
 mod record;
 mod rollout;
 mod scaling;
@@ -48,7 +49,7 @@ impl Step {
 
 /// Returns the next step. `now` is the time at which the observation began.
 pub fn plan(goal: &Goal, seen: &Observation, now: Seconds) -> Plan {
-    if let Some(wait) = reason_to_change_nothing(goal, seen, now) {
+    if let Some(wait) = obstacles::find(goal, seen, now) {
         return wait.into_plan();
     }
     let view = View::new(goal, seen, now);
@@ -67,41 +68,6 @@ pub fn plan(goal: &Goal, seen: &Observation, now: Seconds) -> Plan {
     record.locked_until = plan.action.is_some().then_some(now + LOCK_TIME);
     plan.record = Some(record).filter(|record| Some(record) != seen.record.as_ref());
     plan
-}
-
-fn reason_to_change_nothing(goal: &Goal, seen: &Observation, now: Seconds) -> Option<Step> {
-    let name = &goal.name;
-    if goal.paused {
-        let message =
-            "The operator changes nothing and runs no task. Remove spec.paused to resume.";
-        return Some(Step::wait("Paused", message));
-    }
-    // A lock that lies far in the future was written with a wrong clock.
-    let locked_until = seen.record.as_ref().and_then(|record| record.locked_until);
-    if locked_until.is_some_and(|end| now < end && end <= now + 4 * LOCK_TIME) {
-        let message = format!("Waiting up to {LOCK_TIME} seconds for an earlier action to end.");
-        return Some(Step::wait("ActionInProgress", message));
-    }
-    let set = seen.set.as_ref()?;
-    if !set.is_managed && !goal.adopt {
-        let message = format!(
-            "The StatefulSet {name} exists, and the operator did not create it. Run \
-             `oxkeeper-operator adopt {name}` to take it over, or give this cluster another name."
-        );
-        return Some(Step::wait("NotAdopted", message));
-    }
-    if !set.is_managed && set.shape.pods == 0 {
-        let message = format!("The StatefulSet {name} has no pods. Start them before adopting it.");
-        return Some(Step::wait("NotAdopted", message));
-    }
-    if let Difference::Layout(difference) = &set.difference {
-        let message = format!(
-            "{difference} Delete this resource with --cascade=orphan, and create it with the \
-             layout that `oxkeeper-operator adopt {name}` prints."
-        );
-        return Some(Step::wait("LayoutDiffers", message));
-    }
-    None
 }
 
 /// Plans for a cluster whose StatefulSet is the operator's, or does not exist.

@@ -4,11 +4,8 @@ use crate::model::{Goal, Observation, Pod, Record};
 
 /// Returns the members file as it should be now, and the confirmed leader of its ensemble.
 pub fn update<'a>(goal: &Goal, seen: &'a Observation) -> (Record, Option<&'a Pod>) {
-    let has_nothing = seen.set.is_none() && seen.pods.is_empty() && seen.claims.is_empty();
-    let is_adoption = seen.set.as_ref().is_some_and(|set| !set.is_managed);
-    // A file from an earlier adoption is outdated, because somebody else has run the pods since.
-    let is_valid = |record: &Record| !is_adoption && (record.ensemble_id.is_some() || !has_nothing);
-    let mut record = seen.record.clone().filter(is_valid).unwrap_or_else(|| first(goal, seen));
+    let mut record = valid(seen).cloned().unwrap_or_else(|| first(goal, seen));
+    record.layout.clone_from(&goal.layout);
 
     let leader = seen.pods.iter().find(|pod| {
         let is_expected = !pod.is_foreign_to(record.ensemble_id.as_deref());
@@ -27,6 +24,14 @@ pub fn update<'a>(goal: &Goal, seen: &'a Observation) -> (Record, Option<&'a Pod
         record.reconfig |= leader.is_some() && goal.replicas != record.members;
     }
     (record, leader)
+}
+
+/// Returns the stored members file, unless it describes nothing that still exists.
+pub fn valid(seen: &Observation) -> Option<&Record> {
+    let has_nothing = seen.set.is_none() && seen.pods.is_empty() && seen.claims.is_empty();
+    // A file from an earlier adoption is outdated, because somebody else has run the pods since.
+    let is_adoption = seen.set.as_ref().is_some_and(|set| !set.is_managed);
+    seen.record.as_ref().filter(|it| !is_adoption && (it.ensemble_id.is_some() || !has_nothing))
 }
 
 /// Returns the members file of a cluster that has none.

@@ -11,7 +11,8 @@ use crate::model::{
 const STALL_TIME: Seconds = 90;
 
 /// The reasons to wait that only a person can remove.
-const NEEDS_A_PERSON: [&str; 6] = [
+const NEEDS_A_PERSON: [&str; 7] = [
+    "SelectorInUse",
     "NotAdopted",
     "LayoutDiffers",
     "MembersDiffer",

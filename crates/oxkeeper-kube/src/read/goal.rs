@@ -1,5 +1,7 @@
 //! Derives the goal from a spec, including the revision of its pods.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
@@ -35,12 +37,35 @@ pub fn goal(cluster: &Cluster) -> Result<Goal, String> {
         sasl: spec.sasl.quorum,
         has_jaas: !spec.sasl.jaas_secret.is_empty(),
         volumes,
+        layout: layout(cluster),
         has_backup: !spec.backup.url.is_empty(),
         restore: (spec.backup.restore.timeline > 0).then(|| spec.backup.restore.clone()),
         min_ready: spec.min_ready_seconds.into(),
         adopt: spec.adopt,
         paused: spec.paused,
     })
+}
+
+fn layout(cluster: &Cluster) -> BTreeMap<String, String> {
+    let (spec, names) = (&cluster.spec, Names::of(cluster));
+    let log_volume = names
+        .claims
+        .get(1)
+        .map(|claim| [("layout.logClaim", claim.clone()), ("layout.logMount", names.log_mount)]);
+    let fields = [
+        ("storage.log.enabled", spec.storage.log.enabled.to_string()),
+        ("ports.client", spec.ports.client.to_string()),
+        ("ports.server", spec.ports.server.to_string()),
+        ("ports.election", spec.ports.election.to_string()),
+        ("layout.headlessService", names.headless_service),
+        ("layout.myidOffset", spec.layout.myid_offset.to_string()),
+        ("layout.dataClaim", names.claims[0].clone()),
+        ("layout.dataMount", names.data_mount),
+        ("layout.dataDir", names.data_dir),
+        ("layout.dataLogDir", names.data_log_dir),
+    ];
+    let all = fields.into_iter().chain(log_volume.into_iter().flatten());
+    all.map(|(field, value)| (field.to_owned(), value)).collect()
 }
 
 /// Hashes the fields that affect pods.

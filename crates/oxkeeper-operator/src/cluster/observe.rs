@@ -12,7 +12,7 @@ use super::members::{self, Member};
 use super::worker::Worker;
 use super::{backup, certificate};
 use crate::error::Result;
-use crate::objects::{CLAIM, POD, STATEFUL_SET};
+use crate::objects::{CLAIM, POD, STATEFUL_SET, name_of};
 
 /// An observation, and the objects from which it was made.
 pub struct Pass {
@@ -53,7 +53,10 @@ impl Worker {
         let selector = Names::of(cluster).label_selector();
         let mut pods: Vec<_> = (self.objects.list(POD, &selector).await?.into_iter())
             .filter_map(|object| {
-                let pod = read::pod(cluster, &object)?;
+                let Some(pod) = read::pod(cluster, &object) else {
+                    seen.unrelated_pod = Some(name_of(&object).to_owned());
+                    return None;
+                };
                 Some((Member::of(cluster, &pod, &object), pod))
             })
             .collect();

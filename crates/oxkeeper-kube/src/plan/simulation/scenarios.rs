@@ -3,7 +3,7 @@
 use super::Simulation;
 use super::servers::{CRASHES, ISOLATED, NEVER_READY};
 use crate::api::{Phase, TlsMode};
-use crate::model::{Action, Check, Seconds};
+use crate::model::{Action, Check, Observation, Seconds};
 use crate::plan::{EXPIRES_SOON, plan};
 
 impl Simulation {
@@ -162,4 +162,23 @@ fn nothing_is_taken_over_without_adopt() {
     simulation.wait();
     assert!(simulation.world.history.is_empty() && simulation.world.record.is_none());
     assert_eq!(simulation.reason("UpToDate"), "NotAdopted");
+}
+
+#[test]
+fn no_pod_starts_with_another_layout_or_beside_unrelated_pods() {
+    let mut simulation = Simulation::new(0, 3);
+    simulation.world.goal.layout.insert("storage.log.enabled".into(), "false".into());
+    simulation.converge();
+    let mut goal = simulation.world.goal.clone();
+    let mut seen = Observation { set: None, pods: vec![], ..simulation.world.observe() };
+    let reason = |goal: &_, seen: &_| plan(goal, seen, 0).progress.reason;
+    assert_eq!(reason(&goal, &seen), "CreatingStatefulSet");
+    let shared = Observation { unrelated_pod: Some("other-0".into()), ..seen.clone() };
+    assert_eq!(reason(&goal, &shared), "SelectorInUse");
+
+    goal.layout.insert("storage.log.enabled".into(), "true".into());
+    goal.volumes.extend_from_within(..);
+    assert_eq!(reason(&goal, &seen), "LayoutDiffers");
+    seen.record = None;
+    assert_eq!(reason(&goal, &seen), "LayoutDiffers");
 }
