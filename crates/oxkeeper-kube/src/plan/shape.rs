@@ -58,7 +58,8 @@ pub fn wait_for_certificate(view: &View<'_>) -> Option<Step> {
 
 fn bootstrap(view: &View<'_>) -> Bootstrap {
     let Some(id) = &view.record.ensemble_id else {
-        let restore = view.goal.restore.clone().filter(|_| !view.goal.adopt);
+        let is_migrating = view.seen.pods.iter().any(Pod::may_be_apache);
+        let restore = view.goal.restore.clone().filter(|_| !is_migrating);
         return Bootstrap { restore, replaces: None };
     };
     let mut tasks = view.seen.running_tasks().filter_map(|task| task.spec.restore.as_ref());

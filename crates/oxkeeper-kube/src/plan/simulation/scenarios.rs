@@ -2,7 +2,7 @@
 
 use super::Simulation;
 use super::servers::{CRASHES, ISOLATED, NEVER_READY};
-use crate::api::{Phase, TlsMode};
+use crate::api::{Phase, RestorePoint, TlsMode};
 use crate::model::{Action, Check, Observation, Seconds};
 use crate::plan::{EXPIRES_SOON, plan};
 
@@ -181,4 +181,14 @@ fn no_pod_starts_with_another_layout_or_beside_unrelated_pods() {
     assert_eq!(reason(&goal, &seen), "LayoutDiffers");
     seen.record = None;
     assert_eq!(reason(&goal, &seen), "LayoutDiffers");
+}
+
+#[test]
+fn the_manifest_of_an_adopted_cluster_can_restore_a_backup() {
+    let mut goal = Simulation::new(0, 3).world.goal.clone();
+    (goal.adopt, goal.restore) = (true, Some(RestorePoint { timeline: 1, ..Default::default() }));
+    assert_eq!(
+        plan(&goal, &Observation::default(), 0).objects.unwrap().bootstrap.restore,
+        goal.restore
+    );
 }
