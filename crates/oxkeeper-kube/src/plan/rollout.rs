@@ -7,6 +7,8 @@ use crate::model::{Action, Pod, Seconds, Shape, Template};
 
 /// The time that a stopped container gets to start again by itself.
 const RESTART_TIME: Seconds = 10;
+/// The same time if the new template has been tried, and no pod has started with it.
+const HEALING_TIME: Seconds = 300;
 
 /// Whether a pod differs from `template`, or is older than a restart task.
 pub fn is_outdated(view: &View<'_>, pod: &Pod, template: &Template) -> bool {
@@ -38,8 +40,15 @@ fn reason_to_delete(view: &View<'_>, pod: &Pod, shape: &Shape) -> Option<&'stati
     if !is_outdated(view, pod, &shape.template) {
         return None;
     }
+    // Its anti-affinity may be what keeps the other pods from starting.
+    if is_waiting && view.record.ensemble_id.is_none() && view.is_unready_for(pod, STUCK_TIME) {
+        return Some("is outdated and has never served");
+    }
     if is_down && !pod.is_serving() {
-        return Some("is outdated and not running");
+        let updated = || view.member_pods().filter(|it| !is_outdated(view, it, &shape.template));
+        let is_doubtful = updated().next().is_some() && updated().all(|it| it.stopped.is_some());
+        let may_heal = pod.is_scheduled && !view.is_unready_for(pod, HEALING_TIME);
+        return (!is_doubtful || !may_heal).then_some("is outdated and not running");
     }
     (view.is_unready_for(pod, STUCK_TIME) && can_be_spared(view, pod, &shape.template))
         .then_some("is outdated and does not become ready")

@@ -152,6 +152,12 @@ impl<'a> View<'a> {
                 "A claim of {name} is being deleted, so its data is gone once the pod is deleted. \
                  Delete the pod only if other members or a backup have the data."
             )
+        } else if pod.stopped.as_ref().is_some_and(|it| it.contains("existing pods anti-affinity"))
+        {
+            format!(
+                "{name} has no node, because the anti-affinity of running pods keeps it away. Add a \
+                 node, or delete an outdated pod yourself, which may interrupt the service."
+            )
         } else if let Some(reason) = &pod.stopped {
             let reason = reason.trim_end_matches('.');
             format!("{name} is not running ({reason}). See `kubectl describe pod {name}`.")

@@ -192,3 +192,17 @@ fn the_manifest_of_an_adopted_cluster_can_restore_a_backup() {
         goal.restore
     );
 }
+
+#[test]
+fn a_member_that_restarts_does_not_get_a_template_that_is_failing() {
+    let mut simulation = Simulation::healthy(3);
+    simulation.world.goal.revision = CRASHES.to_owned();
+    simulation.wait();
+    let world = &mut simulation.world;
+    world.pods.values_mut().find(|pod| pod.is_serving).unwrap().starts = world.now + 90;
+    simulation.wait();
+    assert_eq!(
+        (simulation.stopped_pods().len(), simulation.reason("Available")),
+        (1, "QuorumServing")
+    );
+}
