@@ -15,7 +15,7 @@ pub struct TaskSpec {
     /// Uploads a snapshot to the cluster's backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<NoOptions>,
-    /// Deletes the claims of one member while all others serve. The member then copies the data from the leader.
+    /// Deletes the claims of one member while the others serve. The member then copies the data from the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replace_volume: Option<ReplaceVolume>,
     /// Continues from one member after a majority has lost its data.

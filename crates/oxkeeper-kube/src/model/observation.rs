@@ -149,6 +149,8 @@ pub struct Answer {
     pub voters: Option<Vec<Ordinal>>,
     /// Whether a recovery from this member has been requested, and has not finished.
     pub is_recovering: bool,
+    /// Whether it has set aside data that may be the last copy of committed writes.
+    pub has_last_copy: bool,
     /// A sentence about a problem with its data, such as a digest mismatch.
     pub damage: Option<String>,
 }

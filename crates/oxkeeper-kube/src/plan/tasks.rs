@@ -3,9 +3,9 @@
 //! A task acts only after its phase `Running` has been stored. Its expectations are therefore
 //! checked once, against the state before its own first change.
 
-use super::Step;
 use super::scaling::FAULT_TOLERANT;
-use super::shape::wait_for_certificate;
+use super::{Step, volumes};
+
 use super::view::View;
 use crate::api::{Phase, Recover, ReplaceVolume, Restore, TaskSpec, TaskStatus};
 use crate::model::{Action, Claim, Identity, Pod, Task};
@@ -159,11 +159,8 @@ fn replace_volume(view: &View<'_>, task: &Task, spec: &ReplaceVolume) -> Next {
         let uids = view.seen.claims_of(ordinal).map(|claim| claim.identity.uid.clone());
         return Next::Accept(uids.collect());
     }
-    if let Some(wait) = view.wait_for_others(ordinal) {
-        return Next::Wait(format!("All other members must serve. {}", wait.progress.message));
-    }
-    if let Some(wait) = wait_for_certificate(view) {
-        return Next::Wait(wait.progress.message);
+    if let Some(reason) = volumes::reason_to_keep(view, ordinal) {
+        return Next::Wait(reason);
     }
     if old.iter().any(|claim| !claim.is_deleting) {
         let action = Action::DeleteClaims(old.iter().map(|claim| claim.identity.clone()).collect());

@@ -216,9 +216,4 @@ impl<'a> View<'a> {
         let message = "Waiting until the members agree on a leader. See the condition Available.";
         self.leader.is_none().then(|| Step::wait("WaitingForLeader", message))
     }
-
-    /// Like [`View::wait_for`], for all voters but one.
-    pub fn wait_for_others(&self, ordinal: Ordinal) -> Option<Step> {
-        self.wait_for(self.members().filter(move |other| *other != ordinal))
-    }
 }

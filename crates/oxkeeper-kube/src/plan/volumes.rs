@@ -1,7 +1,8 @@
-//! Expands claims, and reports those that differ from the spec.
+//! Decides which claims grow and when one may be deleted, and reports those that differ from the spec.
 
-use super::view::View;
-use crate::model::{Check, Claim, Identity, Pod, VolumeGoal};
+use super::shape::wait_for_certificate;
+use super::view::{STUCK_TIME, View};
+use crate::model::{Check, Claim, Identity, Ordinal, Pod, VolumeGoal};
 
 /// Returns the claims of existing members and pods, with what the spec asks of each.
 fn in_use<'a>(view: &View<'a>) -> impl Iterator<Item = (&'a Claim, &'a VolumeGoal)> {
@@ -19,6 +20,31 @@ pub fn expansions(view: &View<'_>) -> Vec<(Identity, u64)> {
         .filter(|(claim, wanted)| claim.requested < wanted.size)
         .map(|(claim, wanted)| (claim.identity.clone(), wanted.size))
         .collect()
+}
+
+/// Says why a task must not delete the claims of a member yet.
+pub fn reason_to_keep(view: &View<'_>, ordinal: Ordinal) -> Option<String> {
+    let (pod, name) = (view.seen.pod(ordinal), view.goal.pod_name(ordinal));
+    let others = view.members().filter(|other| *other != ordinal);
+    // A quorum has every committed write, so two members that are down need not wait for each other.
+    let is_down = pod.is_some_and(|pod| !pod.is_serving() && view.is_unready_for(pod, STUCK_TIME));
+    let stable = others.clone().filter(|other| view.wait_for(*other..=*other).is_none()).count();
+    if let Some(wait) = view.wait_for(others).filter(|_| !is_down || stable < view.quorum()) {
+        return Some(format!("The other members must serve. {}", wait.progress.message));
+    }
+    if pod.and_then(Pod::answer).is_some_and(|answer| answer.has_last_copy) {
+        return Some(format!(
+            "{name} has set aside data that may be the last copy of committed writes. Examine it \
+             with `oxkeeper log set-aside` in the pod, and remove it there first."
+        ));
+    }
+    let is_damaged = |pod: &&Pod| pod.answer().is_some_and(|it| it.damage.is_some());
+    let is_sound = pod.is_some_and(|pod| view.serves(pod) && !is_damaged(&pod));
+    if let Some(other) = view.member_pods().find(is_damaged).filter(|_| is_sound) {
+        let other = &other.identity.name;
+        return Some(format!("{other} reports a problem with its data. Repair that first."));
+    }
+    wait_for_certificate(view).map(|wait| wait.progress.message)
 }
 
 /// Returns the condition `VolumesReady`.

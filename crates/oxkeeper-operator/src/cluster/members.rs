@@ -186,6 +186,7 @@ impl Member {
             ensemble_id: report.ensemble_id.clone(),
             voters,
             is_recovering: report.recovering,
+            has_last_copy: report.set_aside.iter().any(|history| history.needs_attention),
             damage: damage(report),
         })
     }

@@ -206,3 +206,32 @@ fn a_member_that_restarts_does_not_get_a_template_that_is_failing() {
         (1, "QuorumServing")
     );
 }
+
+#[test]
+fn two_members_of_five_that_cannot_start_get_new_volumes() {
+    let mut simulation = Simulation::healthy(5);
+    for ordinal in [1, 2] {
+        simulation.world.pods.get_mut(&ordinal).unwrap().starts = Seconds::MAX;
+        simulation.world.create_task(simulation.world.replace_volume_task(ordinal));
+    }
+    simulation.converge();
+    assert_eq!(simulation.phases(), [Phase::Succeeded; 2]);
+}
+
+#[test]
+fn a_volume_that_may_have_the_only_good_copy_is_not_replaced() {
+    let mut simulation = Simulation::healthy(3);
+    simulation.world.create_task(simulation.world.replace_volume_task(0));
+    simulation.tick(false);
+    for (damaged, has_last_copy, is_replaced) in
+        [(0, false, true), (0, true, false), (1, false, false)]
+    {
+        let mut seen = simulation.world.observe();
+        let answer = seen.pods[damaged].answer.as_mut().unwrap();
+        (answer.damage, answer.has_last_copy) = (Some(String::new()), has_last_copy);
+        assert_eq!(
+            plan(&simulation.world.goal, &seen, simulation.world.now).action.is_some(),
+            is_replaced
+        );
+    }
+}

@@ -165,7 +165,7 @@ impl World {
             ensemble_id: data.filter(|_| !is_apache).map(|data| data.id.to_string()),
             voters: Some((0..data.map_or(pod.servers, |data| data.voters)).collect()),
             is_recovering: self.ensemble.is_some_and(|it| it.recovering == Some(ordinal)),
-            damage: None,
+            ..Answer::default()
         })
     }
 }
