@@ -79,7 +79,10 @@ fn problem(claim: &Claim, wanted: &VolumeGoal) -> Option<Check> {
     } else if claim.capacity.is_none() {
         let advice = match other_class {
             Some(_) => "It has an earlier storage class, so delete it if it never had data.".into(),
-            None => format!("If this lasts, run `kubectl describe pvc {name}`."),
+            None => format!(
+                "If this lasts, run `kubectl describe pvc {name}`. A claim keeps a wrong class or \
+                 size until you delete it."
+            ),
         };
         ("ClaimNotBound", format!("has no volume. {advice}"))
     } else if let Some(class) = other_class {

@@ -201,8 +201,8 @@ impl Worker {
                 Err(error) => refusal = refusal.or(Some(error)),
             }
         }
-        let advice = "If the storage class cannot expand volumes, run a replaceVolume task for one \
-                      member after the other.";
+        let advice = "If the size is wrong, lower it again. If the storage class cannot expand \
+                      volumes, run a replaceVolume task for one member after the other.";
         let failure =
             refusal.map(|error| Check::fail("ExpansionRefused", format!("{error} {advice}")));
         if let Some(new) = Attempt::record(&mut self.memory.expansion, change, failure) {

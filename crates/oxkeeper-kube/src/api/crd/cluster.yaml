@@ -88,7 +88,17 @@ objectRules:
     || !has(self.spec.tls.issuerRef.name) || !has(oldSelf.spec.tls.issuerRef.name)
     || (oldSelf.spec.tls.trustBundle != '' && self.spec.tls.trustBundle != '')
     || (has(oldSelf.status) && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c,
-    c.type == 'CertificateValid' && c.status == 'False' && c.reason != 'ExpiresSoon'))
+    c.type == 'CertificateValid' && c.status == 'False' && !(c.reason in ['ExpiresSoon', 'NotReloaded'])))
+  # A size that the claims have not accepted can be taken back. The operator never shrinks a claim.
+  spec.storage.data.size must not shrink:
+    quantity(self.spec.storage.data.size).compareTo(quantity(oldSelf.spec.storage.data.size)) >= 0
+    || (has(oldSelf.status) && has(oldSelf.status.conditions)
+    && oldSelf.status.conditions.exists(c, c.reason == 'ExpansionRefused'))
+  spec.storage.log.size must not shrink:
+    quantity(self.spec.storage.log.size).compareTo(quantity(oldSelf.spec.storage.log.size)) >= 0
+    || !self.spec.storage.log.enabled
+    || (has(oldSelf.status) && has(oldSelf.status.conditions)
+    && oldSelf.status.conditions.exists(c, c.reason == 'ExpansionRefused'))
 
 rules:
   # Changes that would lose data or split a running ensemble.
@@ -104,10 +114,6 @@ rules:
     self.ports.election == oldSelf.ports.election
   storage.log.enabled cannot change, because the members would lose their transaction logs:
     self.storage.log.enabled == oldSelf.storage.log.enabled
-  storage.data.size must not shrink:
-    quantity(self.storage.data.size).compareTo(quantity(oldSelf.storage.data.size)) >= 0
-  storage.log.size must not shrink:
-    quantity(self.storage.log.size).compareTo(quantity(oldSelf.storage.log.size)) >= 0 || !self.storage.log.enabled
 
   # Pods and volumes.
   image.tag or image.digest is required:
