@@ -95,14 +95,19 @@ pub fn optional(cluster: &Cluster) -> Vec<(&'static str, &'static str, String)> 
 /// Returns the ConfigMap with the members file. It has no owner, so it outlives the cluster.
 pub fn members_file(cluster: &Cluster, record: &Record) -> Value {
     let file = merged(json!({"format": MEMBERS_FORMAT}), json!(record));
-    let object = unowned(cluster, CONFIG_MAP, &Names::of(cluster).members_file);
+    let object = retained(cluster, CONFIG_MAP, &Names::of(cluster).members_file);
     merged(object, json!({"data": {MEMBERS_KEY: file.to_string()}}))
 }
 
 /// Returns the Secret for a generated password. It has no owner, so it outlives the cluster.
 pub fn password_secret(cluster: &Cluster, password: &str) -> Value {
-    let object = unowned(cluster, ("v1", "Secret"), &Names::of(cluster).password_secret);
+    let object = retained(cluster, ("v1", "Secret"), &Names::of(cluster).password_secret);
     merged(object, json!({"stringData": {PASSWORD_KEY: password}}))
+}
+
+/// Returns an object without an owner, and without the label by which Argo CD would prune it.
+fn retained(cluster: &Cluster, kind: Kind, name: &str) -> Value {
+    merged(unowned(cluster, kind, name), json!({"metadata": {"labels": {INSTANCE_LABEL: null}}}))
 }
 
 /// Returns the labels of the cluster's objects. Pods and claims only share the selector with them.
