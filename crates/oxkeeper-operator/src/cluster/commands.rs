@@ -84,15 +84,21 @@ impl Worker {
         words: &[&str],
         task: &Identity,
     ) -> Result<Value> {
+        // The status stands still meanwhile, so a snapshot must not hide the loss of the quorum.
+        let needs_quorum = member.server.as_ref().is_some_and(|server| server.serves());
         let abandoned = async {
             loop {
                 sleep(TASK_CHECK_PERIOD).await;
                 if let Ok(None) = self.reread_task(task).await {
                     break "the task was deleted";
                 }
-                if self.objects.get(POD, &member.name).await.is_ok_and(|pod| is_lost(pod.as_ref()))
+                if self
+                    .objects
+                    .get(POD, &member.name)
+                    .await
+                    .is_ok_and(|pod| is_lost(pod.as_ref(), needs_quorum))
                 {
-                    break "the pod was deleted, or its node has failed";
+                    break "the pod was deleted, or is no longer ready";
                 }
             }
         };
@@ -141,12 +147,13 @@ fn has_variable(member: &Member, name: &str) -> bool {
     items(&member.container["env"]).iter().any(|variable| variable["name"] == name)
 }
 
-/// Whether a pod is gone, or its node has stopped reporting.
-fn is_lost(pod: Option<&Value>) -> bool {
+/// Whether a pod is gone, its node has stopped reporting, or it has lost a quorum that it needs.
+fn is_lost(pod: Option<&Value>, needs_quorum: bool) -> bool {
     pod.is_none_or(|pod| {
         let conditions = items(&pod["status"]["conditions"]);
         let is =
             |kind: &str| conditions.iter().any(|it| it["type"] == kind && it["status"] == "True");
-        pod["metadata"]["deletionTimestamp"].is_string() || (is("ContainersReady") && !is("Ready"))
+        pod["metadata"]["deletionTimestamp"].is_string()
+            || ((needs_quorum || is("ContainersReady")) && !is("Ready"))
     })
 }
