@@ -1322,16 +1322,6 @@ spec:
                 transaction logs
               rule: self.storage.log.enabled == oldSelf.storage.log.enabled
               fieldPath: .storage.log.enabled
-            - message: storage.data.size must not shrink
-              rule: >-
-                quantity(self.storage.data.size).compareTo(quantity(oldSelf.storage.data.size))
-                >= 0
-              fieldPath: .storage.data.size
-            - message: storage.log.size must not shrink
-              rule: >-
-                quantity(self.storage.log.size).compareTo(quantity(oldSelf.storage.log.size))
-                >= 0 || !self.storage.log.enabled
-              fieldPath: .storage.log.size
             - message: image.tag or image.digest is required
               rule: self.image.tag != '' || self.image.digest != ''
               fieldPath: .image.tag
@@ -1725,5 +1715,13 @@ spec:
             !has(oldSelf.spec.tls.issuerRef.name) || (oldSelf.spec.tls.trustBundle != '' && self.spec.tls.trustBundle !=
             '') || (has(oldSelf.status) && has(oldSelf.status.conditions) &&
             oldSelf.status.conditions.exists(c, c.type == 'CertificateValid' && c.status == 'False' &&
-            c.reason != 'ExpiresSoon'))
+            !(c.reason in ['ExpiresSoon', 'NotReloaded'])))
           fieldPath: .spec.tls.issuerRef
+        - message: spec.storage.data.size must not shrink
+          rule: >-
+            quantity(self.spec.storage.data.size).compareTo(quantity(oldSelf.spec.storage.data.size)) >= 0 || (has(oldSelf.status) && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c, c.reason == 'ExpansionRefused'))
+          fieldPath: .spec.storage.data.size
+        - message: spec.storage.log.size must not shrink
+          rule: >-
+            quantity(self.spec.storage.log.size).compareTo(quantity(oldSelf.spec.storage.log.size)) >= 0 || !self.spec.storage.log.enabled || (has(oldSelf.status) && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c, c.reason == 'ExpansionRefused'))
+          fieldPath: .spec.storage.log.size

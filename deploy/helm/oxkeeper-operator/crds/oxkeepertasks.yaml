@@ -80,7 +80,7 @@ spec:
                 - member
                 - claimUid
                 description: >-
-                  Deletes the claims of one member while all others serve. The member then copies
+                  Deletes the claims of one member while the others serve. The member then copies
                   the data from the leader.
               recover:
                 type: object
