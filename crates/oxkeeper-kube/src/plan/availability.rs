@@ -22,8 +22,8 @@ pub fn check(view: &View<'_>, backup: Option<&BackupStatus>) -> Check {
     if let Some(leader) = view.leader {
         return Check::pass("QuorumServing", format!("{} leads a quorum.", leader.identity.name));
     }
-    let may_serve =
-        |pod: &Pod| pod.is_serving() || (pod.answer.is_err() && pod.ready_since.is_some());
+    // Pods stay ready through an ordinary change of the leader, which is no outage.
+    let may_serve = |pod: &Pod| pod.is_serving() || pod.ready_since.is_some();
     if count(may_serve) >= view.quorum() {
         let message = format!("The operator cannot confirm a leader. {}", view.main_problem());
         return Check::unknown("LeaderUnknown", message.trim_end());
