@@ -1,0 +1,13 @@
+"""Reads the examples of the operator's manual."""
+
+import re
+import textwrap
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+MANUAL = ROOT / "docs" / "operator"
+
+
+def blocks(page: str, language: str) -> list[str]:
+    """The code blocks of one language, including those that are indented in lists."""
+    return [textwrap.dedent(block) for block in re.findall(rf"```{language}\n(.*?) *```", page, re.DOTALL)]

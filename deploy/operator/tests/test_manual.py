@@ -1,0 +1,36 @@
+"""Checks the examples and the tables of docs/operator against the API server and the source."""
+
+import json
+import re
+
+import yaml
+
+from deploy.operator.harness import Cluster
+from deploy.operator.harness.manual import MANUAL, ROOT, blocks
+
+
+def test_the_api_server_accepts_every_resource(namespace):
+    kinds, refusals = set(), []
+    for page in sorted(MANUAL.glob("*.md")):
+        text = page.read_text().replace("REGISTRY", "registry.invalid")
+        for example in yaml.safe_load_all("---\n".join(blocks(text, "yaml"))):
+            # An example that has only a spec is a change to a cluster.
+            resource = Cluster(namespace).manifest(**example["spec"]) if list(example) == ["spec"] else example
+            if resource.get("kind", "").startswith("Oxkeeper"):
+                kinds.add(resource["kind"])
+                resource["metadata"].pop("namespace", None)
+                words = ["create", "--dry-run=server", "--validate=strict", "--filename=-"]
+                done = namespace.kubectl(*words, stdin=json.dumps(resource), check=False)
+                if done.returncode:
+                    refusals.append(f"{page.name}: {done.stderr}")
+    assert not refusals, "".join(refusals)
+    assert kinds == {"OxkeeperCluster", "OxkeeperTask", "OxkeeperZnode"}
+
+
+def test_the_reasons_of_failed_checks_are_explained():
+    sources = [*ROOT.glob("crates/oxkeeper-kube/src/plan/*.rs"), *ROOT.glob("crates/oxkeeper-operator/src/**/*.rs")]
+    code = "".join(source.read_text().split("mod tests {")[0] for source in sources if source.stem != "tests")
+    reasons = set(re.findall(r'(?:Check::fail|Check::unknown|Step::wait|Step::act)\([^";]*"([A-Z]\w+)"', code))
+    manual = (MANUAL / "recovery.md").read_text() + (MANUAL / "znodes.md").read_text()
+    assert "MajorityLost" in reasons
+    assert not reasons - set(re.findall(r"`(\w+)`", manual))
