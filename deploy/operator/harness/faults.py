@@ -27,6 +27,8 @@ def held_down(cluster: Cluster, pod: str) -> Iterator[None]:
     wait(f"{pod} has no node", lambda: (found := namespace.find("Pod", pod)) and "nodeName" not in found["spec"])
     yield
     namespace.delete("Pod", name, gracePeriodSeconds=0)
+    # The scheduler can take five minutes to try a rejected pod again, but it tries a new one at once.
+    namespace.delete("Pod", pod)
 
 
 def evict(cluster: Cluster, pod: str) -> bool:
