@@ -81,7 +81,12 @@ pub fn shrink_or_wait(view: &View<'_>) -> Option<Step> {
     if let Some(wait) = wait_for_all(view) {
         return Some(wait);
     }
-    let last = view.members().next_back().filter(|last| view.goal.replicas <= *last)?;
+    let Some(last) = view.members().next_back().filter(|last| view.goal.replicas <= *last) else {
+        return Some(Step::wait(
+            "TaskInProgress",
+            "Members are added once no volume is being replaced.",
+        ));
+    };
     let (leader, name) = (view.leader?.ordinal, view.goal.pod_name(last));
     if leader == last {
         // Pod 0 is never removed, so the leader moves only once.

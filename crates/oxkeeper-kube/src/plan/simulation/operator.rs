@@ -114,6 +114,11 @@ impl Operator {
             }
         }
         world.status = status(goal, seen, plan, &Failures::default(), &world.status, *began);
+        let has_all_members = world.status.members.len() == goal.replicas as usize;
+        assert!(
+            has_all_members || plan.progress.passed != Some(true),
+            "UpToDate is true too early"
+        );
         Some(())
     }
 
