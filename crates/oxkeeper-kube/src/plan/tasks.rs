@@ -236,7 +236,10 @@ fn restore(view: &View<'_>, task: &Task, spec: &Restore) -> Next {
         };
     }
     if !is_pending(task) && view.leader.is_none() {
-        return Next::Wait(format!("Waiting for the new ensemble. {}", view.main_problem()));
+        return Next::Wait(format!(
+            "Waiting for the new ensemble. To restore another point, delete this task first. {}",
+            view.main_problem()
+        ));
     }
     if let Some(wait) = wait_for_older(view, task, |spec| spec.restore.is_some()) {
         return wait;
@@ -248,8 +251,8 @@ fn restore(view: &View<'_>, task: &Task, spec: &Restore) -> Next {
     if let Some(pod) = view.seen.pods.iter().filter(is_involved).find(|pod| pod.has_data()) {
         let name = &pod.identity.name;
         return Next::Refuse(format!(
-            "{name} has data, and a restore never replaces data. Use a recover task, or delete \
-             the claims and the pods of all members first."
+            "{name} has data, and a restore never replaces data. See \"Restoring an ensemble\" in \
+             the manual before you delete any claim."
         ));
     }
     if !spec.empty && spec.point.url.is_empty() && !view.goal.has_backup {

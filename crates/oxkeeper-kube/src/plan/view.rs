@@ -156,7 +156,8 @@ impl<'a> View<'a> {
         {
             format!(
                 "{name} has no node, because the anti-affinity of running pods keeps it away. Add a \
-                 node, or delete an outdated pod yourself, which may interrupt the service."
+                 node. If you have already set antiAffinity: soft, delete a pod that is not up to \
+                 date, which may interrupt the service."
             )
         } else if let Some(reason) = &pod.stopped {
             let reason = reason.trim_end_matches('.');

@@ -21,9 +21,15 @@ pub async fn observe(objects: &Objects, pass: &mut Pass) -> Result<()> {
         return Ok(());
     }
     let servers = pass.members.iter().filter_map(|member| member.server.clone()).collect();
-    let backup = Backup::of(&Ensemble { config: None, servers });
+    let ensemble = Ensemble { config: None, servers };
+    let backup = Backup::of(&ensemble);
     pass.seen.restorable = backup.as_ref().and_then(|backup| restorable(backup, pass.now));
     let mut check = check(backup.as_ref());
+    if pass.seen.restorable.is_none() && !ensemble.serves() {
+        let message = "No member serves, so none reports on the backup. status.backup has its last \
+                       known point, and `oxkeeper backup list` in a pod shows all that it holds.";
+        check = Check::unknown("NoReport", message);
+    }
     if spec.verify.enabled && check.passed != Some(false) {
         let name = Names::of(&pass.cluster).verify;
         let job = objects.get(CRON_JOB, &name).await?.unwrap_or_default();

@@ -169,7 +169,9 @@ impl Worker {
                 self.metrics.errors += 1;
                 let is_forbidden = matches!(error, Error::ExecForbidden);
                 let reason = if is_forbidden { "ExecForbidden" } else { "ActionFailed" };
-                (EventType::Warning, Some(Check::fail(reason, error.to_string())))
+                let is_repeated = matches!(error, Error::Command { .. });
+                let note = if is_repeated { "The operator will try again. " } else { "" };
+                (EventType::Warning, Some(Check::fail(reason, format!("{note}{error}"))))
             }
         };
         if let Some(new) = Attempt::record(&mut self.memory.action, change, failure) {

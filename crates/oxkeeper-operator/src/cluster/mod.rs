@@ -153,6 +153,8 @@ where
             }
             Ok(watcher::Event::Delete(object)) => (object, true),
             Ok(_) => return None,
+            // An expired watch is routine. The watcher then lists the objects again.
+            Err(watcher::Error::WatchError(status)) if status.code == 410 => return None,
             Err(error) => {
                 context.metrics.watch_errors.fetch_add(1, Relaxed);
                 tracing::warn!(

@@ -54,7 +54,7 @@ pub struct Worker {
 pub struct Memory {
     /// The UID of the cluster that the other fields describe.
     uid: String,
-    /// The status of the condition `Available` in the last event.
+    /// The reason of the condition `Available` in the last event.
     announced: Option<String>,
     /// The fingerprint of the StatefulSet when it was last known to match the spec.
     pub matching_set: Option<u64>,
@@ -209,20 +209,20 @@ impl Worker {
         Ok(())
     }
 
-    /// Publishes the loss and the return of availability.
+    /// Publishes the loss of availability, each new reason for it, and its return.
     async fn announce(&mut self, object: &Value, previous: &ClusterStatus, status: &ClusterStatus) {
         let Some(current) = availability(status) else { return };
-        let stored = availability(previous).map_or("", |it| &it.status);
+        let stored = availability(previous).map_or("", |it| &it.reason);
         let announced = self.memory.announced.get_or_insert_with(|| stored.to_owned());
         let has_lasted = current.last_transition_time <= timestamp(now() - UNKNOWN_GRACE);
         let (severity, reason) = match current.status.as_str() {
-            same if same == announced => return,
+            _ if current.reason == *announced => return,
             "True" => (EventType::Normal, "Available"),
             "False" if status.health != "Starting" => (EventType::Warning, "Unavailable"),
             "Unknown" if has_lasted => (EventType::Warning, "AvailabilityUnknown"),
             _ => return,
         };
-        announced.clone_from(&current.status);
+        announced.clone_from(&current.reason);
         self.context.event(object, severity, reason, &current.message).await;
     }
 }
