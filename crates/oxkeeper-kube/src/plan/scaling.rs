@@ -63,7 +63,7 @@ pub fn grow(view: &View<'_>, shape: &Shape) -> Option<Step> {
 
 /// Removes the last voter if there are too many, or says why their number cannot change yet.
 pub fn shrink_or_wait(view: &View<'_>) -> Option<Step> {
-    if view.goal.replicas == view.record.members {
+    if view.goal.replicas == view.record.members && view.goal.replicas == view.members().end {
         let name =
             &view.seen.pods.iter().find(|pod| pod.ordinal >= view.record.members)?.identity.name;
         let message = format!("Waiting until {name}, which has no vote, has terminated.");
