@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use oxkeeper_kube::api::{Cluster, ClusterStatus, Condition};
-use oxkeeper_kube::model::{Check, Goal, Observation, Record, Seconds, timestamp};
+use oxkeeper_kube::model::{
+    Check, Goal, OBSERVATION_LIMIT, Observation, Record, Seconds, timestamp,
+};
 use oxkeeper_kube::{plan, read};
 use serde::Deserialize;
 use serde_json::Value;
@@ -33,8 +35,10 @@ const TOLERATED_FAILURES: u32 = 3;
 
 /// Limits the passes that run at once, and with them the memory and the load on the API server.
 static SLOTS: Semaphore = Semaphore::const_new(6);
-/// A pass gives up its slot after this time, so that hung servers do not delay other clusters.
-const SLOT_TIME: Duration = Duration::from_secs(1);
+/// A pass gives up its slot after this time, so that long commands do not block other clusters.
+/// With a shorter time, an operator that lacks CPU would run all passes at once, and each would
+/// take too long to act on its observation.
+const SLOT_TIME: Duration = Duration::from_secs(OBSERVATION_LIMIT.unsigned_abs());
 
 /// The worker of one cluster.
 pub struct Worker {
