@@ -17,7 +17,7 @@ pub enum Stage {
     Manual,
     /// Clippy on all targets, with the feature gssapi
     Clippy,
-    /// rustdoc, with warnings denied
+    /// rustdoc, with warnings denied (second tier)
     Doc,
     /// Check that the fuzz targets compile
     Fuzz,
@@ -96,7 +96,7 @@ impl Stage {
     }
 
     fn is_second_tier(self) -> bool {
-        Stage::Kerberos <= self
+        self == Stage::Doc || Stage::Kerberos <= self
     }
 
     /// Whether this stage cannot run without the stage `other`.
