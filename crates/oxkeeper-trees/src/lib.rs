@@ -6,9 +6,10 @@
 //! | [`bulk`] | lists, reads, imports and deletes subtrees | continues | repeats the request |
 //! | [`compare`] | compares trees that may be changing | compares its stat | fails |
 //! | [`mirror`] | copies a tree and follows its changes | continues | fails |
+//! | [`paced`] | measures and searches a subtree within limits | continues | stops |
 //! | [`restore`] | plans a restore, and applies it in multis | stops | plans again |
 //!
-//! The other modules are the parts that these four share.
+//! The other modules are the parts that these five share.
 
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
 
@@ -18,6 +19,7 @@ pub mod compare;
 mod counter;
 pub mod keeper;
 pub mod mirror;
+pub mod paced;
 pub mod path;
 mod pipeline;
 pub mod request;

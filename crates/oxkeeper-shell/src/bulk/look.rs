@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use oxkeeper_client::Stat;
 use oxkeeper_trees::bulk::known;
+use oxkeeper_trees::paced::{contains, fits};
 use oxkeeper_trees::path::{join, strip};
 use serde_json::json;
 
@@ -70,33 +71,6 @@ pub async fn find(run: &Run<'_>) -> Done {
     run.unless_refused(refused)
 }
 
-fn contains(data: &[u8], text: &[u8]) -> bool {
-    text.is_empty() || data.windows(text.len()).any(|window| window == text)
-}
-
-/// Does a name fit a pattern? `*` stands for anything, `?` for one character.
-fn fits(name: &str, pattern: &str) -> bool {
-    let (name, pattern): (Vec<char>, Vec<char>) =
-        (name.chars().collect(), pattern.chars().collect());
-    let (mut at, mut want) = (0, 0);
-    // Where the last star stands, and how far it reaches.
-    let mut star = None;
-    while at < name.len() {
-        if pattern.get(want) == Some(&'*') {
-            star = Some((want, at));
-            want += 1;
-        } else if pattern.get(want).is_some_and(|c| *c == '?' || *c == name[at]) {
-            (at, want) = (at + 1, want + 1);
-        } else if let Some((from, reach)) = star {
-            star = Some((from, reach + 1));
-            (at, want) = (reach + 1, from + 1);
-        } else {
-            return false;
-        }
-    }
-    pattern[want..].iter().all(|c| *c == '*')
-}
-
 /// Counts znodes and bytes, for the subtrees of some levels.
 pub async fn du(run: &Run<'_>) -> Done {
     let (top, levels) = (run.p.path(), levels(run)?.unwrap_or(1));
@@ -146,18 +120,6 @@ fn owners(top: &str, path: &str, levels: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn patterns_have_stars_and_question_marks() {
-        for (name, pattern) in
-            [("job-1", "job-*"), ("job-1", "*-?"), ("", "*"), ("aab", "*ab"), ("a", "a**")]
-        {
-            assert!(fits(name, pattern), "{name} {pattern}");
-        }
-        for (name, pattern) in [("job", "job-*"), ("job-12", "*-?"), ("a", ""), ("ab", "a")] {
-            assert!(!fits(name, pattern), "{name} {pattern}");
-        }
-    }
 
     #[test]
     fn a_path_counts_for_the_subtrees_that_it_is_in() {
