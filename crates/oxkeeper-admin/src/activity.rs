@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -42,6 +42,8 @@ pub struct Client {
     pub outstanding: u64,
     /// The number of its watches, if the server reports it.
     pub watches: Option<u64>,
+    /// Its identities, such as `digest:alice`. Oxkeeper reports them to the super user.
+    pub identities: Option<Vec<String>>,
 }
 
 /// Counters of one server since its start.
@@ -165,15 +167,18 @@ impl Activity {
     }
 
     async fn ask(inspector: &Inspector, server: &Server) -> Result<Activity, QueryError> {
-        if let Some(admin) = &server.admin
-            && let Ok(answer) = inspector.ask_admin(admin, "activity").await
-        {
-            return Ok(Activity::of_json(&answer));
+        let of_admin = Activity::ask_admin(inspector, server).await;
+        if let Some(activity) = of_admin.as_ref().filter(|activity| activity.has_identities()) {
+            return Ok(activity.clone());
         }
+        // The client port may accept a login that HTTP cannot carry, and then adds the identities.
         if let Ok(Ok(Some(answer))) =
             timeout(inspector.limit, inspector.query(server, "activity")).await
         {
             return Ok(Activity::of_json(&answer));
+        }
+        if let Some(activity) = of_admin {
+            return Ok(activity);
         }
         let (metrics, connections) =
             tokio::join!(inspector.ask(server, &METRICS), inspector.ask(server, &CONNECTIONS));
@@ -187,6 +192,23 @@ impl Activity {
         })
     }
 
+    /// Asks the AdminServer, with the password if there is one.
+    async fn ask_admin(inspector: &Inspector, server: &Server) -> Option<Activity> {
+        let admin = server.admin.as_ref().filter(|_| !server.is_apache())?;
+        if admin.password_proof(&inspector.access).is_some() {
+            let asked = admin.get_authorized(&inspector.access, "activity");
+            if let Ok(answer) = timeout(inspector.limit, asked).await.ok()? {
+                return Some(Activity::of_json(&answer));
+            }
+        }
+        Some(Activity::of_json(&inspector.ask_admin(admin, "activity").await.ok()?))
+    }
+
+    /// Whether no client's identities are unknown.
+    pub(crate) fn has_identities(&self) -> bool {
+        self.clients.values().all(|client| client.identities.is_some())
+    }
+
     fn of_json(answer: &Answer) -> Activity {
         let list = |name| answer.get(name).and_then(Value::as_array).into_iter().flatten();
         let text = |value: &Value, name| value.get(name).and_then(Value::as_str).map(str::to_owned);
@@ -197,6 +219,7 @@ impl Activity {
                 counts: Counts::of_json(value),
                 outstanding: count("outstanding").unwrap_or(0),
                 watches: count("watches"),
+                identities: value.get("identities").and_then(|it| Vec::deserialize(it).ok()),
             };
             Some((session_id(value.get("session")?.as_str()?)?, client))
         };
@@ -232,7 +255,13 @@ impl Activity {
         let client = |connection: Connection| {
             let counts = Counts { requests: connection.received, ..Counts::default() };
             let outstanding = connection.outstanding;
-            let client = Client { from: connection.from, counts, outstanding, watches: None };
+            let client = Client {
+                from: connection.from,
+                counts,
+                outstanding,
+                watches: None,
+                identities: None,
+            };
             Some((connection.session?, client))
         };
         Activity {
@@ -248,7 +277,7 @@ impl Activity {
 }
 
 /// What all servers have counted at one moment.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Sample {
     at: Instant,
     /// The name and the counters of each server.
@@ -256,7 +285,7 @@ pub struct Sample {
 }
 
 /// What clients ask for a second.
-#[derive(Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Rates {
     /// Time that was measured.
     pub seconds: f64,
@@ -287,6 +316,10 @@ pub struct ClientRate {
     pub outstanding: u64,
     /// The number of its watches, if the server reports it.
     pub watches: Option<u64>,
+    /// The name of the server that it is connected to.
+    pub server: String,
+    /// Its identities, such as `digest:alice`. Oxkeeper reports them to the super user.
+    pub identities: Option<Vec<String>>,
 }
 
 impl Sample {
@@ -297,13 +330,19 @@ impl Sample {
         Sample { at: Instant::now(), servers }
     }
 
-    /// What has happened since `earlier`, a sample of the same servers.
+    /// Returns the rates since `earlier`. The servers of the two samples are matched by name.
     pub fn since(&self, earlier: &Sample) -> Rates {
         let seconds = (self.at - earlier.at).as_secs_f64().max(0.001);
         let mut rates = Rates { seconds, told: (0, self.servers.len()), ..Rates::default() };
         let mut missing: BTreeMap<(&str, String), Vec<&str>> = BTreeMap::new();
         let mut with_clients = 0;
-        for ((name, now), (_, before)) in self.servers.iter().zip(&earlier.servers) {
+        for (name, now) in &self.servers {
+            let Some((_, before)) = earlier.servers.iter().find(|(other, _)| other == name) else {
+                let why = now.as_ref().err().map(QueryError::to_string);
+                let why = why.unwrap_or_else(|| "there is no earlier sample yet".to_owned());
+                missing.entry(("rates", why)).or_default().push(name);
+                continue;
+            };
             let mut note = |what, why: &QueryError| {
                 missing.entry((what, why.to_string())).or_default().push(name);
             };
@@ -322,7 +361,7 @@ impl Sample {
             match now.clients_error.as_ref().or(before.clients_error.as_ref()) {
                 Some(why) => note("clients", why),
                 None => {
-                    rates.add_clients(now, before);
+                    rates.add_clients(name, now, before);
                     with_clients += 1;
                 }
             }
@@ -348,7 +387,7 @@ impl Rates {
         }
     }
 
-    fn add_clients(&mut self, now: &Activity, before: &Activity) {
+    fn add_clients(&mut self, server: &str, now: &Activity, before: &Activity) {
         for (id, client) in &now.clients {
             let before = before.clients.get(id).map(|client| &client.counts);
             self.clients.push(ClientRate {
@@ -357,6 +396,8 @@ impl Rates {
                 counts: client.counts.rate(before, self.seconds),
                 outstanding: client.outstanding,
                 watches: client.watches,
+                server: server.to_owned(),
+                identities: client.identities.clone(),
             });
         }
     }
@@ -396,6 +437,17 @@ mod tests {
         let client = &rates.clients[0];
         assert_eq!((&*client.session, &*client.from), ("0xff0000e557a00000", "10.0.0.7:41234"));
         assert_eq!((client.counts.requests, client.outstanding), (10.0, 1));
+    }
+
+    #[test]
+    fn samples_are_matched_by_the_names_of_the_servers() {
+        let start = Instant::now();
+        let servers = vec![("new".into(), Ok(activity(900, 0))), ("a".into(), Ok(activity(30, 0)))];
+        let later = Sample { at: start + std::time::Duration::from_secs(2), servers };
+        let rates = later.since(&sample(start, activity(10, 0)));
+        assert_eq!((rates.told, rates.operations["get_data"]), ((1, 2), 10.0));
+        assert_eq!(rates.clients[0].server, "a");
+        assert!(rates.problems[0].starts_with("Cannot show the rates of new:"));
     }
 
     #[test]

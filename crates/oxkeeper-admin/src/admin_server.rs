@@ -70,6 +70,30 @@ impl Admin {
         read_whole(self.send(access, command, None).await?).await
     }
 
+    /// Like [`Admin::get`], but identifies the caller by a password, a certificate or its address.
+    /// A refused identity is an [`AdminError::Status`].
+    pub async fn get_authorized(
+        &self,
+        access: &Access,
+        command: &str,
+    ) -> Result<Answer, AdminError> {
+        let other = if self.is_tls { &b"x509"[..] } else { b"ip" };
+        let proof = self.password_proof(access).unwrap_or_else(|| other.to_vec());
+        let response = self.send(access, command, Some(&proof)).await?;
+        match response.status() {
+            status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
+                Err(AdminError::Status(status))
+            }
+            _ => read_whole(response).await,
+        }
+    }
+
+    /// Returns the `Authorization` header for the caller's digest credentials. A password that is
+    /// meant for TLS connections is not sent to a plaintext AdminServer.
+    pub(crate) fn password_proof(&self, access: &Access) -> Option<Vec<u8>> {
+        digest_proof(access).filter(|_| self.is_tls || !access.is_tls())
+    }
+
     /// Hands over what a command sends, as it comes, if the server knows who asks.
     pub async fn download(
         &self,
@@ -77,11 +101,7 @@ impl Admin {
         command: &str,
         mut take: impl FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<(), AdminError> {
-        let digest = access.auths().iter().find(|auth| auth.scheme == "digest");
-        let proof = match digest {
-            Some(auth) => [b"digest ", &auth.proof[..]].concat(),
-            None => b"ip".to_vec(),
-        };
+        let proof = digest_proof(access).unwrap_or_else(|| b"ip".to_vec());
         let mut response = self.send(access, command, Some(&proof)).await?;
         if response.status() != StatusCode::OK {
             return read_whole(response).await.map(drop);
@@ -117,6 +137,11 @@ impl Admin {
         let path = format!("{}/{command}", self.path);
         Ok(oxkeeper_host::http::get(stream?, &self.at.to_string(), &path, proof).await?)
     }
+}
+
+fn digest_proof(access: &Access) -> Option<Vec<u8>> {
+    let auth = access.auths().iter().find(|auth| auth.scheme == "digest")?;
+    Some([b"digest ", &auth.proof[..]].concat())
 }
 
 async fn read_whole(mut response: Response) -> Result<Answer, AdminError> {

@@ -317,7 +317,7 @@ fn paths_by_session(answer: &Answer, name: &str) -> BTreeMap<SessionId, Vec<Stri
 }
 
 /// `0x100000e557a0000`, with a sign of its own where the id is negative: `0xff…`.
-pub(crate) fn session_id(text: &str) -> Option<SessionId> {
+pub fn session_id(text: &str) -> Option<SessionId> {
     let digits = text.strip_prefix("0x")?;
     u64::from_str_radix(digits, 16).ok().map(|id| id as SessionId)
 }

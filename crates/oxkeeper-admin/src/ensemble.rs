@@ -9,6 +9,7 @@
 mod discovery;
 mod leader;
 mod outsiders;
+mod own_command;
 mod super_user;
 
 use std::collections::BTreeSet;
@@ -23,12 +24,14 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 pub(crate) use self::discovery::configured_addresses;
+pub use self::own_command::OwnCommand;
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
 use crate::answers::{self, Connection, Dump, Metrics, SessionId, Summary};
 use crate::four_letter::{self, Refusal};
 use crate::join_all;
 use crate::local_process;
 use crate::report::{self, Details, Report};
+use crate::settings::{self, Settings};
 use crate::text::server_list;
 
 /// The timeout for an AdminServer at the default port, which the user has not named.
@@ -83,6 +86,14 @@ pub const WATCHES: Question<std::collections::BTreeMap<SessionId, Vec<String>>> 
     of_text: answers::watches_of_text,
 };
 
+/// Asks for the main settings (`conf`).
+pub const SETTINGS: Question<Settings> = Question {
+    command: "configuration",
+    word: "conf",
+    of_json: settings::of_json,
+    of_text: settings::of_text,
+};
+
 /// Asks for recent digests of the tree (`hash`).
 pub const DIGESTS: Question<std::collections::BTreeMap<Zxid, i64>> = Question {
     command: "hash",
@@ -101,7 +112,7 @@ const VERSION: Question<Option<String>> = Question {
     },
 };
 
-/// The reason why a [`Question`] was not answered.
+/// The reason why a [`Question`] or an [`OwnCommand`] was not answered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
     /// It is not in the whitelist, and no AdminServer answers.
@@ -129,6 +140,30 @@ pub enum QueryError {
     /// The client address of the server is not known.
     #[error("its client address is unknown. Name all members in --connect")]
     NoAddress,
+    /// The command is one of Oxkeeper's own.
+    #[error("Apache ZooKeeper does not have this feature")]
+    Apache,
+    /// The server is a release of Oxkeeper without the command of this name.
+    #[error("this release of Oxkeeper does not have the command {0}")]
+    OldRelease(&'static str),
+    /// The command needs the super user, and no credentials were given.
+    #[error("this needs the super user's credentials (--auth, --jaas or --cert)")]
+    NeedsSuperUser,
+    /// The server did not accept the credentials as the super user's, for this reason.
+    #[error("this needs the super user, but {0}")]
+    Denied(String),
+    /// The command needs no credentials, but the server offers no way to ask it without them.
+    #[error(
+        "this needs mntr in 4lw.commands.whitelist, an AdminServer (--admin), or the super user's \
+         credentials (--auth, --jaas or --cert)"
+    )]
+    NotOpen,
+    /// The server refused the parameters with this message.
+    #[error("{0}")]
+    Rejected(String),
+    /// The answer does not have the expected form.
+    #[error("the answer cannot be read: {0}")]
+    BadAnswer(String),
     /// The server could not be reached.
     #[error(transparent)]
     Unreachable(#[from] Unreachable),
@@ -258,6 +293,13 @@ pub(crate) fn unknown_addresses(servers: &[Server]) -> Option<String> {
     })
 }
 
+/// Orders servers for an expensive query that any one of them can answer, to spare the leader.
+pub(crate) fn followers_first(servers: &[Server]) -> Vec<&Server> {
+    let mut servers: Vec<_> = servers.iter().collect();
+    servers.sort_by_key(|server| (!server.serves(), server.leads()));
+    servers
+}
+
 /// Is this the version of one of our servers?
 pub fn is_ours(version: &str) -> bool {
     version.contains("oxkeeper")
@@ -313,6 +355,11 @@ impl Server {
     /// Whether it is an Oxkeeper server.
     pub fn is_ours(&self) -> bool {
         self.summary.version.as_deref().map_or(self.report.is_some(), is_ours)
+    }
+
+    /// Whether it is known not to be an Oxkeeper server.
+    pub fn is_apache(&self) -> bool {
+        !self.is_ours() && (self.summary.version.is_some() || self.rejects_report)
     }
 
     /// Can it be asked at all?

@@ -17,6 +17,13 @@
 //! | [`situation`] | recognizes a split, a cut-off leader and members that have lost their data |
 //! | [`backup`] | summarizes the state of the continuous backup |
 //! | [`activity`] | measures request rates by operation, path and client |
+//! | [`hot_paths`] | samples the busiest paths |
+//! | [`events`] | merges the members' elections, restarts and other events |
+//! | [`peers`] | shows each member's vote and connections, also without a quorum |
+//! | [`settings`] | finds the settings that differ between members |
+//! | [`sessions`] | lists current and ended sessions, and watches |
+//! | [`sizes`] | asks a server for the sizes of a subtree |
+//! | [`locks`] | finds locks, and shows their holders and waiters |
 //! | [`membership`] | adds and removes members, and transfers leadership |
 //! | [`check`] | examines a configuration and the machine that it is for |
 //! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper |
@@ -37,15 +44,23 @@ pub mod backup;
 pub mod check;
 pub mod diagnosis;
 pub mod ensemble;
+pub mod events;
 mod finding;
 pub mod four_letter;
 pub mod health;
+pub mod hot_paths;
 pub mod local_process;
+pub mod locks;
 pub mod membership;
 pub mod migrate;
+pub mod peers;
+mod problems;
 pub mod recover;
 pub mod reload;
+pub mod sessions;
+pub mod settings;
 pub mod situation;
+pub mod sizes;
 pub mod status;
 pub mod text;
 
@@ -53,3 +68,8 @@ pub use finding::{Finding, Level};
 pub use oxkeeper_config::report;
 pub use oxkeeper_data::operation::{Error, ErrorKind};
 pub use oxkeeper_trees::tasks::join_all;
+
+/// Returns this machine's Unix time in milliseconds.
+pub fn now_ms() -> i64 {
+    std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
+}

@@ -345,6 +345,8 @@ mod tests {
             counts,
             outstanding: 1,
             watches: Some(2),
+            server: "server 1".to_owned(),
+            identities: None,
         };
         Rates {
             seconds: 1.0,

@@ -47,7 +47,7 @@ impl Inspector {
         }
     }
 
-    fn has_login_or_auth(&self) -> bool {
+    pub(super) fn has_login_or_auth(&self) -> bool {
         self.access.has_login() || !self.access.auths().is_empty()
     }
 }
