@@ -310,6 +310,11 @@ impl Server {
         Server { address: Some(address), ..Server::default() }
     }
 
+    /// Returns only its id and its address, so that it can be looked at again.
+    pub fn without_answers(&self) -> Server {
+        Server { id: self.id, address: self.address.clone(), ..Server::default() }
+    }
+
     /// The `Mode` of `srvr`; `None` if the server does not serve.
     pub fn mode(&self) -> Option<&str> {
         self.summary.mode.as_deref()

@@ -105,9 +105,7 @@ impl Peers {
     ///
     /// The configuration stays `None`, because these lists have no weights and may be outdated.
     pub fn complete(&self, seen: &Ensemble) -> Ensemble {
-        let bare =
-            |it: &Server| Server { id: it.id, address: it.address.clone(), ..Server::default() };
-        let mut servers: Vec<_> = seen.servers.iter().map(bare).collect();
+        let mut servers: Vec<_> = seen.servers.iter().map(Server::without_answers).collect();
         let members = if seen.config.is_none() { self.members() } else { Vec::new() };
         for member in members {
             if servers.iter().any(|server| server.id == Some(member.id)) {

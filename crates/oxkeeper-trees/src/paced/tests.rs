@@ -1,4 +1,4 @@
-use oxkeeper_client::{Acl, CreateMode, Id, Perms, Settings};
+use oxkeeper_client::{Acl, CreateMode, Id, Settings, perms};
 use oxkeeper_testkit::TestServer;
 
 use super::*;
@@ -17,7 +17,7 @@ async fn tree() -> (TestServer, Client) {
     ];
     let fixed = fixed.map(|(path, data)| (path.to_owned(), data));
     for (path, data) in fixed.into_iter().chain((0..30).map(|n| (format!("/t/many/{n}"), "1"))) {
-        let acl = [Acl::open()];
+        let acl = Acl::open_unsafe();
         client.create(&path, Some(data.as_bytes()), &acl, CreateMode::Persistent).await.unwrap();
     }
     (server, client)
@@ -68,7 +68,7 @@ async fn a_walk_stops_at_its_limits_and_says_so() {
 #[tokio::test]
 async fn an_unreadable_subtree_is_reported() {
     let (_server, client) = tree().await;
-    let acl = [Acl { perms: Perms::ALL, id: Id::new("digest", "alice:hash") }];
+    let acl = [Acl { perms: perms::ALL, id: Id::new("digest", "alice:hash") }];
     client.set_acl("/t/deep", &acl, -1).await.unwrap();
     let found = sizes(&client, "/t", 5, &Limits::default()).await.unwrap();
     assert!(!found.is_complete && !found.largest[2].is_complete, "{found:?}");
