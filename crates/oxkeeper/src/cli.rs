@@ -18,9 +18,9 @@ use oxkeeper_cli::{Failure, Verdict, errln, help, output, terminal};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{
-    backup, bundle, certs, check, context, digest, ensemble, errors, init, log, members, migrate,
-    recover, reload, server_cmd, sessions, settings, shell, snapshot, status, test_server, top,
-    version,
+    backup, bundle, certs, check, context, digest, ensemble, errors, events, init, locks, log,
+    members, migrate, recover, reload, server_cmd, sessions, settings, shell, sizes, snapshot,
+    status, test_server, top, version,
 };
 
 /// Help is wrapped to the terminal, but at no more than this many columns.
@@ -71,6 +71,9 @@ enum Command {
     Top(top::TopArgs),
     Sessions(sessions::SessionsArgs),
     Watches(sessions::WatchesArgs),
+    Events(events::EventsArgs),
+    Locks(locks::LocksArgs),
+    Sizes(sizes::SizesArgs),
     Recover(recover::RecoverArgs),
     Reload(reload::ReloadArgs),
     Backup(backup::BackupArgs),
@@ -196,6 +199,9 @@ fn run(command: Command) -> ExitCode {
         Command::Top(args) => return exit(top::run(&args)),
         Command::Sessions(args) => return exit(sessions::sessions(&args)),
         Command::Watches(args) => return exit(sessions::watches(&args)),
+        Command::Events(args) => return exit(events::run(&args)),
+        Command::Locks(args) => return exit(locks::run(&args)),
+        Command::Sizes(args) => return exit(sizes::run(&args)),
         Command::Recover(args) => return exit(recover::run(&args)),
         Command::Reload(args) => reload::run(&args),
         Command::Backup(args) => return verdict(backup::run(&args)),

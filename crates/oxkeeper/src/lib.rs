@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `oxkeeper-server` | `server` |
 //! | `oxkeeper-testkit` | `test-server` |
-//! | `oxkeeper-admin` | `status`, `top`, `sessions`, `members`, `check`, `migrate`, `recover` |
+//! | `oxkeeper-admin` | `status`, `top`, `events`, `sessions`, `watches`, `locks`, `sizes` |
+//! | `oxkeeper-admin` | `members`, `check`, `migrate`, `recover` |
 //! | `oxkeeper-data` | `log`, `snapshot` |
 //! | `oxkeeper-shell` | `shell` |
 //! | `oxkeeper-backup-cli` | `backup` |
@@ -29,7 +30,10 @@ mod context;
 mod digest;
 mod ensemble;
 mod errors;
+mod events;
 mod init;
+mod listing;
+mod locks;
 mod log;
 mod members;
 mod migrate;
@@ -39,6 +43,7 @@ mod server_cmd;
 mod sessions;
 mod settings;
 mod shell;
+mod sizes;
 mod snapshot;
 mod status;
 mod test_server;

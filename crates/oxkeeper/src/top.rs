@@ -14,7 +14,11 @@ use oxkeeper_scripts::environment;
 
 use crate::status::{NOT_SERVING, require_serving};
 
+mod hot_paths;
 mod screen;
+
+/// The interval without `--every`.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
 
 const AFTER_HELP: &str = "\
 All figures are per second, except WAITING (outstanding requests) and WATCHES. READ and WRITTEN \
@@ -24,13 +28,17 @@ Oxkeeper reports all figures to the super user (--auth, --jaas or --cert), and t
 AdminServer. Otherwise, and for Apache ZooKeeper, the four-letter commands mntr and cons provide \
 some of them.
 
+With --hot-paths, all members sample their requests for 1 to 60 whole seconds, and the 50 busiest \
+paths are listed. Sequential siblings count as one path, such as /queue/item-*. This needs Oxkeeper \
+and the super user; otherwise only top-level znodes are shown.
+
 Keys:
   n, r, w, b  Sort by requests, reads, writes or bytes
   h           Group clients by host, or list them by session
   space       Pause or resume
   q           Quit
 
-Exit codes with --once:
+Exit codes with --once or --hot-paths:
   0  All servers reported rates. A note names any figures that are missing
   1  Some servers did not
   2  The arguments are wrong
@@ -38,15 +46,19 @@ Exit codes with --once:
 
 Examples:
   oxkeeper top --connect zk1:2181
+  oxkeeper top --hot-paths --every 10s
   oxkeeper top --once --every 10s -o csv > load.csv";
 
 /// Show request rates by operation, top-level znode and client
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct TopArgs {
-    /// The interval over which rates are measured
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
-    every: Duration,
+    /// The interval over which rates are measured [default: 2s, or 10s with --hot-paths]
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
+    every: Option<Duration>,
+    /// Print one sample of the busiest paths at any depth, and exit
+    #[arg(long)]
+    hot_paths: bool,
     /// Print one sample and exit
     #[arg(long)]
     once: bool,
@@ -117,23 +129,32 @@ impl Sort {
 pub fn run(args: &TopArgs) -> Result<ExitCode, Failure> {
     let inspector = args.ask.or_auth(environment::super_auth).inspector()?;
     let format = if args.json { Output::Json } else { args.output };
+    if args.hot_paths {
+        return hot_paths::run(args, format, &inspector);
+    }
+    let every = args.every.unwrap_or(DEFAULT_INTERVAL);
     match args.once || format != Output::Text {
-        true => once(args, format, &inspector),
-        false => screen::run(inspector, args.every, args.sort),
+        true => once(every, args.sort, format, &inspector),
+        false => screen::run(inspector, every, args.sort),
     }
 }
 
-fn once(args: &TopArgs, format: Output, inspector: &Arc<Inspector>) -> Result<ExitCode, Failure> {
+fn once(
+    every: Duration,
+    sort: Sort,
+    format: Output,
+    inspector: &Arc<Inspector>,
+) -> Result<ExitCode, Failure> {
     let activity = Activity::start("Querying the servers");
     let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
     drop(activity);
     require_serving(&ensemble)?;
-    let message = format!("Measuring request rates for {:?}", args.every);
+    let message = format!("Measuring request rates for {every:?}");
     // The default interval is just long enough for progress to flash up.
-    let activity = (args.every > Duration::from_secs(2)).then(|| Activity::start(message));
+    let activity = (every > DEFAULT_INTERVAL).then(|| Activity::start(message));
     let rates = block_on(async {
         let before = Sample::take(inspector, &ensemble.servers).await;
-        tokio::time::sleep(args.every).await;
+        tokio::time::sleep(every).await;
         Sample::take(inspector, &ensemble.servers).await.since(&before)
     })?;
     drop(activity);
@@ -142,7 +163,7 @@ fn once(args: &TopArgs, format: Output, inspector: &Arc<Inspector>) -> Result<Ex
         let hint = format!("{}\n{HOW_TO_ENABLE}", rates.problems.join("\n"));
         return Err(Failure { code: NOT_SERVING, ..failure.hint(hint) });
     }
-    let view = View::of(&rates, args.sort, false);
+    let view = View::of(&rates, sort, false);
     output::print(&match format {
         Output::Json => output::json(&rates),
         Output::Csv => view.csv(),
@@ -233,30 +254,28 @@ impl View {
 
     /// All lines in one table; a field that is not known is empty.
     fn csv(&self) -> String {
-        let mut text =
-            "kind,name,address,requests,reads,writes,read_bytes,written_bytes\n".to_owned();
-        let field = |value: Option<f64>| value.map_or(String::new(), |value| format!("{value:.3}"));
-        let line = |kind: &str, name: &str, address: &str, counts: &Counts<f64>| {
-            let numbers = [
-                Some(counts.requests),
-                counts.reads,
-                counts.writes,
-                counts.read_bytes,
-                counts.written_bytes,
-            ];
-            format!("{kind},{},{address},{}\n", quoted(name), numbers.map(field).join(","))
-        };
+        let mut text = CSV_HEADER.to_owned();
         for (name, rate) in &self.operations {
-            text += &line("operation", name, "", &Counts { requests: *rate, ..Counts::default() });
+            text +=
+                &csv_line("operation", name, "", &Counts { requests: *rate, ..Counts::default() });
         }
         for (path, counts) in &self.paths {
-            text += &line("path", path, "", counts);
+            text += &csv_line("path", path, "", counts);
         }
         for client in &self.clients {
-            text += &line("client", &client.session, &client.from, &client.counts);
+            text += &csv_line("client", &client.session, &client.from, &client.counts);
         }
         text
     }
+}
+
+const CSV_HEADER: &str = "kind,name,address,requests,reads,writes,read_bytes,written_bytes\n";
+
+fn csv_line(kind: &str, name: &str, address: &str, counts: &Counts<f64>) -> String {
+    let field = |value: Option<f64>| value.map_or(String::new(), |value| format!("{value:.3}"));
+    let Counts { requests, reads, writes, read_bytes, written_bytes } = *counts;
+    let numbers = [Some(requests), reads, writes, read_bytes, written_bytes];
+    format!("{kind},{},{address},{}\n", quoted(name), numbers.map(field).join(","))
 }
 
 const PATH_HEADER: [&str; 6] = ["PATH", ">REQUESTS", ">READS", ">WRITES", ">READ", ">WRITTEN"];

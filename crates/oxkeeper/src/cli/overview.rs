@@ -7,7 +7,10 @@ use oxkeeper_scripts::links::SCRIPTS;
 pub const GROUPS: &[(&str, &[&str])] = &[
     ("Run servers", &["server", "reload", "ensemble", "test-server"]),
     ("Work with znodes", &["shell", "context"]),
-    ("Monitor and troubleshoot", &["status", "top", "sessions", "watches", "debug", "errors"]),
+    (
+        "Monitor and troubleshoot",
+        &["status", "top", "events", "sessions", "watches", "locks", "sizes", "debug", "errors"],
+    ),
     ("Configure", &["init", "check", "check-config", "config", "certs", "digest"]),
     ("Manage an ensemble", &["backup", "members", "migrate", "recover"]),
     ("Work with data files", &["log", "snapshot", "purge"]),
