@@ -22,6 +22,7 @@
 //! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
+//! | [`identities`] | the names of a client's identities, without secrets |
 //! | [`audit`] | events for the audit log |
 //!
 //! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
@@ -31,6 +32,7 @@ mod admission;
 pub mod audit;
 pub mod client;
 pub mod histogram;
+pub mod identities;
 pub mod keeper;
 mod lease;
 pub mod limits;

@@ -25,7 +25,8 @@ const MAX_REQUEST_BYTES: usize = 64 << 10;
 type Outcome = Result<Vec<u8>, ErrorCode>;
 
 /// Answers requests until the query or the first error. Returns the reply to that last request,
-/// which the caller sends before it closes the connection. The caller also bounds the time.
+/// which the caller sends before it closes the connection. The caller bounds the time until the
+/// query, and the query bounds its own.
 pub(super) async fn serve(
     port: &ClientPort,
     client: &Client,
@@ -43,7 +44,7 @@ pub(super) async fn serve(
         let outcome = match OpCode::from_code(op) {
             Some(OpCode::Auth) => caller.add_auth(reader.rest()),
             Some(OpCode::Sasl) => caller.log_in(reader.rest()).await,
-            _ if op == OP_QUERY => caller.query(reader.rest()),
+            _ if op == OP_QUERY => caller.query(reader.rest()).await,
             _ => Err(ErrorCode::Unimplemented),
         };
         if op == OP_QUERY || outcome.is_err() {
@@ -123,7 +124,8 @@ impl Caller<'_> {
         Ok(body)
     }
 
-    fn query(&self, body: &[u8]) -> Outcome {
+    /// Returns the error for a caller that does not count as the super user.
+    fn check_super_user(&self) -> Result<(), ErrorCode> {
         // This is not an ACL check, so that neither `skipACL` nor an open ACL lifts the whitelist.
         if !self.ids.iter().any(|id| id.scheme == "super") {
             return Err(ErrorCode::NoAuth);
@@ -131,9 +133,18 @@ impl Caller<'_> {
         if !self.port.shared.settings.auth.enforcement_met(&self.ids) {
             return Err(ErrorCode::SessionClosedRequireAuth);
         }
-        let name = Reader::new(body).string().map_err(|_| ErrorCode::MarshallingError)?;
-        let peer = self.client.peer;
-        connection_line!("Processing oxsu command from /{peer}");
-        self.port.commands.query(&name, self.port)
+        Ok(())
+    }
+
+    async fn query(&mut self, body: &[u8]) -> Outcome {
+        let super_user = self.check_super_user();
+        let malformed = super_user.err().unwrap_or(ErrorCode::MarshallingError);
+        let text = String::from(Reader::new(body).string().map_err(|_| malformed)?);
+        let outcome = self.port.query(self.client, text, super_user).await;
+        if super_user.is_ok() || outcome.is_ok() {
+            let peer = self.client.peer;
+            connection_line!("Processing oxsu command from /{peer}");
+        }
+        outcome
     }
 }

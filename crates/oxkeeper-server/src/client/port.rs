@@ -4,8 +4,9 @@
 
 use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use oxkeeper_proto::ErrorCode;
@@ -59,9 +60,19 @@ pub trait FourLetterCommands: Send + Sync + 'static {
     fn extra(&self, word: [u8; 4]) -> Option<usize>;
     /// The text to send before closing.
     fn answer(&self, word: [u8; 4], extra: &[u8], peer: SocketAddr, port: &ClientPort) -> Vec<u8>;
-    /// Answers a diagnostic query with JSON. The caller must have authenticated the super user.
-    fn query(&self, name: &str, port: &ClientPort) -> Result<Vec<u8>, ErrorCode>;
+    /// Answers a diagnostic query with JSON, within a bounded time. `text` is a name with an
+    /// optional query string. `super_user` is the error for a caller that is not the super user,
+    /// which most queries return.
+    fn query(
+        self: Arc<Self>,
+        text: String,
+        super_user: Result<(), ErrorCode>,
+        port: Arc<ClientPort>,
+    ) -> PendingQuery;
 }
+
+/// A diagnostic query that is being answered.
+pub type PendingQuery = Pin<Box<dyn Future<Output = Result<Vec<u8>, ErrorCode>> + Send>>;
 
 /// How clients came in since the start.
 #[derive(Debug, Default)]
@@ -95,6 +106,8 @@ pub struct ClientPort {
     pub(super) lingering: Semaphore,
     /// Monotonic ms from which a refusal is told again.
     refusals_told_ms: AtomicU64,
+    /// This port, for the diagnostic queries that hand it to other threads.
+    me: Weak<ClientPort>,
 }
 
 impl std::fmt::Debug for ClientPort {
@@ -112,7 +125,7 @@ impl ClientPort {
         limits: ClientConfig,
         (commands, identities): (Arc<dyn FourLetterCommands>, Identities),
     ) -> Arc<ClientPort> {
-        Arc::new(ClientPort {
+        Arc::new_cyclic(|me| ClientPort {
             shared,
             mailbox,
             entries: Entries::default(),
@@ -125,6 +138,7 @@ impl ClientPort {
             connections: Mutex::default(),
             lingering: Semaphore::new(MAX_LINGERING),
             refusals_told_ms: AtomicU64::new(0),
+            me: me.clone(),
         })
     }
 
@@ -159,6 +173,21 @@ impl ClientPort {
     /// Keeps what clients ask for from now on, unless somebody else has that done. With `data`, znodes' data too.
     pub fn record(&self, data: bool) -> Option<Recording> {
         self.recorder.start(self.clock.mono_us(), data)
+    }
+
+    /// Answers the diagnostic query of a connection; see [`FourLetterCommands::query`].
+    pub(super) async fn query(
+        &self,
+        client: &Client,
+        text: String,
+        super_user: Result<(), ErrorCode>,
+    ) -> Result<Vec<u8>, ErrorCode> {
+        if super_user.is_ok() {
+            // The query may take longer than a connection without a session may stay.
+            self.connections.lock().exempt_from_idle_limit(client);
+        }
+        let port = self.me.upgrade().expect("a connection's task owns the port");
+        self.commands.clone().query(text, super_user, port).await
     }
 
     /// Number of open connections.
@@ -367,7 +396,7 @@ impl ClientPort {
             };
             client.heard_ms().saturating_add(limit_ms) < now_ms
         };
-        self.connections.lock().clients().filter(is_idle).cloned().collect()
+        self.connections.lock().with_idle_limit().filter(is_idle).cloned().collect()
     }
 
     /// Gives a role the time to begin. When another server is to lead, nobody serves for some milliseconds, and

@@ -18,6 +18,8 @@ pub struct Registry {
     clients: HashMap<u64, Arc<Client>>,
     /// The ids of the connections to `secureClientPort`.
     secure: HashSet<u64>,
+    /// The ids of the connections that wait for the answer to a diagnostic query.
+    querying: HashSet<u64>,
     per_address: HashMap<IpAddr, usize>,
 }
 
@@ -50,6 +52,7 @@ impl Registry {
             return false;
         }
         self.secure.remove(&client.id);
+        self.querying.remove(&client.id);
         if let Some(from_address) = self.per_address.get_mut(&client.peer.ip()) {
             *from_address -= 1;
             if *from_address == 0 {
@@ -62,6 +65,16 @@ impl Registry {
     /// Returns the connections in no particular order.
     pub fn clients(&self) -> impl ExactSizeIterator<Item = &Arc<Client>> {
         self.clients.values()
+    }
+
+    /// Keeps a connection from being closed as idle. The caller must bound its time instead.
+    pub fn exempt_from_idle_limit(&mut self, client: &Client) {
+        self.querying.insert(client.id);
+    }
+
+    /// Returns the connections that are closed when they are idle.
+    pub fn with_idle_limit(&self) -> impl Iterator<Item = &Arc<Client>> {
+        self.clients().filter(|client| !self.querying.contains(&client.id))
     }
 
     /// Returns the ids of the connections to `secureClientPort`.

@@ -27,7 +27,7 @@ use crate::base::clock::Clock;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::logging::connection_line;
 use crate::base::mailbox::Mailbox;
-use crate::client::port::{ClientPort, FourLetterCommands};
+use crate::client::port::{ClientPort, FourLetterCommands, PendingQuery};
 use crate::config::ServerConfig;
 use crate::driver::disk::DiskStats;
 use crate::driver::settings::new_sessions;
@@ -38,6 +38,7 @@ use crate::monitor::four_letter::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
     Observer, Place, ServerView, Sessions, Summary, WatchSummary, Word,
 };
+use crate::monitor::http::QueryPermits;
 use crate::monitor::metrics::Metric;
 use crate::quorum::peers::Peers;
 
@@ -77,6 +78,8 @@ pub struct Inspector {
     listing: Mutex<()>,
     /// Number of pages of quotas that were listed since the start.
     quota_pages: AtomicU64,
+    /// Limits the asynchronous commands of the AdminServer and `oxsu` together.
+    pub(super) query_permits: QueryPermits,
 }
 
 /// What only the replica knows.
@@ -148,6 +151,7 @@ impl Inspector {
             trace_mask,
             listing: Mutex::new(()),
             quota_pages: AtomicU64::new(0),
+            query_permits: QueryPermits::default(),
         }
     }
 
@@ -231,6 +235,17 @@ impl Inspector {
         look_at(&self.view(port, role))
     }
 
+    /// Like [`Self::show`], with the limits of the four-letter commands: long listings take turns.
+    pub fn show_on_client_port<T>(
+        &self,
+        port: &ClientPort,
+        is_listing: bool,
+        look_at: impl FnOnce(&dyn ServerView) -> T,
+    ) -> T {
+        let _turn = is_listing.then(|| self.listing.lock());
+        self.show(port, REPLICA_TIMEOUT, look_at)
+    }
+
     /// How the last restore went. Blocks; nothing is known of a busy replica.
     pub fn restored(&self) -> Option<Restored> {
         self.ask(REPLICA_TIMEOUT, |replica, _| replica.restored())
@@ -311,11 +326,13 @@ impl FourLetterCommands for Inspector {
         text.into_bytes()
     }
 
-    fn query(&self, name: &str, port: &ClientPort) -> Result<Vec<u8>, ErrorCode> {
-        tokio::task::block_in_place(|| {
-            let _turn = matches!(name, "dump" | "watches").then(|| self.listing.lock());
-            self.show(port, REPLICA_TIMEOUT, |view| super::http::diagnostic_query(name, view))
-        })
+    fn query(
+        self: Arc<Self>,
+        text: String,
+        super_user: Result<(), ErrorCode>,
+        port: Arc<ClientPort>,
+    ) -> PendingQuery {
+        Box::pin(super::http::diagnostic_query(self, port, text, super_user))
     }
 }
 
@@ -447,6 +464,7 @@ impl View<'_> {
                 read: (stats.reads, stats.read_bytes),
                 written: (stats.writes, stats.written_bytes),
                 watches: 0,
+                identities: client.identities(),
             }),
         }
     }

@@ -45,6 +45,7 @@ fn session() -> ConnectionSession {
         read: (0, 0),
         written: (0, 0),
         watches: 0,
+        identities: Default::default(),
     }
 }
 

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use oxkeeper_host::machine;
+use oxkeeper_proto::client::Id;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::{ServerId, SessionId, Zxid};
@@ -214,6 +215,8 @@ pub struct ConnectionSession {
     pub written: (u64, u64),
     /// Watches.
     pub watches: usize,
+    /// The identities that the connection has proved. Those of `digest` contain password hashes.
+    pub identities: Arc<Vec<Id>>,
 }
 
 /// Bytes in the files below a directory.

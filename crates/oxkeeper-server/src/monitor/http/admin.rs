@@ -6,9 +6,16 @@
 
 mod access;
 mod data;
+mod ended_sessions;
+mod events;
+mod hot_paths;
 mod json;
 mod listing;
+mod oxsu;
+mod queries;
 mod show;
+mod subtree_sizes;
+mod watchers;
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,12 +27,15 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::header::{CONTENT_TYPE, STRICT_TRANSPORT_SECURITY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use oxkeeper_proto::{ErrorCode, diagnostics};
+use oxkeeper_replica::Service;
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 use serde::Serialize;
 
 use self::listing::Listing;
+pub use self::oxsu::diagnostic_query;
+pub use self::queries::QueryPermits;
+use self::queries::{Cost, Render, Server, Start};
 use self::show::{Fields, Query};
 use super::{Http, METRICS_LIMIT, READY_LIMIT, Running};
 use crate::base::percent::decode;
@@ -66,6 +76,10 @@ enum Work {
     Look(Show),
     /// With GET. The answer can be very long.
     List(fn(&dyn ServerView) -> Listing),
+    /// With GET. An authorized caller also gets the identities of the clients.
+    Activity,
+    /// With GET, by an asynchronous function.
+    Ask(Ask),
     /// With GET, for who has all rights.
     Snapshot,
     Record,
@@ -74,6 +88,22 @@ enum Work {
     ShedConnections,
     /// With POST, for who may change the members.
     TransferLeader,
+}
+
+/// A command that is an asynchronous function; see [`queries`].
+#[derive(Clone, Copy)]
+struct Ask {
+    access: Access,
+    cost: Cost,
+    start: Start,
+}
+
+/// The callers that may run an asynchronous command on the AdminServer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    Open,
+    /// The answer shows znode paths, client addresses or identities.
+    Private,
 }
 
 struct Command {
@@ -92,16 +122,37 @@ impl Command {
     }
 
     /// Runs a command that only looks at the server. Returns `None` if it is not available.
-    fn look(&self, view: &dyn ServerView, query: &Query) -> Option<Answer> {
+    fn look(&self, view: &dyn ServerView, query: &Query, authorized: bool) -> Option<Answer> {
         match self.work {
             _ if !self.is_available(view) => None,
             Look(show) => Some(Answer::ok(show(view, query))),
+            Work::Activity => Some(Answer::ok(show::activity(view, authorized))),
             List(list) => {
                 Some(Answer { listing: Some(Box::new(list(view))), ..Answer::ok(Fields::new()) })
             }
             _ => unreachable!("{} needs authorization", self.names[0]),
         }
     }
+
+    /// Runs an asynchronous command for an authorized caller. Returns `None` if it is not available.
+    async fn ask(&'static self, ask: Ask, server: Server, query: Query) -> Option<Answer> {
+        if self.serving && server.port.shared.service() == Service::None {
+            let Server { port, inspector } = server.clone();
+            let check = move || inspector.show(&port, READY_LIMIT, |view| self.is_available(view));
+            tokio::task::spawn_blocking(check).await.ok().filter(|available| *available)?;
+        }
+        Some(queries::run(server, ask.cost, ask.start, query).await)
+    }
+}
+
+macro_rules! ask {
+    ($module:ident, $access:ident, $cost:ident) => {
+        Work::Ask(Ask {
+            access: Access::$access,
+            cost: Cost::$cost,
+            start: |server, query| queries::erase($module::answer(server, query)),
+        })
+    };
 }
 
 macro_rules! commands {
@@ -115,15 +166,18 @@ use Work::{List, Look};
 
 // Sorted by name.
 commands! {
-    "activity" true Look(show::activity),
+    "activity" true Work::Activity,
     "configuration" | "conf" | "config" true Look(show::configuration),
     "connection_stat_reset" | "crst" true Look(show::reset_connections),
     "connections" | "cons" true Look(show::connections),
     "dirs" true Look(show::directories),
     "dump" true List(listing::dump),
+    "ended_sessions" false ask!(ended_sessions, Private, History),
     "environment" | "env" | "envi" false Look(show::environment),
+    "events" false ask!(events, Open, History),
     "get_trace_mask" | "gtmk" false Look(show::trace_mask),
     "hash" true Look(show::digests),
+    "hot_paths" true ask!(hot_paths, Private, Sample),
     "initial_configuration" | "icfg" true Look(show::initial_configuration),
     "is_read_only" | "isro" true Look(show::read_only),
     "last_snapshot" | "lsnp" true Look(show::last_snapshot),
@@ -140,24 +194,15 @@ commands! {
     "snapshot" | "snap" true Work::Snapshot,
     "stat_reset" | "srst" true Look(show::reset_server),
     "stats" | "stat" true Look(show::stats),
+    "subtree_sizes" true ask!(subtree_sizes, Private, Walk),
     "system_properties" | "sysp" false Look(show::system_properties),
     "transfer_leader" true Work::TransferLeader,
     "voting_view" true Look(show::voting_view),
     "watch_summary" | "wchs" true Look(show::watch_summary),
+    "watchers" true ask!(watchers, Private, Walk),
     "watches" | "wchc" true List(listing::watches),
     "watches_by_path" | "wchp" true List(listing::watches_by_path),
     "zabstate" false Look(show::zab_state),
-}
-
-/// The commands that the super user may also run on the client port. None changes anything.
-const DIAGNOSTICS: [&str; 7] =
-    ["activity", "connections", "dump", "environment", "hash", "monitor", "watches"];
-
-/// Answers a query of `oxsu` with the JSON of the command `name`.
-pub fn diagnostic_query(name: &str, view: &dyn ServerView) -> Result<Vec<u8>, ErrorCode> {
-    let command = COMMANDS.iter().find(|it| it.names[0] == name && DIAGNOSTICS.contains(&name));
-    let answer = command.ok_or(ErrorCode::Unimplemented)?.look(view, &Query::new());
-    Ok(json::text(&answer.ok_or(diagnostics::NOT_SERVING)?).into_bytes())
 }
 
 /// An answer before it is text.
@@ -174,6 +219,9 @@ struct Answer {
     /// Instead of the fields.
     #[serde(skip)]
     stream: Option<Body>,
+    /// Serializes the result of an asynchronous command in front of the fields.
+    #[serde(skip)]
+    render: Option<Render>,
 }
 
 impl Answer {
@@ -184,6 +232,15 @@ impl Answer {
             listing: None,
             fields,
             stream: None,
+            render: None,
+        }
+    }
+
+    /// Returns the JSON text. This can take long, so it must not run on a runtime thread.
+    fn into_text(mut self) -> String {
+        match self.render.take() {
+            Some(render) => render(&self.fields),
+            None => json::text(&self),
         }
     }
 
@@ -208,16 +265,14 @@ impl Answer {
 }
 
 impl IntoResponse for Answer {
-    fn into_response(self) -> Response {
-        let mut response = match self.stream {
+    fn into_response(mut self) -> Response {
+        let (status, headers) = (self.status, std::mem::take(&mut self.headers));
+        let mut response = match self.stream.take() {
             Some(stream) => ([(CONTENT_TYPE, "application/octet-stream")], stream).into_response(),
-            None => {
-                let text = json::text(&self);
-                ([(CONTENT_TYPE, "application/json")], text).into_response()
-            }
+            None => ([(CONTENT_TYPE, "application/json")], self.into_text()).into_response(),
         };
-        *response.status_mut() = self.status;
-        for (name, value) in self.headers {
+        *response.status_mut() = status;
+        for (name, value) in headers {
             if let Ok(value) = HeaderValue::from_str(&value) {
                 response.headers_mut().insert(HeaderName::from_static(name), value);
             }
@@ -282,7 +337,8 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         let error = format!("Unknown command: {name}");
         return error_of(name, &error);
     };
-    let by_post = !matches!(command.work, Look(_) | List(_) | Work::Snapshot | Work::Record);
+    let by_post =
+        matches!(command.work, Work::Restore | Work::ShedConnections | Work::TransferLeader);
     if posted != by_post {
         let needed = if by_post { "POST" } else { "GET" };
         let error = format!("The command {name} needs the HTTP method {needed}");
@@ -293,7 +349,20 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         return error_of(name, NOT_SERVING);
     };
     let answer = match command.work {
-        Look(_) | List(_) => look(http, running, command, request.query).await,
+        Look(_) | List(_) => look(http, running, command, request.query, false).await,
+        Work::Activity => {
+            let authorized = access::check_private(&running, &request).is_ok();
+            look(http, running, command, request.query, authorized).await
+        }
+        Work::Ask(ask) => {
+            if ask.access == Access::Private
+                && let Err(refusal) = access::check_private(&running, &request)
+            {
+                return refusal.named(command.names[0]);
+            }
+            let Running { port, inspector, .. } = running;
+            command.ask(ask, Server { port, inspector }, request.query).await
+        }
         Work::Snapshot => data::snapshot(http, &running, request).await,
         Work::Record => data::record(&running, request),
         Work::Restore => data::restore(http, &running, request).await,
@@ -320,13 +389,15 @@ async fn look(
     running: Running,
     command: &'static Command,
     query: Query,
+    authorized: bool,
 ) -> Option<Answer> {
     let looking = http.shown.looking.clone();
     let answer = async move {
         let permit = looking.acquire_owned().await.ok()?;
         let work = move || {
             let _permit = permit;
-            running.inspector.show(&running.port, READY_LIMIT, |view| command.look(view, &query))
+            let look = |view: &dyn ServerView| command.look(view, &query, authorized);
+            running.inspector.show(&running.port, READY_LIMIT, look)
         };
         tokio::task::spawn_blocking(work).await.ok()?
     };

@@ -49,6 +49,22 @@ pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> R
     }
 }
 
+/// Checks that the caller may see znode paths, client addresses and identities. That takes the
+/// super user, or all permissions on `/`. Neither an open ACL nor `skipACL` grants them.
+pub(super) fn check_private(running: &Running, request: &Request) -> Result<(), Answer> {
+    // The super user is accepted without the state's lock, which a stalled server may hold.
+    if identities(running, request)?.iter().any(|id| id.scheme == "super") {
+        return Ok(());
+    }
+    check(running, request, Enabled::Guarded).map_err(|refusal| {
+        Answer::error(
+            refusal.status,
+            "Not authorized: authenticate as the super user, or give your user all permissions on \
+             /. A world:anyone ACL does not grant this command",
+        )
+    })
+}
+
 /// The server's settings without `skipACL`. Operators set that for the client port, which they may
 /// protect by other means, and it must not open this port to everybody.
 fn with_acl_checks(running: &Running) -> AuthSettings {

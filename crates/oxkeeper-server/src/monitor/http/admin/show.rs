@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, PeerAddress, Role};
 use oxkeeper_replica::client::statistics::Lengths;
+use oxkeeper_replica::identities::identity_names;
 use serde_json::{Map, Value, json};
 
 use super::json::number;
@@ -382,8 +383,9 @@ pub(super) fn zab_state(view: &dyn ServerView, _: &Query) -> Fields {
     }))
 }
 
-/// Of ours: who uses what, since the start. Whoever wants rates asks twice.
-pub(super) fn activity(view: &dyn ServerView, _: &Query) -> Fields {
+/// Returns the traffic since the start by operation, top-level znode and client. Only an
+/// `authorized` caller gets the identities of the clients.
+pub(super) fn activity(view: &dyn ServerView, authorized: bool) -> Fields {
     let Some(activity) = view.activity() else { return Fields::new() };
     let operations: Vec<_> = activity
         .operations()
@@ -412,7 +414,7 @@ pub(super) fn activity(view: &dyn ServerView, _: &Query) -> Fields {
         .iter()
         .filter_map(|connection| {
             let session = connection.session.as_ref()?;
-            Some(json!({
+            let mut client = json!({
                 "session": format!("{:#x}", session.id),
                 "address": connection.remote.to_string(),
                 "reads": session.read.0,
@@ -421,7 +423,11 @@ pub(super) fn activity(view: &dyn ServerView, _: &Query) -> Fields {
                 "written_bytes": session.written.1,
                 "outstanding": connection.queued,
                 "watches": session.watches,
-            }))
+            });
+            if authorized {
+                client["identities"] = identity_names(&session.identities).into();
+            }
+            Some(client)
         })
         .collect();
     fields(json!({

@@ -1,0 +1,151 @@
+//! Runs the commands that are asynchronous functions, for the AdminServer and for `oxsu`.
+//!
+//! Such a command gets a [`Server`] and its parameters, and returns a value that serializes as a
+//! JSON object. It runs on a runtime thread, so it must move long work to `spawn_blocking`. This
+//! module limits its time and concurrency, and leaves the serialization to a blocking thread.
+
+use std::fmt::Display;
+use std::future::Future;
+use std::ops::RangeInclusive;
+use std::pin::Pin;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use serde::Serialize;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use super::show::{Fields, Query};
+use super::{Answer, json};
+use crate::client::port::ClientPort;
+use crate::monitor::view::Inspector;
+
+/// Maximum time that a command waits for its turn.
+const QUEUE_LIMIT: Duration = Duration::from_secs(10);
+/// Maximum time that a command runs. The longest sample of `hot_paths` fits.
+const RUN_LIMIT: Duration = Duration::from_secs(70);
+
+/// The running server that a command reads.
+#[derive(Clone)]
+pub(super) struct Server {
+    /// The client connections, and through `port.shared` the state and the watches.
+    pub port: Arc<ClientPort>,
+    /// The configuration and the replica.
+    pub inspector: Arc<Inspector>,
+}
+
+/// Why a command has no answer. The text becomes the answer's `error`.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct QueryError {
+    /// The status of the AdminServer's response. `oxsu` does not send it.
+    pub status: StatusCode,
+    pub text: String,
+}
+
+impl QueryError {
+    pub fn new(status: StatusCode, text: impl Into<String>) -> QueryError {
+        QueryError { status, text: text.into() }
+    }
+}
+
+/// Returns the parameter `name` as a number within `range`, or `default` if it is absent.
+pub(super) fn number<T: FromStr + PartialOrd + Display>(
+    query: &Query,
+    name: &str,
+    range: RangeInclusive<T>,
+    default: T,
+) -> Result<T, QueryError> {
+    let Some(text) = query.get(name) else { return Ok(default) };
+    text.parse().ok().filter(|value| range.contains(value)).ok_or_else(|| {
+        let (min, max) = range.into_inner();
+        let text = format!("The parameter `{name}` must be a whole number from {min} to {max}");
+        QueryError::new(StatusCode::BAD_REQUEST, text)
+    })
+}
+
+/// A group of commands that share a limit on their concurrency, so that the slow ones cannot keep
+/// the quick ones waiting.
+#[derive(Clone, Copy)]
+pub(super) enum Cost {
+    /// Copies a bounded history.
+    History,
+    /// Mostly waits, and has a bounded answer.
+    Sample,
+    /// Visits every watch or znode, and may have a large answer.
+    Walk,
+}
+
+/// The permits of each [`Cost`]. A command holds one until its answer is serialized.
+pub struct QueryPermits {
+    history: Arc<Semaphore>,
+    sample: Arc<Semaphore>,
+    walk: Arc<Semaphore>,
+}
+
+impl Default for QueryPermits {
+    fn default() -> Self {
+        let permits = |count| Arc::new(Semaphore::new(count));
+        QueryPermits { history: permits(4), sample: permits(16), walk: permits(2) }
+    }
+}
+
+impl QueryPermits {
+    fn of(&self, cost: Cost) -> Arc<Semaphore> {
+        match cost {
+            Cost::History => self.history.clone(),
+            Cost::Sample => self.sample.clone(),
+            Cost::Walk => self.walk.clone(),
+        }
+    }
+}
+
+/// Serializes a command's result, followed by the given fields.
+pub(super) type Render = Box<dyn FnOnce(&Fields) -> String + Send>;
+/// A running command whose result type is erased.
+pub(super) type Pending = Pin<Box<dyn Future<Output = Result<Render, QueryError>> + Send>>;
+/// Starts a command.
+pub(super) type Start = fn(Server, Query) -> Pending;
+
+/// Erases the result type of a command, so that it fits into the table of commands.
+pub(super) fn erase<T: Serialize + Send + 'static>(
+    command: impl Future<Output = Result<T, QueryError>> + Send + 'static,
+) -> Pending {
+    #[derive(Serialize)]
+    struct Joined<'a, T> {
+        #[serde(flatten)]
+        value: T,
+        #[serde(flatten)]
+        fields: &'a Fields,
+    }
+    Box::pin(async move {
+        let value = command.await?;
+        Ok(Box::new(move |fields: &Fields| json::text(&Joined { value, fields })) as Render)
+    })
+}
+
+/// Runs a command when it is its turn.
+pub(super) async fn run(server: Server, cost: Cost, start: Start, query: Query) -> Answer {
+    let unavailable = |text: &str| Answer::error(StatusCode::SERVICE_UNAVAILABLE, text);
+    let permits = server.inspector.query_permits.of(cost);
+    let Ok(Ok(permit)) = timeout(QUEUE_LIMIT, permits.acquire_owned()).await else {
+        return unavailable("The server is busy with other diagnostic commands. Try again later");
+    };
+    // The task outlives a caller that disconnects. Otherwise the permit would be returned while
+    // the command's blocking work goes on.
+    let task =
+        tokio::spawn(async move { (timeout(RUN_LIMIT, start(server, query)).await, permit) });
+    match task.await {
+        Ok((Ok(Ok(render)), permit)) => {
+            let render: Render = Box::new(move |fields: &Fields| {
+                let _permit = permit;
+                render(fields)
+            });
+            Answer { render: Some(render), ..Answer::status(StatusCode::OK) }
+        }
+        Ok((Ok(Err(error)), _)) => Answer::error(error.status, error.text),
+        Ok((Err(_), _)) => unavailable("The command did not finish in time. Try again later"),
+        Err(_) => unavailable("The command was interrupted"),
+    }
+}
