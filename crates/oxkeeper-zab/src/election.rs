@@ -607,7 +607,7 @@ impl Election {
     }
 
     /// This server's vote in the current round.
-    fn own_vote(&self) -> Vote {
+    pub fn own_vote(&self) -> Vote {
         Vote { round: self.clock, ..self.proposal }
     }
 

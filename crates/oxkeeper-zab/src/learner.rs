@@ -198,6 +198,12 @@ impl Learner {
         self.silence.end(core.now_ms);
     }
 
+    /// When the leader's last packet or heartbeat arrived, in ms. `None` before LEADERINFO.
+    pub fn heard_ms(&self) -> Option<u64> {
+        let has_heard = !matches!(self.step, Step::Connecting | Step::LeaderInfo);
+        has_heard.then(|| self.heard_ms.max(self.silence.ended_ms))
+    }
+
     /// A heartbeat shows that the leader's process runs. It does not extend `syncLimit`.
     fn on_heartbeat(&mut self, core: &mut Core, packet: &Packet, out: &mut Vec<Output>) {
         let is_synchronized = matches!(self.step, Step::Acknowledged { .. } | Step::Broadcast);

@@ -39,6 +39,7 @@ mod watermarks;
 mod zab;
 
 pub use capabilities::{LeaderCapabilities, LearnerCapabilities};
+pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
 pub use failover::{Failover, UNSOLICITED};
 pub use forwarded::Forwarded;

@@ -46,6 +46,8 @@ pub struct Zab {
     last_sync: Option<SyncKind>,
     /// Why the last role ended.
     last_loss: Option<Lost>,
+    /// The number of roles that have ended.
+    ended_roles: u64,
     sync_counts: SyncCounts,
     elections: u64,
     /// The number of consecutive roles that ended before they served.
@@ -72,6 +74,7 @@ impl Hash for Zab {
             masters_tried,
             last_sync: _,
             last_loss: _,
+            ended_roles: _,
             sync_counts: _,
             elections: _,
             failures: _,
@@ -122,6 +125,7 @@ impl Zab {
             abstain_until_ms: None,
             last_sync: None,
             last_loss: None,
+            ended_roles: 0,
             sync_counts: SyncCounts::default(),
             elections: 0,
             failures: 0,

@@ -234,6 +234,11 @@ impl Link {
         self.missed_heartbeats = 0;
     }
 
+    /// When the learner's last packet arrived, or UPTODATE was sent, in ms.
+    pub fn heard_ms(&self) -> u64 {
+        self.heard_ms
+    }
+
     /// Whether the learner is known to have followed this leader after sync number `sync` arrived.
     pub fn followed_since(&self, sync: u64) -> bool {
         self.forwards() && Some(sync) <= self.proof.sync

@@ -168,6 +168,7 @@ impl Zab {
             _ => clients.disconnect(out),
         }
         self.last_loss = Some(lost);
+        self.ended_roles += 1;
         for proposal in pending {
             self.core.apply(proposal, out);
         }

@@ -1,9 +1,9 @@
 //! Read-only queries for the replica and for monitoring.
 
-use oxkeeper_proto::quorum::ServerState;
+use oxkeeper_proto::quorum::{NO_VOTE, ServerState};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
-use super::{Role, Zab};
+use super::{Role, Vote, Zab};
 use crate::links::{LearnerStatus, Links, SyncCounts};
 use crate::{LeaderCapabilities, LinkId, Lost, Membership, Phase, SyncKind};
 
@@ -184,6 +184,33 @@ impl Zab {
     /// Why the last role ended; `None` if none has yet.
     pub fn last_loss(&self) -> Option<&Lost> {
         self.last_loss.as_ref()
+    }
+
+    /// The number of roles that have ended. When it rises, [`Self::last_loss`] has the reason.
+    pub fn ended_roles(&self) -> u64 {
+        self.ended_roles
+    }
+
+    /// The vote that this server proposes during an election, or the one that elected its leader.
+    /// `None` between a role and the next election, and while this server has no candidate.
+    pub fn vote(&self) -> Option<Vote> {
+        match &self.role {
+            Role::Looking => Some(self.election.own_vote()).filter(|it| it.leader != NO_VOTE),
+            Role::Stopping => None,
+            Role::Learning(_) | Role::Leading(_) => Some(self.vote),
+        }
+    }
+
+    /// The servers at the other end of this server's quorum links, each with the time of its last
+    /// packet in ms. A leader that has sent nothing yet is left out.
+    pub fn quorum_contacts(&self) -> Vec<(ServerId, u64)> {
+        let links = self.role.links().into_iter().flat_map(|links| links.values());
+        let learners = links.filter_map(|link| Some((link.server?, link.heard_ms())));
+        let leader = match &self.role {
+            Role::Learning(learner) => learner.heard_ms().map(|ms| (learner.serving_server(), ms)),
+            _ => None,
+        };
+        learners.chain(leader).collect()
     }
 
     /// Whether this server asks for a SNAP, because a TRUNC has failed or a DIFF was too large.
