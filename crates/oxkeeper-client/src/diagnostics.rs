@@ -30,9 +30,15 @@ pub enum Error {
 }
 
 /// Returns the JSON object that the AdminServer's command `name` would return. The queries are
-/// `activity`, `connections`, `dump`, `environment`, `hash`, `monitor` and `watches`.
+/// `activity`, `configuration`, `connections`, `dump`, `ended_sessions`, `environment`, `events`,
+/// `hash`, `hot_paths`, `monitor`, `subtree_sizes`, `watchers`, `watches` and `zabstate`.
 ///
-/// There is no timeout, so wrap the call in [`tokio::time::timeout`].
+/// `name` may have a percent-encoded query string, as in `hot_paths?seconds=10`. If the server
+/// refuses a parameter, the call succeeds, and the object has a text in `error`. `events` and
+/// `zabstate` need no credentials if the server allows the four-letter command `mntr`.
+///
+/// There is no timeout, so wrap the call in [`tokio::time::timeout`]. `hot_paths` answers only
+/// after its sample, which lasts up to a minute.
 ///
 /// # Errors
 ///
