@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::Notification;
+use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::{Client, Input, Now, Output, Replica};
 use oxkeeper_zab::{
     CloseReason, DiskRequest, ElectionRequest, LinkId, LogRead, Membership, PortRequest,
@@ -155,6 +156,11 @@ impl Node {
             }
             Event::Port { role, event } => port.inputs(role, event, take),
         }
+    }
+
+    /// See [`Replica::note_disconnect`].
+    pub fn note_disconnect(&mut self, now: Now, client: &Client, disconnect: Disconnect) {
+        self.replica.note_disconnect(now, client, disconnect);
     }
 
     /// Fires due timers, applies committed transactions, and performs all outputs of the step.

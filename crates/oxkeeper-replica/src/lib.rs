@@ -22,6 +22,7 @@
 //! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
+//! | [`events`], [`ended`] | recent elections and other events; recently ended sessions |
 //! | [`identities`] | the names of a client's identities, without secrets |
 //! | [`audit`] | events for the audit log |
 //!
@@ -31,6 +32,8 @@ pub mod activity;
 mod admission;
 pub mod audit;
 pub mod client;
+pub mod ended;
+pub mod events;
 pub mod histogram;
 pub mod identities;
 pub mod keeper;

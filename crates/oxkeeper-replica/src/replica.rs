@@ -6,9 +6,11 @@
 
 // These modules hold parts of the replica's state, and have no access to `Replica` itself.
 mod connections;
+mod departed;
 mod in_flight;
 mod interface;
 mod leading;
+mod role_events;
 mod sequencer;
 mod serving;
 pub mod slow_readers;
@@ -27,6 +29,7 @@ mod protocol;
 mod requests;
 mod restore;
 mod roles;
+mod session_ends;
 mod sessions;
 
 use std::sync::Arc;
@@ -38,6 +41,7 @@ use oxkeeper_zab::{History, Proposal, Zab};
 
 use crate::activity::Tally;
 use crate::client::statistics::Lengths;
+use crate::events::EventLog;
 use crate::session::SessionTracker;
 use crate::shared::{Service, Shared, StateId};
 use connections::Connections;
@@ -46,8 +50,10 @@ pub use interface::{EnsembleRules, Input, LearnerCounts, NewSessions, Now, Outpu
 use leading::Leading;
 use leases::Leases;
 pub use restore::Restored;
+use role_events::RoleEvents;
 use sequencer::{Sequencer, Standalone};
 use serving::Serving;
+use session_ends::SessionEnds;
 use timing::{AckSample, RoleTimes};
 use touches::Touches;
 
@@ -83,6 +89,8 @@ pub struct Replica {
     stream_state: StateId,
     times: RoleTimes,
     statistics: Statistics,
+    role_events: RoleEvents,
+    session_ends: SessionEnds,
 }
 
 /// Measurements that only the metrics use.
@@ -132,6 +140,8 @@ impl Replica {
         let settings = &shared.settings;
         Replica {
             config,
+            role_events: RoleEvents::new(now, settings.server, sequencer.zab()),
+            session_ends: SessionEnds::default(),
             sequencer,
             serving: Serving::No,
             leading: None,
@@ -206,6 +216,11 @@ impl Replica {
     /// The part of the server that the connections share with the replica.
     pub fn shared(&self) -> &Arc<Shared> {
         &self.shared
+    }
+
+    /// The history of this server's elections and other events. The driver adds those of the disk.
+    pub fn events(&self) -> &Arc<EventLog> {
+        &self.role_events.log
     }
 
     /// The id of the state that the latest `SnapshotToLearner` output must send. The current id may

@@ -13,6 +13,7 @@ use oxkeeper_zab::Proposal;
 
 use super::in_flight::{InFlight, InFlightKind, Write};
 use super::leading::closes::is_step;
+use super::session_ends::Size;
 use super::timing::CommitLatencies;
 use super::work::ClientRequest;
 use super::{Now, Replica};
@@ -111,7 +112,9 @@ impl Replica {
         let header = payload.header;
         let (was_ending, is_step) = (state.is_ending(header.client_id), is_step(state, &header));
         let request = if is_step { None } else { self.take_in_flight(now, state, payload) };
+        let size = Size::before(state, &header);
         let outcome = self.apply_to(state, payload, request.is_some());
+        self.note_applied(now, state, payload, (size, was_ending), request.as_ref());
         if let Some(request) = request {
             self.complete(now, state, payload, request, outcome);
             self.answer_in_turn(now, state, header.client_id);

@@ -147,6 +147,9 @@ impl Replica {
             format!("request ({} bytes of requests are already waiting)", self.backlog_bytes());
         let error = Misbehaved::Unexpected { phase: "congested", got };
         let reason = CloseReason::Misbehaved { server: Some(learner.server), error };
+        if let Some(zab) = self.sequencer.zab() {
+            self.role_events.learner_lost(now, zab, link, Some(&reason));
+        }
         out.push(Output::Port(PortRequest::CloseLearner { link, reason }));
         self.zab_input(now, oxkeeper_zab::Input::LearnerClosed(link), out);
     }

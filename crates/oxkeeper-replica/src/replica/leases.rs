@@ -242,6 +242,8 @@ impl Replica {
                 crate::lease::ENDED
             );
         }
+        let cause = "The member had lost contact with the quorum, so sessions could soon expire.";
+        self.record_disconnects(now, ended.len(), cause);
         let counter = &self.shared.metrics.session_lease_disconnects_total;
         counter.fetch_add(ended.len() as u64, Ordering::Relaxed);
         ended.into_iter().for_each(|(session, _)| self.disconnect_session(session));

@@ -43,7 +43,9 @@ impl Replica {
 
     fn expire_sessions(&mut self, now: Now, out: &mut Vec<Output>) {
         let Some(leading) = &mut self.leading else { return };
-        for session in leading.expired_sessions(&self.connections, &self.shared, now.mono_ms) {
+        let expired = leading.expired_sessions(&self.connections, &self.shared, now.mono_ms);
+        self.record_expiries(now, expired.len());
+        for session in expired {
             tracing::info!(
                 session = format_args!("{session:#x}"),
                 "A session expired, because its client sent nothing within the session timeout"

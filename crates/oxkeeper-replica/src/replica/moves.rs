@@ -238,6 +238,7 @@ impl Replica {
 
     /// Handles a session's move to another server. Its connection here may only read from now on.
     pub(super) fn on_session_left(&mut self, session: SessionId) {
+        self.session_ends.reconnected(session);
         self.connections.mark_stale(session);
         if self.config.audit.is_none() {
             return self.abandon_in_flight(session);

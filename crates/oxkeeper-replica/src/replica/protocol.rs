@@ -80,6 +80,9 @@ impl Replica {
     /// Passes an input to Zab and carries out the outputs. It does nothing on a standalone server.
     pub(super) fn zab_input(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let Sequencer::Ensemble(zab) = &mut self.sequencer else { return };
+        if let Input::LearnerClosed(link) = &input {
+            self.role_events.learner_lost(now, zab, *link, None);
+        }
         let mut zab_out = std::mem::take(&mut self.zab_out);
         zab.handle(now.mono_ms, input, &mut zab_out);
         self.perform(zab_out, now, out);
@@ -104,6 +107,9 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         use oxkeeper_zab::Output as Z;
+        if let Some(zab) = self.sequencer.zab() {
+            self.role_events.observe(now, zab, &zab_out);
+        }
         self.note_election(now);
         for output in zab_out.drain(..) {
             match output {

@@ -235,7 +235,7 @@ impl Replica {
                 client.fail(&self.shared, state, xid, code, now.mono_us);
             }
             InFlightKind::Decided(Answer::EndLocalSession) => {
-                self.end_local_session(session, &client);
+                self.end_local_session(now, session, &client);
                 client.end(&self.shared, state, xid, now.mono_us);
             }
             // The leader has skipped the request, so its result is unknown.

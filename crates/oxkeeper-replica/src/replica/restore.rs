@@ -84,6 +84,7 @@ impl Replica {
         if !matches!(self.serving, Serving::No) {
             self.stop_serving(now);
         }
+        self.session_ends.state_replaced(&state);
         let old = {
             let mut current = self.shared.state.write();
             self.shared.next_state_id();

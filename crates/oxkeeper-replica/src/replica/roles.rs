@@ -21,6 +21,7 @@ use super::in_flight::InFlight;
 use super::serving::Hold;
 use super::work::{Action, ClientWork};
 use super::{Leading, Now, Output, Replica, Serving};
+use crate::events::{Event, Kind};
 use crate::session::Owner;
 use crate::shared::Service;
 
@@ -69,7 +70,7 @@ impl Replica {
         }
         let for_peers_only = leading && epoch.is_some() && !self.config.leader_serves;
         if for_peers_only {
-            self.close_clients(Serving::Full);
+            self.close_clients(now, Serving::Full);
         }
         self.shared.set_service(if for_peers_only { Service::None } else { Service::Full });
     }
@@ -83,11 +84,11 @@ impl Replica {
         if let Some(leading) = self.leading.take() {
             self.drop_work(leading.backlog.into_client_work());
         }
-        self.close_clients(Serving::No);
+        self.close_clients(now, Serving::No);
     }
 
     /// Closes all connections, forgets their requests, and enters the state `next`.
-    fn close_clients(&mut self, next: Serving) {
+    fn close_clients(&mut self, now: Now, next: Serving) {
         let sessions = self.connections.sessions().len();
         if self.holds_clients() && sessions > 0 {
             tracing::info!(
@@ -97,6 +98,10 @@ impl Replica {
             );
             self.count_hold_disconnects(sessions);
         }
+        if self.zab().is_some() && !self.serving.is_read_only() && matches!(next, Serving::No) {
+            self.record_disconnects(now, sessions, "The member had left the quorum.");
+        }
+        self.record_dropped_local_sessions(now);
         let paused = std::mem::replace(&mut self.serving, next).take_paused_work();
         self.drop_work(paused.unwrap_or_default());
         self.connections.close_all();
@@ -258,7 +263,7 @@ impl Replica {
         if self.is_behind_master() {
             // Disconnect all clients, because this observer's master cannot report which sessions
             // have moved since the last role ended.
-            return self.close_clients(Serving::Full);
+            return self.close_clients(now, Serving::Full);
         }
         let waiting = std::mem::replace(&mut self.serving, Serving::Full).take_paused_work();
         self.renew_barriers(now, out);
@@ -303,6 +308,9 @@ impl Replica {
             );
             self.offer_keeper_writes(false);
             self.defer_reads_for_closes(false);
+            let event = Event::new(Kind::ReadOnly, "Began to serve only read-only clients.");
+            let cause = Some("No leader was found.".to_owned());
+            self.events().record(now, Event { cause, epoch: self.zab().map(Zab::epoch), ..event });
             self.serving = Serving::ReadOnly;
             self.shared.set_serving_since(now.mono_ms);
             self.shared.set_service(Service::ReadOnly);

@@ -14,6 +14,7 @@ use super::protocol::request_packet;
 use super::work::Resume;
 use super::{NewSessions, Now, Output, Replica};
 use crate::client::Client;
+use crate::ended::Reason;
 use crate::session::{Due, Owner};
 use crate::shared::Service;
 
@@ -166,6 +167,7 @@ impl Replica {
         // not make it the session's connection, or that zero would be reported to the leader.
         if client.session() == session {
             self.connections.set_current(client);
+            self.session_ends.reconnected(session);
             if is_global {
                 self.require_lease(client, timeout_ms);
             }
@@ -233,8 +235,11 @@ impl Replica {
     }
 
     /// Ends a local session at its client's request, unless the session has a newer connection.
-    pub(super) fn end_local_session(&mut self, session: SessionId, client: &Client) {
+    pub(super) fn end_local_session(&mut self, now: Now, session: SessionId, client: &Client) {
         if self.connections.current(session).is_none_or(|current| current.id == client.id) {
+            if self.local_sessions.contains(session) {
+                self.record_ended_local_session(now, session, Reason::Closed);
+            }
             self.local_sessions.remove(session);
             self.connections.take_current(session);
         }
@@ -243,12 +248,15 @@ impl Replica {
     pub(super) fn expire_local_sessions(&mut self, now: Now) {
         let heard = |due: Due| self.connections.current(due.session).map(|it| it.heard_ms());
         let budget = self.shared.settings.maintenance.expiry_checks;
-        for session in self.local_sessions.expired(now.mono_ms, budget, heard, |_| 0) {
+        let expired = self.local_sessions.expired(now.mono_ms, budget, heard, |_| 0);
+        self.record_expiries(now, expired.len());
+        for session in expired {
             tracing::info!(
                 session = format_args!("{session:#x}"),
                 "A local session expired, because its client sent nothing within the session \
                  timeout"
             );
+            self.record_ended_local_session(now, session, Reason::Expired);
             self.local_sessions.remove(session);
             self.connections.close_current(session);
         }

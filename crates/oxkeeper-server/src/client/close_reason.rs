@@ -4,8 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 
 use oxkeeper_proto::SessionId;
+use oxkeeper_replica::ended::Disconnect;
 
 use crate::base::logging::connection_line;
+
+/// Maximum length of a reason that is kept for `ended_sessions`, in characters.
+const MAX_CLAUSE_CHARS: usize = 200;
 
 /// Why a client connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +44,8 @@ pub enum CloseReason {
         /// The budget of all clients, in bytes.
         limit: usize,
     },
-    /// The client's certificate or one of its requests was refused. The text is only logged.
+    /// The client's certificate or one of its requests was refused. The text is only shown to
+    /// operators.
     #[error("{0}")]
     Refused(String),
     /// The socket or the TLS handshake failed.
@@ -49,6 +54,23 @@ pub enum CloseReason {
 }
 
 impl CloseReason {
+    /// Returns the reason as `ended_sessions` shows it if the connection's session expires.
+    pub fn to_disconnect(&self) -> Disconnect {
+        let text = match self {
+            CloseReason::ClosedByServer | CloseReason::CommandAnswered => {
+                return Disconnect::ByServer;
+            }
+            CloseReason::ClosedByClient => {
+                return Disconnect::Because("the client closed the connection".into());
+            }
+            CloseReason::Io(error) => format!("the connection failed ({})", error.kind()),
+            other => other.to_string(),
+        };
+        // Some texts go on with advice, and some quote the client.
+        let clause = text.split(". ").next().unwrap_or_default();
+        Disconnect::Because(clause.chars().take(MAX_CLAUSE_CHARS).collect::<String>().into())
+    }
+
     /// Logs the end of a connection.
     ///
     /// "Unable to read additional data" is Apache ZooKeeper's line, which log alerts match. The

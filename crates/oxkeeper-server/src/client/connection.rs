@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::{Client, Input, Login, Progress};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::task::yield_now;
@@ -451,7 +452,7 @@ impl<'a> Task<'a> {
         };
         // Each 16 MiB get the grace period again, so that a busy server cuts no long answer short.
         let written = timeout(CLOSE_GRACE * (1 + (answer.len() >> 24) as u32), write).await;
-        self.port.unregister(self.client);
+        self.port.unregister(self.client, Disconnect::ByServer);
         if matches!(written, Ok(Ok(())))
             && let Ok(_lingering) = self.port.lingering.try_acquire()
         {

@@ -12,7 +12,8 @@ use std::time::Duration;
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::Id;
 use oxkeeper_replica::client::remove_some_watches;
-use oxkeeper_replica::{Client, Input, Service, Shared};
+use oxkeeper_replica::ended::Disconnect;
+use oxkeeper_replica::{Client, Service, Shared};
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
 use tokio::net::{TcpListener, TcpStream};
@@ -248,6 +249,7 @@ impl ClientPort {
             let Writer { half, output, .. } = std::mem::take(&mut *socket.0.writer.lock());
             large_buffers::free(output);
             let (session, gone) = (client.session(), matches!(reason, CloseReason::ClosedByClient));
+            let disconnect = reason.to_disconnect();
             let close = move || {
                 half.into_iter().for_each(WriteHalf::close);
                 reason.log(peer, session);
@@ -256,7 +258,7 @@ impl ClientPort {
                 true => closer.push(close),
                 false => close(),
             }
-            self.unregister(&client);
+            self.unregister(&client, disconnect);
         });
     }
 
@@ -335,12 +337,12 @@ impl ClientPort {
 
     /// Removes a connection from the registry and tells the replica. A second call does nothing.
     /// If the connection has many watches, a new task removes them in turns.
-    pub(super) fn unregister(&self, client: &Arc<Client>) {
+    pub(super) fn unregister(&self, client: &Arc<Client>, disconnect: Disconnect) {
         if !self.connections.lock().remove(client) {
             return;
         }
         client.disconnected_keeping_watches(&self.shared);
-        self.mailbox.push(Event::input(Input::Disconnected(client.clone())));
+        self.mailbox.push(Event::Disconnected(client.clone(), disconnect));
         if !remove_some_watches(&self.shared, client.id) {
             let (id, shared) = (client.id, self.shared.clone());
             tokio::spawn(async move {

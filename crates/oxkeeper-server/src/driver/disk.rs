@@ -4,6 +4,7 @@
 //! A failed write or sync makes the server fail ([`Lifecycle::fail`]): what the disk holds after it
 //! is unknown, and only a restart reads it back. Source: `docs/spec/operations.md` 9.3.
 
+mod events;
 mod hold;
 mod pacing;
 mod purge;
@@ -20,6 +21,7 @@ use oxkeeper_storage::{EpochPreparer, RealDisk, StorageError, Synced};
 use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
 
+pub use self::events::DiskEvents;
 use self::hold::LongestHold;
 use self::pacing::Pacer;
 use crate::base::clock::Clock;
@@ -166,6 +168,7 @@ impl DiskThread {
         note_members: NoteMembers,
         mailbox: Arc<Mailbox<Event>>,
         stats: Arc<DiskStats>,
+        events: DiskEvents,
         lifecycle: Arc<Lifecycle>,
     ) -> std::io::Result<DiskThread> {
         let queue = Arc::new(JobQueue::default());
@@ -182,6 +185,7 @@ impl DiskThread {
                 pacer: Pacer::new(settings.snapshot_pace, stats.clone(), lifecycle.clone()),
                 timer: LoadTimer::new(stats.clone()),
                 stats,
+                events,
                 snapshot_begun: None,
                 rest_us: 0,
                 file_len: 0,
@@ -372,6 +376,7 @@ struct Answers {
     queue: Arc<JobQueue>,
     settings: DiskSettings,
     stats: Arc<DiskStats>,
+    events: DiskEvents,
     pacer: Pacer,
     timer: LoadTimer,
     snapshot_begun: Option<Instant>,
@@ -416,6 +421,7 @@ impl Answers {
                 self.answer(Some((zxid, name)));
                 if let Some(begun) = self.snapshot_begun.take() {
                     self.stats.snapshottime.record(begun.elapsed().as_millis() as u64);
+                    self.events.wrote_snapshot(begun.elapsed());
                 }
             }
             Done::Reached(milestone) => self.timer.reached(milestone),
@@ -438,6 +444,7 @@ impl Answers {
         let batch = synced.records as u64;
         stats.sync_processor_batch_size.record(batch);
         stats.sync_processor_request_queued.fetch_add(batch, Ordering::Relaxed);
+        self.events.synced(synced.took);
         if self.settings.slow_sync < synced.took {
             stats.slow_syncs.fetch_add(1, Ordering::Relaxed);
             // Log alerts match Apache ZooKeeper's wording up to the file size, typos included.
@@ -456,6 +463,7 @@ impl Answers {
         let history = job.history();
         let (queue, stats, pacer) = (self.queue.clone(), self.stats.clone(), self.pacer.clone());
         let (lifecycle, asked) = (self.lifecycle.clone(), self.asked.clone());
+        let events = self.events.clone();
         let publish = move |complete| Job::Op(Op::Publish { history, complete });
         let work = move || {
             if !pacer.wait_for_turn(|| asked.lock().has_any()) {
@@ -468,6 +476,7 @@ impl Answers {
             };
             if complete.is_some() {
                 stats.snapshottime.record(begun.elapsed().as_millis() as u64);
+                events.wrote_snapshot(begun.elapsed());
             }
             queue.push(publish(complete));
         };

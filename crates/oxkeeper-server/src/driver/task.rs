@@ -15,6 +15,7 @@ use oxkeeper_node::{Node, PortEvent, RoleId, TreeStream};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_proto::quorum::Notification;
+use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::{Client, Input, Replica, Service};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 use parking_lot::Mutex;
@@ -36,6 +37,8 @@ pub type Query = Box<dyn FnOnce(&Replica, &IoHandles) + Send>;
 pub enum Event {
     /// For the node.
     Node(oxkeeper_node::Event),
+    /// A client connection has ended, for this reason.
+    Disconnected(Arc<Client>, Disconnect),
     /// A look at the replica and its learners, for operators.
     Query(Query),
     /// End the thread.
@@ -61,6 +64,7 @@ impl Event {
                 event.packets().is_some_and(|count| count <= LIGHT_LOAD)
             }
             Event::Node(N::Input(_)) | Event::Query(_) => !self.is_long(),
+            Event::Disconnected(..) => true,
             Event::Stop => false,
         }
     }
@@ -74,7 +78,7 @@ impl Event {
                 Input::Reloaded(..) | Input::SnapshotReceived(_) | Input::Restore(_)
             ),
             Event::Node(N::Port { event, .. }) => matches!(event, PortEvent::SnapshotReceived(_)),
-            Event::Query(_) | Event::Stop => false,
+            Event::Disconnected(..) | Event::Query(_) | Event::Stop => false,
         }
     }
 }
@@ -257,6 +261,10 @@ impl Driver {
         for event in events.drain(..) {
             match event {
                 Event::Node(event) => self.node.handle(now, event),
+                Event::Disconnected(client, disconnect) => {
+                    self.node.note_disconnect(now, &client, disconnect);
+                    self.node.handle(now, oxkeeper_node::Event::Input(Input::Disconnected(client)));
+                }
                 Event::Query(query) => query(self.node.replica(), &self.io),
                 Event::Stop => {
                     self.ends_by = Some(Instant::now() + HANDOVER_LIMIT);

@@ -14,7 +14,7 @@ pub(crate) use format::absolute;
 pub use keeper::keeper_refusal;
 pub use view::{
     Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Mode, Observer, Place,
-    ServerView, Sessions, Summary, WatchSummary,
+    Quorum, ServerView, Sessions, Summary, WatchSummary,
 };
 pub(crate) use view::{Environment, MemoryLimit};
 

@@ -14,10 +14,12 @@ use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ErrorCode, OpCode, ServerId, SessionId, Zxid};
 use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::Lengths;
+use oxkeeper_replica::ended::EndedSessions;
+use oxkeeper_replica::events::EventLog;
 use oxkeeper_replica::replica::{LearnerCounts, Restored};
-use oxkeeper_replica::{Client, NewSessions, Replica, Service};
+use oxkeeper_replica::{Client, NewSessions, Now, Replica, Service};
 use oxkeeper_storage::names;
-use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Zab};
+use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Vote, Zab};
 use parking_lot::Mutex;
 
 use self::directories::Directories;
@@ -36,10 +38,11 @@ use crate::monitor::admin_stats::AdminStats;
 use crate::monitor::four_letter::report::{Details, Report};
 use crate::monitor::four_letter::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
-    Observer, Place, ServerView, Sessions, Summary, WatchSummary, Word,
+    Observer, Place, Quorum, ServerView, Sessions, Summary, WatchSummary, Word,
 };
 use crate::monitor::http::QueryPermits;
 use crate::monitor::metrics::Metric;
+use crate::quorum::election_links::PeerChecks;
 use crate::quorum::peers::Peers;
 
 mod directories;
@@ -47,6 +50,7 @@ mod identity;
 mod listings;
 mod metrics;
 mod probe;
+mod quorum;
 
 /// How long a busy replica may take to answer before the server counts as not serving.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,6 +84,11 @@ pub struct Inspector {
     quota_pages: AtomicU64,
     /// Limits the asynchronous commands of the AdminServer and `oxsu` together.
     pub(super) query_permits: QueryPermits,
+    /// The recent events. Like the ended sessions, they are read without asking the replica task.
+    pub(super) events: Arc<EventLog>,
+    pub(super) ended_sessions: Arc<EndedSessions>,
+    /// `None` on a standalone server.
+    peer_checks: Option<Arc<PeerChecks>>,
 }
 
 /// What only the replica knows.
@@ -108,6 +117,9 @@ struct Role {
     members: Option<Arc<EnsembleConfig>>,
     leader: Option<ServerId>,
     epoch: Option<u32>,
+    vote: Option<Vote>,
+    /// See [`Zab::quorum_contacts`].
+    contacts: Vec<(ServerId, u64)>,
     /// When a quorum last answered this leader, in ms of the monotonic clock.
     followed_ms: Option<u64>,
     phase: &'static str,
@@ -152,12 +164,30 @@ impl Inspector {
             listing: Mutex::new(()),
             quota_pages: AtomicU64::new(0),
             query_permits: QueryPermits::default(),
+            events: Arc::new(EventLog::new(clock.now())),
+            ended_sessions: Arc::default(),
+            peer_checks: None,
         }
     }
 
     /// Also shows the state of this backup.
     pub fn with_backup(self, backup: Option<Monitor>) -> Inspector {
         Inspector { backup, ..self }
+    }
+
+    /// Also shows the events and ended sessions of `replica`, and which peers respond.
+    pub fn with_sources(
+        self,
+        replica: &Replica,
+        peer_checks: Option<Arc<PeerChecks>>,
+    ) -> Inspector {
+        let (events, ended_sessions) = (replica.events().clone(), replica.ended_sessions().clone());
+        Inspector { events, ended_sessions, peer_checks, ..self }
+    }
+
+    /// Returns the time on the server's clocks.
+    pub fn now(&self) -> Now {
+        self.clock.now()
     }
 
     /// Returns the role in which this server works, or `None` if it has none or is busy. Blocks.
@@ -411,6 +441,8 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         members: zab.map(|zab| zab.members().committed().clone()),
         leader: zab.and_then(Zab::leader),
         epoch: zab.map(Zab::epoch),
+        vote: zab.and_then(Zab::vote),
+        contacts: zab.map(Zab::quorum_contacts).unwrap_or_default(),
         followed_ms: zab.filter(|zab| zab.serving()).and_then(|zab| zab.quorum_followed_ms(None)),
         phase: zab.map_or("", |zab| phase_name(zab.phase())),
         observers,
@@ -557,6 +589,10 @@ impl ServerView for View<'_> {
     fn place(&self) -> Option<Place> {
         let me = self.inspector.config.quorum.as_ref()?.me;
         Some(Place { me, leader: self.role.leader, phase: self.role.phase })
+    }
+
+    fn quorum(&self) -> Option<Quorum> {
+        self.gather_quorum()
     }
 
     fn observers(&self) -> Vec<Observer> {

@@ -42,11 +42,13 @@ use crate::net::transport::{self, PendingHandshakes};
 use crate::quorum::election_log::ElectionLog;
 use oxkeeper_names as names;
 
+mod checks;
 mod handshake;
 mod link;
 #[cfg(test)]
 mod tests;
 
+pub use checks::PeerChecks;
 use link::Link;
 
 /// Pause between two attempts to open the election port.
@@ -140,6 +142,7 @@ pub struct ElectionLinks {
     mailbox: mpsc::UnboundedSender<Command>,
     events: Events,
     log: Arc<ElectionLog>,
+    checks: Arc<PeerChecks>,
 }
 
 impl ElectionLinks {
@@ -163,7 +166,10 @@ impl ElectionLinks {
         let met = Met::default();
         let log = Arc::new(ElectionLog::default());
         let (received, forward) = (log.clone(), events.clone());
+        let checks = Arc::new(PeerChecks::new(config.clone()));
+        let noted = checks.clone();
         let from_peers: Events = Arc::new(move |event| {
+            noted.note(&event);
             if let ElectionEvent::Notified { from, notification } = &event {
                 received.received(*from, notification);
             }
@@ -171,12 +177,17 @@ impl ElectionLinks {
         });
         let actor = Actor::new(config, addresses, from_peers, mailbox.clone(), met.clone());
         tokio::spawn(actor.run(commands, opening, listeners));
-        Ok(ElectionLinks { me, met, mailbox, events, log })
+        Ok(ElectionLinks { me, met, mailbox, events, log, checks })
     }
 
     /// Returns the log of this server's elections, in which the end of each one is to be noted.
     pub fn log(&self) -> Arc<ElectionLog> {
         self.log.clone()
+    }
+
+    /// Returns the means to find out which peers respond.
+    pub fn checks(&self) -> Arc<PeerChecks> {
+        self.checks.clone()
     }
 
     /// Puts a notification into the slot of `to`, in place of one not yet sent. Connects if there

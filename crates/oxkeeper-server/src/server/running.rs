@@ -21,7 +21,7 @@ use crate::client::port::ClientPort;
 use crate::config::ServerConfig;
 use crate::driver::backup::{self, Hold};
 use crate::driver::buffers::BufferLimits;
-use crate::driver::disk::{DiskStats, DiskThread, LoadTimer};
+use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer};
 use crate::driver::founding::{Founding, connect_to_earlier_members};
 use crate::driver::settings;
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
@@ -200,6 +200,7 @@ impl Prepared {
             settings::note_members(&config),
             mailbox.clone(),
             stats.clone(),
+            DiskEvents::new(node.replica().events().clone(), clock),
             lifecycle.clone(),
         )?;
         if let Some(failure) = lifecycle.failure() {
@@ -217,7 +218,8 @@ impl Prepared {
                 http.stats(),
                 lifecycle.clone(),
             )
-            .with_backup(backup.as_ref().map(Service::monitor)),
+            .with_backup(backup.as_ref().map(Service::monitor))
+            .with_sources(node.replica(), election.as_ref().map(ElectionLinks::checks)),
         );
         let config = inspector.config();
         let identities = Identities::new(&config.security, transports.client_trust.clone());

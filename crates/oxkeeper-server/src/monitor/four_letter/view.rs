@@ -10,6 +10,7 @@ use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::{ServerId, SessionId, Zxid};
 use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::{Latency, Lengths};
+use oxkeeper_zab::Vote;
 
 use super::report::{Details, Report};
 use crate::config::{Compat, ServerConfig};
@@ -26,6 +27,17 @@ pub struct Place {
     pub leader: Option<ServerId>,
     /// `election`, `discovery`, `synchronization` or `broadcast`.
     pub phase: &'static str,
+}
+
+/// The ensemble, as one member sees it. It is also known without a quorum.
+#[derive(Clone, Debug)]
+pub struct Quorum {
+    /// The active configuration.
+    pub members: Arc<EnsembleConfig>,
+    /// See [`oxkeeper_zab::Zab::vote`].
+    pub vote: Option<Vote>,
+    /// The other members with a working connection. `None` if the replica is too busy to say.
+    pub reachable: Option<Vec<ServerId>>,
 }
 
 /// An observer that learns from this server.
@@ -68,6 +80,10 @@ pub trait ServerView {
     }
     /// For `leader` and `zabstate`.
     fn place(&self) -> Option<Place> {
+        None
+    }
+    /// For `zabstate`; `None` on a standalone server. It may wait a second for a silent peer.
+    fn quorum(&self) -> Option<Quorum> {
         None
     }
     /// For `observers`.

@@ -361,7 +361,35 @@ fn addresses(all: &[PeerAddress], port: fn(&PeerAddress) -> u16) -> Value {
 }
 
 pub(super) fn zab_state(view: &dyn ServerView, _: &Query) -> Fields {
-    let members = view.conf().member;
+    let quorum = view.quorum();
+    let mut shown = own_zab_state(view, quorum.as_ref().map(|quorum| &*quorum.members));
+    let servers = quorum.iter().flat_map(|quorum| &quorum.members.servers);
+    let members = servers.map(|(id, spec)| {
+        json!({
+            "id": id,
+            "role": if spec.role == Role::Participant { "participant" } else { "observer" },
+            "client_address": spec.client.as_ref().map(HostPort::to_string),
+            "election_address": spec.election_addresses().next().map(|it| it.to_string()),
+        })
+    });
+    let vote = quorum.as_ref().and_then(|quorum| quorum.vote).map(|vote| {
+        json!({
+            "leader": vote.leader,
+            "zxid": format!("{:#x}", vote.zxid.0),
+            "epoch": vote.peer_epoch,
+            "round": vote.round,
+        })
+    });
+    shown.extend(fields(json!({
+        "members": members.collect::<Vec<_>>(),
+        "vote": vote,
+        "reachable": quorum.as_ref().map_or(Some(&[][..]), |quorum| quorum.reachable.as_deref()),
+    })));
+    shown
+}
+
+/// Returns the fields of `zabstate` that Apache ZooKeeper has too.
+fn own_zab_state(view: &dyn ServerView, members: Option<&EnsembleConfig>) -> Fields {
     let own = view.place().zip(members);
     let own =
         own.and_then(|(place, members)| Some((place, members.servers.get(&place.me)?.clone())));

@@ -1,0 +1,129 @@
+//! Finds out, for monitoring, whether the peers with an election connection still respond.
+//!
+//! An election connection is silent between elections, and stays open if the peer's process is
+//! frozen. A check therefore opens another connection to the peer's election port, ends it without
+//! sending anything, and waits for the peer to close its side. Only a running process does that.
+//! Checks are made on request, and have no effect on elections.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use oxkeeper_names as names;
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
+use parking_lot::{Condvar, Mutex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::runtime::Handle;
+use tokio::time::timeout;
+
+use super::{ElectionConfig, ElectionEvent};
+
+/// A peer that has not answered a check after this time counts as not responding.
+const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+/// A check is given up after this time. Until then, a late answer still counts.
+const CHECK_LIMIT: Duration = Duration::from_secs(10);
+/// The result of a check is reused for this time, which limits the rate of checks.
+const REUSE: Duration = Duration::from_secs(1);
+
+/// The peers with an election connection, and the checks of whether they respond.
+pub struct PeerChecks {
+    config: ElectionConfig,
+    runtime: Handle,
+    peers: Mutex<BTreeMap<ServerId, Peer>>,
+    finished: Condvar,
+}
+
+#[derive(Default)]
+struct Peer {
+    /// Only Oxkeeper is checked, because Apache ZooKeeper would log a warning for each check.
+    is_oxkeeper: bool,
+    /// When the check in progress began.
+    checking: Option<Instant>,
+    /// When the last check ended, and whether the peer responded.
+    last: Option<(Instant, bool)>,
+}
+
+impl Peer {
+    /// Returns the time until which callers wait for the check in progress. They do not wait for a
+    /// peer that has just failed a check.
+    fn awaited_until(&self) -> Option<Instant> {
+        let has_failed = self.last.is_some_and(|(at, ok)| !ok && at.elapsed() < CHECK_LIMIT);
+        self.checking.filter(|_| !has_failed).map(|begun| begun + ANSWER_LIMIT)
+    }
+
+    fn responds(&self) -> Option<bool> {
+        let is_overdue = self.checking.is_some_and(|begun| ANSWER_LIMIT <= begun.elapsed());
+        self.is_oxkeeper.then(|| !is_overdue && self.last.is_some_and(|(_, ok)| ok))
+    }
+}
+
+impl PeerChecks {
+    /// Creates the checks of a server. They run on the current runtime.
+    pub(super) fn new(config: ElectionConfig) -> PeerChecks {
+        let (peers, finished) = Default::default();
+        PeerChecks { config, runtime: Handle::current(), peers, finished }
+    }
+
+    /// Follows the election connections, and notes which peers run Oxkeeper.
+    pub(super) fn note(&self, event: &ElectionEvent) {
+        let mut peers = self.peers.lock();
+        match event {
+            ElectionEvent::Link { peer, up: true } => drop(peers.insert(*peer, Peer::default())),
+            ElectionEvent::Link { peer, up: false } => drop(peers.remove(peer)),
+            ElectionEvent::Notified { from, notification } => {
+                if let Some(peer) = peers.get_mut(from) {
+                    peer.is_oxkeeper |= notification.identity.is_some();
+                }
+            }
+        }
+    }
+
+    /// Returns those of the `wanted` members that have an election connection, and whether each
+    /// responds. That is `None` for a peer that cannot be checked. Blocks for up to a second.
+    pub fn check(
+        self: &Arc<Self>,
+        members: &EnsembleConfig,
+        wanted: &[ServerId],
+    ) -> BTreeMap<ServerId, Option<bool>> {
+        let mut peers = self.peers.lock();
+        for id in wanted {
+            let (Some(peer), Some(spec)) = (peers.get_mut(id), members.servers.get(id)) else {
+                continue;
+            };
+            let addresses = spec.election_addresses().filter(|it| !names::is_wildcard(&it.host));
+            let addresses: Vec<_> = addresses.collect();
+            peer.is_oxkeeper &= !addresses.is_empty();
+            let is_due = peer.last.is_none_or(|(at, _)| REUSE <= at.elapsed());
+            if peer.is_oxkeeper && peer.checking.is_none() && is_due {
+                let begun = *peer.checking.insert(Instant::now());
+                self.runtime.spawn(self.clone().run(*id, addresses, begun));
+            }
+        }
+        let limit = Instant::now() + ANSWER_LIMIT;
+        while let Some(until) = wanted.iter().filter_map(|id| peers.get(id)?.awaited_until()).max()
+            && !self.finished.wait_until(&mut peers, until.min(limit)).timed_out()
+        {}
+        wanted.iter().filter_map(|id| Some((*id, peers.get(id)?.responds()))).collect()
+    }
+
+    async fn run(self: Arc<Self>, id: ServerId, addresses: Vec<HostPort>, begun: Instant) {
+        let responds = matches!(timeout(CHECK_LIMIT, self.connect(&addresses)).await, Ok(Ok(())));
+        // The election connection may have been replaced meanwhile.
+        if let Some(peer) = self.peers.lock().get_mut(&id).filter(|it| it.checking == Some(begun)) {
+            (peer.checking, peer.last) = (None, Some((Instant::now(), responds)));
+        }
+        self.finished.notify_all();
+    }
+
+    async fn connect(&self, addresses: &[HostPort]) -> io::Result<()> {
+        let (index, socket) = names::connect_known(addresses, None, CHECK_LIMIT).await?;
+        let access = &self.config.access;
+        let mut stream = access.secure(socket, &addresses[index].host, CHECK_LIMIT).await?;
+        stream.shutdown().await?;
+        // An error is an answer too: the peer closes a TLS connection without saying so first.
+        let _ = stream.read(&mut [0]).await;
+        Ok(())
+    }
+}
