@@ -23,6 +23,7 @@
 //! | [`quota`] | usage and limits |
 //! | [`page`] | long listings, in bounded steps |
 //! | [`path`] | which paths are legal |
+//! | [`targets`] | the paths that a request names |
 //!
 //! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
@@ -49,6 +50,7 @@ pub mod serve;
 mod slab;
 pub mod stand_in;
 pub mod state;
+pub mod targets;
 pub mod tree;
 mod ttl_formats;
 pub mod walk;

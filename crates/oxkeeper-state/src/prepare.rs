@@ -36,6 +36,7 @@ pub use close_steps::CloseCursor;
 pub use cost::WriteCost;
 pub use keeper_results::keeper_outcome;
 use overlay::Overlay;
+pub(crate) use parse::write_target;
 use parse::{Operation, parse};
 pub use parse::{makes_ephemeral, parses};
 pub use reap::ReapSearch;

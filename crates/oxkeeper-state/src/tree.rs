@@ -36,6 +36,7 @@ use node::{Digests, NONE, Node, Origins, Record, Stamp};
 pub(crate) use paths::PathBuffer;
 use read_view::ReadViews;
 pub(crate) use read_view::{Entry, ReadView, Source};
+pub use read_view::{ScanStep, Size, SizeScan, SubtreeSizes};
 
 /// A znode of a [`Tree`]. Valid until the next mutation of the tree; afterwards it may name another
 /// node, and must not be used.

@@ -15,6 +15,7 @@ mod entries;
 mod modes;
 mod notify;
 mod pages;
+mod search;
 mod slots;
 mod stats;
 
@@ -28,6 +29,7 @@ use oxkeeper_proto::client::Id;
 use entries::{Counts, PathEntry, Slab, WatcherEntry, Watches};
 pub use modes::{Modes, WatchKind};
 pub use notify::Notifier;
+pub use search::{FoundWatch, WatchSearch};
 use slots::SlotSet;
 pub use stats::WatchSummary;
 

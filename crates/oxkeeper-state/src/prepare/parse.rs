@@ -108,6 +108,22 @@ pub fn makes_ephemeral(op: i32, body: &[u8]) -> bool {
     parse(op, body).is_ok_and(|operation| operation.makes_ephemeral())
 }
 
+/// Decodes a single write or one operation of a multi. Returns its path, and whether it is a
+/// sequential create. Returns `None` if it is malformed or names no path.
+pub(crate) fn write_target<'a>(op: OpCode, r: &mut Reader<'a>) -> Option<(Cow<'a, str>, bool)> {
+    let operation = if op == OpCode::SetAcl { parse_set_acl(r) } else { parse_part(r, op)? };
+    match operation.ok()? {
+        // These are the flags of persistent, ephemeral and TTL znodes that are sequential.
+        Operation::Create(Create { path, flags, .. }) => Some((path?, matches!(flags, 2 | 3 | 6))),
+        Operation::Delete { path, .. }
+        | Operation::SetData { path, .. }
+        | Operation::Check { path, .. } => Some((path?, false)),
+        Operation::SetAcl { path, .. } => Some((path, false)),
+        Operation::Keeper(write) => Some((write.path().clone(), false)),
+        _ => None,
+    }
+}
+
 /// Decodes a request. `Unimplemented`: no write.
 pub(super) fn parse(op: i32, body: &[u8]) -> Result<Operation<'_>, ErrorCode> {
     let op = OpCode::from_code(op).ok_or(ErrorCode::Unimplemented)?;

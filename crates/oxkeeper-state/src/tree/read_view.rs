@@ -10,8 +10,10 @@
 //! not yielded. Without an open view, a change of the tree costs one comparison more.
 //!
 //! A read that cannot name its sources beforehand opens a view of the whole tree ([`entries`]).
+//! A view that only counts a subtree saves no items ([`sizes`]).
 
 mod entries;
+mod sizes;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -27,6 +29,8 @@ use crate::State;
 use crate::owner::OwnerKind;
 pub(crate) use entries::Entry;
 use entries::PreImage;
+use sizes::SizeWalk;
+pub use sizes::{ScanStep, Size, SizeScan, SubtreeSizes};
 
 /// The open views of a tree. The lock lets readers add one; the writer does not need it.
 pub(super) type ReadViews = Mutex<Vec<Weak<Mutex<ReadView>>>>;
@@ -110,6 +114,8 @@ pub(crate) struct ReadView {
     yielded: NodeSet,
     /// Reused for the paths of ephemerals.
     path: String,
+    /// Present if the view belongs to a [`SizeScan`].
+    sizes: Option<Box<SizeWalk>>,
 }
 
 impl ReadView {
@@ -217,6 +223,9 @@ impl ReadView {
 
     /// Saves the items of a childless node that is about to be deleted.
     fn before_delete(&mut self, tree: &Tree, node: NodeId) {
+        if let Some(sizes) = &mut self.sizes {
+            return sizes.before_delete(tree, &self.added, node);
+        }
         let parent = NodeId(tree.node(node).parent);
         self.save_entry(tree, parent);
         if self.save_entry(tree, node) {
@@ -296,6 +305,9 @@ impl Tree {
             if !view.added.contains(node) {
                 view.save_entry(tree, node);
                 view.save(tree, Source::Data(node), node);
+                if let Some(sizes) = &mut view.sizes {
+                    sizes.before_change(tree, node);
+                }
             }
         });
     }
