@@ -23,6 +23,7 @@
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
 //! | [`identities`] | the names of a client's identities, without secrets |
+//! | [`hot_paths`] | the busiest paths, sampled on request |
 //! | [`audit`] | events for the audit log |
 //!
 //! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
@@ -32,6 +33,7 @@ mod admission;
 pub mod audit;
 pub mod client;
 pub mod histogram;
+pub mod hot_paths;
 pub mod identities;
 pub mod keeper;
 mod lease;

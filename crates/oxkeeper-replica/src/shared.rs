@@ -13,6 +13,7 @@ use crate::activity::Activity;
 use crate::admission::Admission;
 use crate::client::budget::OutputBudget;
 use crate::client::statistics::{FrameSizes, Lengths};
+use crate::hot_paths::HotPaths;
 use crate::keeper::KeeperSettings;
 use crate::lease::Lease;
 use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
@@ -208,6 +209,8 @@ pub struct Shared {
     pub metrics: Metrics,
     /// Counts of operations, and the traffic of each namespace.
     pub activity: Activity,
+    /// Samples the paths of requests while an operator asks for the busiest ones.
+    pub hot_paths: Arc<HotPaths>,
     /// Limits how long sessions are served without contact with the ensemble.
     pub(crate) lease: Lease,
     /// When the server last began to serve clients, in monotonic ms.
@@ -258,6 +261,7 @@ impl Shared {
             connection_throttle: Mutex::new(ConnectionThrottle::new(&settings.limits)),
             output_budget: OutputBudget::new(settings.limits.unsent_output_bytes),
             activity: Activity::new(settings.activity),
+            hot_paths: Arc::default(),
             lease: Lease::unlimited(settings.tick_ms),
             settings,
             stats,

@@ -21,6 +21,7 @@ use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner, Progress};
 use crate::activity::Operations;
 use crate::admission::Reservation;
+use crate::hot_paths::{self, Chosen};
 use crate::keeper::SystemPath;
 use crate::replica::Input;
 use crate::shared::{Service, Shared};
@@ -268,6 +269,9 @@ impl Batch<'_> {
             return Ok(());
         };
         self.operations.add(op);
+        if let Some(chosen) = self.shared.hot_paths.choose(self.client.id, inner.stats.received) {
+            self.sample(inner, chosen, op, body);
+        }
         if op.class() != OpClass::Auth {
             self.client.heard_ms.store(self.now_ms(), Ordering::Relaxed);
             inner.stats.last_op = header.op;
@@ -321,6 +325,21 @@ impl Batch<'_> {
             OpClass::Internal => self.unknown(inner, header),
         }
         Ok(())
+    }
+
+    /// Counts a request towards the hot paths. It is counted on arrival, whatever its outcome.
+    #[cold]
+    fn sample(&self, inner: &Inner, chosen: Chosen, op: OpCode, body: &[u8]) {
+        let request = hot_paths::Request {
+            op,
+            body: inner.long_body().unwrap_or(body),
+            session: self.client.session(),
+            address: self.client.peer,
+            ids: &inner.ids,
+            settings: &self.shared.settings.auth,
+            state: self.state,
+        };
+        self.shared.hot_paths.record(chosen, &request);
     }
 
     fn read(&mut self, inner: &mut Inner, header: RequestHeader, body: &[u8]) {

@@ -32,6 +32,11 @@ impl Inner {
         self.long_request.as_ref().is_some_and(|request| request.missing > 0)
     }
 
+    /// Shows the body that [`Self::take_long_body`] would return.
+    pub(super) fn long_body(&self) -> Option<&[u8]> {
+        self.long_request.as_ref().map(|request| &*request.body).filter(|body| !body.is_empty())
+    }
+
     /// Returns the body of a long request that has just become complete.
     pub(super) fn take_long_body(&mut self) -> Option<Box<[u8]>> {
         let request = self.long_request.as_mut().filter(|request| !request.body.is_empty())?;
