@@ -1,12 +1,70 @@
 //! The command `hot_paths`: the paths with the most requests.
 
-use axum::http::StatusCode;
+use std::sync::LazyLock;
+use std::time::Duration;
 
-use super::queries::{QueryError, Server};
-use super::show::{Fields, Query};
+use axum::http::StatusCode;
+use oxkeeper_replica::hot_paths::{COLLECT_INTERVAL_MS, HotClient, HotPath, MAX_SAMPLINGS, Report};
+use serde_json::{Value, json};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep_until};
+
+use super::queries::{QueryError, Server, number};
+use super::show::Query;
+
+/// Monotonic ms, from an origin that all callers share.
+fn now_ms() -> u64 {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    ORIGIN.elapsed().as_millis() as u64
+}
 
 /// Answers `GET /commands/hot_paths` and the `oxsu` query of that name. The caller is authorized.
-/// The result may be any type that serializes as a JSON object.
-pub(super) async fn answer(_: Server, _: Query) -> Result<Fields, QueryError> {
-    Err(QueryError::new(StatusCode::NOT_IMPLEMENTED, "This server does not support hot_paths"))
+/// Dropping the future ends the sampling.
+pub(super) async fn answer(server: Server, query: Query) -> Result<Value, QueryError> {
+    let seconds = number(&query, "seconds", 1..=60, 10)?;
+    let limit = number(&query, "limit", 0..=1_000_000, 100)?;
+    let unavailable = |text: &str| QueryError::new(StatusCode::SERVICE_UNAVAILABLE, text);
+    let interrupted = |_| unavailable("The sampling was interrupted");
+
+    // Each of these calls may add thousands of samples to the tables, so none runs on the runtime.
+    let sampler = server.port.shared.hot_paths.clone();
+    let begun = spawn_blocking(move || sampler.begin(now_ms())).await.map_err(interrupted)?;
+    let mut sampling = begun.ok_or_else(|| {
+        unavailable(&format!("{MAX_SAMPLINGS} other callers are sampling. Try again later"))
+    })?;
+    let end = Instant::now() + Duration::from_secs(seconds);
+    while Instant::now() < end {
+        sleep_until(end.min(Instant::now() + Duration::from_millis(COLLECT_INTERVAL_MS))).await;
+        let collect = move || {
+            sampling.collect(now_ms());
+            sampling
+        };
+        sampling = spawn_blocking(collect).await.map_err(interrupted)?;
+    }
+    let finish = move || {
+        let Report { requests, paths } = sampling.finish(limit);
+        let paths: Vec<_> = paths.iter().map(show_path).collect();
+        json!({ "seconds": seconds, "requests": requests, "paths": paths })
+    };
+    spawn_blocking(finish).await.map_err(interrupted)
+}
+
+fn show_path(path: &HotPath) -> Value {
+    let show_client = |client: &HotClient| {
+        json!({
+            "session": format!("{:#x}", client.session),
+            "address": client.address.to_string(),
+            "requests": client.requests,
+        })
+    };
+    json!({
+        "path": path.path,
+        "requests": path.requests,
+        "overcount": path.overcount,
+        "reads": path.reads,
+        "writes": path.writes,
+        "read_bytes": path.read_bytes,
+        "written_bytes": path.written_bytes,
+        "clients": path.clients.iter().map(show_client).collect::<Vec<_>>(),
+    })
 }
