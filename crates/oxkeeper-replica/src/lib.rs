@@ -24,6 +24,7 @@
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
 //! | [`events`], [`ended`] | recent elections and other events; recently ended sessions |
 //! | [`identities`] | the names of a client's identities, without secrets |
+//! | [`hot_paths`] | the busiest paths, sampled on request |
 //! | [`audit`] | events for the audit log |
 //!
 //! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
@@ -35,6 +36,7 @@ pub mod client;
 pub mod ended;
 pub mod events;
 pub mod histogram;
+pub mod hot_paths;
 pub mod identities;
 pub mod keeper;
 mod lease;
