@@ -4,11 +4,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use oxkeeper_host::machine;
+use oxkeeper_proto::client::Id;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::{ServerId, SessionId, Zxid};
 use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::{Latency, Lengths};
+use oxkeeper_zab::Vote;
 
 use super::report::{Details, Report};
 use crate::config::{Compat, ServerConfig};
@@ -25,6 +27,17 @@ pub struct Place {
     pub leader: Option<ServerId>,
     /// `election`, `discovery`, `synchronization` or `broadcast`.
     pub phase: &'static str,
+}
+
+/// The ensemble, as one member sees it. It is also known without a quorum.
+#[derive(Clone, Debug)]
+pub struct Quorum {
+    /// The active configuration.
+    pub members: Arc<EnsembleConfig>,
+    /// See [`oxkeeper_zab::Zab::vote`].
+    pub vote: Option<Vote>,
+    /// The other members with a working connection. `None` if the replica is too busy to say.
+    pub reachable: Option<Vec<ServerId>>,
 }
 
 /// An observer that learns from this server.
@@ -67,6 +80,10 @@ pub trait ServerView {
     }
     /// For `leader` and `zabstate`.
     fn place(&self) -> Option<Place> {
+        None
+    }
+    /// For `zabstate`; `None` on a standalone server. It may wait a second for a silent peer.
+    fn quorum(&self) -> Option<Quorum> {
         None
     }
     /// For `observers`.
@@ -214,6 +231,8 @@ pub struct ConnectionSession {
     pub written: (u64, u64),
     /// Watches.
     pub watches: usize,
+    /// The identities that the connection has proved. Those of `digest` contain password hashes.
+    pub identities: Arc<Vec<Id>>,
 }
 
 /// Bytes in the files below a directory.
