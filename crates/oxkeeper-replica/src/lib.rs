@@ -22,6 +22,9 @@
 //! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
+//! | [`events`], [`ended`] | recent elections and other events; recently ended sessions |
+//! | [`identities`] | the names of a client's identities, without secrets |
+//! | [`hot_paths`] | the busiest paths, sampled on request |
 //! | [`audit`] | events for the audit log |
 //!
 //! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
@@ -30,7 +33,11 @@ pub mod activity;
 mod admission;
 pub mod audit;
 pub mod client;
+pub mod ended;
+pub mod events;
 pub mod histogram;
+pub mod hot_paths;
+pub mod identities;
 pub mod keeper;
 mod lease;
 pub mod limits;

@@ -4,14 +4,16 @@
 
 use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::Id;
 use oxkeeper_replica::client::remove_some_watches;
-use oxkeeper_replica::{Client, Input, Service, Shared};
+use oxkeeper_replica::ended::Disconnect;
+use oxkeeper_replica::{Client, Service, Shared};
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
 use tokio::net::{TcpListener, TcpStream};
@@ -59,9 +61,19 @@ pub trait FourLetterCommands: Send + Sync + 'static {
     fn extra(&self, word: [u8; 4]) -> Option<usize>;
     /// The text to send before closing.
     fn answer(&self, word: [u8; 4], extra: &[u8], peer: SocketAddr, port: &ClientPort) -> Vec<u8>;
-    /// Answers a diagnostic query with JSON. The caller must have authenticated the super user.
-    fn query(&self, name: &str, port: &ClientPort) -> Result<Vec<u8>, ErrorCode>;
+    /// Answers a diagnostic query with JSON, within a bounded time. `text` is a name with an
+    /// optional query string. `super_user` is the error for a caller that is not the super user,
+    /// which most queries return.
+    fn query(
+        self: Arc<Self>,
+        text: String,
+        super_user: Result<(), ErrorCode>,
+        port: Arc<ClientPort>,
+    ) -> PendingQuery;
 }
+
+/// A diagnostic query that is being answered.
+pub type PendingQuery = Pin<Box<dyn Future<Output = Result<Vec<u8>, ErrorCode>> + Send>>;
 
 /// How clients came in since the start.
 #[derive(Debug, Default)]
@@ -95,6 +107,8 @@ pub struct ClientPort {
     pub(super) lingering: Semaphore,
     /// Monotonic ms from which a refusal is told again.
     refusals_told_ms: AtomicU64,
+    /// This port, for the diagnostic queries that hand it to other threads.
+    me: Weak<ClientPort>,
 }
 
 impl std::fmt::Debug for ClientPort {
@@ -112,7 +126,7 @@ impl ClientPort {
         limits: ClientConfig,
         (commands, identities): (Arc<dyn FourLetterCommands>, Identities),
     ) -> Arc<ClientPort> {
-        Arc::new(ClientPort {
+        Arc::new_cyclic(|me| ClientPort {
             shared,
             mailbox,
             entries: Entries::default(),
@@ -125,6 +139,7 @@ impl ClientPort {
             connections: Mutex::default(),
             lingering: Semaphore::new(MAX_LINGERING),
             refusals_told_ms: AtomicU64::new(0),
+            me: me.clone(),
         })
     }
 
@@ -159,6 +174,21 @@ impl ClientPort {
     /// Keeps what clients ask for from now on, unless somebody else has that done. With `data`, znodes' data too.
     pub fn record(&self, data: bool) -> Option<Recording> {
         self.recorder.start(self.clock.mono_us(), data)
+    }
+
+    /// Answers the diagnostic query of a connection; see [`FourLetterCommands::query`].
+    pub(super) async fn query(
+        &self,
+        client: &Client,
+        text: String,
+        super_user: Result<(), ErrorCode>,
+    ) -> Result<Vec<u8>, ErrorCode> {
+        if super_user.is_ok() {
+            // The query may take longer than a connection without a session may stay.
+            self.connections.lock().exempt_from_idle_limit(client);
+        }
+        let port = self.me.upgrade().expect("a connection's task owns the port");
+        self.commands.clone().query(text, super_user, port).await
     }
 
     /// Number of open connections.
@@ -219,6 +249,7 @@ impl ClientPort {
             let Writer { half, output, .. } = std::mem::take(&mut *socket.0.writer.lock());
             large_buffers::free(output);
             let (session, gone) = (client.session(), matches!(reason, CloseReason::ClosedByClient));
+            let disconnect = reason.to_disconnect();
             let close = move || {
                 half.into_iter().for_each(WriteHalf::close);
                 reason.log(peer, session);
@@ -227,7 +258,7 @@ impl ClientPort {
                 true => closer.push(close),
                 false => close(),
             }
-            self.unregister(&client);
+            self.unregister(&client, disconnect);
         });
     }
 
@@ -306,12 +337,12 @@ impl ClientPort {
 
     /// Removes a connection from the registry and tells the replica. A second call does nothing.
     /// If the connection has many watches, a new task removes them in turns.
-    pub(super) fn unregister(&self, client: &Arc<Client>) {
+    pub(super) fn unregister(&self, client: &Arc<Client>, disconnect: Disconnect) {
         if !self.connections.lock().remove(client) {
             return;
         }
         client.disconnected_keeping_watches(&self.shared);
-        self.mailbox.push(Event::input(Input::Disconnected(client.clone())));
+        self.mailbox.push(Event::Disconnected(client.clone(), disconnect));
         if !remove_some_watches(&self.shared, client.id) {
             let (id, shared) = (client.id, self.shared.clone());
             tokio::spawn(async move {
@@ -367,7 +398,7 @@ impl ClientPort {
             };
             client.heard_ms().saturating_add(limit_ms) < now_ms
         };
-        self.connections.lock().clients().filter(is_idle).cloned().collect()
+        self.connections.lock().with_idle_limit().filter(is_idle).cloned().collect()
     }
 
     /// Gives a role the time to begin. When another server is to lead, nobody serves for some milliseconds, and

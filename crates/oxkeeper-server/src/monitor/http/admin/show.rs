@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, PeerAddress, Role};
 use oxkeeper_replica::client::statistics::Lengths;
+use oxkeeper_replica::identities::identity_names;
 use serde_json::{Map, Value, json};
 
 use super::json::number;
@@ -360,7 +361,35 @@ fn addresses(all: &[PeerAddress], port: fn(&PeerAddress) -> u16) -> Value {
 }
 
 pub(super) fn zab_state(view: &dyn ServerView, _: &Query) -> Fields {
-    let members = view.conf().member;
+    let quorum = view.quorum();
+    let mut shown = own_zab_state(view, quorum.as_ref().map(|quorum| &*quorum.members));
+    let servers = quorum.iter().flat_map(|quorum| &quorum.members.servers);
+    let members = servers.map(|(id, spec)| {
+        json!({
+            "id": id,
+            "role": if spec.role == Role::Participant { "participant" } else { "observer" },
+            "client_address": spec.client.as_ref().map(HostPort::to_string),
+            "election_address": spec.election_addresses().next().map(|it| it.to_string()),
+        })
+    });
+    let vote = quorum.as_ref().and_then(|quorum| quorum.vote).map(|vote| {
+        json!({
+            "leader": vote.leader,
+            "zxid": format!("{:#x}", vote.zxid.0),
+            "epoch": vote.peer_epoch,
+            "round": vote.round,
+        })
+    });
+    shown.extend(fields(json!({
+        "members": members.collect::<Vec<_>>(),
+        "vote": vote,
+        "reachable": quorum.as_ref().map_or(Some(&[][..]), |quorum| quorum.reachable.as_deref()),
+    })));
+    shown
+}
+
+/// Returns the fields of `zabstate` that Apache ZooKeeper has too.
+fn own_zab_state(view: &dyn ServerView, members: Option<&EnsembleConfig>) -> Fields {
     let own = view.place().zip(members);
     let own =
         own.and_then(|(place, members)| Some((place, members.servers.get(&place.me)?.clone())));
@@ -382,8 +411,9 @@ pub(super) fn zab_state(view: &dyn ServerView, _: &Query) -> Fields {
     }))
 }
 
-/// Of ours: who uses what, since the start. Whoever wants rates asks twice.
-pub(super) fn activity(view: &dyn ServerView, _: &Query) -> Fields {
+/// Returns the traffic since the start by operation, top-level znode and client. Only an
+/// `authorized` caller gets the identities of the clients.
+pub(super) fn activity(view: &dyn ServerView, authorized: bool) -> Fields {
     let Some(activity) = view.activity() else { return Fields::new() };
     let operations: Vec<_> = activity
         .operations()
@@ -412,7 +442,7 @@ pub(super) fn activity(view: &dyn ServerView, _: &Query) -> Fields {
         .iter()
         .filter_map(|connection| {
             let session = connection.session.as_ref()?;
-            Some(json!({
+            let mut client = json!({
                 "session": format!("{:#x}", session.id),
                 "address": connection.remote.to_string(),
                 "reads": session.read.0,
@@ -421,7 +451,11 @@ pub(super) fn activity(view: &dyn ServerView, _: &Query) -> Fields {
                 "written_bytes": session.written.1,
                 "outstanding": connection.queued,
                 "watches": session.watches,
-            }))
+            });
+            if authorized {
+                client["identities"] = identity_names(&session.identities).into();
+            }
+            Some(client)
         })
         .collect();
     fields(json!({
