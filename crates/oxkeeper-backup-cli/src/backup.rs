@@ -4,6 +4,7 @@
 //! [`Backup::select`] for the point or [`Backup::read`] for the tree at it.
 
 mod errors;
+mod optional_store_args;
 mod store_args;
 
 use clap::Args;
@@ -15,6 +16,7 @@ use oxkeeper_data::point_in_time::{self, ReadOptions, Source, TreeAt};
 use oxkeeper_proto::Zxid;
 
 pub(crate) use self::errors::state_at;
+pub use self::optional_store_args::OptionalStoreArgs;
 pub use self::store_args::StoreArgs;
 
 /// The flags `--time` and `--zxid`. Without either, a command uses the end of the backup.

@@ -6,6 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | `remote` | runs the requests on a runtime of its own |
+//! | `read_only` | opens a store on demand, and refuses writes to it |
 //! | `folder` | reads and writes a folder, and keeps it private |
 //! | `bucket` | sends requests to a bucket, and interprets refusals |
 //! | `request` | defines the limits and failures that folders and buckets share |
@@ -25,6 +26,7 @@ mod credentials;
 mod encryption;
 mod explain;
 mod folder;
+mod read_only;
 mod remote;
 mod request;
 mod service;
@@ -34,6 +36,7 @@ mod sovereign;
 mod tests;
 
 pub use folder::is_backup_folder;
+pub use read_only::{Opener, ReadOnly};
 pub use remote::{Remote, open, open_or_create};
 pub use service::{Credentials, Monitor, Service, wall_ms};
 pub use site::{directory_id, mount_point};

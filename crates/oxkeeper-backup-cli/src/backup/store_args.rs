@@ -100,6 +100,35 @@ impl StoreArgs {
         })
     }
 
+    /// The flags with which a printed command reads the same backup, without `--timeline`. Call it
+    /// only after [`StoreArgs::store_config`] has succeeded, which refuses URLs with credentials.
+    pub(crate) fn words(&self) -> Vec<String> {
+        let file = |path: &Option<PathBuf>| {
+            let path = path.as_ref()?;
+            Some(std::path::absolute(path).as_ref().unwrap_or(path).display().to_string())
+        };
+        let flags = [
+            ("--config", file(&self.config)),
+            ("--store", self.store.clone().map(absolute)),
+            ("--endpoint", self.endpoint.clone()),
+            ("--region", self.region.clone()),
+            ("--credentials-file", file(&self.credentials_file)),
+            ("--ca-file", file(&self.ca_file)),
+            ("--age-identity", file(&self.age_identity)),
+        ];
+        let mut words = Vec::new();
+        for (flag, value) in flags {
+            // A key may have been given instead of the name of its file.
+            if let Some(value) =
+                value.filter(|it| !it.is_empty() && !it.contains("AGE-SECRET-KEY-"))
+            {
+                words.extend([flag.to_owned(), value]);
+            }
+        }
+        words.extend(self.instance_credentials.then(|| "--instance-credentials".to_owned()));
+        words
+    }
+
     /// Reads the file of `--config`, and prints its warnings on standard error.
     pub fn settings(&self) -> Result<Option<BackupSettings>, Failure> {
         let settings = self.config.as_deref().map(BackupSettings::load).transpose();
