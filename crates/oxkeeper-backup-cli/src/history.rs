@@ -1,18 +1,20 @@
 //! `oxkeeper backup history`: lists every change of one znode with
-//! [`oxkeeper_data::znode_history`].
+//! [`oxkeeper_data::znode_history`], or those of a subtree.
 
+mod recursive;
 mod show;
 
 use clap::Args;
-use oxkeeper_backup::select::Refusal;
-use oxkeeper_backup::{Catalog, Manifest, Until};
+use oxkeeper_backup::{Catalog, Error, Until};
 use oxkeeper_cli::point_in_time::TimeOrZxid;
 use oxkeeper_cli::time::iso;
 use oxkeeper_cli::{Activity, Failure, Out, OutputArgs, Verdict, errln};
+use oxkeeper_data::backup_query::{self, Query, Selection};
 use oxkeeper_data::progress::{NoProgress, Progress};
-use oxkeeper_data::znode_history::{self, Event, Query};
+use oxkeeper_data::znode_history::{self, Event};
 use oxkeeper_host::units::count;
 
+use self::recursive::RecursiveArgs;
 use crate::backup::{Backup, StoreArgs};
 use crate::source::parse_path;
 
@@ -24,9 +26,14 @@ backup is reported, and so is any difference of the znode across it.
 Text shows the first 200 bytes of data. With -o json, each change or gap is one line of JSON with \
 the full data.
 
+With --recursive, the command lists the changes of the whole subtree, without data. Changes of one \
+kind by one session form one entry until it pauses for 5 seconds, so a recursive delete is one \
+entry. An entry shows the restore command that undoes it, in which you replace SERVERS.
+
 Examples:
   oxkeeper backup history /prod/config --store /var/backups/oxkeeper
-  oxkeeper backup history /prod/config --config zoo.cfg --since \"2 hours ago\"";
+  oxkeeper backup history /prod/config --config zoo.cfg --since \"2 hours ago\"
+  oxkeeper backup history /prod --config zoo.cfg --recursive --kind delete";
 
 /// List every change of a znode: when, by which session, before and after
 #[derive(Args, Debug)]
@@ -47,6 +54,8 @@ pub struct HistoryArgs {
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
+    subtree: RecursiveArgs,
+    #[command(flatten)]
     store: StoreArgs,
 }
 
@@ -61,20 +70,17 @@ pub fn run(args: &HistoryArgs) -> Result<Verdict, Failure> {
         }
     };
     let until = args.until.as_ref().map_or(Until::End, TimeOrZxid::resolve);
-    let is_reversed = match (since, until) {
-        (Until::Time(since), Until::Time(until)) => until < since,
-        (Until::Zxid(since), Until::Zxid(until)) => until < since,
-        _ => false,
-    };
-    if is_reversed {
+    let query = Query { path: &args.path, since, until };
+    if query.is_reversed() {
         return Err(Failure::usage("--since is later than --until").hint("Swap the two values."));
     }
-    let query = Query { path: &args.path, since, until };
     let backup = args.store.open()?;
     let catalog = backup.catalog()?;
-    let manifest = timeline(&backup, &catalog, query)?;
-    let span = span(manifest, query);
-    let query = Query { until: end_of_query(&backup, &catalog, manifest, until), ..query };
+    let selection = select(&backup, &catalog, query)?;
+    if args.subtree.recursive {
+        return recursive::run(args, &backup, &selection);
+    }
+    let Selection { manifest, query, .. } = selection;
     let (mut out, mut changes) = (Out::new(), 0);
     // A spinner would garble the changes that are printed to the same terminal.
     let activity = (!std::io::IsTerminal::is_terminal(&std::io::stdout()))
@@ -92,81 +98,53 @@ pub fn run(args: &HistoryArgs) -> Result<Verdict, Failure> {
     });
     drop(activity);
     out.flush();
-    let end = end.map_err(|error| {
-        let failure = backup.failure(error);
-        Failure { what: format!("the history is incomplete: {}", failure.what), ..failure }
-    })?;
+    let end = end.map_err(|error| incomplete(&backup, error))?;
     let end = match (until, end) {
         (Until::End, None) => " At the end it does not exist.".to_owned(),
         (Until::End, Some(znode)) => format!(" At the end it has version {}.", znode.version),
         _ => String::new(),
     };
-    let changes = count(changes, "change");
-    errln!("{changes} of {} in timeline {}{span}.{end}", args.path, manifest.timeline);
+    let (changes, span) = (count(changes, "change"), span(&selection));
+    errln!("{changes} of {} in timeline {}, {span}.{end}", args.path, manifest.timeline);
     Ok(Verdict::Fine)
 }
 
-/// Converts a time to a zxid if a clock has jumped, since the history would otherwise end at the
-/// first transaction with a wrong time. In doubt, it returns the latest zxid that may be meant.
-fn end_of_query(backup: &Backup, catalog: &Catalog, manifest: &Manifest, until: Until) -> Until {
-    let has_jumps = manifest.ranges.iter().any(|range| !range.clock.jumps.is_empty());
-    if !has_jumps || !matches!(until, Until::Time(_)) {
-        return until;
-    }
-    errln!("warning: the leader's clock has jumped in this timeline, so some times may be wrong.");
-    let zxid = match catalog.select(&*backup.store, Some(manifest.timeline), until) {
-        Ok(point) => Some(point.zxid),
-        Err(Refusal::ClockJump { choices, .. }) => choices.last().map(|choice| choice.zxid),
-        Err(Refusal::Outside { after: None, .. }) => Some(manifest.highest_zxid()),
-        Err(_) => None,
-    };
-    zxid.map_or(until, Until::Zxid)
+fn incomplete(backup: &Backup, error: Error) -> Failure {
+    let failure = backup.failure(error);
+    Failure { what: format!("the history is incomplete: {}", failure.what), ..failure }
 }
 
-/// Chooses the timeline that has a part of the queried span. Among several, the newest is chosen
-/// only if it continues the others, as in a restore.
-fn timeline<'a>(
+/// Chooses the timeline, and reports on standard error what may surprise about the choice.
+fn select<'a>(
     backup: &Backup,
     catalog: &'a Catalog,
-    query: Query<'_>,
-) -> Result<&'a Manifest, Failure> {
-    let refuse = |refusal| backup.refusal(catalog, Until::End, refusal);
-    let mut fitting = catalog.candidates(backup.timeline).map_err(refuse)?;
-    fitting.retain(|manifest| manifest.restorable().any(|range| query.overlaps(range)));
-    match &fitting[..] {
-        [] => {
-            let point = if query.since == Until::End { query.until } else { query.since };
-            Ok(backup.select(catalog, point)?.manifest)
-        }
-        [only] => Ok(only),
-        [older @ .., newest] => {
-            let end = catalog.select(&*backup.store, None, Until::End);
-            if !end.is_ok_and(|end| end.manifest.timeline == newest.timeline) {
-                let numbers = fitting.iter().map(|manifest| manifest.timeline).collect();
-                return Err(refuse(Refusal::Ambiguous(numbers)));
-            }
-            let flags: Vec<_> =
-                older.iter().map(|it| format!("--timeline {}", it.timeline)).collect();
-            errln!("For the changes before the last restore, pass {}.", flags.join(" or "));
-            Ok(newest)
-        }
+    query: Query<'a>,
+) -> Result<Selection<'a>, Failure> {
+    let now_ms = oxkeeper_backup_store::wall_ms();
+    let selection = backup_query::select(&*backup.store, catalog, backup.timeline, query, now_ms)
+        .map_err(|error| backup.refusal(catalog, error.point, error.refusal))?;
+    if let Some(doubt) = &selection.doubt {
+        errln!("warning: {doubt}. Use --zxid to name an exact state.");
     }
+    if !selection.older_timelines.is_empty() {
+        let flags = selection.older_timelines.iter().map(|number| format!("--timeline {number}"));
+        let flags = flags.collect::<Vec<_>>().join(" or ");
+        errln!("For the changes before the last restore, pass {flags}.");
+    }
+    if selection.has_clock_jumps && matches!(query.until, Until::Time(_)) {
+        errln!(
+            "warning: the leader's clock has jumped in this timeline, so some times may be wrong."
+        );
+    }
+    Ok(selection)
 }
 
 /// The times that the history covers, as the end of a sentence.
-fn span(manifest: &Manifest, query: Query<'_>) -> String {
-    let mut ranges = manifest.restorable();
-    let Some(first) = ranges.next() else { return String::new() };
-    let (from_ms, to_ms) = (first.from_ms(), ranges.next_back().unwrap_or(first).to_ms());
-    let from = match query.since {
-        Until::Zxid(zxid) if first.first().zxid < zxid => format!("zxid {zxid}"),
-        Until::Time(since) => iso(since.max(from_ms)),
-        _ => iso(from_ms),
+fn span(selection: &Selection<'_>) -> String {
+    let name = |point| match point {
+        Until::Zxid(zxid) => format!("zxid {zxid}"),
+        Until::Time(ms) => iso(ms),
+        Until::End => "the end".to_owned(),
     };
-    let to = match query.until {
-        Until::Zxid(zxid) if zxid <= manifest.highest_zxid() => format!("zxid {zxid}"),
-        Until::Time(until) => iso(until.min(to_ms)),
-        _ => iso(to_ms),
-    };
-    format!(", from {from} to {to}")
+    format!("from {} to {}", name(selection.from), name(selection.to))
 }

@@ -11,7 +11,7 @@
 //! | `verify` | restores chains in memory, and records the results |
 //! | `restore` | writes the data directory of a new ensemble (`restore --to`) |
 //! | `into` | puts a subtree back into a live ensemble (`restore --into`) |
-//! | `history` | shows every change of a znode |
+//! | `history` | shows every change of a znode, or the grouped changes of a subtree |
 //! | `prune` | applies the retention, or deletes a timeline |
 //! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
 //! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |

@@ -106,7 +106,7 @@ impl<'a> Reader<'a> {
 
     /// As [`Self::transactions`], but reads only the `wanted` segments. After an error in an
     /// object, `skip` gets its name and the error, and returns `Ok` to go on with the next object.
-    pub(crate) fn some_transactions(
+    pub fn some_transactions(
         &self,
         range: &Range,
         (after, until): (Zxid, Zxid),

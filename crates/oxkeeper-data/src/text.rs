@@ -17,6 +17,27 @@ pub(crate) fn opt_zxid_text<S: Serializer>(
     }
 }
 
+/// A zxid in JSON.
+pub(crate) fn zxid_text<S: Serializer>(zxid: &Zxid, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(zxid)
+}
+
+/// A time in JSON, as [`iso_time`] formats it.
+pub(crate) fn time_text<S: Serializer>(ms: &i64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&iso_time(*ms))
+}
+
+/// A time in JSON, or null.
+pub(crate) fn opt_time_text<S: Serializer>(
+    ms: &Option<i64>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    match ms {
+        Some(ms) => time_text(ms, serializer),
+        None => serializer.serialize_none(),
+    }
+}
+
 /// A path as one word of a printed shell command.
 pub fn shell_word(path: &Path) -> String {
     oxkeeper_storage::names::shell_word(&path.to_string_lossy())

@@ -11,12 +11,21 @@ use serde_json::{Value, json};
 /// Text shows at most this many bytes of a znode's data.
 const MAX_SHOWN_BYTES: usize = 200;
 
-fn operation_name(operation: Operation) -> &'static str {
+pub(super) fn operation_name(operation: Operation) -> &'static str {
     match operation {
         Operation::Create => "create",
         Operation::SetData => "set",
         Operation::SetAcl => "setACL",
         Operation::Delete => "delete",
+    }
+}
+
+pub(super) fn cause_name(cause: Cause) -> &'static str {
+    match cause {
+        Cause::Request => "request",
+        Cause::Multi => "multi",
+        Cause::SessionEnd => "session_end",
+        Cause::Reaper => "reaper",
     }
 }
 
@@ -106,12 +115,7 @@ pub(super) fn json(path: &str, timeline: u32, event: &Event) -> Value {
             "zxid": change.zxid.to_string(),
             "session": (change.session != 0).then(|| format!("{:#x}", change.session)),
             "operation": operation_name(change.operation),
-            "cause": match change.cause {
-                Cause::Request => "request",
-                Cause::Multi => "multi",
-                Cause::SessionEnd => "session_end",
-                Cause::Reaper => "reaper",
-            },
+            "cause": cause_name(change.cause),
             "values_known": change.has_values,
             "before": state(&change.before),
             "after": state(&change.after),

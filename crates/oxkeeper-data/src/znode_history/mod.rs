@@ -3,6 +3,7 @@
 //! Only that znode is kept while the snapshots and transactions stream by, so the memory does not
 //! depend on the size of the tree.
 
+mod recent;
 #[cfg(test)]
 mod tests;
 mod znode;
@@ -15,20 +16,11 @@ use oxkeeper_backup::replay::chain_bytes;
 use oxkeeper_backup::{Error, Manifest, Store, Until, catalog};
 use oxkeeper_proto::Zxid;
 
+pub use self::recent::{Limits, Recent, recent};
 pub use self::znode::{Cause, Change, Operation, Znode};
 use self::znode::{Finder, Tracker};
+use crate::backup_query::Query;
 use crate::progress::{Progress, counter};
-
-/// The changes to list.
-#[derive(Clone, Copy, Debug)]
-pub struct Query<'a> {
-    /// The absolute path of the znode.
-    pub path: &'a str,
-    /// Changes before this time or zxid are left out. [`Until::End`] leaves out none.
-    pub since: Until,
-    /// The last point that is read.
-    pub until: Until,
-}
 
 /// Transactions that the backup lacks, between two of its ranges.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,28 +45,6 @@ pub enum Event {
 }
 
 impl Query<'_> {
-    fn is_before_start(&self, time_ms: i64, zxid: Zxid) -> bool {
-        match self.since {
-            Until::End => false,
-            Until::Zxid(since) => zxid < since,
-            Until::Time(since) => time_ms < since,
-        }
-    }
-
-    fn is_after_end(&self, time_ms: i64, zxid: Zxid) -> bool {
-        match self.until {
-            Until::End => false,
-            Until::Zxid(until) => until < zxid,
-            Until::Time(until) => until < time_ms,
-        }
-    }
-
-    /// Whether any part of `range` lies between `since` and `until`.
-    pub fn overlaps(&self, range: &Range) -> bool {
-        !self.is_before_start(range.to_ms(), range.end.through)
-            && !self.is_after_end(range.from_ms(), range.first().exact_from)
-    }
-
     /// The snapshots of `range` from which all wanted changes can be reached, newest first.
     fn snapshots<'r>(&self, range: &'r Range) -> impl Iterator<Item = &'r Snapshot> {
         let is_early = |it: &&Snapshot| self.is_before_start(it.taken_ms, it.exact_from);
@@ -109,13 +79,9 @@ pub fn follow(
     let mut history = History { reader, query, each, is_finished: false };
     let mut end: Option<(&Range, Option<Znode>)> = None;
     for range in ranges {
-        let is_past = |range: &Range| {
-            query.is_after_end(
-                range.to_ms().saturating_add(1),
-                Zxid(range.end.through.0.saturating_add(1)),
-            )
-        };
-        if history.is_finished || end.as_ref().is_some_and(|(earlier, _)| is_past(earlier)) {
+        if history.is_finished
+            || end.as_ref().is_some_and(|(earlier, _)| query.ends_within(earlier))
+        {
             break;
         }
         end = Some((range, history.read_range(range, end.take())?));

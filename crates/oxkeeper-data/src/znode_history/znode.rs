@@ -14,6 +14,8 @@ use oxkeeper_state::{OwnerKind, OwnerReader, OwnerRules};
 pub struct Znode {
     /// The data. Null and empty differ.
     pub data: Option<Vec<u8>>,
+    /// The length of the data, even if `data` holds only its start.
+    pub data_bytes: usize,
     /// The ACL; `None` if the snapshot lacks it.
     pub acl: Option<Vec<Acl>>,
     /// The version of the data.
@@ -29,7 +31,7 @@ pub struct Znode {
 }
 
 /// The kind of a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Operation {
     /// A create of any kind.
     Create,
@@ -42,7 +44,7 @@ pub enum Operation {
 }
 
 /// What has made a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Cause {
     /// A client's request for this change alone.
     Request,
@@ -117,6 +119,7 @@ impl SnapshotSink for Finder<'_> {
         if path == self.path {
             self.znode = Some(Znode {
                 data: data.map(<[u8]>::to_vec),
+                data_bytes: data.map_or(0, <[u8]>::len),
                 acl: self.acls.get(&acl).cloned(),
                 version: stat.version,
                 aversion: stat.aversion,
@@ -192,6 +195,7 @@ impl<'a> Tracker<'a> {
                 let rules = OwnerRules::default();
                 let znode = Znode {
                     data: create.data.map(<[u8]>::to_vec),
+                    data_bytes: create.data.map_or(0, <[u8]>::len),
                     acl: Some(create.acl.to_vec()),
                     version: 0,
                     aversion: 0,
@@ -206,8 +210,10 @@ impl<'a> Tracker<'a> {
                 (Operation::Delete, cause, old.is_some(), None)
             }
             Txn::SetData { data, version, .. } => {
+                let data_bytes = data.map_or(0, <[u8]>::len);
                 let (data, version) = (data.map(<[u8]>::to_vec), *version);
-                let after = old.map(|old| Znode { data, version, mzxid: zxid, ..old.clone() });
+                let after =
+                    old.map(|old| Znode { data, data_bytes, version, mzxid: zxid, ..old.clone() });
                 (Operation::SetData, cause, old.is_some(), after)
             }
             Txn::SetAcl { acl, version, .. } => {

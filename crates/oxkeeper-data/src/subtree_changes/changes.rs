@@ -1,0 +1,117 @@
+//! Extracts the changes of a subtree from transactions.
+
+use std::collections::HashSet;
+
+use oxkeeper_proto::OpCode;
+use oxkeeper_proto::failover::SERVER_CXID;
+use oxkeeper_proto::txn::{CreateMode, Payload, Txn};
+use oxkeeper_state::path;
+
+use super::{Cause, Operation};
+
+/// The number of digits that a sequential create appends to a name.
+const SEQUENCE_DIGITS: usize = 10;
+/// Maximum memory for the paths of ephemeral znodes, in bytes. Further ones count as persistent.
+const MAX_EPHEMERAL_BYTES: usize = 8 << 20;
+/// The approximate memory of a remembered path in addition to its text, in bytes.
+const PATH_OVERHEAD_BYTES: usize = 64;
+
+/// One change of one znode.
+#[derive(Clone, Copy)]
+pub(super) struct Change<'a> {
+    pub session: i64,
+    pub operation: Operation,
+    /// Never [`Cause::Multi`], because a client may mix multis and single requests.
+    pub cause: Cause,
+    pub path: &'a str,
+    /// Whether the znode is known to be ephemeral, or has a sequential name.
+    pub is_churn: bool,
+}
+
+/// Finds the wanted changes in consecutive transactions.
+pub(super) struct Extractor<'a> {
+    top: &'a str,
+    operations: &'a [Operation],
+    /// The ephemeral znodes whose creates were read. A delete does not name the kind of its znode.
+    ephemerals: HashSet<String>,
+    ephemeral_bytes: usize,
+}
+
+impl<'a> Extractor<'a> {
+    pub fn new(top: &'a str, operations: &'a [Operation]) -> Extractor<'a> {
+        Extractor { top, operations, ephemerals: HashSet::new(), ephemeral_bytes: 0 }
+    }
+
+    /// Passes on each wanted change that the transaction makes.
+    pub fn each_change(&mut self, payload: &Payload<'_>, each: &mut dyn FnMut(Change<'_>)) {
+        let session = payload.header.client_id;
+        let (parts, cause) = match &payload.txn {
+            Txn::Multi(parts) if parts.iter().any(|part| matches!(part, Txn::Error(_))) => return,
+            // The leader deletes the ephemerals of a large session in multis of its own.
+            Txn::Multi(parts) if payload.header.cxid == SERVER_CXID => {
+                (&parts[..], Cause::SessionEnd)
+            }
+            Txn::Multi(parts) => (&parts[..], Cause::Request),
+            Txn::CloseSession { paths } => {
+                let (operation, cause) = (Operation::Delete, Cause::SessionEnd);
+                for path in paths.iter().flatten() {
+                    self.report(Change { session, operation, cause, path, is_churn: true }, each);
+                }
+                return;
+            }
+            txn => (std::slice::from_ref(txn), Cause::Request),
+        };
+        for part in parts {
+            let (operation, cause, path, is_churn) = match part {
+                Txn::Create(create) => {
+                    (Operation::Create, cause, &create.path, create.mode == CreateMode::Ephemeral)
+                }
+                Txn::Delete { op: OpCode::DeleteContainer, path } => {
+                    (Operation::Delete, Cause::Reaper, path, false)
+                }
+                Txn::Delete { path, .. } => {
+                    (Operation::Delete, cause, path, cause == Cause::SessionEnd)
+                }
+                Txn::SetData { path, .. } => (Operation::SetData, cause, path, false),
+                Txn::SetAcl { path, .. } => (Operation::SetAcl, cause, path, false),
+                _ => continue,
+            };
+            self.report(Change { session, operation, cause, path, is_churn }, each);
+        }
+    }
+
+    /// Passes on `change` if it is wanted. Its `is_churn` says what the transaction itself shows.
+    fn report(&mut self, mut change: Change<'_>, each: &mut dyn FnMut(Change<'_>)) {
+        if !path::contains(self.top, change.path) {
+            return;
+        }
+        change.is_churn = is_sequential(change.path) || self.track_ephemeral(change);
+        if self.operations.is_empty() || self.operations.contains(&change.operation) {
+            each(change);
+        }
+    }
+
+    /// Returns whether the znode is known to be ephemeral.
+    fn track_ephemeral(&mut self, Change { operation, path, is_churn, .. }: Change<'_>) -> bool {
+        let bytes = path.len() + PATH_OVERHEAD_BYTES;
+        if matches!(operation, Operation::SetData | Operation::SetAcl) {
+            return self.ephemerals.contains(path);
+        }
+        // A create replaces a znode whose session has ended without a list of its ephemerals.
+        let was_known = self.ephemerals.remove(path);
+        self.ephemeral_bytes -= if was_known { bytes } else { 0 };
+        if operation == Operation::Delete {
+            return is_churn || was_known;
+        }
+        if is_churn && self.ephemeral_bytes + bytes <= MAX_EPHEMERAL_BYTES {
+            self.ephemerals.insert(path.to_owned());
+            self.ephemeral_bytes += bytes;
+        }
+        is_churn
+    }
+}
+
+fn is_sequential(path: &str) -> bool {
+    let digits = path.as_bytes().last_chunk::<SEQUENCE_DIGITS>();
+    digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_digit))
+}
