@@ -22,7 +22,7 @@ const SERVERS: &str = "SERVERS";
 #[command(about = None, long_about = None)]
 pub(super) struct RecursiveArgs {
     /// List the changes at and below PATH, grouped by session and kind
-    #[arg(long, short = 'R', help_heading = HEADING)]
+    #[arg(long, help_heading = HEADING)]
     pub recursive: bool,
     /// List only these kinds of change, separated by commas
     #[arg(long, value_name = "KINDS", value_delimiter = ',', ignore_case = true)]

@@ -24,8 +24,16 @@ pub(super) struct Change<'a> {
     /// Never [`Cause::Multi`], because a client may mix multis and single requests.
     pub cause: Cause,
     pub path: &'a str,
+    /// Whether the znode is known to be ephemeral.
+    pub is_ephemeral: bool,
+}
+
+impl Change<'_> {
     /// Whether the znode is known to be ephemeral, or has a sequential name.
-    pub is_churn: bool,
+    pub fn is_churn(&self) -> bool {
+        let digits = self.path.as_bytes().last_chunk::<SEQUENCE_DIGITS>();
+        self.is_ephemeral || digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_digit))
+    }
 }
 
 /// Finds the wanted changes in consecutive transactions.
@@ -55,14 +63,14 @@ impl<'a> Extractor<'a> {
             Txn::CloseSession { paths } => {
                 let (operation, cause) = (Operation::Delete, Cause::SessionEnd);
                 for path in paths.iter().flatten() {
-                    self.report(Change { session, operation, cause, path, is_churn: true }, each);
+                    self.report(Change { session, operation, cause, path, is_ephemeral: true }, each);
                 }
                 return;
             }
             txn => (std::slice::from_ref(txn), Cause::Request),
         };
         for part in parts {
-            let (operation, cause, path, is_churn) = match part {
+            let (operation, cause, path, is_ephemeral) = match part {
                 Txn::Create(create) => {
                     (Operation::Create, cause, &create.path, create.mode == CreateMode::Ephemeral)
                 }
@@ -76,23 +84,23 @@ impl<'a> Extractor<'a> {
                 Txn::SetAcl { path, .. } => (Operation::SetAcl, cause, path, false),
                 _ => continue,
             };
-            self.report(Change { session, operation, cause, path, is_churn }, each);
+            self.report(Change { session, operation, cause, path, is_ephemeral }, each);
         }
     }
 
-    /// Passes on `change` if it is wanted. Its `is_churn` says what the transaction itself shows.
+    /// Passes on `change` if it is wanted. It is marked as ephemeral if its transaction shows that.
     fn report(&mut self, mut change: Change<'_>, each: &mut dyn FnMut(Change<'_>)) {
         if !path::contains(self.top, change.path) {
             return;
         }
-        change.is_churn = is_sequential(change.path) || self.track_ephemeral(change);
+        change.is_ephemeral = self.track_ephemeral(change);
         if self.operations.is_empty() || self.operations.contains(&change.operation) {
             each(change);
         }
     }
 
     /// Returns whether the znode is known to be ephemeral.
-    fn track_ephemeral(&mut self, Change { operation, path, is_churn, .. }: Change<'_>) -> bool {
+    fn track_ephemeral(&mut self, Change { operation, path, is_ephemeral, .. }: Change<'_>) -> bool {
         let bytes = path.len() + PATH_OVERHEAD_BYTES;
         if matches!(operation, Operation::SetData | Operation::SetAcl) {
             return self.ephemerals.contains(path);
@@ -101,17 +109,12 @@ impl<'a> Extractor<'a> {
         let was_known = self.ephemerals.remove(path);
         self.ephemeral_bytes -= if was_known { bytes } else { 0 };
         if operation == Operation::Delete {
-            return is_churn || was_known;
+            return is_ephemeral || was_known;
         }
-        if is_churn && self.ephemeral_bytes + bytes <= MAX_EPHEMERAL_BYTES {
+        if is_ephemeral && self.ephemeral_bytes + bytes <= MAX_EPHEMERAL_BYTES {
             self.ephemerals.insert(path.to_owned());
             self.ephemeral_bytes += bytes;
         }
-        is_churn
+        is_ephemeral
     }
-}
-
-fn is_sequential(path: &str) -> bool {
-    let digits = path.as_bytes().last_chunk::<SEQUENCE_DIGITS>();
-    digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_digit))
 }

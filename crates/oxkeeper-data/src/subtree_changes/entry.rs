@@ -65,6 +65,8 @@ pub struct Entry {
     pub may_begin_earlier: bool,
     /// Whether all changed znodes are known to be ephemeral, or have sequential names.
     pub is_churn: bool,
+    /// Whether all changed znodes are known to be ephemeral.
+    pub is_ephemeral: bool,
 }
 
 impl Entry {
@@ -75,7 +77,8 @@ impl Entry {
     /// `store_flags` are the arguments that name the backup, such as `["--store", "/backups"]`.
     ///
     /// Returns `None` for changes that a restore cannot undo: those that the server has made, those
-    /// below `/zookeeper`, the creation of the whole subtree, and those without a state `before`.
+    /// of ephemeral znodes or below `/zookeeper`, the creation of the whole subtree, and those
+    /// without a state `before`.
     pub fn undo_command(
         &self,
         servers: &str,
@@ -84,6 +87,7 @@ impl Entry {
     ) -> Option<String> {
         let is_create = self.operation == Operation::Create;
         if self.cause != Cause::Request
+            || self.is_ephemeral
             || path::is_system(&self.path)
             || (is_create && self.scope != Scope::Below)
         {
@@ -92,7 +96,8 @@ impl Entry {
         let (servers, zxid) = (quote(servers.split('/').next()?), self.before?);
         let (path, extra) = (quote(&self.path), if is_create { " --delete-extra" } else { "" });
         let mut command = format!(
-            "oxkeeper backup restore --into {servers} --path {path} --zxid {zxid}{extra} --timeline {timeline}"
+            "oxkeeper backup restore --into {servers} --path {path} --zxid {zxid}{extra} \
+             --timeline {timeline}"
         );
         command.extend(store_flags.iter().map(|word| format!(" {}", quote(word))));
         Some(command)
@@ -100,7 +105,7 @@ impl Entry {
 
     /// An entry of one change.
     pub(super) fn new(change: Change<'_>, moment: Moment) -> Entry {
-        let Change { session, operation, cause, path, is_churn } = change;
+        let Change { session, operation, cause, path, is_ephemeral } = change;
         Entry {
             session,
             operation,
@@ -113,7 +118,8 @@ impl Entry {
             last: moment,
             before: None,
             may_begin_earlier: false,
-            is_churn,
+            is_churn: change.is_churn(),
+            is_ephemeral,
         }
     }
 
@@ -130,6 +136,7 @@ impl Entry {
         self.path.truncate(len);
         self.count += other.count;
         self.is_churn &= other.is_churn;
+        self.is_ephemeral &= other.is_ephemeral;
         self.first = std::cmp::min_by_key(self.first, other.first, |it| it.zxid);
         self.last = std::cmp::max_by_key(self.last, other.last, |it| it.zxid);
         for example in other.examples {
