@@ -99,12 +99,13 @@ fn by_subtree(parts: Vec<Entry>) -> Vec<Vec<Entry>> {
     if parts.iter().any(|part| part.path == top && part.scope != Scope::Below) {
         return vec![parts];
     }
-    let (level, total) = (depth(top) + 1, changes(&parts));
+    let (level, total, top) = (depth(top) + 1, changes(&parts), top.to_owned());
     let mut children: BTreeMap<String, Vec<Entry>> = BTreeMap::new();
     for part in parts {
         children.entry(prefix(&part.path, level).to_owned()).or_default().push(part);
     }
-    let (mut groups, mut rest) = (Vec::new(), Vec::new());
+    // These parts were merged from several children.
+    let (mut groups, mut rest) = (Vec::new(), children.remove(&top).unwrap_or_default());
     for mut child in children.into_values() {
         match changes(&child) {
             count if 1 < count && total.div_ceil(OWN_ENTRY_SHARE) <= count => groups.push(child),
