@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 from functools import partial
@@ -12,6 +13,8 @@ from functools import partial
 import pytest
 
 from compat.backup.site import LIMIT_S, Server, last_zxid
+from compat.keeper import servers as keeper
+from compat.keeper import wire
 from compat.support import harness, rawclient, sessions
 from compat.support.commands import environment, oxkeeper
 
@@ -136,6 +139,56 @@ def test_every_change_is_listed_with_its_session_and_values(server, backup):
 
 
 @pytest.mark.limit(180)
+def test_a_recursive_delete_is_one_entry_whose_command_undoes_it(server, backup):
+    top = "/prod/config"
+    paths = [top, *(f"{top}/{name}" for name in "abc"), *(f"{top}/{name}/{n}" for name in "abc" for n in range(8))]
+    with connect(server) as client, connect(server) as other:
+        client.call(*rawclient.multi([rawclient.create(path, path.encode()) for path in paths])).ok()
+        before = other.call(*rawclient.create("/prod/leader", b"", flags=rawclient.EPHEMERAL)).zxid
+        first = client.call(*rawclient.multi([rawclient.delete(path) for path in paths[-8:]])).zxid
+        for path in reversed(paths[:-8]):
+            other.call(*rawclient.set_data("/prod", b"busy")).ok()
+            last = client.call(*rawclient.delete(path)).zxid
+        other.call(*rawclient.set_acl("/prod", [rawclient.ACL(rawclient.ALL, "world", "anyone")])).ok()
+        backup.wait_for(other.call(*rawclient.delete("/prod/leader")).zxid)
+
+        entry, lock = history(backup, "/", "--recursive", "--kind", "delete")
+        assert (entry["path"], entry["scope"], entry["count"]) == (top, "at_and_below", len(paths))
+        assert (entry["session"], entry["may_begin_earlier"]) == (hex(client.session), False)
+        assert [entry[f"{name}_zxid"] for name in ("before", "first", "last")] == [hex(before), hex(first), hex(last)]
+        assert set(entry["examples"]) < set(paths)
+        assert (lock["path"], lock["churn"], lock["undo"]) == ("/prod/leader", True, None)
+        assert history(backup, "/prod", "--recursive", "--kind", "delete", "--skip-churn") == [entry]
+        changed = history(backup, "/prod", "--recursive", "--kind", "set,setACL")
+        assert [(event["operation"], event["count"]) for event in changed] == [("set", 20), ("setACL", 1)]
+        (rest,) = history(backup, top, "--recursive", "--since", hex(first + 1), "--until", hex(last))
+        assert (rest["count"], rest["scope"], rest["may_begin_earlier"]) == (20, "at_and_below", True)
+        span = ["--since", entry["first_time"], "--until", entry["last_time"]]
+        assert [event["count"] for event in history(backup, top, "--recursive", "--kind", "delete", *span)] == [28]
+
+        shown = backup.run("history", "/", "--recursive", "--kind", "delete", "--limit", 1).ok()
+        assert f"session {client.session:#x} deleted 28 znodes at and below {top}" in shown.text
+        assert entry["undo"] in shown.text and "Showing 1 of 2 entries" in shown.errors
+        assert backup.run("history", "/", "--kind", "delete").code == 2
+
+        oxkeeper(*shlex.split(entry["undo"].replace("SERVERS", server.address))[1:], "--yes").ok()
+        assert [client.call(*rawclient.get_data(path)).ok()[0].decode() for path in paths] == paths
+
+
+def test_keepers_recursive_removal_is_one_entry(backup, tmp_path):
+    server = backup.standalone(tmp_path / "server")
+    first_write(server, backup)
+    paths = ["/prod/config", *(f"/prod/config/{n}" for n in range(4999))]
+    with connect(server) as client:
+        backup.wait_for(client.call(*rawclient.multi([rawclient.create(path, b"") for path in paths])).zxid)
+    with keeper.connect(server) as client:
+        client.ok(wire.remove_recursive(paths[0]))
+    backup.wait_for(last_zxid(server))
+    (entry,) = history(backup, "/", "--recursive", "--kind", "delete")
+    assert (entry["path"], entry["count"], entry["first_zxid"]) == (paths[0], 5000, entry["last_zxid"])
+
+
+@pytest.mark.limit(180)
 def test_a_gap_is_reported_with_the_difference_across_it(backup, tmp_path):
     server = Server("oxkeeper", tmp_path / "server", settings={"snapCount": 10}).start().wait_serving(LIMIT_S)
     config, files = tmp_path / "backup.cfg", server.data / "version-2"
@@ -166,6 +219,16 @@ def test_a_gap_is_reported_with_the_difference_across_it(backup, tmp_path):
     assert [event["event"] for event in history(backup, "/prod", "--until", hex(before))] == ["change"] * 2
     assert history(backup, "/prod", "--since", last["zxid"]) == [last]
 
+    changes = history(backup, "/prod", "--recursive", "--kind", "set")
+    assert [(event["event"], event.get("count")) for event in changes] == [
+        ("changes", 1),
+        ("gap", None),
+        ("changes", 1),
+    ]
+    assert history(backup, "/prod", "--recursive", "--kind", "set", "--until", hex(before)) == changes[:1]
+    assert [event["event"] for event in history(backup, "/prod", "--recursive", "--since", last["zxid"])] == ["changes"]
+    assert "GAP" in backup.run("history", "/prod", "--recursive").ok().text
+
     refused = oxkeeper("snapshot", "summary", backup.url, "--until", hex(hidden))
     nearest = re.findall(r"point is (\S+Z) \(zxid (0x\w+)\)", refused.errors)
     assert (refused.code, len(nearest)) == (2, 2), refused
@@ -182,3 +245,5 @@ def test_a_gap_is_reported_with_the_difference_across_it(backup, tmp_path):
     log.write_bytes(log.read_bytes()[:-1])
     damaged = backup.run("history", "/prod")
     assert damaged.code == 1 and log.name in damaged.errors and '"before"' in damaged.text
+    damaged = backup.run("history", "/prod", "--recursive")
+    assert damaged.code == 1 and log.name in damaged.errors and "set the data of /prod" in damaged.text

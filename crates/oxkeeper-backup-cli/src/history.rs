@@ -3,6 +3,8 @@
 
 mod recursive;
 mod show;
+#[cfg(test)]
+mod tests;
 
 use clap::Args;
 use oxkeeper_backup::{Catalog, Error, Until};

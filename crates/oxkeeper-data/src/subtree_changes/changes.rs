@@ -63,7 +63,10 @@ impl<'a> Extractor<'a> {
             Txn::CloseSession { paths } => {
                 let (operation, cause) = (Operation::Delete, Cause::SessionEnd);
                 for path in paths.iter().flatten() {
-                    self.report(Change { session, operation, cause, path, is_ephemeral: true }, each);
+                    self.report(
+                        Change { session, operation, cause, path, is_ephemeral: true },
+                        each,
+                    );
                 }
                 return;
             }
@@ -100,7 +103,10 @@ impl<'a> Extractor<'a> {
     }
 
     /// Returns whether the znode is known to be ephemeral.
-    fn track_ephemeral(&mut self, Change { operation, path, is_ephemeral, .. }: Change<'_>) -> bool {
+    fn track_ephemeral(
+        &mut self,
+        Change { operation, path, is_ephemeral, .. }: Change<'_>,
+    ) -> bool {
         let bytes = path.len() + PATH_OVERHEAD_BYTES;
         if matches!(operation, Operation::SetData | Operation::SetAcl) {
             return self.ephemerals.contains(path);
