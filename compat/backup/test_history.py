@@ -12,6 +12,7 @@ from functools import partial
 
 import pytest
 
+from compat.backup import age
 from compat.backup.site import LIMIT_S, Server, last_zxid
 from compat.keeper import servers as keeper
 from compat.keeper import wire
@@ -175,8 +176,10 @@ def test_a_recursive_delete_is_one_entry_whose_command_undoes_it(server, backup)
         assert [client.call(*rawclient.get_data(path)).ok()[0].decode() for path in paths] == paths
 
 
-def test_keepers_recursive_removal_is_one_entry(backup, tmp_path):
-    server = backup.standalone(tmp_path / "server")
+def test_keepers_recursive_removal_is_one_entry_of_an_encrypted_backup(backup, tmp_path):
+    (identity, recipient), key = age.key_pair(), tmp_path / "key.txt"
+    key.write_text(identity)
+    server = backup.standalone(tmp_path / "server", ageRecipients=recipient)
     first_write(server, backup)
     paths = ["/prod/config", *(f"/prod/config/{n}" for n in range(4999))]
     with connect(server) as client:
@@ -184,7 +187,10 @@ def test_keepers_recursive_removal_is_one_entry(backup, tmp_path):
     with keeper.connect(server) as client:
         client.ok(wire.remove_recursive(paths[0]))
     backup.wait_for(last_zxid(server))
-    (entry,) = history(backup, "/", "--recursive", "--kind", "delete")
+    refused = backup.run("history", "/", "--recursive")
+    assert refused.code == 1 and "--age-identity" in refused.errors
+    (entry,) = history(backup, "/", "--recursive", "--kind", "delete", "--age-identity", key)
+    assert entry["undo"].endswith(f"--age-identity {key}")
     assert (entry["path"], entry["count"], entry["first_zxid"]) == (paths[0], 5000, entry["last_zxid"])
 
 
