@@ -100,7 +100,8 @@ def objects(name):
 
 
 def of_kind(name, kind):
-    return [one for one in objects(name) if one["kind"] == kind]
+    """The objects of one kind, without those of the console, which test_console.py checks."""
+    return [one for one in objects(name) if one["kind"] == kind and not one["metadata"]["name"].endswith("-console")]
 
 
 def policies(name):

@@ -113,6 +113,29 @@ backup:
     zxid: ""               # Instead of time, a zxid in quotes, such as "0x200000a3c".
     url: ""                # The backup to restore, if it is not the one in backup.url. It must be in the same store.
 
+# The web console, as the Deployment NAME-console. No change of these values restarts a member. Without usersSecret or
+# proxy.secret, it has no Service: use `kubectl port-forward`, and the sign-in link in its log.
+console:
+  enabled: false
+  allowWrites: []          # The subtrees that users may change, such as [/app] or [/]. Empty makes it read-only.
+  backupIdentity: false    # Mount backup.age.identitySecret, so that it can show znodes from an encrypted backup.
+  resources: {}            # The default requests 50m of CPU and 128Mi of memory, and limits the memory to 512Mi.
+
+  url: ""                  # The address in the browser, such as https://zk.example.com. Both kinds of login need it.
+  usersSecret: ""          # A Secret whose key `users` has lines from `oxkeeper console user`. It needs tlsSecret.
+  tlsSecret: ""            # A Secret with tls.crt and tls.key, with which the console serves HTTPS.
+  # Instead of usersSecret, an HTTPS proxy that authenticates the users.
+  proxy:
+    secret: ""             # A Secret whose key `secret` is what the proxy sends in the header X-Oxkeeper-Proxy-Secret.
+    userHeader: X-Forwarded-User
+    admins: []             # The users who get the role admin.
+  service:
+    type: ClusterIP
+    annotations: {}
+  # The NetworkPolicy peers that may connect to the console. The default is the namespaces that have the label
+  # zookeeper-console=true.
+  clients: []
+
 # zoo.cfg
 server:
   tickTime: 2000     # ms

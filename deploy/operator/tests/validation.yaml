@@ -85,6 +85,16 @@ OxkeeperCluster:
   - [backup.restore.timeline is required, {backup: {<<: *store, restore: {zxid: "0x1"}}}]
   - [backup.restore.timeline needs, {backup: {restore: {timeline: 1}}}]
   - [backup.restore.time and, {backup: {<<: *store, restore: {timeline: 1, zxid: "0x1", time: "2026-03-01T09:30:00Z"}}}]
+  - ["spec.console.url: Invalid", {console: {url: "http://zk.example.com"}}]
+  - ["spec.console.allowWrites[0]: Invalid", {console: {allowWrites: [app]}}]
+  - [console.usersSecret and, {console: {enabled: true, url: &url "https://zk.example.com/console", usersSecret: users,
+      tlsSecret: tls, proxy: {secret: proxy}}}]
+  - [console.url is required, {console: {enabled: true, proxy: {secret: proxy}}}]
+  - [console.tlsSecret is required, {console: {enabled: true, url: *url, usersSecret: users}}]
+  - [console.usersSecret or, {console: {enabled: true, url: *url}}]
+  - [console.usersSecret or, {console: {enabled: true, service: {type: LoadBalancer}}}]
+  - [console.proxy.admins needs, {console: {enabled: true, proxy: {admins: [ana]}}}]
+  - [console.backupIdentity needs, {backup: *store, console: {enabled: true, backupIdentity: true}}]
   - [podMonitor and serviceMonitor, {podMonitor: {enabled: true}, serviceMonitor: {enabled: true}}]
   - [prometheusRule needs, {prometheusRule: {enabled: true}}]
   - [ports.metrics must not be 0, {podMonitor: {enabled: true}, ports: {metrics: 0}}]
@@ -112,6 +122,9 @@ OxkeeperCluster:
   - {resources: {requests: {memory: 1073741824}}}
   - {backup: {url: "file:///var/lib/zookeeper-backup/zk", volume: *volume, retention: 0, verifyInterval: "0"}}
   - {server: {config: {quorumListenOnAllIPs: "true", skipACL: "yes"}}}
+  - {console: {enabled: true, allowWrites: [/]}}
+  - {console: {enabled: true, url: *url, tlsSecret: tls, proxy: {secret: proxy}}}
+  - {console: {enabled: false, usersSecret: users}}
   - {podTemplate: {metadata: {labels: {a: b}}, spec: {containers: [{name: sidecar, $patch: delete}]}}}
   - {adopt: true, podLabels: {app.kubernetes.io/instance: release}}
   - {layout: {selector: {release: zk}, dataMount: /data, dataDir: /data, dataLogDir: /data, runAsUser: 0, fsGroup: 0},

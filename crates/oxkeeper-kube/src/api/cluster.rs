@@ -4,9 +4,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    Backup, ClientService, Dashboard, Image, Layout, Monitor, NetworkPolicy, PodDisruptionBudget,
-    Ports, Probes, PrometheusRule, Sasl, Server, ServiceAccount, Storage, StringMap, Tls,
-    TopologySpread, resources,
+    Backup, ClientService, Console, Dashboard, Image, Layout, Monitor, NetworkPolicy,
+    PodDisruptionBudget, Ports, Probes, PrometheusRule, Sasl, Server, ServiceAccount, Storage,
+    StringMap, Tls, TopologySpread, resources,
 };
 
 /// The annotation of a cluster that holds [`Cluster::adopted_revision`].
@@ -84,6 +84,8 @@ sections! {
         pub sasl: Sasl,
         /// Continuous backup.
         pub backup: Backup,
+        /// The web console. No change of it restarts a member.
+        pub console: Console,
         /// The settings of the servers.
         pub server: Server,
         /// The requests and limits of a server. An empty string removes a default.

@@ -31,6 +31,7 @@ macro_rules! sections {
 
 mod backup;
 mod cluster;
+mod console;
 mod crd;
 mod layout;
 mod modes;
@@ -44,6 +45,7 @@ mod znode;
 
 pub use backup::*;
 pub use cluster::*;
+pub use console::*;
 pub use crd::crds;
 pub use layout::*;
 pub use modes::*;

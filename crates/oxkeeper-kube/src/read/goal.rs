@@ -84,6 +84,7 @@ fn pod_fields(spec: &ClusterSpec) -> Value {
         "adopt": null,
         "backup": {"egress": null, "restore": null, "verify": null},
         "clientService": null,
+        "console": null,
         "dashboard": null,
         "layout": {"metricsService": null, "podDisruptionBudget": null, "reconfig": null},
         "minReadySeconds": null,

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::container::{Inputs, command};
 use super::names::or;
 use super::security::SECRET_MODE;
-use super::{CRON_JOB, INSTANCE_LABEL, NAME_LABEL, RESTORE_CONTAINER, Renderer};
+use super::{CRON_JOB, NAME_LABEL, RESTORE_CONTAINER, Renderer};
 use crate::json::is_empty;
 
 /// The number of pods beyond `--servers` that a restore asks whether an ensemble is running.
@@ -89,31 +89,32 @@ impl Renderer<'_> {
             "containers": [container],
             "volumes": inputs.volumes,
         }));
+        let labels = self
+            .non_member_labels(json!({"app": self.names.verify, NAME_LABEL: "oxkeeper-verify"}));
         let spec = json!({
             "schedule": verify.schedule,
             "concurrencyPolicy": "Forbid",
             "jobTemplate": {"spec": {
                 "backoffLimit": 1,
                 "activeDeadlineSeconds": verify.active_deadline_seconds,
-                "template": {"metadata": {"labels": self.verification_labels()}, "spec": pod},
+                "template": {"metadata": {"labels": labels}, "spec": pod},
             }},
         });
         let job = self.object(CRON_JOB, &self.names.verify, json!({"spec": spec}));
         [job].into_iter().chain(self.verification_policy()).collect()
     }
 
-    /// Returns the labels of the job's pods, which the Services and the budget must not select.
-    fn verification_labels(&self) -> Value {
-        let mut labels = self.spec.pod_labels.clone();
-        labels.insert("app".to_owned(), self.names.verify.clone());
-        labels.insert(NAME_LABEL.to_owned(), "oxkeeper-verify".to_owned());
-        labels.entry(INSTANCE_LABEL.to_owned()).or_insert_with(|| self.cluster.name.clone());
-        labels.retain(|key, value| self.names.selector.get(key) != Some(&*value));
-        json!(labels)
-    }
-
     /// Gives a container access to the backup at `url`.
     fn add_store(&self, inputs: &mut Inputs, url: &str) {
+        self.add_bucket(inputs, url);
+        let volume = &self.spec.backup.volume;
+        if !is_empty(volume) {
+            inputs.mount_writable("backup", "/var/lib/zookeeper-backup", volume.clone());
+        }
+    }
+
+    /// Like [`Renderer::add_store`], but without the volume that a backup in a folder needs.
+    pub(super) fn add_bucket(&self, inputs: &mut Inputs, url: &str) {
         let backup = &self.spec.backup;
         set(inputs, "url", "URL", url);
         set(inputs, "endpoint", "ENDPOINT", &backup.endpoint);
@@ -133,13 +134,10 @@ impl Renderer<'_> {
             let file = mount_secret(inputs, "backup-ca", &backup.ca_secret, &backup.ca_key);
             set(inputs, "caFile", "CA_FILE", &file);
         }
-        if !is_empty(&backup.volume) {
-            inputs.mount_writable("backup", "/var/lib/zookeeper-backup", backup.volume.clone());
-        }
     }
 
     /// Gives a container the private key of an encrypted backup.
-    fn add_identity(&self, inputs: &mut Inputs) {
+    pub(super) fn add_identity(&self, inputs: &mut Inputs) {
         let age = &self.spec.backup.age;
         if !age.identity_secret.is_empty() {
             let file =
@@ -147,6 +145,11 @@ impl Renderer<'_> {
             set(inputs, "ageIdentityFile", "AGE_IDENTITY", &file);
         }
     }
+}
+
+/// Whether a backup's URL names an object store, and not a folder.
+pub(super) fn is_bucket(url: &str) -> bool {
+    matches!(url.split_once("://"), Some(("s3" | "gs" | "az", _)))
 }
 
 /// Passes a setting to the server as a property, and to commands as a variable, unless it is empty.

@@ -1,10 +1,10 @@
-//! The parts that the server, the restore container and the verification job have in common.
+//! The parts that the server, the restore container, the verification job and the console share.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{MEMBERS_KEY, Renderer};
+use super::{MEMBERS_KEY, PASSWORD_KEY, Renderer};
 use crate::json::{compact, merged, unquoted};
 
 const MEMBERS_VOLUME: &str = "oxkeeper-members";
@@ -53,6 +53,13 @@ impl Renderer<'_> {
         inputs.mount_read_only(MEMBERS_VOLUME, MEMBERS_DIR, source);
         inputs.variable("OXKEEPER_MEMBERS_FILE", format!("{MEMBERS_DIR}/{MEMBERS_KEY}"));
         inputs
+    }
+
+    /// Gives a container the super user's password.
+    pub(super) fn add_password(&self, inputs: &mut Inputs) {
+        let password =
+            json!({"secretKeyRef": {"name": self.names.password_secret, "key": PASSWORD_KEY}});
+        inputs.references.push(json!({"name": "ZK_SUPER_PASSWORD", "valueFrom": password}));
     }
 
     /// Lets a container replace the recorded ensemble, if the shape allows that.

@@ -5,6 +5,7 @@
 //! reaches the modes of its spec one step at a time.
 
 mod backup;
+mod console;
 mod container;
 mod monitoring;
 mod names;
@@ -29,6 +30,7 @@ const BUDGET: Kind = ("policy/v1", "PodDisruptionBudget");
 const CERTIFICATE: Kind = ("cert-manager.io/v1", "Certificate");
 const CONFIG_MAP: Kind = ("v1", "ConfigMap");
 const CRON_JOB: Kind = ("batch/v1", "CronJob");
+const DEPLOYMENT: Kind = ("apps/v1", "Deployment");
 const NETWORK_POLICY: Kind = ("networking.k8s.io/v1", "NetworkPolicy");
 const POD_MONITOR: Kind = ("monitoring.coreos.com/v1", "PodMonitor");
 const PROMETHEUS_RULE: Kind = ("monitoring.coreos.com/v1", "PrometheusRule");
@@ -55,7 +57,7 @@ pub fn stateful_set(cluster: &Cluster, shape: &Shape) -> Value {
     renderer.object(STATEFUL_SET, &cluster.name, json!({"spec": spec}))
 }
 
-/// Returns the other objects that the cluster owns. Those that pods need come first.
+/// Returns the other objects of the ensemble. Those that pods need come first.
 pub fn supporting(cluster: &Cluster, shape: &Shape, operator_namespace: &str) -> Vec<Value> {
     let renderer = Renderer::new(cluster, shape);
     let mut objects = Vec::from(renderer.services());
@@ -90,6 +92,21 @@ pub fn optional(cluster: &Cluster) -> Vec<(&'static str, &'static str, String)> 
         objects.push((SERVICE_ACCOUNT, name));
     }
     objects.into_iter().map(|((version, kind), name)| (version, kind, name.clone())).collect()
+}
+
+/// Returns the objects of the web console, or none if it is off.
+///
+/// They are not part of [`supporting`], because their failures must not affect the ensemble.
+pub fn console(cluster: &Cluster, shape: &Shape) -> Vec<Value> {
+    Renderer::new(cluster, shape).console()
+}
+
+/// Like [`optional`], for the objects that [`console()`] can return. The Deployment comes first, so
+/// that it is deleted before its NetworkPolicy.
+pub fn optional_console(cluster: &Cluster) -> Vec<(&'static str, &'static str, String)> {
+    let name = Names::of(cluster).console;
+    let kinds = [DEPLOYMENT, SERVICE, NETWORK_POLICY];
+    kinds.map(|(version, kind)| (version, kind, name.clone())).into()
 }
 
 /// Returns the ConfigMap with the members file. It has no owner, so it outlives the cluster.
@@ -166,6 +183,18 @@ impl<'a> Renderer<'a> {
 
     fn selector(&self) -> Value {
         json!({"matchLabels": self.names.selector})
+    }
+
+    /// Returns the labels of a pod that is no member. `own` overrides `podLabels`. The result has
+    /// no label of the members' selector, so their Services and their budget never select the pod.
+    fn non_member_labels(&self, own: Value) -> Value {
+        let inherited =
+            merged(json!({INSTANCE_LABEL: self.cluster.name}), json!(self.spec.pod_labels));
+        let mut labels = merged(inherited, own);
+        if let Some(labels) = labels.as_object_mut() {
+            labels.retain(|key, value| self.names.selector.get(key).is_none_or(|it| value != it));
+        }
+        labels
     }
 
     fn service_account(&self) -> Option<Value> {

@@ -22,6 +22,9 @@ pub const PASSWORD_KEY: &str = "password";
 
 pub(crate) const MEMBERS_FORMAT: u32 = 1;
 pub(super) const RESTORE_CONTAINER: &str = "restore";
+/// The label that selects the console's pod. Its key is not `app`, so that no selector of members
+/// matches the pod, not even that of a cluster named `NAME-console`.
+pub(super) const CONSOLE_LABEL: &str = "oxkeeper.internal/console";
 pub(super) const NAME_LABEL: &str = "app.kubernetes.io/name";
 pub(super) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 
@@ -56,6 +59,8 @@ pub struct Names {
     pub dashboard: String,
     /// The CronJob that verifies the backup, and its NetworkPolicy.
     pub verify: String,
+    /// The Deployment of the console, its Service and its NetworkPolicy.
+    pub console: String,
     /// The claim template of the data volume, and then that of the log volume if there is one.
     pub claims: Vec<String>,
     /// The mount point of the data volume.
@@ -101,6 +106,7 @@ impl Names {
             pod_count: format!("{name}-pod-count"),
             dashboard: format!("{name}-dashboard"),
             verify: format!("{name}-verify"),
+            console: format!("{name}-console"),
             claims,
             data_dir: layout.data_dir.clone(),
             data_log_dir: or(&layout.data_log_dir, log_dir),

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use super::backup::is_bucket;
+use super::console::CONSOLE_PORT;
 use super::{NAME_LABEL, NETWORK_POLICY, OPERATOR, Renderer, SERVICE};
 use crate::json::{compact, merged};
 
@@ -68,12 +70,17 @@ impl Renderer<'_> {
         let member_ports = tcp(self.member_ports().map(|(_, port)| port));
         let monitoring_ports = tcp(self.monitoring_ports().into_iter().map(|(_, port)| port));
         let client_port = tcp([self.spec.ports.client]);
-        let ingress = json!([
-            {"from": members, "ports": member_ports},
-            {"from": clients, "ports": client_port},
-            {"from": monitoring, "ports": monitoring_ports},
-            {"from": operator, "ports": client_port},
-        ]);
+        let mut ingress = vec![
+            json!({"from": members, "ports": member_ports}),
+            json!({"from": clients, "ports": client_port}),
+            json!({"from": monitoring, "ports": monitoring_ports}),
+        ];
+        // A separate policy for this rule would isolate the members whenever it existed alone.
+        if self.spec.console.enabled {
+            let console = json!([{"podSelector": {"matchLabels": self.console_selector()}}]);
+            ingress.push(json!({"from": console, "ports": self.ports_for_console()}));
+        }
+        ingress.push(json!({"from": operator, "ports": client_port}));
         let mut egress = vec![udp_and_tcp(DNS_PORT)];
         egress.extend(self.uses_kerberos().then(|| udp_and_tcp(KERBEROS_PORT)));
         egress.extend(self.store_egress());
@@ -91,6 +98,30 @@ impl Renderer<'_> {
         self.policy(name, json!({"podSelector": {"matchLabels": {"app": name}}, "egress": egress}))
     }
 
+    pub(super) fn console_policy(&self) -> Option<Value> {
+        let clients = peers(&self.spec.console.clients, "namespaceSelector", "zookeeper-console");
+        let ingress = json!([{"from": clients, "ports": tcp([CONSOLE_PORT])}]);
+        let mut egress = vec![udp_and_tcp(DNS_PORT)];
+        egress.extend(self.uses_kerberos().then(|| udp_and_tcp(KERBEROS_PORT)));
+        if is_bucket(&self.spec.backup.url) {
+            egress.extend(self.store_egress());
+        }
+        egress.extend_from_slice(&self.spec.network_policy.extra_egress);
+        let members = json!([{"podSelector": self.selector()}]);
+        egress.push(json!({"to": members, "ports": self.ports_for_console()}));
+        let spec = compact(json!({
+            "podSelector": {"matchLabels": self.console_selector()},
+            "ingress": self.spec.console.has_logins().then_some(ingress),
+            "egress": egress,
+        }));
+        self.policy(&self.names.console, spec)
+    }
+
+    /// Returns the ports of the members to which the console connects.
+    fn ports_for_console(&self) -> Value {
+        tcp([self.spec.ports.client, self.spec.ports.admin])
+    }
+
     fn policy(&self, name: &str, mut spec: Value) -> Option<Value> {
         spec["policyTypes"] = json!(["Ingress", "Egress"]);
         let is_enabled = self.spec.network_policy.enabled;
@@ -103,7 +134,7 @@ impl Renderer<'_> {
         let backup = &self.spec.backup;
         let restored = self.shape.bootstrap.restore.as_ref().map(|point| &point.url);
         let mut urls = [&backup.url, &backup.restore.url].into_iter().chain(restored);
-        if !urls.any(|url| matches!(url.split_once("://"), Some(("s3" | "gs" | "az", _)))) {
+        if !urls.any(|url| is_bucket(url)) {
             return Vec::new();
         }
         if !backup.egress.is_empty() {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::container::{Inputs, command};
 use super::{
-    BOOTSTRAP_ANNOTATION, INSTANCE_LABEL, NAME_LABEL, PASSWORD_KEY, REVISION_ANNOTATION, Renderer,
+    BOOTSTRAP_ANNOTATION, INSTANCE_LABEL, NAME_LABEL, REVISION_ANNOTATION, Renderer,
     SERVER_CONTAINER,
 };
 use crate::api::{QuorumSasl, TlsMode};
@@ -132,9 +132,7 @@ impl Renderer<'_> {
 
     fn server_inputs(&self) -> Inputs {
         let mut inputs = self.data_inputs();
-        let password =
-            json!({"secretKeyRef": {"name": self.names.password_secret, "key": PASSWORD_KEY}});
-        inputs.references.push(json!({"name": "ZK_SUPER_PASSWORD", "valueFrom": password}));
+        self.add_password(&mut inputs);
         inputs.mount_writable("conf", CONF_DIR, json!({"emptyDir": {"sizeLimit": "1Mi"}}));
         inputs.mount_writable("tmp", "/tmp", json!({"emptyDir": {"sizeLimit": "16Mi"}}));
         if self.shape.template.reconfig {

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::container::Inputs;
+use super::names::or;
 use super::{CERTIFICATE, Renderer};
 use crate::api::TlsMode;
 use crate::json::compact;
@@ -65,14 +66,12 @@ impl Renderer<'_> {
         };
         inputs.mount_read_only("tls", TLS_DIR, projected(&sources));
         if self.requires_tls() {
-            inputs.variable("OXKEEPER_CA", format!("{TLS_DIR}/ca.crt"));
-            inputs.variable("OXKEEPER_CERT", format!("{TLS_DIR}/tls.crt"));
-            inputs.variable("OXKEEPER_KEY", format!("{TLS_DIR}/tls.key"));
+            connect_with_tls(inputs);
         }
     }
 
     pub(super) fn add_sasl(&self, inputs: &mut Inputs) {
-        let (sasl, kerberos) = (&self.spec.sasl, &self.spec.sasl.kerberos);
+        let sasl = &self.spec.sasl;
         if sasl.jaas_secret.is_empty() {
             return;
         }
@@ -80,9 +79,7 @@ impl Renderer<'_> {
         let mut sources = vec![source("secret", &sasl.jaas_secret, &files)];
         inputs.property("java.security.auth.login.config", format!("{SASL_DIR}/jaas.conf"));
         if self.uses_kerberos() {
-            let keytab = (&*kerberos.keytab_key, "zookeeper.keytab");
-            sources.push(source("secret", &kerberos.keytab_secret, &[keytab]));
-            sources.push(source("configMap", &kerberos.config_map, &[("krb5.conf", "krb5.conf")]));
+            sources.extend(self.kerberos_sources());
             inputs.property("java.security.krb5.conf", format!("{SASL_DIR}/krb5.conf"));
             inputs.property("pod.host", self.names.host("$(POD_NAME)"));
             inputs.variable("KRB5_CONFIG", format!("{SASL_DIR}/krb5.conf"));
@@ -98,6 +95,35 @@ impl Renderer<'_> {
         }
     }
 
+    fn kerberos_sources(&self) -> [Value; 2] {
+        let kerberos = &self.spec.sasl.kerberos;
+        let keytab = (&*kerberos.keytab_key, "zookeeper.keytab");
+        [
+            source("secret", &kerberos.keytab_secret, &[keytab]),
+            source("configMap", &kerberos.config_map, &[("krb5.conf", "krb5.conf")]),
+        ]
+    }
+
+    /// Whether `oxkeeper` commands log in with the JAAS section `Client`.
+    pub(super) fn commands_log_in(&self) -> bool {
+        let sasl = &self.spec.sasl;
+        sasl.clients == "required"
+            || (sasl.clients != "disabled" && !sasl.tools_jaas_key.is_empty())
+    }
+
+    /// Lets a container without a server log in. It gets only the JAAS file of the commands.
+    pub(super) fn add_command_login(&self, inputs: &mut Inputs) {
+        let sasl = &self.spec.sasl;
+        let key = or(&sasl.tools_jaas_key, &sasl.jaas_key);
+        let mut sources = vec![source("secret", &sasl.jaas_secret, &[(&key, "tools.conf")])];
+        inputs.variable("OXKEEPER_JAAS", format!("{SASL_DIR}/tools.conf"));
+        if self.uses_kerberos() {
+            sources.extend(self.kerberos_sources());
+            inputs.variable("KRB5_CONFIG", format!("{SASL_DIR}/krb5.conf"));
+        }
+        inputs.mount_read_only("sasl", SASL_DIR, projected(&sources));
+    }
+
     fn add_client_logins(&self, inputs: &mut Inputs) {
         let is_required = self.spec.sasl.clients == "required";
         let has_tools_file = !self.spec.sasl.tools_jaas_key.is_empty();
@@ -108,7 +134,7 @@ impl Renderer<'_> {
         if is_required {
             inputs.property("zookeeper.sessionRequireClientSASLAuth", true);
         }
-        if is_required || has_tools_file {
+        if self.commands_log_in() {
             let file = format!("{SASL_DIR}/{}.conf", if has_tools_file { "tools" } else { "jaas" });
             let fips = if self.uses_kerberos() { "" } else { " -Dzookeeper.fips-mode=false" };
             let flags = format!("-Djava.security.auth.login.config={file}{fips}");
@@ -118,12 +144,19 @@ impl Renderer<'_> {
     }
 }
 
-fn projected(sources: &[Value]) -> Value {
+/// Makes commands connect with the certificate that [`Renderer::add_tls`] mounts.
+pub(super) fn connect_with_tls(inputs: &mut Inputs) {
+    inputs.variable("OXKEEPER_CA", format!("{TLS_DIR}/ca.crt"));
+    inputs.variable("OXKEEPER_CERT", format!("{TLS_DIR}/tls.crt"));
+    inputs.variable("OXKEEPER_KEY", format!("{TLS_DIR}/tls.key"));
+}
+
+pub(super) fn projected(sources: &[Value]) -> Value {
     json!({"projected": {"defaultMode": SECRET_MODE, "sources": sources}})
 }
 
 /// Returns a source of a projected volume. Each file is a key, which may be unset, and a path.
-fn source(kind: &str, name: &str, files: &[(&str, &str)]) -> Value {
+pub(super) fn source(kind: &str, name: &str, files: &[(&str, &str)]) -> Value {
     let files = files.iter().filter(|(key, _)| !key.is_empty());
     let items: Value = files.map(|(key, path)| json!({"key": key, "path": path})).collect();
     json!({kind: {"name": name, "items": items}})

@@ -628,6 +628,122 @@ spec:
                     default: {}
                 description: Continuous backup.
                 default: {}
+              console:
+                type: object
+                properties:
+                  enabled:
+                    type: boolean
+                    description: "Runs the console. Without usersSecret or proxy.secret, it has no Service: use `kubectl port-forward`, and the sign-in link in its log."
+                    default: false
+                  allowWrites:
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 4096
+                      pattern: ^(/|(/[^/]+)+)$
+                    description: >-
+                      The subtrees that users may change, such as /app or /. Without any, it is
+                      read-only.
+                    default: []
+                    maxItems: 128
+                  backupIdentity:
+                    type: boolean
+                    description: >-
+                      Mounts backup.age.identitySecret, so that the console can show znodes from an
+                      encrypted backup.
+                    default: false
+                  resources:
+                    description: >-
+                      The console's requests and limits. The default requests 50m of CPU and 128Mi of
+                      memory, and limits the memory to 512Mi.
+                    default: {}
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  url:
+                    type: string
+                    description: The address in the browser, such as `https://zk.example.com`. Logins need it.
+                    default: ""
+                    maxLength: 4096
+                    pattern: >-
+                      ^(|https://([-.A-Za-z0-9]+|\[[0-9A-Fa-f:]+\])(:[0-9]{1,5})?(/[-_~A-Za-z0-9][-._~A-Za-z0-9]*)*/?)$
+                  usersSecret:
+                    type: string
+                    description: >-
+                      A Secret whose key `users` has lines from `oxkeeper console user`. It needs
+                      tlsSecret.
+                    default: ""
+                    maxLength: 253
+                    pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
+                  tlsSecret:
+                    type: string
+                    description: A Secret with tls.crt and tls.key, with which the console serves HTTPS.
+                    default: ""
+                    maxLength: 253
+                    pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
+                  proxy:
+                    type: object
+                    properties:
+                      secret:
+                        type: string
+                        description: >-
+                          A Secret whose key `secret` is what the proxy sends in the header
+                          X-Oxkeeper-Proxy-Secret.
+                        default: ""
+                        maxLength: 253
+                        pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
+                      userHeader:
+                        type: string
+                        description: The header in which the proxy sends the user's name.
+                        default: X-Forwarded-User
+                        maxLength: 4096
+                        pattern: ^[-A-Za-z0-9]+$
+                      admins:
+                        type: array
+                        items:
+                          type: string
+                          maxLength: 4096
+                          pattern: ^[^,]+$
+                        description: The users who get the role admin.
+                        default: []
+                        maxItems: 128
+                    description: Instead of usersSecret, an HTTPS proxy that authenticates the users.
+                    default: {}
+                  service:
+                    type: object
+                    properties:
+                      type:
+                        type: string
+                        description: The type of the Service.
+                        default: ClusterIP
+                        maxLength: 4096
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                      annotations:
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 4096
+                        description: The annotations of the Service.
+                        default: {}
+                        maxProperties: 128
+                    description: >-
+                      The Service of a console with logins. Its port is 443 with tlsSecret, and 80
+                      without.
+                    default: {}
+                  clients:
+                    type: array
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: >-
+                      The NetworkPolicy peers that may connect to the console. The default is the
+                      namespaces with the label zookeeper-console=true.
+                    default: []
+                    maxItems: 128
+                description: The web console. No change of it restarts a member.
+                default: {}
               server:
                 type: object
                 properties:
@@ -1581,6 +1697,46 @@ spec:
             - message: backup.restore.time and backup.restore.zxid must not both be set
               rule: self.backup.restore.time == '' || self.backup.restore.zxid == ''
               fieldPath: .backup.restore.time
+            - message: console.usersSecret and console.proxy.secret must not both be set
+              rule: >-
+                self.console.usersSecret == '' || self.console.proxy.secret == '' ||
+                !self.console.enabled
+              fieldPath: .console.usersSecret
+            - message: >-
+                console.url is required for logins, because the console accepts only requests
+                for its own address
+              rule: >-
+                self.console.url != '' || (self.console.usersSecret == '' &&
+                self.console.proxy.secret == '') || !self.console.enabled
+              fieldPath: .console.url
+            - message: >-
+                console.tlsSecret is required with console.usersSecret, because users send
+                their passwords
+              rule: >-
+                self.console.tlsSecret != '' || self.console.usersSecret == '' ||
+                !self.console.enabled
+              fieldPath: .console.tlsSecret
+            - message: >-
+                console.usersSecret or console.proxy.secret is required with the console's url,
+                tlsSecret, service or clients
+              rule: >-
+                self.console.usersSecret != '' || self.console.proxy.secret != '' ||
+                !self.console.enabled || (self.console.url == '' && self.console.tlsSecret == '' &&
+                size(self.console.clients) == 0 && self.console.service.type == 'ClusterIP' &&
+                size(self.console.service.annotations) == 0)
+              fieldPath: .console.usersSecret
+            - message: console.proxy.admins needs console.proxy.secret
+              rule: >-
+                self.console.proxy.secret != '' || size(self.console.proxy.admins) == 0 ||
+                !self.console.enabled
+              fieldPath: .console.proxy.admins
+            - message: >-
+                console.backupIdentity needs backup.age.identitySecret, and a bucket in
+                backup.url
+              rule: >-
+                (self.backup.age.identitySecret != '' &&
+                self.backup.url.matches('^(s3|gs|az)://')) || !self.console.backupIdentity || !self.console.enabled
+              fieldPath: .console.backupIdentity
             - message: >-
                 podMonitor and serviceMonitor must not both be enabled, because the alerts
                 would count each member twice

@@ -73,8 +73,8 @@ them after `helm upgrade --reuse-values`. A test keeps the defaults equal to tho
   variables   the same for the commands of `oxkeeper backup`
   envFrom, volumes, mounts
 
-It takes a list: the root context, and "server", "restore" or "verify". The map is empty if that
-container does not use the store. */}}
+It takes a list: the root context, and "server", "restore", "verify" or "console". The map is empty
+if that container does not use the store. */}}
 {{- define "oxkeeper.backupAccess" -}}
 {{- $root := first . -}}
 {{- $container := last . -}}
@@ -82,6 +82,13 @@ container does not use the store. */}}
 {{- $url := $backup.url -}}
 {{- if eq $container "restore" -}}
 {{- $url = ternary (default $url $backup.restore.url) "" (gt (int $backup.restore.timeline) 0) -}}
+{{- end -}}
+{{- $decrypts := or (ne $container "server") $backup.age.identityInServers -}}
+{{- if eq $container "console" -}}
+{{- /* The console reads only buckets. It never mounts backup.volume. */ -}}
+{{- $url = regexFind "^(s3|gs|az)://.*" $url -}}
+{{- $_ := unset $backup "volume" -}}
+{{- $decrypts = (include "oxkeeper.console" $root | fromYaml).backupIdentity -}}
 {{- end -}}
 {{- if $url -}}
 {{- $settings := dict "url" $url "endpoint" $backup.endpoint "region" $backup.region -}}
@@ -97,7 +104,7 @@ container does not use the store. */}}
 {{- if $backup.caSecret -}}
 {{- $files = append $files (list "ca" "caFile" $backup.caSecret $backup.caKey) -}}
 {{- end -}}
-{{- if and $backup.age.identitySecret (or (ne $container "server") $backup.age.identityInServers) -}}
+{{- if and $backup.age.identitySecret $decrypts -}}
 {{- $files = append $files (list "identity" "ageIdentityFile" $backup.age.identitySecret $backup.age.identityKey) -}}
 {{- end -}}
 
@@ -132,8 +139,9 @@ container does not use the store. */}}
 {{- end -}}
 {{- end -}}
 
-{{/* The environment of a container that runs `oxkeeper backup`. It takes a list: the root context,
-and the result of oxkeeper.backupAccess. extraEnv takes precedence. */}}
+{{/* The environment of a container that runs `oxkeeper backup` or the console. It takes a list: the
+root context, and the result of oxkeeper.backupAccess, in which `references` may list variables with
+valueFrom. extraEnv takes precedence. */}}
 {{- define "oxkeeper.backupEnv" -}}
 {{- $extra := (first .).Values.extraEnv | default list -}}
 {{- $access := last . -}}
@@ -142,6 +150,9 @@ and the result of oxkeeper.backupAccess. extraEnv takes precedence. */}}
 {{- $_ := unset $variables .name -}}
 {{- end -}}
 env:
+{{- with $access.references }}
+{{ toYaml . }}
+{{- end }}
 {{- range $name, $value := $variables }}
 - name: {{ $name }}
   value: {{ quote $value }}

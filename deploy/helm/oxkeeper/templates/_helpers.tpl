@@ -50,6 +50,7 @@ could get one name. */}}
 {{- end -}}
 {{- include "oxkeeper.checkSasl" . -}}
 {{- include "oxkeeper.checkBackup" . -}}
+{{- include "oxkeeper.checkConsole" . -}}
 {{- include "oxkeeper.checkUpgrade" . -}}
 {{- end -}}
 

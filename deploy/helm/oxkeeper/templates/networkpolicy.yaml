@@ -52,6 +52,14 @@ spec:
     {{- end }}
     - port: {{ int .Values.ports.admin }}
       protocol: TCP
+  {{- if (include "oxkeeper.console" . | fromYaml).enabled }}
+  - from:
+    - podSelector:
+        matchLabels:
+          {{- include "oxkeeper.consoleSelector" . | nindent 10 }}
+    ports:
+    {{- include "oxkeeper.consolePorts" . | nindent 4 }}
+  {{- end }}
   egress:
   # DNS, wherever it is: in a pod, or at an address of the node.
   - ports:

@@ -241,6 +241,23 @@ rules:
   backup.restore.time and backup.restore.zxid must not both be set:
     self.backup.restore.time == '' || self.backup.restore.zxid == ''
 
+  # The console. Its fields may stay set while it is off.
+  console.usersSecret and console.proxy.secret must not both be set:
+    self.console.usersSecret == '' || self.console.proxy.secret == '' || !self.console.enabled
+  console.url is required for logins, because the console accepts only requests for its own address:
+    self.console.url != '' || (self.console.usersSecret == '' && self.console.proxy.secret == '') || !self.console.enabled
+  console.tlsSecret is required with console.usersSecret, because users send their passwords:
+    self.console.tlsSecret != '' || self.console.usersSecret == '' || !self.console.enabled
+  console.usersSecret or console.proxy.secret is required with the console's url, tlsSecret, service or clients:
+    self.console.usersSecret != '' || self.console.proxy.secret != '' || !self.console.enabled
+    || (self.console.url == '' && self.console.tlsSecret == '' && size(self.console.clients) == 0
+    && self.console.service.type == 'ClusterIP' && size(self.console.service.annotations) == 0)
+  console.proxy.admins needs console.proxy.secret:
+    self.console.proxy.secret != '' || size(self.console.proxy.admins) == 0 || !self.console.enabled
+  console.backupIdentity needs backup.age.identitySecret, and a bucket in backup.url:
+    (self.backup.age.identitySecret != '' && self.backup.url.matches('^(s3|gs|az)://'))
+    || !self.console.backupIdentity || !self.console.enabled
+
   # Monitoring.
   podMonitor and serviceMonitor must not both be enabled, because the alerts would count each member twice:
     "!(self.podMonitor.enabled && self.serviceMonitor.enabled)"

@@ -19,8 +19,9 @@ const ADDED: &[&str] = &[
     "/annotations/kubectl.kubernetes.io/default-container",
     "/terminationMessagePolicy",
     "/targetPort",
-    // The operator's access to the client port.
+    // The operator's access to the client port, which follows the console's if there is one.
     "/spec/ingress/3/",
+    "/spec/ingress/4/",
     // The members file.
     "/oxkeeper-members/",
     "/env/OXKEEPER_MEMBERS_FILE/",
@@ -28,6 +29,7 @@ const ADDED: &[&str] = &[
     "/env/ZK_SUPER_PASSWORD/",
     "/env/POD_NAME/",
     "/env/OXKEEPER_CONNECT/",
+    "/env/OXKEEPER_ADMIN/",
     "/env/OXKEEPER_CA/",
     "/env/OXKEEPER_CERT/",
     "/env/OXKEEPER_KEY/",
@@ -117,6 +119,7 @@ fn the_objects_equal_the_charts_apart_from_the_listed_differences() {
     for Release { objects, cluster, shape } in releases() {
         let mut ours = supporting(&cluster, &shape, "operators");
         ours.push(stateful_set(&cluster, &shape));
+        ours.extend(crate::render::console(&cluster, &shape));
         let (ours, charts) = (flatten(&ours), flatten(&objects));
         for path in
             ours.keys().chain(charts.keys()).filter(|path| ours.get(*path) != charts.get(*path))
@@ -158,7 +161,8 @@ fn every_object_that_can_be_switched_off_is_pruned() {
     for Release { objects, cluster, shape } in releases() {
         let cluster = Cluster { spec: minimal.clone(), ..cluster };
         let mut known: Vec<_> = supporting(&cluster, &shape, "operators").iter().map(key).collect();
-        known.extend(optional(&cluster).iter().map(|(_, kind, name)| format!("{kind}/{name}")));
+        let optional = [optional(&cluster), optional_console(&cluster)].concat();
+        known.extend(optional.iter().map(|(_, kind, name)| format!("{kind}/{name}")));
         for object in objects.iter().filter(|object| object["kind"] != "StatefulSet") {
             assert!(known.contains(&key(object)), "{}", key(object));
         }

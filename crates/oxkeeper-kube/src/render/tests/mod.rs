@@ -1,6 +1,7 @@
 //! Tests of the behavior that the chart does not have, and fixtures for the other tests.
 
 mod chart;
+mod console;
 mod patch;
 mod revision;
 

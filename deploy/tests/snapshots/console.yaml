@@ -1,0 +1,508 @@
+---
+# Source: oxkeeper/templates/console.yaml
+# `kubectl port-forward` does not pass through this policy.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: zk-console
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+spec:
+  podSelector:
+    matchLabels:
+      oxkeeper.internal/console: zk
+  policyTypes: [Ingress, Egress]
+  egress:
+  - ports:
+    - port: 53
+      protocol: UDP
+    - port: 53
+      protocol: TCP
+  - ports:
+    - port: 443
+      protocol: TCP
+  - to:
+    - podSelector:
+        matchLabels:
+          app: zk
+    ports:
+    - port: 2181
+      protocol: TCP
+    - port: 8080
+      protocol: TCP
+---
+# Source: oxkeeper/templates/networkpolicy.yaml
+# Kubelet's probes come from the pod's own node, whose traffic most network plugins always let in; with one that does not,
+# add an ipBlock of the node addresses to networkPolicy.monitoring.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: zk
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+spec:
+  podSelector:
+    matchLabels:
+      app: zk
+  policyTypes: [Ingress, Egress]
+  ingress:
+  # The protocol between servers knows no password: nobody else gets there.
+  - from:
+    - podSelector:
+        matchLabels:
+          app: zk
+    ports:
+    - port: 2888
+      protocol: TCP
+    - port: 3888
+      protocol: TCP
+    # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
+    - port: 2181
+      protocol: TCP
+  - from:
+    - podSelector:
+        matchLabels:
+          zookeeper-client: "true"
+    ports:
+    - port: 2181
+      protocol: TCP
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          zookeeper-monitoring: "true"
+    ports:
+    - port: 7000
+      protocol: TCP
+    - port: 8080
+      protocol: TCP
+  - from:
+    - podSelector:
+        matchLabels:
+          oxkeeper.internal/console: zk
+    ports:
+    - port: 2181
+      protocol: TCP
+    - port: 8080
+      protocol: TCP
+  egress:
+  # DNS, wherever it is: in a pod, or at an address of the node.
+  - ports:
+    - port: 53
+      protocol: UDP
+    - port: 53
+      protocol: TCP
+  # The store for backups.
+  - ports:
+    - port: 443
+      protocol: TCP
+  # Peers. Without this rule a policy that denies the rest looks like an election that never ends.
+  - to:
+    - podSelector:
+        matchLabels:
+          app: zk
+    ports:
+    - port: 2888
+      protocol: TCP
+    - port: 3888
+      protocol: TCP
+    # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
+    - port: 2181
+      protocol: TCP
+---
+# Source: oxkeeper/templates/poddisruptionbudget.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: zk-pdb
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: IfHealthyBudget
+  selector:
+    matchLabels:
+      app: zk
+---
+# Source: oxkeeper/templates/serviceaccount.yaml
+# Without rights and without a token: the servers never ask the API server.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: zk
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+automountServiceAccountToken: false
+---
+# Source: oxkeeper/templates/services.yaml
+# The names of the servers, for each other.
+apiVersion: v1
+kind: Service
+metadata:
+  name: zk-hs
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+spec:
+  clusterIP: None
+  # A name must resolve before its server is ready: servers become ready by finding each other.
+  publishNotReadyAddresses: true
+  selector:
+    app: zk
+  ports:
+  - name: server
+    port: 2888
+    appProtocol: tcp
+  - name: leader-election
+    port: 3888
+    appProtocol: tcp
+  - name: client
+    port: 2181
+    appProtocol: tcp
+---
+# Source: oxkeeper/templates/services.yaml
+# For clients: members that serve, no others.
+apiVersion: v1
+kind: Service
+metadata:
+  name: zk-cs
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+spec:
+  type: ClusterIP
+  selector:
+    app: zk
+  ports:
+  - name: client
+    port: 2181
+    appProtocol: tcp
+---
+# Source: oxkeeper/templates/services.yaml
+# For monitoring. A member that is not ready is the one to look at, so it is listed too.
+apiVersion: v1
+kind: Service
+metadata:
+  name: zk-metrics
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+    monitoring: zk
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app: zk
+  ports:
+  - name: metrics
+    port: 7000
+    appProtocol: http
+  - name: admin
+    port: 8080
+    appProtocol: http
+---
+# Source: oxkeeper/templates/console.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: zk-console
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+spec:
+  # Logins are kept in memory, so there is never a second pod.
+  replicas: 1
+  strategy:
+    type: Recreate
+  selector:
+    matchLabels:
+      oxkeeper.internal/console: zk
+  template:
+    metadata:
+      labels:
+        oxkeeper.internal/console: zk
+        app.kubernetes.io/name: oxkeeper-console
+        app.kubernetes.io/instance: zk
+    spec:
+      serviceAccountName: zk
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+      - name: console
+        image: oxkeeper:0.2.0
+        imagePullPolicy: IfNotPresent
+        command:
+        - "oxkeeper"
+        - "console"
+        - "--connect=zk-0.zk-hs.default.svc:2181,zk-1.zk-hs.default.svc:2181,zk-2.zk-hs.default.svc:2181"
+        - "--admin=8080"
+        env:
+        - name: OXKEEPER_BACKUP_AGE_RECIPIENTS
+          value: "age10glkflunwmm2gf0frech2p6kuuujkkg7su7cgmjwc0p3grzm9v8sa4h00k"
+        - name: OXKEEPER_BACKUP_URL
+          value: "s3://backups/zk"
+        - name: OXKEEPER_JAAS
+          value: "/etc/zookeeper/sasl/tools.conf"
+        envFrom:
+        - secretRef:
+            name: zk-backup
+        resources:
+          requests: {cpu: 50m, memory: 128Mi}
+          limits: {memory: 512Mi}
+        terminationMessagePolicy: FallbackToLogsOnError
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+          capabilities:
+            drop: [ALL]
+        volumeMounts:
+        - mountPath: /etc/zookeeper/sasl
+          name: sasl
+          readOnly: true
+      volumes:
+      - name: sasl
+        projected:
+          defaultMode: 288
+          sources:
+          - secret:
+              items:
+              - key: jaas.conf
+                path: tools.conf
+              name: zk-jaas
+---
+# Source: oxkeeper/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: zk
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+spec:
+  serviceName: zk-hs
+  # Never change this number alone: --servers below names the members.
+  replicas: 3
+  # All at once: a member is ready when there is a quorum, so the first alone would wait for ever.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  updateStrategy:
+    type: RollingUpdate
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  selector:
+    matchLabels:
+      app: zk
+  template:
+    metadata:
+      labels:
+        app: zk
+        app.kubernetes.io/name: oxkeeper
+        app.kubernetes.io/instance: zk
+    spec:
+      serviceAccountName: zk
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 30
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app: zk
+            topologyKey: kubernetes.io/hostname
+      topologySpreadConstraints:
+      - topologyKey: topology.kubernetes.io/zone
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            app: zk
+      containers:
+      - name: kubernetes-zookeeper
+        image: oxkeeper:0.2.0
+        imagePullPolicy: IfNotPresent
+        command:
+        - start-zookeeper
+        - --servers=3
+        - --data_dir=/var/lib/zookeeper/data
+        - --data_log_dir=/var/lib/zookeeper-log
+        - --conf_dir=/opt/zookeeper/conf
+        - --client_port=2181
+        - --election_port=3888
+        - --server_port=2888
+        - --admin_port=8080
+        - --metrics_port=7000
+        - --tick_time=2000
+        - --init_limit=10
+        - --sync_limit=5
+        - --max_client_cnxns=60
+        - --snap_retain_count=3
+        - --purge_interval=1
+        - --max_session_timeout=40000
+        - --min_session_timeout=4000
+        - --log_level=INFO
+        - --log_format=pattern
+        env:
+        - name: SERVER_JVMFLAGS
+          value: "-Djava.security.auth.login.config=/etc/zookeeper/sasl/jaas.conf -Doxkeeper.backup.ageRecipients=age10glkflunwmm2gf0frech2p6kuuujkkg7su7cgmjwc0p3grzm9v8sa4h00k -Doxkeeper.backup.interval=5s -Doxkeeper.backup.maxPendingSize=2GiB -Doxkeeper.backup.retention=7d -Doxkeeper.backup.snapshotInterval=6h -Doxkeeper.backup.url=s3://backups/zk -Doxkeeper.backup.verifyInterval=6h -Dzookeeper.authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider -Dzookeeper.fips-mode=false -Dzookeeper.sasl.serverconfig=Server -Dzookeeper.sessionRequireClientSASLAuth=true"
+        - name: CLIENT_JVMFLAGS
+          value: "-Djava.security.auth.login.config=/etc/zookeeper/sasl/jaas.conf -Dzookeeper.fips-mode=false"
+        - name: OXKEEPER_BACKUP_AGE_RECIPIENTS
+          value: "age10glkflunwmm2gf0frech2p6kuuujkkg7su7cgmjwc0p3grzm9v8sa4h00k"
+        - name: OXKEEPER_BACKUP_URL
+          value: "s3://backups/zk"
+        - name: OXKEEPER_JAAS
+          value: "/etc/zookeeper/sasl/jaas.conf"
+        envFrom:
+        - secretRef:
+            name: zk-backup
+        ports:
+        - name: client
+          containerPort: 2181
+        - name: server
+          containerPort: 2888
+        - name: leader-election
+          containerPort: 3888
+        - name: metrics
+          containerPort: 7000
+        - name: admin
+          containerPort: 8080
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 500m
+            memory: 1Gi
+        # Until the process answers; it does so before the database is loaded.
+        startupProbe:
+          httpGet: {port: admin, path: /livez}
+          failureThreshold: 60
+          periodSeconds: 5
+          timeoutSeconds: 3
+        # Never the quorum: its loss would restart all members, and keep them from recovering.
+        livenessProbe:
+          httpGet: {port: admin, path: /livez}
+          failureThreshold: 6
+          periodSeconds: 10
+          timeoutSeconds: 5
+        # In a quorum and synchronized: what clients need, and what a drain and an update must wait for.
+        readinessProbe:
+          httpGet: {port: admin, path: /readyz}
+          failureThreshold: 2
+          periodSeconds: 5
+          timeoutSeconds: 3
+        lifecycle:
+          preStop:
+            # The time that Services need to leave this member out.
+            sleep:
+              seconds: 3
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          runAsNonRoot: true
+          capabilities:
+            drop: [ALL]
+        volumeMounts:
+        - name: datadir
+          mountPath: /var/lib/zookeeper
+        - name: logdir
+          mountPath: /var/lib/zookeeper-log
+        - name: conf
+          mountPath: /opt/zookeeper/conf
+        - name: tmp
+          mountPath: /tmp
+        - name: sasl
+          mountPath: /etc/zookeeper/sasl
+          readOnly: true
+      volumes:
+      # Generated at each start.
+      - name: conf
+        emptyDir:
+          sizeLimit: 1Mi
+      - name: tmp
+        emptyDir:
+          sizeLimit: 16Mi
+      # Once a changed JAAS file has reached the pods, `oxkeeper reload` in each applies it.
+      - name: sasl
+        projected:
+          defaultMode: 0440
+          sources:
+          - secret:
+              name: "zk-jaas"
+              items:
+              - {key: "jaas.conf", path: jaas.conf}
+  volumeClaimTemplates:
+  - metadata:
+      name: datadir
+    spec:
+      accessModes: [ReadWriteOnce]
+      resources:
+        requests:
+          storage: 20Gi
+  - metadata:
+      name: logdir
+    spec:
+      accessModes: [ReadWriteOnce]
+      resources:
+        requests:
+          storage: 20Gi
+---
+# Source: oxkeeper/templates/monitoring.yaml
+---
