@@ -79,6 +79,7 @@ def test_the_permissions_are_minimal(flags):
         assert verb in ("get", "list", "watch", "create", "update", "patch", "delete")
         verbs.setdefault(resource, set()).add(verb)
     assert verbs["secrets"] == {"get", "create"}
+    assert verbs["deployments"] == {"get", "create", "patch", "delete"}
     assert verbs["oxkeeperclusters"] == verbs["oxkeepertasks"] == {"get", "list", "watch"}
 
 

@@ -106,7 +106,8 @@ impl Installation {
         // Include the objects that the first scaling adds.
         shape.template.reconfig = true;
         let (mut replaced, mut added) = (Vec::new(), Vec::new());
-        for wanted in render::supporting(cluster, &shape, "") {
+        let all = [render::supporting(cluster, &shape, ""), render::console(cluster, &shape)];
+        for wanted in all.concat() {
             match objects.get(Kind::of(&wanted), name_of(&wanted)).await? {
                 Some(existing) => replaced.push(existing),
                 None => added.push(wanted),

@@ -42,8 +42,10 @@ pub async fn take_over(objects: &Objects, cluster: &Cluster, set: &Identity) -> 
             release(objects, object, changes).await?;
         }
     }
+    // The console's Service does not select the members, so it is not among the related objects.
+    let console = render::Names::of(cluster).console;
     for object in found.split_supporting(objects, cluster).await?.0 {
-        if ![SERVICE, BUDGET, ACCOUNT].contains(&Kind::of(&object)) {
+        if name_of(&object) == console || ![SERVICE, BUDGET, ACCOUNT].contains(&Kind::of(&object)) {
             release(objects, &object, inherit_helm_fields(&object)).await?;
         }
     }

@@ -79,6 +79,24 @@ fn every_example_of_the_chart_keeps_its_pods() {
 }
 
 #[test]
+fn a_console_is_carried_over_and_the_pods_stay() {
+    for name in ["console", "console-users", "console-proxy"] {
+        let found = chart(name);
+        assert!(keeps_pods(&found, &AdoptArgs::default()), "{name}");
+        let given = &found.release.as_ref().expect("it has a release")["config"]["console"];
+        assert_eq!(&adopt(&found, &AdoptArgs::default()).resource["spec"]["console"], given);
+    }
+}
+
+#[test]
+fn a_console_that_is_left_behind_is_named() {
+    let values = json!({"console": {"enabled": false}});
+    let adoption = translate(&chart("console"), &AdoptArgs::default(), &values);
+    let warnings = adoption.expect("it can be adopted").warnings;
+    assert!(warnings.iter().any(|warning| warning.contains("Deployment zk-console")));
+}
+
+#[test]
 fn another_image_or_an_unfinished_rollout_replaces_the_pods() {
     assert!(!keeps_pods(&chart("small"), &args()));
     let mut found = chart("small");

@@ -9,10 +9,12 @@
 //! | [`observe`], [`members`], [`certificate`], [`backup`] | build the observation |
 //! | [`execute`] | carries out a plan under the lock in the members file |
 //! | [`stateful_set`], [`supporting`], [`commands`], [`tasks`] | make the changes |
+//! | [`console`] | keeps the web console in place, after the ensemble's work is done |
 
 mod backup;
 mod certificate;
 mod commands;
+mod console;
 mod execute;
 mod members;
 mod observe;

@@ -19,7 +19,7 @@ use crate::objects::{
 };
 
 /// The time after which the objects are read again, to find changes by others.
-const CHECK_PERIOD: Duration = Duration::from_secs(60);
+pub const CHECK_PERIOD: Duration = Duration::from_secs(60);
 /// The time after which a failure is retried.
 const RETRY_PERIOD: Duration = Duration::from_secs(15);
 
@@ -46,24 +46,10 @@ impl Worker {
             return;
         }
         let mut errors = Vec::from_iter(create_password(objects, cluster).await.err());
-        let mut states = HashSet::new();
         let wanted = render::supporting(cluster, shape, &self.context.namespace);
-        for object in &wanted {
-            let mut result = apply(objects, cluster, object, &applied.states).await;
-            if result.as_ref().is_err_and(Error::is_stale) {
-                result = apply(objects, cluster, object, &applied.states).await;
-            }
-            match result {
-                Ok(state) => states.extend([state]),
-                Err(error) => errors.push(error),
-            }
-        }
-        for (api_version, kind, name) in render::optional(cluster) {
-            let kind = Kind(api_version, kind);
-            if !wanted.iter().any(|object| Kind::of(object) == kind && name_of(object) == name) {
-                errors.extend(prune(objects, cluster, kind, &name).await.err());
-            }
-        }
+        let optional = render::optional(cluster);
+        let states =
+            synchronize(objects, cluster, &wanted, &optional, &applied.states, &mut errors).await;
         let is_complete = errors.extract_if(.., |error| error.is_stale()).count() == 0;
         let messages: Vec<_> = errors.iter().map(Error::to_string).collect();
         let failure = (!errors.is_empty()).then(|| Check::fail("ApplyFailed", messages.join(" ")));
@@ -76,6 +62,38 @@ impl Worker {
         let last = is_complete.then(|| (cluster.generation, shape.clone(), Instant::now()));
         self.memory.supporting = Applied { last, states, failure };
     }
+}
+
+/// Applies the `wanted` objects, and deletes the `optional` ones that are not among them.
+///
+/// Returns the [`state`] of each applied object, which the next call takes as `known`. A failure is
+/// added to `errors`, and does not stop the other objects.
+pub async fn synchronize(
+    objects: &Objects,
+    cluster: &Cluster,
+    wanted: &[Value],
+    optional: &[(&'static str, &'static str, String)],
+    known: &HashSet<u64>,
+    errors: &mut Vec<Error>,
+) -> HashSet<u64> {
+    let mut states = HashSet::new();
+    for object in wanted {
+        let mut result = apply(objects, cluster, object, known).await;
+        if result.as_ref().is_err_and(Error::is_stale) {
+            result = apply(objects, cluster, object, known).await;
+        }
+        match result {
+            Ok(state) => states.extend([state]),
+            Err(error) => errors.push(error),
+        }
+    }
+    for (api_version, kind, name) in optional {
+        let kind = Kind(api_version, kind);
+        if !wanted.iter().any(|object| Kind::of(object) == kind && name_of(object) == name) {
+            errors.extend(prune(objects, cluster, kind, name).await.err());
+        }
+    }
+    states
 }
 
 /// Applies one object unless its state is `known`. Returns its new state.

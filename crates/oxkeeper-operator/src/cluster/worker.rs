@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
 use super::observe::Pass;
-use super::{Key, certificate, execute, members, supporting};
+use super::{Key, certificate, console, execute, members, supporting};
 use crate::context::{Context, EventType, now};
 use crate::error::{Error, Result};
 use crate::metrics::ClusterMetrics;
@@ -63,6 +63,7 @@ pub struct Memory {
     /// The fingerprint of the StatefulSet when it was last known to match the spec.
     pub matching_set: Option<u64>,
     pub supporting: supporting::Applied,
+    pub console: console::Applied,
     pub accepted: members::Accepted,
     pub renewal: Option<certificate::Renewal>,
     pub action: Option<execute::Attempt>,
@@ -142,6 +143,9 @@ impl Worker {
         let status = plan::status(&goal, &pass.seen, &plan, &failures, &pass.previous, now);
         let is_idle = matches!(status.health.as_str(), "Healthy" | "Paused");
         self.store_status(&pass.object, status).await?;
+        if let Some(shape) = &plan.objects {
+            self.keep_console(&pass, shape).await;
+        }
         Ok(Some(match &self.memory.action {
             Some(attempt) if plan.action.is_some() => attempt.remaining().min(IDLE_PERIOD),
             _ if is_idle => IDLE_PERIOD,

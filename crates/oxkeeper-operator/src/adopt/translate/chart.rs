@@ -52,7 +52,15 @@ pub fn translate(draft: &mut Draft<'_>) {
     if found.own_release().is_none() && draft.args.values.is_none() {
         draft.refuse("Helm has no record of its values. Pass the chart's values with --values.");
     }
+    let had_console = values["console"]["enabled"] == true;
     json_patch::merge(&mut values, draft.values);
+    if had_console && values["console"]["enabled"] != true {
+        draft.warn(format!(
+            "The operator does not take over the release's console. Delete the Deployment \
+             {}-console, and the Service and NetworkPolicy of that name.",
+            found.name()
+        ));
+    }
     if values["scaling"]["enabled"] == true {
         draft.set(json!({"layout": {"passwordSecret": values["scaling"]["passwordSecret"]}}));
     }
