@@ -129,6 +129,12 @@ impl Access {
         }
     }
 
+    /// Returns the same TLS settings, without the SASL login and the added credentials. A client
+    /// certificate stays.
+    pub fn without_credentials(&self) -> Access {
+        Access { tls: self.tls.clone(), ..Access::default() }
+    }
+
     /// Returns whether connections log in with SASL.
     pub fn has_login(&self) -> bool {
         self.login.is_some()

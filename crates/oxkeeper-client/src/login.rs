@@ -82,6 +82,15 @@ impl Login {
         Login::of_section(path, SECTION, Md5::Allowed, |_| None)
     }
 
+    /// Creates a DIGEST-MD5 login from a user and a password, without a JAAS file.
+    pub fn digest_md5(user: &str, password: &str) -> Login {
+        Login::new(SaslClientSettings::digest_md5(CLIENT_PORT, user, password))
+    }
+
+    fn new(settings: SaslClientSettings) -> Login {
+        Login { settings, principal: None, service: "zookeeper".to_owned(), realm: None }
+    }
+
     /// As the properties of a Java client say; `None` if they want no login.
     pub(crate) fn read(
         property: &impl Fn(&str) -> Option<String>,
@@ -126,8 +135,7 @@ impl Login {
         let Some(section) = file.section(section) else {
             return Err(LoginError::NoSection { path, section: section.to_owned() });
         };
-        let settings = SaslClientSettings::from_section(section, CLIENT_PORT, md5)?;
-        Ok(Login { settings, principal: None, service: "zookeeper".to_owned(), realm: None })
+        Ok(Login::new(SaslClientSettings::from_section(section, CLIENT_PORT, md5)?))
     }
 
     /// By what name Kerberos knows a server. Without a realm it is that of this machine.

@@ -219,6 +219,12 @@ impl SaslClientSettings {
         Ok(SaslClientSettings { service, login })
     }
 
+    /// Creates the settings for DIGEST-MD5 from a user and a password.
+    pub fn digest_md5(service: Service, user: &str, password: &str) -> SaslClientSettings {
+        let (user, password) = (user.to_owned(), Secret::new(password));
+        SaslClientSettings { service, login: ClientLogin::DigestMd5 { user, password } }
+    }
+
     /// Takes the user and password or the Kerberos login of `other`.
     /// Returns whether they differ from the previous ones.
     pub fn copy_credentials(&mut self, other: &SaslClientSettings) -> bool {
