@@ -3,7 +3,8 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chrono::DateTime;
-use oxkeeper_client::{Acl, EventKind, Stat, State, perms};
+use oxkeeper_client::{Acl, EventKind, Stat, State};
+pub use oxkeeper_trees::acl::{entry_text as acl_entry, letters, parse_entry as parse_acl_entry};
 use serde_json::Value;
 
 use crate::fail::{Done, Fail};
@@ -33,49 +34,11 @@ pub fn stat(stat: &Stat) -> String {
     )
 }
 
-const LETTERS: [(char, i32); 5] = [
-    ('c', perms::CREATE),
-    ('d', perms::DELETE),
-    ('r', perms::READ),
-    ('w', perms::WRITE),
-    ('a', perms::ADMIN),
-];
-
-/// Permissions as letters.
-pub fn letters(perms: i32) -> String {
-    LETTERS.iter().filter(|(_, bit)| perms & bit != 0).map(|(letter, _)| *letter).collect()
-}
-
 /// Reads `scheme:id:perms,…`; with what could not be read, which is left out as in the reference.
 pub fn parse_acl(text: &str) -> (Vec<Acl>, Vec<String>) {
     let mut complaints = Vec::new();
     let entries = text.split(',').filter_map(|entry| parse_acl_entry(entry, &mut complaints));
     (entries.collect(), complaints)
-}
-
-/// Reads one entry, whose id may have colons and commas.
-pub fn parse_acl_entry(entry: &str, complaints: &mut Vec<String>) -> Option<Acl> {
-    let parts = entry.split_once(':').and_then(|(scheme, rest)| {
-        let (id, letters) = rest.rsplit_once(':')?;
-        Some((scheme, id, letters))
-    });
-    let Some((scheme, id, letters)) = parts else {
-        complaints.push(format!("{entry} does not have the form scheme:id:perm"));
-        return None;
-    };
-    let mut bits = 0;
-    for letter in letters.chars() {
-        match LETTERS.iter().find(|(known, _)| *known == letter) {
-            Some((_, bit)) => bits |= bit,
-            None => complaints.push(format!("Unknown perm type: {letter}")),
-        }
-    }
-    Some(Acl::new(bits, scheme, id))
-}
-
-/// An entry as it is read.
-pub fn acl_entry(entry: &Acl) -> String {
-    format!("{}:{}:{}", entry.id.scheme, entry.id.id, letters(entry.perms))
 }
 
 /// A hex dump, without the last line feed; of nothing, nothing.

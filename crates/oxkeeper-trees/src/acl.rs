@@ -1,8 +1,47 @@
-//! Interprets the ACLs that servers show to a client.
+//! Parses and formats ACLs, and interprets those that servers show to a client.
 
 use std::collections::BTreeSet;
 
-use oxkeeper_client::{Acl, Id};
+use oxkeeper_client::{Acl, Id, perms};
+
+const LETTERS: [(char, i32); 5] = [
+    ('c', perms::CREATE),
+    ('d', perms::DELETE),
+    ('r', perms::READ),
+    ('w', perms::WRITE),
+    ('a', perms::ADMIN),
+];
+
+/// Formats permissions as letters, such as `cdrwa`.
+pub fn letters(perms: i32) -> String {
+    LETTERS.iter().filter(|(_, bit)| perms & bit != 0).map(|(letter, _)| *letter).collect()
+}
+
+/// Parses `scheme:id:permissions`, whose id may have colons and commas. Each fault is added to
+/// `complaints`; an unknown letter is skipped.
+pub fn parse_entry(entry: &str, complaints: &mut Vec<String>) -> Option<Acl> {
+    let parts = entry.split_once(':').and_then(|(scheme, rest)| {
+        let (id, letters) = rest.rsplit_once(':')?;
+        Some((scheme, id, letters))
+    });
+    let Some((scheme, id, letters)) = parts else {
+        complaints.push(format!("{entry} does not have the form scheme:id:perm"));
+        return None;
+    };
+    let mut bits = 0;
+    for letter in letters.chars() {
+        match LETTERS.iter().find(|(known, _)| *known == letter) {
+            Some((_, bit)) => bits |= bit,
+            None => complaints.push(format!("Unknown perm type: {letter}")),
+        }
+    }
+    Some(Acl::new(bits, scheme, id))
+}
+
+/// Formats an entry in the form that [`parse_entry`] reads.
+pub fn entry_text(entry: &Acl) -> String {
+    format!("{}:{}:{}", entry.id.scheme, entry.id.id, letters(entry.perms))
+}
 
 /// Whether a server has hidden the password hash of this entry, as it does from every client that
 /// may not change the ACL.

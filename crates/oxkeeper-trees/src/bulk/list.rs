@@ -112,7 +112,7 @@ impl Bulk<'_> {
         top: &str,
         watch: bool,
         levels: usize,
-        seen: &mut dyn FnMut(&str, &Stat),
+        seen: &mut (dyn FnMut(&str, &Stat) + Send),
     ) -> Result<Subtree, Failed> {
         (self.progress)(&format!("Listing {top}: 0 znodes"));
         // To be watched, a leaf needs a request of its own anyway.
