@@ -405,10 +405,22 @@ impl Server {
 impl Inspector {
     /// Asks all servers that were `found` for their role, their metrics and their report.
     pub async fn look(self: &Arc<Self>, found: &Ensemble) -> Ensemble {
+        self.look_with(found, self.identify_admins(&found.servers)).await
+    }
+
+    /// Like [`Inspector::look`], but asks no AdminServer.
+    pub async fn look_at_client_ports(self: &Arc<Self>, found: &Ensemble) -> Ensemble {
+        self.look_with(found, async { Vec::new() }).await
+    }
+
+    async fn look_with(
+        self: &Arc<Self>,
+        found: &Ensemble,
+        admins: impl Future<Output = Vec<AdminIdentity>>,
+    ) -> Ensemble {
         // The leader's zxid is read here and the followers' again in `examine`, so a follower
         // that has not reached the leader's zxid by then really lags.
-        let (mut servers, admins) =
-            tokio::join!(self.introduce_all(found), self.identify_admins(&found.servers));
+        let (mut servers, admins) = tokio::join!(self.introduce_all(found), admins);
         let admin_of = |server: &Server| {
             let found = admins.iter().find(|admin| admin.is_of(server, &servers));
             (found.map(|found| found.admin.clone()), found.and_then(|found| found.phase.clone()))

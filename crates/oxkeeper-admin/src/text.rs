@@ -24,7 +24,7 @@ pub(crate) fn join_names(names: &[String]) -> String {
 }
 
 /// Lists servers by their ids as [`server_list`] does, or by their names if an id is unknown.
-pub(crate) fn name_list(servers: &[&Server]) -> String {
+pub fn name_list(servers: &[&Server]) -> String {
     match servers.iter().map(|server| server.id).collect::<Option<Vec<_>>>() {
         Some(ids) => server_list(&ids),
         None => join_names(&servers.iter().map(|server| server.name()).collect::<Vec<_>>()),
