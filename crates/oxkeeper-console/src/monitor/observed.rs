@@ -1,0 +1,126 @@
+//! Deduces events from the difference between two polls.
+//!
+//! A member cannot report that it has crashed, and Apache ZooKeeper reports no events at all.
+
+use oxkeeper_admin::ensemble::Server;
+use oxkeeper_admin::events::Event;
+use oxkeeper_admin::health::Availability;
+
+use super::Snapshot;
+use crate::view::format::{capitalized, count, grouped, sentence};
+
+/// Stands in for the name of the reporting server in the console's own events.
+pub const OBSERVER: &str = "console";
+/// The kind of the event that many znodes have disappeared.
+pub const ZNODES_DROPPED: &str = "znodes_dropped";
+
+const MAX_EVENTS: usize = 1024;
+/// A drop of the number of znodes is an event if it is at least this large, and also at least
+/// [`LARGE_DROP`] or a hundredth of all znodes.
+const MIN_DROP: u64 = 50;
+const LARGE_DROP: u64 = 1000;
+/// Drops that follow each other within this time are one event, in milliseconds.
+const DROP_PAUSE_MS: i64 = 10_000;
+
+/// Returns the events of `before`, and those that have happened since.
+pub fn extend(before: &Snapshot, now: &Snapshot) -> Vec<Event> {
+    let mut events = before.observed.clone();
+    let mut add = |kind: &str, message: String, cause: Option<String>| {
+        events.push(Event { message, cause, ..event(kind, now.read_ms) });
+    };
+    for server in &now.ensemble.servers {
+        let is_same = |old: &&Server| old.address.is_some() && old.address == server.address;
+        let Some(old) = before.ensemble.servers.iter().find(is_same) else { continue };
+        let name = capitalized(&server.name());
+        match (&old.unreachable, &server.unreachable) {
+            (None, Some(why)) => add(
+                "member_silent",
+                format!("{name} stopped answering."),
+                Some(sentence(&why.to_string())),
+            ),
+            (Some(_), None) => add("member_back", format!("{name} answers again."), None),
+            _ => {}
+        }
+    }
+    let (was, health) = (before.overview.health.availability, &now.overview.health);
+    let summary = Some(health.summary.clone());
+    match health.availability {
+        is if is == was => {}
+        Availability::NotServing => {
+            add("outage", "The ensemble stopped serving.".to_owned(), summary)
+        }
+        Availability::Serving => add("serving", "The ensemble is serving.".to_owned(), summary),
+        Availability::Unknown => {
+            add("unknown", "The state of the ensemble became unknown.".to_owned(), summary)
+        }
+    }
+    // A leader that reports its own events has said more about both of these.
+    let reports = |it: &Server| now.history.sources.get(&it.name()).is_some_and(|it| it.is_current);
+    if let Some(leader) =
+        now.ensemble.leader().filter(|it| !reports(it) && it.mode() != Some("standalone"))
+    {
+        let term = |it: &Server| (it.name(), it.summary.zxid.map(|zxid| zxid.epoch()));
+        if before.ensemble.leader().map(term) != Some(term(leader)) {
+            add("leading", format!("{} is the new leader.", capitalized(&leader.name())), None);
+        }
+        if let (Some(old), Some(new)) = (&before.ensemble.config, &now.ensemble.config)
+            && old.version != new.version
+        {
+            let ids = Vec::from_iter(new.servers.keys().copied());
+            let message =
+                format!("The members are now {}.", oxkeeper_admin::text::server_list(&ids));
+            add("membership_changed", message, None);
+        }
+    }
+    let lasting = |it: &Snapshot| it.samples.back()?.lasting_znodes;
+    if let (Some(old), Some(new)) = (lasting(before), lasting(now)) {
+        note_drop(&mut events, (before.read_ms, old), (now.read_ms, new));
+    }
+    events.drain(..events.len().saturating_sub(MAX_EVENTS));
+    events
+}
+
+fn event(kind: &str, time_ms: i64) -> Event {
+    Event { server: OBSERVER.to_owned(), kind: kind.to_owned(), time_ms, ..Event::default() }
+}
+
+/// Adds an event if many znodes have gone between two counts, or extends the last such event.
+fn note_drop(events: &mut Vec<Event>, (old_ms, old): (i64, u64), (new_ms, new): (i64, u64)) {
+    let dropped = old.saturating_sub(new);
+    if dropped < MIN_DROP.max(LARGE_DROP.min(old / 100)) {
+        return;
+    }
+    let is_ongoing = |it: &Event| {
+        it.kind == ZNODES_DROPPED
+            && old_ms - it.time_ms < it.duration_ms.unwrap_or(0) as i64 + DROP_PAUSE_MS
+    };
+    let earlier = events.iter().rposition(is_ongoing).map(|at| events.remove(at));
+    let mut drop = earlier.unwrap_or_else(|| event(ZNODES_DROPPED, old_ms));
+    let total = drop.count.unwrap_or(0) + dropped;
+    drop.message =
+        format!("About {} were deleted, and {} remain.", count(total, "znode"), grouped(new));
+    (drop.count, drop.duration_ms) = (Some(total), u64::try_from(new_ms - drop.time_ms).ok());
+    events.push(drop);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_recursive_delete_is_one_event_and_ordinary_churn_is_none() {
+        let mut events = Vec::new();
+        note_drop(&mut events, (0, 1_000_000), (2000, 999_500));
+        note_drop(&mut events, (2000, 100), (4000, 60));
+        assert_eq!(events, []);
+        note_drop(&mut events, (4000, 5000), (6000, 4000));
+        note_drop(&mut events, (6000, 4000), (8000, 2500));
+        note_drop(&mut events, (60_000, 2500), (62_000, 2400));
+        let shown: Vec<_> = events.iter().map(|it| (it.time_ms, it.message.as_str())).collect();
+        let expected = [
+            (4000, "About 2,500 znodes were deleted, and 2,500 remain."),
+            (60_000, "About 100 znodes were deleted, and 2,400 remain."),
+        ];
+        assert_eq!(shown, expected);
+    }
+}

@@ -1,0 +1,125 @@
+//! Lists every change of one znode, from the backup.
+
+use oxkeeper_data::backup_query::{Query, select};
+use oxkeeper_data::text::acls;
+use oxkeeper_data::znode_history::{Change, Event, Limits, Operation, Znode, recent};
+
+use super::changes::author;
+use super::frame;
+use super::store::{self, Period};
+use crate::pages::data::path_form;
+use crate::request::{Outcome, Request};
+use crate::view::format::{grouped, now_ms, quote, size, time};
+use crate::view::{Block, Cell, Panel, Span, Table, Tone, href};
+
+const LIMITS: Limits = Limits { events: 100, data_bytes: 200 };
+
+pub async fn show(request: Request) -> Outcome {
+    let (path, period) = (request.path()?, Period::of(&request)?);
+    let page = frame("History of a znode", "history", request.get("path"))
+        .subtitle("Every change, by any client. The newest comes first");
+    let panel = Panel::new("history", "History in the backup");
+    let Some(opener) = &request.app.options.backups else {
+        return Ok(page.full(panel.with(store::missing())).into());
+    };
+    let form =
+        path_form("history", "Znode", request.get("path"), "Show").hidden("at", request.get("at"));
+    let panel = panel.with(form.field(period.field()));
+    if request.get("path").is_empty() {
+        let explanation =
+            "Its changes appear here with their sessions and values, even if it has been deleted.";
+        return Ok(page
+            .full(panel.with(Block::empty("Enter the path of a znode", explanation)))
+            .into());
+    }
+    let (znode, timeline, (since, until)) = (path.to_owned(), opener.timeline, period.bounds());
+    let read = store::read(opener, move |store, catalog, cancel| {
+        let query = Query { path: &znode, since, until };
+        let selection =
+            select(store, catalog, timeline, query, now_ms()).map_err(|error| error.to_string())?;
+        let history = recent(store, &selection, LIMITS, cancel);
+        let caveats = store::caveats(&selection, &history.ending);
+        Ok((history, caveats, store::coverage(&selection)))
+    });
+    let read = read.await;
+    let panel = panel
+        .source(
+            now_ms(),
+            store::command(opener, &format!("history {} {}", quote(path), period.flags())),
+        )
+        .action("Open the znode", href("data", &[("path", path)]));
+    let (history, caveats, coverage) = match read {
+        Ok(read) => read,
+        Err(error) => return Ok(page.full(panel.with(Block::notice(Tone::Bad, &error))).into()),
+    };
+    let mut table = Table::new(&["Time", "Change", "Session", "Before", "After"]);
+    for event in history.events.iter().rev() {
+        table.row(match event {
+            Event::Change(change) => row(change),
+            Event::Gap(gap) => [
+                Cell::from(time(gap.from.0)).note(format!("until {}", time(gap.to.0))),
+                Span::badge(Tone::Warning, "gap in the backup").into(),
+                Cell::unknown(),
+                data(gap.before.as_ref()),
+                data(gap.after.as_ref()),
+            ],
+        });
+    }
+    let omitted = (history.omitted > 0)
+        .then(|| format!(" {} older changes are not shown.", grouped(history.omitted)));
+    let panel = panel
+        .problems(caveats)
+        .table_or(
+            table,
+            Block::empty(
+                "No changes",
+                "Choose a longer time, or look at the changes below this znode.",
+            ),
+        )
+        .with(Block::footnote(&(coverage + &omitted.unwrap_or_default())));
+    Ok(page.full(panel).into())
+}
+
+fn row(change: &Change) -> [Cell; 5] {
+    let name = match change.operation {
+        Operation::Create => "Created",
+        Operation::SetData => "Data set",
+        Operation::SetAcl => "ACL set",
+        Operation::Delete => "Deleted",
+    };
+    let value = |znode: &Option<Znode>| match (change.operation, znode) {
+        _ if !change.has_values => {
+            Cell::unknown().note("The first snapshot already contains this change")
+        }
+        (Operation::SetAcl, Some(znode)) => {
+            Cell::known(znode.acl.as_deref(), |acl| Span::code(acls(acl).join(", ")))
+        }
+        _ => data(znode.as_ref()),
+    };
+    let moment = Cell::from(time(change.time_ms)).note(format!("zxid {}", change.zxid));
+    [
+        moment,
+        Span::strong(name).into(),
+        author(change.session, change.cause),
+        value(&change.before),
+        value(&change.after),
+    ]
+}
+
+fn data(znode: Option<&Znode>) -> Cell {
+    let Some(znode) = znode else { return Span::muted("does not exist").into() };
+    let value = match znode.data.as_deref() {
+        None => Span::muted("null"),
+        Some([]) => Span::muted("empty"),
+        Some(start) => {
+            let is_cut = start.len() < znode.data_bytes;
+            // The cut may have split the last character.
+            let text = start.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+            match start.len() - text.len() < if is_cut { 4 } else { 1 } && !text.contains('\0') {
+                true => Span::code(format!("{text}{}", if is_cut { "…" } else { "" })),
+                false => Span::muted("binary data"),
+            }
+        }
+    };
+    Cell::from(value).note(format!("version {}, {}", znode.version, size(znode.data_bytes as u64)))
+}

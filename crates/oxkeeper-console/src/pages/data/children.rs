@@ -1,0 +1,122 @@
+//! The table of a znode's children, one page at a time.
+
+use oxkeeper_client::{Client, Error, ErrorCode, Stat};
+use oxkeeper_trees::path::join;
+use tokio::task::spawn_blocking;
+
+use super::details::kind;
+use super::shell;
+use crate::pages::paging::{PAGE_ROWS, Paging};
+use crate::request::{Problem, Request};
+use crate::view::format::{count, grouped, now_ms, size, time};
+use crate::view::{Block, Cell, Field, Form, Link, Panel, Span, Table, Tone, href};
+use crate::znodes::{REPLY_LIMIT, explain};
+
+/// Above this many children, the user must ask for the list.
+const ASK_ABOVE: i32 = 100_000;
+/// The filter is offered for more children than this.
+const FILTER_ABOVE: i32 = 15;
+
+pub async fn panel(
+    request: &Request,
+    client: &Client,
+    path: &str,
+    stat: &Stat,
+) -> Result<Panel, Problem> {
+    let mut panel = Panel::new("children", "Children").source(now_ms(), shell("ls", path));
+    let options = &request.app.options;
+    let new_child = join(path, "new");
+    if options.may_write(&new_child) && stat.ephemeral_owner == 0 {
+        panel = panel.action("Create", href("create", &[("path", &new_child)]));
+    }
+    if stat.num_children == 0 {
+        return Ok(
+            panel.with(Block::empty("No children", "Znodes below this one would be listed here."))
+        );
+    }
+    // The parameter `listed` is the consent to a long list, and the earliest time it may be from.
+    let listed: Option<i64> = request.number("listed")?.map(|ms: i64| ms.min(now_ms()));
+    let (lists, account) = (&request.app.children, request.login().account.key());
+    let is_cached = lists.cached(&account, path, stat, 0).is_some();
+    if stat.num_children > ASK_ABOVE && listed.is_none() && !is_cached {
+        return Ok(preview(panel, client, path, stat).await);
+    }
+    let list = match lists.get(client, &account, path, stat, listed.unwrap_or(0)).await {
+        Ok(list) => list,
+        Err(error) => return Ok(panel.problems([explain(request, path, &error).message])),
+    };
+    let (filter, paging) = (request.get("filter"), Paging::of(request)?);
+    let search = {
+        let (list, filter) = (list.clone(), filter.to_owned());
+        spawn_blocking(move || list.value.page(&filter, paging.skipped(), PAGE_ROWS))
+    };
+    let (matches, names) = search.await.expect("filtering names does not panic");
+    panel = panel.source(list.read_ms, shell("ls", path));
+    if is_cached || listed.is_some() {
+        let again = [("path", path), ("filter", filter), ("listed", &now_ms().to_string())];
+        panel = panel.action("List again", href("data", &again));
+    }
+    if stat.num_children > FILTER_ABOVE || !filter.is_empty() {
+        let form = Form::get("data", "Filter")
+            .hidden("path", path)
+            .hidden("listed", request.get("listed"));
+        panel.push(form.field(Field::text("filter", "Name contains", filter)));
+    }
+    let nothing =
+        Block::empty("No matching children", "Change the filter, or go to the first page.");
+    let parameters = [("path", path), ("filter", filter), ("listed", request.get("listed"))];
+    let links = paging.links(matches, "data", &parameters);
+    Ok(panel.table_or(table(client, path, &names).await, nothing).with(links))
+}
+
+/// Asks before a very long list is fetched, and shows some names if the server can send a part.
+async fn preview(mut panel: Panel, client: &Client, path: &str, stat: &Stat) -> Panel {
+    let children = grouped(stat.num_children.unsigned_abs().into());
+    let warning = format!(
+        "This znode has {children} children. A server can only send all their names at once, which \
+         takes memory and time there."
+    );
+    let all = href("data", &[("path", path), ("listed", "0")]);
+    panel.push(Block::notice(Tone::Warning, &warning));
+    panel.push(Block::buttons(vec![Link::new(format!("List all {children} children"), all)]));
+    let Ok(paths) = client.list_recursive(path, PAGE_ROWS as u32).within(REPLY_LIMIT).await else {
+        return panel.with(Block::footnote("A preview is unavailable, because it needs Oxkeeper."));
+    };
+    let prefix = join(path, "");
+    let names = paths.iter().filter_map(|child| child.strip_prefix(&prefix));
+    let mut names: Vec<_> = names.filter(|name| !name.contains('/')).map(str::to_owned).collect();
+    names.sort_unstable();
+    let caption = format!(
+        "This preview shows {} from anywhere in the list",
+        count(names.len() as u64, "name")
+    );
+    panel.with(Block::footnote(&caption)).with(table(client, path, &names).await)
+}
+
+/// Fetches the stats of the visible rows.
+async fn table(client: &Client, parent: &str, names: &[String]) -> Table {
+    let paths: Vec<_> = names.iter().map(|name| join(parent, name)).collect();
+    let replies: Vec<_> = paths.iter().map(|path| client.exists(path, false)).collect();
+    let deadline = tokio::time::Instant::now() + REPLY_LIMIT;
+    let mut table = Table::new(&["Name", ">Children", ">Data", ">Modified"]);
+    for ((name, path), reply) in names.iter().zip(&paths).zip(replies) {
+        let link = Span::code(name).to(href("data", &[("path", path)]));
+        let stat = tokio::time::timeout_at(deadline, reply).await.unwrap_or(Err(Error::Timeout));
+        let label = match &stat {
+            Ok(Some(stat)) => Some(kind(stat)).filter(|kind| *kind != "persistent"),
+            Ok(None) => Some("deleted"),
+            Err(Error::Refused(ErrorCode::NoAuth)) => Some("no permission"),
+            Err(_) => Some("no answer"),
+        };
+        let label =
+            label.into_iter().flat_map(|it| [Span::plain(" "), Span::badge(Tone::Neutral, it)]);
+        let stat = stat.ok().flatten();
+        table.row([
+            Vec::from_iter([link].into_iter().chain(label)).into(),
+            Cell::known(stat, |stat| grouped(stat.num_children.unsigned_abs().into())),
+            Cell::known(stat, |stat| size(stat.data_length.unsigned_abs().into())),
+            Cell::known(stat, |stat| time(stat.mtime)),
+        ]);
+    }
+    table
+}

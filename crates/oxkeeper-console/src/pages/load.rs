@@ -1,0 +1,159 @@
+//! The page Load: request rates by path, session, host and operation.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use oxkeeper_admin::activity::{ClientRate, Counts, Rates};
+use oxkeeper_admin::hot_paths::{HotPath, HotPaths};
+use oxkeeper_admin::sessions::host;
+
+use super::lists;
+use crate::request::{Outcome, Request};
+use crate::view::format::{byte_rate, count, grouped, number};
+use crate::view::{Block, Cell, Link, Page, Panel, Span, Table, href};
+
+/// The lengths of a sample that the page offers, in seconds.
+const SECONDS: [u64; 3] = [2, 10, 30];
+/// The number of sessions, and of hosts, that are shown.
+const TOP_ROWS: usize = 10;
+
+pub async fn show(request: Request) -> Outcome {
+    let seconds =
+        request.number::<u64>("seconds")?.filter(|it| SECONDS.contains(it)).unwrap_or(SECONDS[0]);
+    let load = lists::load(&request.app, Duration::from_secs(seconds)).await;
+    let (hot, rates) = (&load.value.hot, &load.value.rates);
+    let tab = |length: u64| {
+        Link::new(format!("{length} s"), href("load", &[("seconds", &length.to_string())]))
+            .current(length == seconds)
+    };
+    let panel = |id, title, flags: &str| {
+        Panel::new(id, title).source(load.read_ms, format!("oxkeeper top{flags}"))
+    };
+    let page = Page { tabs: SECONDS.map(tab).into(), ..Page::new("Load") }
+        .subtitle(format!(
+            "Which client is responsible? Rates per second, from a sample of {seconds} seconds"
+        ))
+        .live()
+        .full(paths(panel("paths", "Hot paths", &format!(" --hot-paths --every {seconds}s")), hot))
+        .stack(7, [sessions(panel("sessions", "Busiest sessions", ""), rates)])
+        .stack(
+            5,
+            [
+                hosts(panel("hosts", "Hosts", ""), rates),
+                operations(panel("operations", "Operations", ""), rates),
+            ],
+        );
+    Ok(page.into())
+}
+
+/// The empty state of a panel: either nothing has happened, or nothing is known.
+fn nothing(is_known: bool) -> Block {
+    match is_known {
+        true => {
+            Block::empty("No requests during the sample", "Clients that read or write appear here.")
+        }
+        false => Block::empty("Unavailable", "No member has reported these rates."),
+    }
+}
+
+fn paths(panel: Panel, hot: &HotPaths) -> Panel {
+    let mut table = Table::new(&[
+        "Path",
+        ">Share",
+        ">Requests",
+        ">Reads",
+        ">Writes",
+        ">Bytes",
+        "Busiest client",
+    ]);
+    for HotPath { path, counts, share, clients, .. } in &hot.paths {
+        // A path with `*` stands for many siblings, so it links to their parent.
+        let parent =
+            path.find('*').map_or(&path[..], |at| oxkeeper_trees::path::parent(&path[..=at]));
+        let name = Span::code(path.as_str());
+        let name =
+            if parent.starts_with('/') { name.to(href("data", &[("path", parent)])) } else { name };
+        let client = Cell::known(clients.first(), |client| {
+            let part = (100.0 * client.requests / counts.requests).min(100.0);
+            let from = Span::code(client.from.as_deref().unwrap_or(&client.session));
+            vec![
+                from.to(href("session", &[("id", &client.session)])),
+                Span::muted(format!(" {part:.0}%")),
+            ]
+        });
+        table.row([
+            name.into(),
+            Cell::from(format!("{}%", number(100.0 * share))).bar(*share, 1.0),
+            number(counts.requests).into(),
+            Cell::known(counts.reads, number),
+            Cell::known(counts.writes, number),
+            Cell::known(counts.bytes(), byte_rate),
+            client,
+        ]);
+    }
+    let panel = panel.problems(&hot.problems).table_or(table, nothing(hot.answered > 0));
+    match hot.paths.is_empty() || hot.is_top_level_only {
+        true => panel,
+        false => panel.with(Block::footnote(&format!(
+            "Estimated from {} requests per second in all. Sequential siblings count as one path, written with *",
+            number(hot.requests)
+        ))),
+    }
+}
+
+fn sessions(panel: Panel, rates: &Rates) -> Panel {
+    let mut clients: Vec<&ClientRate> =
+        rates.clients.iter().filter(|it| it.counts.requests > 0.0).collect();
+    clients.sort_by(|one, two| two.counts.requests.total_cmp(&one.counts.requests));
+    let total: f64 = clients.iter().map(|client| client.counts.requests).sum();
+    let mut table =
+        Table::new(&["Session", "Client", ">Requests", ">Writes", ">Bytes", ">Waiting"]);
+    for client in clients.iter().take(TOP_ROWS) {
+        let mut details = vec![client.server.clone()];
+        details.extend(client.identities.iter().flatten().cloned());
+        table.row([
+            Span::session(&client.session).into(),
+            Cell::from(client.from.as_str()).note(details.join(" · ")),
+            Cell::from(number(client.counts.requests)).bar(client.counts.requests, total),
+            Cell::known(client.counts.writes, number),
+            Cell::known(client.counts.bytes(), byte_rate),
+            grouped(client.outstanding).into(),
+        ]);
+    }
+    let lacks_details = clients.iter().any(|client| client.counts.writes.is_none());
+    let mut panel = panel.problems(&rates.problems).table_or(table, nothing(rates.has_all_clients));
+    if lacks_details {
+        panel.push(Block::footnote("Writes and bytes by session are unavailable: they need Oxkeeper, with its AdminServer or the super user"));
+    }
+    panel
+}
+
+fn hosts(panel: Panel, rates: &Rates) -> Panel {
+    let mut by_host: BTreeMap<&str, (u64, Counts<f64>)> = BTreeMap::new();
+    for client in &rates.clients {
+        let (sessions, counts) = by_host.entry(host(&client.from)).or_default();
+        *sessions += 1;
+        counts.add(&client.counts);
+    }
+    let mut hosts = Vec::from_iter(by_host);
+    hosts.sort_by(|one, two| two.1.1.requests.total_cmp(&one.1.1.requests));
+    let total: f64 = hosts.iter().map(|(_, (_, counts))| counts.requests).sum();
+    let mut table = Table::new(&["Host", ">Requests"]);
+    for (host, (sessions, counts)) in hosts.into_iter().take(TOP_ROWS) {
+        let link = Span::code(host).to(href("sessions", &[("filter", host)]));
+        let name = vec![link, Span::muted(format!(" {}", count(sessions, "session")))];
+        table.row([name.into(), Cell::from(number(counts.requests)).bar(counts.requests, total)]);
+    }
+    panel.table_or(table, nothing(rates.has_all_clients))
+}
+
+fn operations(panel: Panel, rates: &Rates) -> Panel {
+    let mut operations: Vec<_> = rates.operations.iter().filter(|(_, rate)| **rate > 0.0).collect();
+    operations.sort_by(|one, two| two.1.total_cmp(one.1));
+    let total: f64 = rates.operations.values().sum();
+    let mut table = Table::new(&["Operation", ">Requests"]);
+    for (name, rate) in operations {
+        table.row([Span::code(name.as_str()).into(), Cell::from(number(*rate)).bar(*rate, total)]);
+    }
+    panel.table_or(table, nothing(rates.told.0 > 0 && rates.problems.is_empty()))
+}

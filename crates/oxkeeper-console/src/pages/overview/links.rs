@@ -1,0 +1,92 @@
+//! The drawing of the members, and of who can reach whom.
+
+use oxkeeper_admin::ensemble::Server;
+use oxkeeper_admin::health::State;
+use oxkeeper_admin::text::name_list;
+
+use crate::monitor::Snapshot;
+use crate::view::format::capitalized;
+use crate::view::{Block, Diagram, Node, Panel, Reach, Tone};
+
+/// The role of a server in words, and the state that it amounts to.
+pub fn role(server: &Server) -> (Tone, &str) {
+    match State::of(server) {
+        _ if server.is_non_member => (Tone::Neutral, "non-voting"),
+        State::Serving => (Tone::Good, server.role()),
+        State::NotServing => (Tone::Warning, server.role()),
+        State::Down => (Tone::Bad, "down"),
+        State::Unknown if server.is_known() => (Tone::Bad, server.role_for_table()),
+        State::Unknown => (Tone::Neutral, "not asked"),
+    }
+}
+
+pub fn panel(now: &Snapshot) -> Panel {
+    let servers = &now.ensemble.servers;
+    let node = |server: &Server| {
+        let (tone, role) = role(server);
+        let id = server.id.map_or_else(
+            || if servers.len() == 1 { "1" } else { "?" }.to_owned(),
+            |id| id.to_string(),
+        );
+        Node { id: id.into(), role: role.into(), tone, is_leader: role == "leader" }
+    };
+    let reach = |one: usize, two: usize| reach(now, &servers[one], &servers[two]);
+    let diagram = Diagram::new(servers.iter().map(node).collect(), reach, caption(now));
+    Panel::new("links", "Ensemble")
+        .source(now.read_ms, "oxkeeper status")
+        .with(Block::Diagram(diagram))
+}
+
+fn reach(now: &Snapshot, one: &Server, two: &Server) -> Reach {
+    let says = |from: &Server, to: &Server| {
+        let view = now.peers.servers.iter().find(|view| view.id.is_some() && view.id == from.id)?;
+        Some(view.reachable.contains(&to.id?))
+    };
+    let has_leader = now.ensemble.leader().is_some_and(|it| [one.id, two.id].contains(&it.id));
+    let is_observer = |it: &Server| it.mode() == Some("observer");
+    match (says(one, two), says(two, one)) {
+        _ if [one, two].map(State::of).contains(&State::Down) => Reach::Broken,
+        // Observers need no connection to each other, or to a follower.
+        (Some(false), _) | (_, Some(false)) if is_observer(one) || is_observer(two) => {
+            Reach::Unneeded
+        }
+        (Some(false), _) | (_, Some(false)) => Reach::Broken,
+        _ if has_leader && one.is_working() && two.is_working() => Reach::Replicating,
+        (None, None) => Reach::Unknown,
+        _ => Reach::Connected,
+    }
+}
+
+fn caption(now: &Snapshot) -> String {
+    let servers = &now.ensemble.servers;
+    if now.overview.status.is_standalone && servers.len() == 1 {
+        return "A standalone server has no peers.".to_owned();
+    }
+    let (mut sentences, mut is_unknown) = (Vec::new(), false);
+    let running = || servers.iter().enumerate().filter(|(_, it)| it.unreachable.is_none());
+    for (at, one) in running() {
+        let is_described = |(other, it): &(usize, &Server)| *other > at || it.unreachable.is_some();
+        let others = || servers.iter().enumerate().filter(is_described).map(|(_, it)| it);
+        is_unknown |= others().any(|two| reach(now, one, two) == Reach::Unknown);
+        let lost: Vec<_> = others().filter(|two| reach(now, one, two) == Reach::Broken).collect();
+        if !lost.is_empty() {
+            sentences.push(format!(
+                "{} cannot reach {}.",
+                capitalized(&one.name()),
+                name_list(&lost)
+            ));
+        }
+    }
+    if is_unknown {
+        sentences.push(match servers.iter().any(|it| it.is_ours()) {
+            true => "Dotted links are unknown: they need mntr in the whitelist, or the super user."
+                .to_owned(),
+            false => "Dotted links are unknown: Apache ZooKeeper does not report them.".to_owned(),
+        });
+    }
+    match (&sentences[..], running().count()) {
+        (_, 0) => "No member answers, so the links are unknown.".to_owned(),
+        ([], _) => "The members reach each other. Thick lines carry replication.".to_owned(),
+        _ => sentences.join(" "),
+    }
+}

@@ -1,0 +1,127 @@
+//! The page of one session: its client and what it holds, or why it has ended.
+
+use hyper::StatusCode;
+use oxkeeper_admin::sessions::{Clients, EndedSession, Selection, Session};
+
+use super::lists;
+use super::paging::PAGE_ROWS;
+use super::sessions::{MAX_WATCHES, client, connection, kind, reason};
+use crate::request::{Outcome, Problem, Request};
+use crate::view::format::{ago, date_time, duration, grouped, size};
+use crate::view::{Block, Cell, Page, Panel, Span, Table};
+
+pub async fn show(request: Request) -> Outcome {
+    let id = request
+        .get("id")
+        .strip_prefix("0x")
+        .and_then(|digits| u64::from_str_radix(digits, 16).ok());
+    let id = id.ok_or_else(|| {
+        Problem::bad_request("A session id is hexadecimal, as in 0x100000e557a0000.")
+    })? as i64;
+    let name = format!("{id:#x}");
+    let page = Page::new(format!("Session {name}"));
+    let command = format!("oxkeeper sessions --session {name}");
+    let list = lists::clients(
+        &request.app,
+        &Selection { max_watches: Some(MAX_WATCHES), ..Selection::session(id) },
+    )
+    .await;
+    if let Some(session) = list.value.sessions.get(&id) {
+        let panel = |id, title| Panel::new(id, title).source(list.read_ms, command.as_str());
+        let facts = panel("session", "Connection")
+            .with(facts(&list.value, session))
+            .problems(&list.value.problems);
+        let watches_panel = panel("watches", "Watches")
+            .source(list.read_ms, format!("oxkeeper watches --session {name}"));
+        let held = [
+            ephemerals(panel("ephemerals", "Ephemeral znodes"), &list.value, session),
+            watches(watches_panel, &list.value, session),
+        ];
+        return Ok(page.subtitle("This session is open").stack(5, [facts]).stack(7, held).into());
+    }
+    let ended = lists::ended(&request.app).await;
+    let panel = Panel::new("session", "End").source(ended.read_ms, "oxkeeper sessions --ended");
+    if let Some(session) = ended.value.sessions.iter().find(|session| session.id == name) {
+        return Ok(page
+            .subtitle("This session has ended")
+            .stack(7, [panel.with(end(session))])
+            .into());
+    }
+    let explanation = "It is not among the open sessions, nor among the last 1,024 that each member has seen end.";
+    let panel = panel.problems(list.value.gaps.iter().chain(&ended.value.problems));
+    Ok(page
+        .status(StatusCode::NOT_FOUND)
+        .full(panel.with(Block::empty("No member reports this session", explanation)))
+        .into())
+}
+
+fn facts(clients: &Clients, session: &Session) -> Block {
+    Block::facts([
+        ("Client", connection(clients, session)),
+        ("Member", Cell::known(session.server.clone(), Span::plain)),
+        ("Connected for", Cell::known(session.age_ms, duration)),
+        ("Timeout", Cell::known(session.timeout_ms, duration)),
+        ("Requests", Cell::known(session.requests, grouped)),
+        ("Waiting requests", Cell::known(session.outstanding, grouped)),
+        ("Traffic", Cell::known(session.bytes, size)),
+        ("Last operation", Cell::known(session.last_operation.clone(), Span::code)),
+    ])
+}
+
+fn end(session: &EndedSession) -> Block {
+    let moment = |ms| Cell::from(date_time(ms)).note(ago(ms));
+    Block::facts([
+        ("Reason", Cell::from(reason(session)).note(&session.message)),
+        ("Ended", moment(session.ended_ms)),
+        ("Last contact", Cell::known(session.last_contact_ms, moment)),
+        ("Client", client(session.from.as_deref(), session.identities.as_deref())),
+        ("Member", Cell::known(session.server.clone(), Span::plain)),
+        ("Timeout", Cell::known(session.timeout_ms, duration)),
+        ("Ephemeral znodes", Cell::known(session.ephemerals, grouped)),
+    ])
+}
+
+fn ephemerals(panel: Panel, clients: &Clients, session: &Session) -> Panel {
+    let mut table = Table::new(&["Path"]);
+    session
+        .ephemerals
+        .iter()
+        .take(PAGE_ROWS)
+        .for_each(|path| table.row([Span::znode(path).into()]));
+    finish(
+        panel,
+        table,
+        session.ephemerals.len(),
+        clients.has_ephemerals,
+        "The locks and registrations of this session would appear here.",
+    )
+}
+
+fn watches(panel: Panel, clients: &Clients, session: &Session) -> Panel {
+    let mut table = Table::new(&["Path", "Kind"]);
+    for watch in session.watch_kinds.iter().take(PAGE_ROWS) {
+        table.row([Span::znode(&watch.path).into(), kind(watch.kind.as_deref())]);
+    }
+    finish(
+        panel,
+        table,
+        session.watch_kinds.len(),
+        clients.has_watches,
+        "The paths that this session watches would appear here.",
+    )
+}
+
+fn finish(panel: Panel, table: Table, total: usize, is_known: bool, explanation: &str) -> Panel {
+    let nothing = match is_known {
+        true => Block::empty("None", explanation),
+        false => Block::empty("Unavailable", "No member has listed them."),
+    };
+    let mut panel = panel.table_or(table, nothing);
+    if total > PAGE_ROWS {
+        panel.push(Block::footnote(&format!(
+            "These are the first {PAGE_ROWS} of {}. The command lists all",
+            grouped(total as u64)
+        )));
+    }
+    panel
+}

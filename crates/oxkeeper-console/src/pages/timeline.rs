@@ -1,0 +1,166 @@
+//! The page Timeline: the events of all members, next to graphs on one time axis.
+
+use oxkeeper_admin::events::Event;
+
+use super::events;
+use crate::monitor::{Figures, KEPT_MS, Sample, Snapshot, Timing};
+use crate::request::{Outcome, Problem, Request};
+use crate::view::format::{clock, millis, number, time};
+use crate::view::{Block, Chart, Link, Mark, Page, Panel, Series, Window, href};
+
+/// The lengths of the graphs, in minutes.
+const RANGES: [(i64, &str); 3] = [(5, "5 min"), (15, "15 min"), (60, "1 hour")];
+/// Maximum number of events on one page.
+const MAX_EVENTS: usize = 40;
+/// Maximum number of events that are marked in a graph.
+const MAX_MARKS: usize = 80;
+
+pub async fn show(request: Request) -> Outcome {
+    let now = request.app.monitor.current().await;
+    let minutes =
+        request.number::<i64>("minutes")?.unwrap_or(RANGES[0].0).clamp(1, KEPT_MS / 60_000);
+    let at = request.number::<i64>("at")?.map(|at| at.clamp(0, now.read_ms));
+    let length_ms = minutes * 60_000;
+    let to_ms = at.map_or(now.read_ms, |at| (at + length_ms / 2).min(now.read_ms));
+    // A console that has just started fills the width with the little that it has.
+    let first_ms = now.samples.front().map_or(to_ms, |sample| sample.time_ms);
+    let from_ms = (to_ms - length_ms).max(first_ms.min(at.unwrap_or(to_ms)).min(to_ms - 60_000));
+    let window = Window { from_ms, to_ms };
+    let tab = |(length, title): (i64, &str)| {
+        let parameters = [
+            ("minutes", &*length.to_string()),
+            ("at", request.get("at")),
+            ("all", request.get("all")),
+        ];
+        Link::new(title, href("timeline", &parameters)).current(length == minutes)
+    };
+    let mut page = Page { tabs: RANGES.map(tab).into(), ..Page::new("Timeline") }.live();
+    page = page.subtitle(
+        at.map_or("What changed, and when".to_owned(), |at| format!("Around {}", time(at))),
+    );
+    page.tabs.extend(
+        at.map(|_| Link::new("Now", href("timeline", &[("minutes", request.get("minutes"))]))),
+    );
+    let until_ms = at.map(|_| to_ms).filter(|to_ms| *to_ms < now.read_ms);
+    Ok(page
+        .stack(5, [event_list(&request, &now, until_ms)?])
+        .stack(7, [graphs(&now, window)])
+        .into())
+}
+
+fn event_list(request: &Request, now: &Snapshot, until_ms: Option<i64>) -> Result<Panel, Problem> {
+    let (shows_all, skip) =
+        (!request.get("all").is_empty(), request.number::<usize>("skip")?.unwrap_or(0));
+    let link = |all: bool, skip: usize| {
+        let (all, skip) =
+            (if all { "yes" } else { "" }, if skip > 0 { skip.to_string() } else { String::new() });
+        href(
+            "timeline",
+            &[
+                ("minutes", request.get("minutes")),
+                ("at", request.get("at")),
+                ("all", all),
+                ("skip", &skip),
+            ],
+        )
+    };
+    let mut events = now.events();
+    events.retain(|it| {
+        (shows_all || !events::is_routine(it)) && until_ms.is_none_or(|until| it.time_ms <= until)
+    });
+    let shown = events.iter().skip(skip).take(MAX_EVENTS);
+    let entries: Vec<_> = shown.map(|event| events::entry(request, event, true)).collect();
+    let mut panel = Panel::new("events", "Events")
+        .source(now.read_ms, "oxkeeper events")
+        .action(
+            if shows_all { "Hide routine events" } else { "Show routine events" },
+            link(!shows_all, 0),
+        )
+        .problems(&now.history.problems);
+    let explanation = "Elections, restarts, membership changes and expired sessions appear here, with their causes.";
+    panel.push(if entries.is_empty() {
+        Block::empty("No events", explanation)
+    } else {
+        Block::Feed(entries)
+    });
+    let mut pages = Vec::from_iter(
+        (skip > 0).then(|| Link::new("Newer", link(shows_all, skip.saturating_sub(MAX_EVENTS)))),
+    );
+    let next = skip.saturating_add(MAX_EVENTS);
+    pages.extend((next < events.len()).then(|| Link::new("Older", link(shows_all, next))));
+    panel.blocks.extend(Some(pages).filter(|pages| !pages.is_empty()).map(Block::buttons));
+    Ok(panel)
+}
+
+fn graphs(now: &Snapshot, window: Window) -> Panel {
+    let is_marked = |event: &&Event| window.contains(event.time_ms) && !events::is_routine(event);
+    let mark = |event: &Event| Mark {
+        position: window.position(event.time_ms),
+        tone: events::tone(event),
+        label: events::line(event).into(),
+    };
+    let mut marks: Vec<_> =
+        now.events().into_iter().filter(is_marked).take(MAX_MARKS).map(mark).collect();
+    // The gravest of several events at one time is drawn last, on top.
+    marks.sort_by_key(|mark| mark.tone);
+    let series = |name: String, figure: &dyn Fn(&Sample) -> Option<f64>| Series {
+        name,
+        points: now.samples.iter().map(|sample| (sample.time_ms, figure(sample))).collect(),
+    };
+    let by_member = |figure: fn(&Figures) -> Option<f64>| {
+        let names = now.ensemble.servers.iter().map(|server| server.name());
+        Vec::from_iter(
+            names.map(|name| series(name.clone(), &|sample| figure(sample.member(&name)?))),
+        )
+    };
+    let overall = |figure: fn(&Sample) -> Option<f64>| vec![series("ensemble".to_owned(), &figure)];
+    let charts = [
+        (
+            "Mean write latency",
+            by_member(|it| Timing::mean_ms(it.writes)),
+            millis as fn(f64) -> String,
+        ),
+        ("Mean fsync latency", by_member(|it| Timing::mean_ms(it.fsyncs)), millis),
+        ("Requests per second", by_member(|it| it.requests_per_second), number),
+        ("Znodes", overall(|it| it.znodes), number),
+        ("Transactions per second", overall(|it| it.transactions_per_second), number),
+        ("Connections", by_member(|it| it.clients), number),
+        ("Mean read latency", by_member(|it| Timing::mean_ms(it.reads)), millis),
+        ("Lag in transactions", by_member(|it| it.lag), number),
+    ];
+    let title = format!("From {} to {}", time(window.from_ms), clock(window.to_ms));
+    let (mut panel, mut missing) =
+        (Panel::new("graphs", title).source(now.read_ms, "oxkeeper metrics"), Vec::new());
+    for (title, series, format) in charts {
+        match Chart::new(title, window, &series, format, &marks) {
+            Some(chart) => panel.push(Block::Chart(Box::new(chart))),
+            None => missing.push(title.to_lowercase()),
+        }
+    }
+    let since = now.samples.front().map_or(now.read_ms, |sample| sample.time_ms);
+    let kept = format!(
+        "The console keeps an hour of samples in memory, and has them since {}.",
+        time(since)
+    );
+    if panel.blocks.is_empty() {
+        return panel.with(Block::empty(
+            "No samples from this time",
+            &format!("{kept} Members that do not serve give none."),
+        ));
+    }
+    let reason = match now
+        .ensemble
+        .servers
+        .iter()
+        .any(|server| server.serves() && server.metrics.is_empty())
+    {
+        true => {
+            "These need `mntr` in `4lw.commands.whitelist`, an AdminServer, or the super user of Oxkeeper."
+        }
+        false => "They appear when there are such requests.",
+    };
+    let missing = Some(missing.join(", "))
+        .filter(|it| !it.is_empty())
+        .map(|it| format!(" There is no data for: {it}. {reason}"));
+    panel.with(Block::footnote(&(kept + &missing.unwrap_or_default())))
+}

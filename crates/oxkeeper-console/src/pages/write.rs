@@ -1,0 +1,96 @@
+//! The parts that all forms for writes share.
+
+use std::time::{Duration, Instant};
+
+use hyper::StatusCode;
+use oxkeeper_client::{Error, Stat};
+use similar::{ChangeTag, TextDiff};
+
+use crate::request::{Answer, Problem, Request};
+use crate::view::{Block, Change, Form, Page, Panel, Tone, href};
+use crate::znodes::{explain_write, is_unknown_outcome};
+
+/// How long a write may take before its outcome counts as unknown.
+pub const WRITE_LIMIT: Duration = Duration::from_secs(15);
+/// The time for finding a small difference. After it, the difference is correct but longer.
+const DIFF_LIMIT: Duration = Duration::from_millis(500);
+
+/// The state of a znode that a form was made for. The write is conditional on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Basis {
+    /// The version of the data, or that of the ACL.
+    pub version: i32,
+    /// Tells the znode from a later one with the same path and version.
+    czxid: i64,
+}
+
+impl Basis {
+    pub fn new(version: i32, stat: &Stat) -> Basis {
+        Basis { version, czxid: stat.czxid }
+    }
+
+    /// Reads the fields that [`Basis::add_to`] has written. Handlers compare the result with the
+    /// znode, so a form cannot ask for an unconditional write with version -1.
+    pub fn of_form(request: &Request) -> Result<Basis, Problem> {
+        Ok(Basis { version: request.required("version")?, czxid: request.required("czxid")? })
+    }
+
+    pub fn add_to(self, form: Form, path: &str) -> Form {
+        let form = form.hidden("path", path).hidden("version", self.version);
+        form.hidden("czxid", self.czxid).cancel(href("data", &[("path", path)]))
+    }
+}
+
+/// Logs the result of a write, and explains a failure.
+pub fn finish<T>(
+    request: &Request,
+    operation: &str,
+    path: &str,
+    result: Result<T, Error>,
+) -> Result<T, Problem> {
+    let outcome = match &result {
+        Ok(_) => "ok".to_owned(),
+        Err(error) if is_unknown_outcome(error) => format!("unknown: {error}"),
+        Err(error) => format!("refused: {error}"),
+    };
+    request.audit(operation, path, &outcome);
+    result.map_err(|error| explain_write(request, path, &error))
+}
+
+/// Shows the znode at `path`, with a confirmation of `operation`.
+pub fn done(operation: &str, path: &str) -> Answer {
+    Answer::Redirect(href("data", &[("path", path), ("done", operation)]))
+}
+
+pub fn conflict(message: &str) -> Problem {
+    Problem::new(StatusCode::CONFLICT, "Another client has changed the znode", message)
+}
+
+/// The page of a form about `path`. With a problem, it says so above the form, which keeps what the
+/// user has typed.
+pub fn form_page(verb: &str, path: &str, problem: Option<Problem>, panels: Vec<Panel>) -> Page {
+    let mut page = Page::new(format!("{verb} {path}")).stack(8, panels);
+    if let Some(problem) = problem {
+        let message = format!("{}. {}", problem.title, problem.message);
+        page = page.status(problem.status).intro(Block::notice(Tone::Bad, &message));
+    }
+    page
+}
+
+/// The lines that differ, with three lines around each change.
+pub fn difference(old: &str, new: &str) -> Block {
+    let diff = TextDiff::configure().deadline(Instant::now() + DIFF_LIMIT).diff_lines(old, new);
+    let mut lines = Vec::new();
+    for group in diff.grouped_ops(3) {
+        lines.extend((!lines.is_empty()).then_some(Change::Skipped));
+        for change in group.iter().flat_map(|operation| diff.iter_changes(operation)) {
+            let line = change.value().strip_suffix('\n').unwrap_or(change.value()).into();
+            lines.push(match change.tag() {
+                ChangeTag::Equal => Change::Same(line),
+                ChangeTag::Insert => Change::Added(line),
+                ChangeTag::Delete => Change::Removed(line),
+            });
+        }
+    }
+    if lines.is_empty() { Block::footnote("No line differs") } else { Block::Difference(lines) }
+}
