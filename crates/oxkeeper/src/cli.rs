@@ -18,8 +18,8 @@ use oxkeeper_cli::{Failure, Verdict, errln, help, output, terminal};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{
-    backup, bundle, certs, check, context, digest, ensemble, errors, events, init, locks, log,
-    members, migrate, recover, reload, server_cmd, sessions, settings, shell, sizes, snapshot,
+    backup, bundle, certs, check, console, context, digest, ensemble, errors, events, init, locks,
+    log, members, migrate, recover, reload, server_cmd, sessions, settings, shell, sizes, snapshot,
     status, test_server, top, version,
 };
 
@@ -68,6 +68,7 @@ enum Command {
     Bench(load::BenchArgs),
     Members(members::MembersArgs),
     Status(status::StatusArgs),
+    Console(Box<console::ConsoleArgs>),
     Top(top::TopArgs),
     Sessions(sessions::SessionsArgs),
     Watches(sessions::WatchesArgs),
@@ -196,6 +197,7 @@ fn run(command: Command) -> ExitCode {
         Command::Cli(args) => return zkcli::run(args.args),
         Command::Members(args) => members::run(args),
         Command::Status(args) => return exit(status::run(&args)),
+        Command::Console(args) => console::run(&args),
         Command::Top(args) => return exit(top::run(&args)),
         Command::Sessions(args) => return exit(sessions::sessions(&args)),
         Command::Watches(args) => return exit(sessions::watches(&args)),

@@ -85,7 +85,7 @@ fn read_users() -> Result<Vec<String>, Failure> {
 }
 
 /// Reads a line, or `None` at the end of the input. A terminal hides the line, and asks twice.
-fn read_secret(prompt: &str) -> Result<Option<String>, Failure> {
+pub fn read_secret(prompt: &str) -> Result<Option<String>, Failure> {
     if !io::stdin().is_terminal() {
         return io::stdin().lines().next().transpose().map_err(unreadable);
     }

@@ -8,6 +8,7 @@
 //! | `oxkeeper-testkit` | `test-server` |
 //! | `oxkeeper-admin` | `status`, `top`, `events`, `sessions`, `watches`, `locks`, `sizes` |
 //! | `oxkeeper-admin` | `members`, `check`, `migrate`, `recover` |
+//! | `oxkeeper-console` | `console` |
 //! | `oxkeeper-data` | `log`, `snapshot` |
 //! | `oxkeeper-shell` | `shell` |
 //! | `oxkeeper-backup-cli` | `backup` |
@@ -26,6 +27,7 @@ mod bundle;
 mod certs;
 mod check;
 mod cli;
+mod console;
 mod context;
 mod digest;
 mod ensemble;

@@ -9,7 +9,10 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Work with znodes", &["shell", "context"]),
     (
         "Monitor and troubleshoot",
-        &["status", "top", "events", "sessions", "watches", "locks", "sizes", "debug", "errors"],
+        &[
+            "status", "console", "top", "events", "sessions", "watches", "locks", "sizes", "debug",
+            "errors",
+        ],
     ),
     ("Configure", &["init", "check", "check-config", "config", "certs", "digest"]),
     ("Manage an ensemble", &["backup", "members", "migrate", "recover"]),

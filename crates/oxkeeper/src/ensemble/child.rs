@@ -17,6 +17,8 @@ const LAST_LINES: usize = 12;
 pub struct Server {
     /// Who it is.
     pub member: Member,
+    /// A system property for its command line, which a restart repeats.
+    pub property: Option<String>,
     child: Child,
     /// Where this run's output begins in the log.
     log_start: u64,
@@ -30,7 +32,7 @@ impl Server {
     ///
     /// The child holds the other end of a pipe on its stdin, and ends when that is closed: so it
     /// does not outlive us, however we end.
-    pub fn start(member: Member) -> Result<Server, Failure> {
+    pub fn start(member: Member, property: Option<String>) -> Result<Server, Failure> {
         let cannot = |what: &str, error: std::io::Error| {
             Failure::new(format!("cannot start server {}: {what}: {error}", member.id))
         };
@@ -45,6 +47,7 @@ impl Server {
         let child = Command::new(&program)
             .arg("server")
             .arg("--exit-with-parent")
+            .args(&property)
             .arg(member.config())
             .stdin(Stdio::piped())
             .stdout(log)
@@ -53,7 +56,7 @@ impl Server {
             .process_group(0)
             .spawn()
             .map_err(|error| cannot(&program.display().to_string(), error))?;
-        Ok(Server { member, child, log_start, ended: None, asked_to_stop: false })
+        Ok(Server { member, property, child, log_start, ended: None, asked_to_stop: false })
     }
 
     /// Its process id.

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod child;
+mod console;
 mod layout;
 mod one;
 
@@ -19,6 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use self::certificates::Certificates;
 use self::child::{Server, why};
+use self::console::SuperUser;
 use self::layout::Member;
 
 const AFTER_HELP: &str = "\
@@ -28,6 +30,9 @@ configuration, data and log in DIR/serverN, and the next start reuses them.
 By default, the client ports count up from 2181, the quorum ports from 2888, and the election ports \
 from 3888. --base-port shifts all ports by the same amount, including those of --admin and \
 --metrics.
+
+The command also starts the web console on a free port, and prints a link that signs you in. For \
+that, the servers get a super user, whose credentials are in DIR/super.auth.
 
 To see how the ensemble handles a failure, run `stop`, `start` or `restart` in another terminal.
 
@@ -73,6 +78,12 @@ pub struct EnsembleArgs {
     /// Enable Prometheus metrics on ports from 7000, for this and later starts
     #[arg(long)]
     metrics: bool,
+    /// Start no web console, and give the servers no super user
+    #[arg(long)]
+    no_console: bool,
+    /// Let the web console change znodes and ACLs, and transfer leadership
+    #[arg(long, conflicts_with = "no_console")]
+    allow_writes: bool,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -97,7 +108,8 @@ pub fn run(args: &EnsembleArgs) -> Result<(), Failure> {
     let tls = members[0].tls.then(|| Certificates::keep(&args.dir)).transpose()?;
     layout::write(&members, tls.as_ref())?;
     let runtime = oxkeeper_cli::single_threaded_runtime()?;
-    let result = runtime.block_on(supervise(members, &args.dir, tls, args.output));
+    let super_user = if args.no_console { None } else { SuperUser::keep(&args.dir, &members)? };
+    let result = runtime.block_on(supervise(members, tls, super_user, args));
     drop(lock);
     result
 }
@@ -167,17 +179,18 @@ impl Stop {
 
 async fn supervise(
     members: Vec<Member>,
-    dir: &Path,
     tls: Option<Certificates>,
-    format: OutputArgs,
+    super_user: Option<SuperUser>,
+    args: &EnsembleArgs,
 ) -> Result<(), Failure> {
+    let (dir, format) = (args.dir.as_path(), args.output);
     // Before the first child, so that no signal can leave one behind.
     let mut stop = Stop::new()
         .map_err(|error| Failure::new(format!("cannot install signal handlers: {error}")))?;
     let started = Instant::now();
     let mut running = Vec::new();
-    for member in members {
-        match Server::start(member) {
+    for member in &members {
+        match Server::start(member.clone(), super_user.as_ref().map(SuperUser::property)) {
             Ok(server) => running.push(server),
             Err(failure) => {
                 end_all(&mut running, &mut stop).await;
@@ -199,11 +212,23 @@ async fn supervise(
             return Err(failure);
         }
     };
+    let took = started.elapsed();
+    let mut console = None;
+    if !args.no_console {
+        let access = tls.as_ref().map_or_else(Access::default, |tls| tls.access.clone());
+        let start =
+            console::start(&members, access, super_user.as_ref(), args.allow_writes, format);
+        let warn = |error: &String| errln!("warning: the web console has not started: {error}");
+        console = start.await.inspect_err(warn).ok();
+    }
+    let link = console.as_ref().map(|console| console.link.as_str());
     if format.is_json() {
-        output::print(&welcome_json(&running, &modes, dir, tls.as_ref()));
+        let auth_file = super_user.as_ref().map(|it| it.file.as_path());
+        output::print(&welcome_json(&running, &modes, dir, tls.as_ref(), link, auth_file));
     } else {
+        let link = link.map(|link| format!("\nWeb console: {link}\n")).unwrap_or_default();
         let connect = how_to_connect(&connect_string(&running), tls.as_ref(), &program());
-        out!("{}{connect}", welcome(&running, &modes, dir, started.elapsed()));
+        out!("{}{link}{connect}", welcome(&running, &modes, dir, took));
     }
     let result = tokio::select! {
         () = until_all_dead(&mut running, format) => {
@@ -211,6 +236,7 @@ async fn supervise(
         }
         () = stop.asked() => Ok(()),
     };
+    drop(console);
     end_all(&mut running, &mut stop).await;
     if result.is_ok() {
         announce(format, &format!("All servers have stopped. Their data is in {}.", dir.display()));
@@ -412,6 +438,8 @@ fn welcome_json(
     modes: &[String],
     dir: &Path,
     tls: Option<&Certificates>,
+    console_link: Option<&str>,
+    auth_file: Option<&Path>,
 ) -> String {
     let servers = running.iter().zip(modes).map(|(server, mode)| {
         json!({
@@ -429,6 +457,8 @@ fn welcome_json(
         "dir": dir.to_string_lossy(),
         "tls": tls.map(|tls| json!({ "ca": tls.client.anchor, "cert": tls.client.own })),
         "servers": servers.collect::<Vec<_>>(),
+        "console": console_link,
+        "auth_file": auth_file.map(Path::to_string_lossy),
     });
     output::json_line(&ensemble)
 }

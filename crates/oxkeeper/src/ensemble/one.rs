@@ -143,7 +143,7 @@ pub fn serve(server: &mut Server, format: OutputArgs) -> Result<(), Failure> {
         let _ = fs::remove_file(stop);
     } else if start.exists() {
         if !server.is_running() {
-            *server = Server::start(server.member.clone())?;
+            *server = Server::start(server.member.clone(), server.property.clone())?;
             let (id, pid) = (server.member.id, server.pid());
             super::announce(format, &format!("Started server {id} again, with pid {pid}."));
         }
