@@ -15,6 +15,9 @@ use crate::{State, acl};
 const MAX_OPERATIONS: usize = 32_768;
 /// Maximum bytes of a multiRead that are decoded. Unlike a multi, it consists mostly of paths.
 const MAX_MULTI_READ_BYTES: usize = 4 << 20;
+/// An ACL that takes more comparisons to check is assumed to permit a read. Clients choose the
+/// length of an ACL, and an estimate cannot be made in steps.
+const MAX_ACL_COMPARISONS: usize = 256;
 /// Bytes of an encoded stat.
 const STAT_BYTES: usize = 68;
 /// Number of children from which the size of their data is extrapolated.
@@ -115,8 +118,11 @@ pub fn result_bytes(
     ids: &[Id],
 ) -> usize {
     let tree = &state.tree;
-    let may_read =
-        |node: &_| acl::permits_node(settings, state.acls.get(tree.acl(*node)), perms::READ, ids);
+    let may_read = |node: &_| {
+        let acl = state.acls.get(tree.acl(*node));
+        MAX_ACL_COMPARISONS < acl.map_or(0, <[_]>::len) * ids.len()
+            || acl::permits_node(settings, acl, perms::READ, ids)
+    };
     let Some(node) = tree.lookup(&read.path).filter(may_read) else { return 0 };
     let data = |node| tree.data(node).map_or(0, <[u8]>::len);
     let children = tree.child_count(node) as usize;
