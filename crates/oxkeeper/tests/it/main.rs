@@ -7,6 +7,7 @@ mod commands;
 mod documents;
 mod export;
 mod http;
+mod load_queries;
 mod output;
 mod pod;
 mod process;
