@@ -13,6 +13,7 @@ use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_storage::StorageError;
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership, PortRequest};
 
+use crate::check::diagnostics::Diagnostics;
 use crate::check::leases::ProcessLease;
 use crate::clients::ops::OPERATOR;
 use crate::clients::port::Accepted;
@@ -61,6 +62,8 @@ pub struct Process {
     pub holds_clients: bool,
     /// The observations for the rules about leases.
     pub lease: ProcessLease,
+    /// The diagnostic commands that an operator runs.
+    pub diagnostics: Diagnostics,
 }
 
 /// How a process ends.
@@ -299,6 +302,7 @@ impl World<'_> {
             installs: false,
             holds_clients: false,
             lease: ProcessLease::default(),
+            diagnostics: Diagnostics::new(self.now),
             queue,
             port: QuorumPort::default(),
             clients: BTreeMap::new(),
@@ -490,6 +494,7 @@ impl World<'_> {
         self.check_server(server)?;
         self.check_offer(server)?;
         self.check_hang(server)?;
+        self.step_diagnostics(server)?;
         self.probe_exactness(server);
         self.schedule_wake(server);
         let process = self.servers[server].process.as_ref();

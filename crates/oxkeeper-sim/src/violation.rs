@@ -98,6 +98,8 @@ pub enum Rule {
     // ---- servers
     /// Equal digests and trees at equal zxids.
     Digest,
+    /// `subtree_sizes` is exact at one zxid, and `hot_paths` counts each request once.
+    Diagnostics,
     /// A correct server is never accused of breaking the protocol, and warns of nothing.
     Accusation,
     /// Queues and transactions stay within their bounds.

@@ -5,10 +5,17 @@ use oxkeeper_sim::{Wishes, run_seed};
 
 #[test]
 fn twenty_seeds_break_no_rule() {
+    let mut all = oxkeeper_sim::Summary::default();
     for seed in 0..20 {
-        if let Err(failure) = run_seed(seed, &Wishes::default(), false) {
-            panic!("seed {seed}: {}\n{}", failure.violation, failure.lines.join("\n"));
+        match run_seed(seed, &Wishes::default(), false) {
+            Ok(run) => all += &run,
+            Err(failure) => {
+                panic!("seed {seed}: {}\n{}", failure.violation, failure.lines.join("\n"))
+            }
         }
+    }
+    for event in ["subtree counted while the tree changed", "hot paths sampled"] {
+        assert!(all.events.contains_key(event), "no run had the event: {event}");
     }
 }
 

@@ -6,6 +6,7 @@
 pub mod attempt;
 pub mod clients;
 mod delivery;
+pub mod diagnostics;
 pub mod ending;
 mod exact;
 mod follow;
