@@ -101,7 +101,7 @@ impl Run<'_> {
     async fn own_paths_with(
         &self,
         top: &str,
-        seen: &mut dyn FnMut(&str, &Stat),
+        seen: &mut (dyn FnMut(&str, &Stat) + Send),
     ) -> Result<OwnPaths, Fail> {
         check_path(top)?;
         let tree = self.bulk().walk(top, false, usize::MAX, seen).await?;
