@@ -9,7 +9,7 @@ use oxkeeper_proto::jute::put_buffer;
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader};
 use oxkeeper_replica::{Client, Login};
 use oxkeeper_state::auth::{authenticate, ip_identity};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, sink};
 
 use super::close_reason::CloseReason;
 use super::port::ClientPort;
@@ -35,6 +35,7 @@ pub(super) async fn serve(
 ) -> Result<Vec<u8>, CloseReason> {
     let mut caller =
         Caller { port, client, ids: client.identities().to_vec(), login: Exchange::default() };
+    let mut discarded = sink();
     for _ in 0..MAX_REQUESTS {
         let frame = read_frame(&mut input).await?;
         let mut reader = Reader::new(&frame);
@@ -44,7 +45,12 @@ pub(super) async fn serve(
         let outcome = match OpCode::from_code(op) {
             Some(OpCode::Auth) => caller.add_auth(reader.rest()),
             Some(OpCode::Sasl) => caller.log_in(reader.rest()).await,
-            _ if op == OP_QUERY => caller.query(reader.rest()).await,
+            _ if op == OP_QUERY => tokio::select! {
+                biased;
+                outcome = caller.query(reader.rest()) => outcome,
+                // A query that has to wait is cancelled when its client goes away.
+                _ = copy(&mut input, &mut discarded) => return Err(CloseReason::ClosedByClient),
+            },
             _ => Err(ErrorCode::Unimplemented),
         };
         if op == OP_QUERY || outcome.is_err() {

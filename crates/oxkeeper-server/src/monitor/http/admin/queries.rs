@@ -1,8 +1,9 @@
 //! Runs the commands that are asynchronous functions, for the AdminServer and for `oxsu`.
 //!
 //! Such a command gets a [`Server`] and its parameters, and returns a value that serializes as a
-//! JSON object. It runs on a runtime thread, so it must move long work to `spawn_blocking`. This
-//! module limits its time and concurrency, and leaves the serialization to a blocking thread.
+//! JSON object. It runs on a runtime thread, so it must move long work to `spawn_blocking`, in
+//! short steps, because it is dropped when its caller disconnects. This module limits its time and
+//! concurrency, and leaves the serialization to a blocking thread.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -132,20 +133,15 @@ pub(super) async fn run(server: Server, cost: Cost, start: Start, query: Query) 
     let Ok(Ok(permit)) = timeout(QUEUE_LIMIT, permits.acquire_owned()).await else {
         return unavailable("The server is busy with other diagnostic commands. Try again later");
     };
-    // The task outlives a caller that disconnects. Otherwise the permit would be returned while
-    // the command's blocking work goes on.
-    let task =
-        tokio::spawn(async move { (timeout(RUN_LIMIT, start(server, query)).await, permit) });
-    match task.await {
-        Ok((Ok(Ok(render)), permit)) => {
+    match timeout(RUN_LIMIT, start(server, query)).await {
+        Ok(Ok(render)) => {
             let render: Render = Box::new(move |fields: &Fields| {
                 let _permit = permit;
                 render(fields)
             });
             Answer { render: Some(render), ..Answer::status(StatusCode::OK) }
         }
-        Ok((Ok(Err(error)), _)) => Answer::error(error.status, error.text),
-        Ok((Err(_), _)) => unavailable("The command did not finish in time. Try again later"),
-        Err(_) => unavailable("The command was interrupted"),
+        Ok(Err(error)) => Answer::error(error.status, error.text),
+        Err(_) => unavailable("The command did not finish in time. Try again later"),
     }
 }
