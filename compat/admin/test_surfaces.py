@@ -15,6 +15,8 @@ APACHE = "apache-3.9.5"
 COMMANDS = """configuration connection_stat_reset connections dirs dump environment get_trace_mask hash is_read_only
     last_snapshot leader observer_connection_stat_reset observers ruok set_trace_mask server_stats stat_reset stats
     voting_view watches watches_by_path watch_summary zabstate nosuch""".split()
+#: The fields that only Oxkeeper has. They follow those of Apache ZooKeeper.
+ADDITIONS = {"zabstate": ["members", "vote", "reachable"]}
 #: Objects whose keys are data.
 KEYED = ("_paths", "_ids", "current_config")
 
@@ -57,6 +59,10 @@ def surfaces(server, prometheus):
     shown = {name.removeprefix("zk_") for name in server.metrics()} - set(monitor)
     assert not shown, "monitor tells all that mntr does"
     answers = {command: json.loads(ask(server, f"/commands/{command}")[2]) for command in COMMANDS}
+    if server.kind != APACHE:
+        for command, added in ADDITIONS.items():
+            assert list(answers[command])[-len(added) - 2 :] == [*added, "command", "error"]
+            answers[command] = {key: value for key, value in answers[command].items() if key not in added}
     return metrics, {command: (list(answer), shape(answer)) for command, answer in answers.items()}
 
 

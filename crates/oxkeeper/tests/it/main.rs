@@ -5,6 +5,7 @@
 mod client_port;
 mod commands;
 mod documents;
+mod events;
 mod export;
 mod http;
 mod output;
