@@ -158,7 +158,7 @@ pub enum QueryError {
          credentials (--auth, --jaas or --cert)"
     )]
     NotOpen,
-    /// The server refused the parameters with this message.
+    /// The server refused the command with this message, for a bad parameter or because it is busy.
     #[error("{0}")]
     Rejected(String),
     /// The answer does not have the expected form.

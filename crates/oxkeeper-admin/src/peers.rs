@@ -84,7 +84,10 @@ impl Peers {
                     let (id, server) = (server.id, server.name());
                     states.push(PeerState { server, id, members, vote, reachable });
                 }
-                Some(_) => problems.add(WHAT, server, "this release does not report them"),
+                Some(ZabState { members: None, .. }) => {
+                    problems.add(WHAT, server, "this release does not report them");
+                }
+                Some(_) => problems.add(WHAT, server, "it is too busy or stalled to report them"),
                 None => {}
             }
         }

@@ -69,7 +69,7 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// [`QueryError::Rejected`] means that the server has refused the parameters. The other errors
+    /// [`QueryError::Rejected`] means that the server has refused the command. The other errors
     /// say why it could not be asked.
     pub async fn ask_own<T: DeserializeOwned>(
         &self,
