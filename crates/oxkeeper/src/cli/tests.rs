@@ -194,7 +194,7 @@ fn a_wrong_argument_is_named_with_what_would_be_right() {
         "error: invalid value '0' for '--connections <N>': must be a whole number of at least \
              1\n\nFor more information, try '--help'.\n"
     );
-    let text = error(&["bensh"]);
+    let text = error(&["benhc"]);
     assert!(text.contains("a similar subcommand exists: 'bench'"), "{text}");
     assert!(error(&["server"]).contains("zoo.cfg"), "{}", error(&["server"]));
 }
