@@ -11,7 +11,7 @@ use crate::view::{Cell, Span, Tone, href};
 pub fn tone(event: &Event) -> Tone {
     match event.kind.as_str() {
         "outage" | "member_silent" => Tone::Bad,
-        "election_started" | "member_lost" | "slow_fsync" | "sessions_expired" | "read_only"
+        "election_started" | "election_retried" | "clients_disconnected" | "member_lost" | "slow_fsync" | "sessions_expired" | "read_only"
         | "unknown" | ZNODES_DROPPED => Tone::Warning,
         "leading" | "serving" | "member_back" => Tone::Good,
         _ => Tone::Neutral,
