@@ -1,0 +1,1 @@
+"""The browser tests, the staged ensemble and the benchmark of `oxkeeper console`."""
