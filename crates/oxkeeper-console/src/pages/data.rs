@@ -58,12 +58,13 @@ pub async fn download(request: Request) -> Outcome {
 }
 
 /// A page about the znode at `path`, with its ancestors and the tabs of its views.
-pub fn frame(path: &str, route: &str) -> Page {
+pub fn frame(path: &str, route: &'static str) -> Page {
     let tab = |(title, to): (&str, &str)| {
         Link::new(title, href(to, &[("path", path)])).current(to == route)
     };
     let tabs = [("Browse", "data"), ("Sizes", "sizes"), ("Search", "search")].map(tab);
-    Page { crumbs: crumbs(path, route), tabs: tabs.into(), ..Page::new(path) }
+    let jump = Some(path_form(route, "Path", "", "Go"));
+    Page { crumbs: crumbs(path, route), jump, tabs: tabs.into(), ..Page::new(path) }
 }
 
 /// Maximum number of ancestors in the heading. Each link repeats the path up to there.

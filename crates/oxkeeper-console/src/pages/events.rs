@@ -1,18 +1,32 @@
 //! Shows events on Overview and Timeline.
 
+use std::collections::HashMap;
+
 use oxkeeper_admin::events::Event;
 
 use crate::monitor::{OBSERVER, ZNODES_DROPPED};
 use crate::request::Request;
-use crate::view::format::{capitalized, millis, time};
+use crate::view::format::{capitalized, count, millis, time};
 use crate::view::{Cell, Span, Tone, href};
+
+/// The cause of the election that follows every start. The event `started` says the same.
+const CAUSE_OF_FIRST_ELECTION: &str = "The server has started.";
+/// A recurring event after a longer pause than this begins a new entry, in milliseconds.
+const FOLD_PAUSE_MS: i64 = 120_000;
 
 /// Kinds that this release does not know are neutral.
 pub fn tone(event: &Event) -> Tone {
     match event.kind.as_str() {
         "outage" | "member_silent" => Tone::Bad,
-        "election_started" | "election_retried" | "clients_disconnected" | "member_lost" | "slow_fsync" | "sessions_expired" | "read_only"
-        | "unknown" | ZNODES_DROPPED => Tone::Warning,
+        "election_started"
+        | "election_retried"
+        | "clients_disconnected"
+        | "member_lost"
+        | "slow_fsync"
+        | "sessions_expired"
+        | "read_only"
+        | "unknown"
+        | ZNODES_DROPPED => Tone::Warning,
         "leading" | "serving" | "member_back" => Tone::Good,
         _ => Tone::Neutral,
     }
@@ -20,7 +34,48 @@ pub fn tone(event: &Event) -> Tone {
 
 /// Whether the event is a detail that another event implies, or part of normal operation.
 pub fn is_routine(event: &Event) -> bool {
-    matches!(event.kind.as_str(), "snapshot" | "following" | "observing" | "member_joined")
+    let follows_start =
+        event.kind == "election_started" && event.cause.as_deref() == Some(CAUSE_OF_FIRST_ELECTION);
+    follows_start
+        || matches!(event.kind.as_str(), "snapshot" | "following" | "observing" | "member_joined")
+}
+
+/// Whether a lasting fault reports this kind of event again and again.
+fn recurs(event: &Event) -> bool {
+    matches!(event.kind.as_str(), "slow_fsync" | "sessions_expired" | "election_retried")
+}
+
+/// The newest of a member's recurring events, and the number and the first time of the earlier ones.
+pub struct Folded<'a> {
+    pub event: &'a Event,
+    earlier: Option<(u64, i64)>,
+}
+
+impl<'a> Folded<'a> {
+    pub fn single(event: &'a Event) -> Folded<'a> {
+        Folded { event, earlier: None }
+    }
+}
+
+/// Leaves out routine events, and folds the repetitions of recurring ones, so that one slow disk
+/// does not hide everything else. `events` are newest first.
+pub fn notable<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<Folded<'a>> {
+    let (mut folded, mut latest) = (Vec::<Folded<'_>>::new(), HashMap::new());
+    for event in events.into_iter().filter(|event| !is_routine(event)) {
+        let key = (&event.server, &event.kind);
+        if let Some(run) = latest.get(&key).map(|at: &usize| &mut folded[*at]) {
+            let (count, first_ms) = run.earlier.unwrap_or((0, run.event.time_ms));
+            if first_ms - event.time_ms <= FOLD_PAUSE_MS {
+                run.earlier = Some((count + 1, event.time_ms));
+                continue;
+            }
+        }
+        if recurs(event) {
+            latest.insert(key, folded.len());
+        }
+        folded.push(Folded::single(event));
+    }
+    folded
 }
 
 /// The event in one line, for the mark on a graph.
@@ -29,7 +84,8 @@ pub fn line(event: &Event) -> String {
 }
 
 /// The event as an entry of a feed. Its time links to the graphs around it.
-pub fn entry(request: &Request, event: &Event, with_cause: bool) -> (Tone, Span, Cell) {
+pub fn entry(request: &Request, folded: &Folded<'_>, with_cause: bool) -> (Tone, Span, Cell) {
+    let event = folded.event;
     let at = event.time_ms.to_string();
     let mut spans = Vec::new();
     if event.server != OBSERVER {
@@ -54,9 +110,48 @@ pub fn entry(request: &Request, event: &Event, with_cause: bool) -> (Tone, Span,
         let duration = event.duration_ms.filter(|_| is_new(" ms"));
         details.extend(duration.map(|ms| format!("The election took {}.", millis(ms as f64))));
     }
+    if let Some((number, first_ms)) = folded.earlier {
+        details.push(format!(
+            "{} like it since {}.",
+            count(number, "earlier event"),
+            time(first_ms)
+        ));
+    }
     if event.server == OBSERVER {
         details.push("Observed by the console.".to_owned());
     }
     let cell = Cell::from(spans).note(if with_cause { details.join(" ") } else { String::new() });
     (tone(event), Span::plain(time(event.time_ms)).to(href("timeline", &[("at", &at)])), cell)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_fault_is_one_entry_for_each_member_and_elections_stay_apart() {
+        let event = |(second, server, kind): (i64, &str, &str)| Event {
+            time_ms: second * 1000,
+            server: server.to_owned(),
+            kind: kind.to_owned(),
+            ..Event::default()
+        };
+        let events = [
+            (900, "1", "slow_fsync"),
+            (890, "1", "leading"),
+            (880, "2", "slow_fsync"),
+            (870, "1", "leading"),
+            (860, "1", "snapshot"),
+            (800, "1", "slow_fsync"),
+            (700, "1", "slow_fsync"),
+            (100, "1", "slow_fsync"),
+        ]
+        .map(event);
+        let shown =
+            Vec::from_iter(notable(&events).iter().map(|it| (it.event.time_ms / 1000, it.earlier)));
+        assert_eq!(
+            shown,
+            [(900, Some((2, 700_000))), (890, None), (880, None), (870, None), (100, None)]
+        );
+    }
 }

@@ -15,7 +15,7 @@ use crate::shared::{Shared, Timed};
 /// A list that is no older than this is shown again instead of being fetched.
 const MAX_AGE: Duration = Duration::from_secs(2);
 /// The number of hot paths that are shown.
-const HOT_PATHS: usize = 15;
+const HOT_PATHS: usize = 10;
 
 /// The requests during one sample.
 pub struct Load {

@@ -34,7 +34,11 @@ pub async fn show(request: Request) -> Outcome {
             "Which client is responsible? Rates per second, from a sample of {seconds} seconds"
         ))
         .live()
-        .full(paths(panel("paths", "Hot paths", &format!(" --hot-paths --every {seconds}s")), hot))
+        .full(paths(
+            panel("paths", "Hot paths", &format!(" --hot-paths --every {seconds}s")),
+            hot,
+            rates,
+        ))
         .stack(7, [sessions(panel("sessions", "Busiest sessions", ""), rates)])
         .stack(
             5,
@@ -56,7 +60,9 @@ fn nothing(is_known: bool) -> Block {
     }
 }
 
-fn paths(panel: Panel, hot: &HotPaths) -> Panel {
+fn paths(panel: Panel, hot: &HotPaths, rates: &Rates) -> Panel {
+    // If the requests are spread over very many paths, the end of the ranking is only noise.
+    let is_certain = |path: &&HotPath| path.overcount <= path.counts.requests / 2.0;
     let mut table = Table::new(&[
         "Path",
         ">Share",
@@ -66,7 +72,7 @@ fn paths(panel: Panel, hot: &HotPaths) -> Panel {
         ">Bytes",
         "Busiest client",
     ]);
-    for HotPath { path, counts, share, clients, .. } in &hot.paths {
+    for HotPath { path, counts, share, clients, .. } in hot.paths.iter().filter(is_certain) {
         // A path with `*` stands for many siblings, so it links to their parent.
         let parent =
             path.find('*').map_or(&path[..], |at| oxkeeper_trees::path::parent(&path[..=at]));
@@ -76,10 +82,11 @@ fn paths(panel: Panel, hot: &HotPaths) -> Panel {
         let client = Cell::known(clients.first(), |client| {
             let part = (100.0 * client.requests / counts.requests).min(100.0);
             let from = Span::code(client.from.as_deref().unwrap_or(&client.session));
-            vec![
-                from.to(href("session", &[("id", &client.session)])),
-                Span::muted(format!(" {part:.0}%")),
-            ]
+            let known = rates.clients.iter().find(|it| it.session == client.session);
+            let identity =
+                known.and_then(|it| it.identities.as_ref()?.first()).map(|it| format!(" · {it}"));
+            let details = format!(" {part:.0}%{}", identity.unwrap_or_default());
+            vec![from.to(href("session", &[("id", &client.session)])), Span::muted(details)]
         });
         table.row([
             name.into(),
@@ -91,7 +98,13 @@ fn paths(panel: Panel, hot: &HotPaths) -> Panel {
             client,
         ]);
     }
-    let panel = panel.problems(&hot.problems).table_or(table, nothing(hot.answered > 0));
+    let empty = match hot.paths.is_empty() {
+        true => nothing(hot.answered > 0),
+        false => {
+            Block::empty("No path stands out", "The requests are spread over very many paths.")
+        }
+    };
+    let panel = panel.problems(&hot.problems).table_or(table, empty);
     match hot.paths.is_empty() || hot.is_top_level_only {
         true => panel,
         false => panel.with(Block::footnote(&format!(

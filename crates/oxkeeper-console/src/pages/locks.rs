@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use oxkeeper_admin::join_all;
-use oxkeeper_admin::locks::{Contender, Discovered, Queue, discover_by_walk};
+use oxkeeper_admin::locks::{Contender, Discovered, Queue, Recipe, discover_by_walk};
 use oxkeeper_trees::paced::Limits;
 
 use super::data::path_form;
@@ -55,10 +55,11 @@ async fn list(request: &Request) -> Outcome {
             Ok(_) => holder.map_or("Released".into(), |holder| owner(request, holder)),
             Err(error) => Cell::unknown().note(explain(request, &lock.path, error).message),
         };
+        let is_election = matches!(lock.recipe, Recipe::CuratorLeaderLatch | Recipe::PlainElection);
         let wait = match waiter {
             None if waiting == Some(0) => Span::muted("none").into(),
             _ => Cell::known(waiter.and_then(age_ms), |ms| {
-                Cell::warn_if(ms >= LONG_WAIT_MS, duration(ms))
+                Cell::warn_if(ms >= LONG_WAIT_MS && !is_election, duration(ms))
             }),
         };
         let held = Cell::known(holder.and_then(age_ms), duration);
@@ -80,6 +81,9 @@ async fn list(request: &Request) -> Outcome {
         .with(path_form("locks", "Path of a lock", "", "Show its queue"))
         .problems(&found.value.problems)
         .table_or(table, Block::empty("No lock is held", explanation));
+    if !shown.is_empty() {
+        panel.push(Block::footnote("A long wait is normal in an election. kazoo's elections and Curator's LeaderSelector look like locks"));
+    }
     if found.value.queues.len() > MAX_LOCKS {
         let all = grouped(found.value.queues.len() as u64);
         panel.push(Block::footnote(&format!("These are the {MAX_LOCKS} longest of {all} queues")));

@@ -1,5 +1,6 @@
 //! The page Overview: whether the ensemble is serving, and how many more members may fail.
 
+mod checks;
 mod findings;
 mod links;
 mod members;
@@ -11,7 +12,7 @@ use oxkeeper_admin::text::name_list;
 use super::events;
 use crate::monitor::{Sample, Snapshot, Timing};
 use crate::request::{Outcome, Request};
-use crate::view::format::{millis, number};
+use crate::view::format::{count, millis, number};
 use crate::view::{Banner, Block, Page, Panel, Sparkline, Text, Tile, Tone, Window};
 
 /// The number of events on the page.
@@ -62,10 +63,14 @@ fn banner(now: &Snapshot) -> Banner {
             "The ensemble needs an operator".to_owned()
         }
         (Availability::Serving, _) if tone == Tone::Good => "The ensemble is healthy".to_owned(),
-        (Availability::Serving, "") => match (idle, findings::problems(now).len()) {
+        (Availability::Serving, "") => match (idle, &findings::problems(now)[..]) {
             (Some(idle), _) => format!("The ensemble is serving, but {idle}"),
-            (None, 1) => "The ensemble is serving, but has a problem".to_owned(),
-            (None, problems) => format!("The ensemble is serving, but has {problems} problems"),
+            (None, [(of, _)]) if of != "ensemble" => {
+                format!("The ensemble is serving, but {of} has a problem")
+            }
+            (None, all) => {
+                format!("The ensemble is serving, but has {}", count(all.len() as u64, "problem"))
+            }
         },
         (Availability::Serving, absent) => format!("The ensemble is serving, but {absent}"),
         (Availability::NotServing, "") => "The ensemble is not serving".to_owned(),
@@ -78,9 +83,12 @@ fn banner(now: &Snapshot) -> Banner {
 
 fn recent_events(request: &Request, now: &Snapshot) -> Panel {
     let panel = Panel::new("events", "Recent events").source(now.read_ms, "oxkeeper events");
-    let notable = now.events().into_iter().filter(|event| !events::is_routine(event));
-    let entries: Vec<_> =
-        notable.take(RECENT_EVENTS).map(|event| events::entry(request, event, false)).collect();
+    let notable = events::notable(now.events());
+    let entries: Vec<_> = notable
+        .iter()
+        .take(RECENT_EVENTS)
+        .map(|event| events::entry(request, event, false))
+        .collect();
     let explanation = match now.history.sources.is_empty() {
         true => "The members report no history, so this list has only what the console observes.",
         false => "Elections, restarts and membership changes appear here.",

@@ -65,17 +65,16 @@ fn event_list(request: &Request, now: &Snapshot, until_ms: Option<i64>) -> Resul
         )
     };
     let mut events = now.events();
-    events.retain(|it| {
-        (shows_all || !events::is_routine(it)) && until_ms.is_none_or(|until| it.time_ms <= until)
-    });
+    events.retain(|it| until_ms.is_none_or(|until| it.time_ms <= until));
+    let events = match shows_all {
+        true => events.into_iter().map(events::Folded::single).collect(),
+        false => events::notable(events),
+    };
     let shown = events.iter().skip(skip).take(MAX_EVENTS);
     let entries: Vec<_> = shown.map(|event| events::entry(request, event, true)).collect();
     let mut panel = Panel::new("events", "Events")
         .source(now.read_ms, "oxkeeper events")
-        .action(
-            if shows_all { "Hide routine events" } else { "Show routine events" },
-            link(!shows_all, 0),
-        )
+        .action(if shows_all { "Show fewer" } else { "Show all" }, link(!shows_all, 0))
         .problems(&now.history.problems);
     let explanation = "Elections, restarts, membership changes and expired sessions appear here, with their causes.";
     panel.push(if entries.is_empty() {

@@ -31,6 +31,8 @@ pub struct Page {
     pub crumbs: Vec<Link>,
     /// The question that the page answers.
     pub subtitle: Option<Text>,
+    /// A form in the heading that opens the page for another path.
+    pub jump: Option<Form>,
     /// Links to the other views of the page.
     pub tabs: Vec<Link>,
     /// Blocks above the panels.
@@ -215,6 +217,7 @@ impl Page {
             banner: None,
             crumbs: Vec::new(),
             subtitle: None,
+            jump: None,
             tabs: Vec::new(),
             intro: Vec::new(),
             stacks: Vec::new(),

@@ -25,7 +25,7 @@ pub fn stat(request: &Request, path: &str, stat: &Stat) -> Panel {
         format!("data {}, children {}, ACL {}", stat.version, stat.cversion, stat.aversion);
     let owner = format!("{:#x}", stat.ephemeral_owner);
     let owner = match (stat.ephemeral_owner, request.is_admin()) {
-        (0, _) => "None: it is not ephemeral".into(),
+        (0, _) => "None".into(),
         (_, true) => Span::session(&owner).into(),
         (_, false) => Span::code(owner).into(),
     };
@@ -39,7 +39,7 @@ pub fn stat(request: &Request, path: &str, stat: &Stat) -> Panel {
                 Cell::from(grouped(stat.num_children.unsigned_abs().into()))
                     .note(format!("pzxid {:#x}", stat.pzxid)),
             ),
-            ("Owner session", owner),
+            ("Ephemeral owner", owner),
         ]));
     let mut links = Vec::new();
     if stat.num_children > 0 {

@@ -3,6 +3,7 @@
 use oxkeeper_admin::diagnosis::describe;
 use oxkeeper_admin::health::Availability;
 
+use super::checks;
 use super::members::{disk, mean_fsync_ms};
 use crate::monitor::Snapshot;
 use crate::pages::runbook;
@@ -31,27 +32,28 @@ const RUNBOOKS: [(&str, &str); 13] = [
     ("does not serve", "A member does not come back"),
 ];
 
-/// The problems that `oxkeeper status` finds, and those that only the console's samples show.
-pub fn problems(now: &Snapshot) -> Vec<String> {
+/// The problems that `oxkeeper status` finds, and those that only the console's samples show. Each
+/// comes with the name of its server, or with `ensemble`.
+pub fn problems(now: &Snapshot) -> Vec<(String, String)> {
     let found = now.overview.status.problems.iter();
-    let mut problems: Vec<_> = found.map(|problem| describe(&problem.of, &problem.text)).collect();
+    let mut problems: Vec<_> =
+        found.map(|problem| (problem.of.clone(), problem.text.clone())).collect();
     for server in &now.ensemble.servers {
         let name = server.name();
         // The p99 that `status` uses needs many slow fsyncs to rise after a long, quiet time.
-        let is_known = |it: &String| it.starts_with(&name) && it.contains("disk is slow");
+        let is_known = |(of, text): &(String, String)| *of == name && text.contains("disk is slow");
         if let Some(ms) = mean_fsync_ms(now, &name).filter(|ms| *ms >= SLOW_FSYNC_MS)
             && !problems.iter().any(is_known)
         {
-            problems.push(format!(
-                "{name}: its disk is slow: an fsync now takes {} on average",
-                millis(ms)
-            ));
+            let text = format!("its disk is slow: an fsync now takes {} on average", millis(ms));
+            problems.push((name.clone(), text));
         }
         if let Some((free, _)) = disk(server).filter(|(_, share)| *share < LOW_DISK_SHARE) {
-            problems.push(format!(
-                "{name}: its disk is nearly full, with {} free. It exits if it cannot write",
+            let text = format!(
+                "its disk is nearly full, with {} free. It exits if it cannot write",
                 size(free)
-            ));
+            );
+            problems.push((name, text));
         }
     }
     problems
@@ -61,14 +63,19 @@ pub fn panel(now: &Snapshot) -> Panel {
     let is_serving = now.overview.health.availability == Availability::Serving;
     let tone =
         if is_serving && now.overview.situation.is_none() { Tone::Warning } else { Tone::Bad };
-    let mut entries: Vec<_> =
-        problems(now).iter().map(|problem| entry(tone, "Problem", problem)).collect();
+    let mut entries: Vec<_> = problems(now)
+        .iter()
+        .map(|(of, text)| entry(tone, "Problem", &describe(of, text)))
+        .collect();
+    if entries.is_empty() && is_serving {
+        entries = checks::passed(now);
+    }
     entries.extend(now.overview.status.hints.iter().map(|hint| entry(Tone::Neutral, "Hint", hint)));
     let panel = Panel::new("findings", "Findings").source(now.read_ms, "oxkeeper status");
     if !entries.is_empty() {
         return panel.with(Block::Feed(entries));
     }
-    let explanation = "A member that is down, lags, or has a slow or full disk would be listed here, with its runbook.";
+    let explanation = "Problems of the members appear here, each with its runbook.";
     panel.with(Block::empty("No problems found", explanation))
 }
 

@@ -21,9 +21,12 @@ pub fn role(server: &Server) -> (Tone, &str) {
 }
 
 pub fn panel(now: &Snapshot) -> Panel {
-    let servers = &now.ensemble.servers;
+    let (servers, problems) = (&now.ensemble.servers, super::findings::problems(now));
     let node = |server: &Server| {
-        let (tone, role) = role(server);
+        let (mut tone, role) = role(server);
+        if problems.iter().any(|(of, _)| *of == server.name()) {
+            tone = tone.max(Tone::Warning);
+        }
         let id = server.id.map_or_else(
             || if servers.len() == 1 { "1" } else { "?" }.to_owned(),
             |id| id.to_string(),

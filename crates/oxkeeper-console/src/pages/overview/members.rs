@@ -101,7 +101,7 @@ fn cells(now: &Snapshot, server: &Server) -> Vec<Cell> {
     );
     let zxid = server.summary.zxid.or_else(|| Some(server.report.as_ref()?.zxid?.0));
     let lag = match role {
-        "leader" | "standalone" => Span::muted("none").into(),
+        "leader" | "standalone" => Span::muted("0").into(),
         _ => Cell::known(lag(server, now.ensemble.leader()), |lag| {
             Cell::warn_if(lag > MAX_LAG, grouped(lag))
         }),
