@@ -216,12 +216,17 @@ struct Answer {
     listing: Option<Box<Listing>>,
     #[serde(flatten)]
     fields: Fields,
-    /// Instead of the fields.
+    /// It is boxed to keep an answer small enough to be the error of a `Result`.
     #[serde(skip)]
-    stream: Option<Body>,
+    content: Option<Box<Content>>,
+}
+
+/// The body of an answer that is more than its fields.
+enum Content {
+    /// Is sent instead of the fields.
+    Stream(Body),
     /// Serializes the result of an asynchronous command in front of the fields.
-    #[serde(skip)]
-    render: Option<Render>,
+    Render(Render),
 }
 
 impl Answer {
@@ -231,16 +236,15 @@ impl Answer {
             headers: Box::default(),
             listing: None,
             fields,
-            stream: None,
-            render: None,
+            content: None,
         }
     }
 
     /// Returns the JSON text. This can take long, so it must not run on a runtime thread.
     fn into_text(mut self) -> String {
-        match self.render.take() {
-            Some(render) => render(&self.fields),
-            None => json::text(&self),
+        match self.content.take().map(|content| *content) {
+            Some(Content::Render(render)) => render(&self.fields),
+            _ => json::text(&self),
         }
     }
 
@@ -267,9 +271,12 @@ impl Answer {
 impl IntoResponse for Answer {
     fn into_response(mut self) -> Response {
         let (status, headers) = (self.status, std::mem::take(&mut self.headers));
-        let mut response = match self.stream.take() {
-            Some(stream) => ([(CONTENT_TYPE, "application/octet-stream")], stream).into_response(),
-            None => ([(CONTENT_TYPE, "application/json")], self.into_text()).into_response(),
+        let mut response = match self.content.as_deref_mut() {
+            Some(Content::Stream(stream)) => {
+                ([(CONTENT_TYPE, "application/octet-stream")], std::mem::take(stream))
+                    .into_response()
+            }
+            _ => ([(CONTENT_TYPE, "application/json")], self.into_text()).into_response(),
         };
         *response.status_mut() = status;
         for (name, value) in headers {

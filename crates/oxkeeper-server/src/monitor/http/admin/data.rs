@@ -21,7 +21,7 @@ use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
 pub(super) use self::restore::restore;
-use super::{Answer, Http, Request, Running, access, count, is_limited};
+use super::{Answer, Content, Http, Request, Running, access, count, is_limited};
 use crate::config::Enabled;
 use crate::driver::disk::Job;
 
@@ -115,7 +115,7 @@ fn sent(zxid: Zxid, file: Option<File>, len: u64) -> Answer {
     let mut answer = Answer::status(StatusCode::OK);
     answer.headers =
         [("last_zxid", format!("{:#x}", zxid.0)), ("snapshot_size", len.to_string())].into();
-    answer.stream = file.map(|file| Body::new(Pieces::of(file)));
+    answer.content = file.map(|file| Box::new(Content::Stream(Body::new(Pieces::of(file)))));
     answer
 }
 
@@ -198,7 +198,7 @@ pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
         }
     });
     let mut answer = Answer::status(StatusCode::OK);
-    answer.stream = Some(Body::new(Pieces(taken)));
+    answer.content = Some(Box::new(Content::Stream(Body::new(Pieces(taken)))));
     Some(answer)
 }
 

@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::show::{Fields, Query};
-use super::{Answer, json};
+use super::{Answer, Content, json};
 use crate::client::port::ClientPort;
 use crate::monitor::view::Inspector;
 
@@ -139,7 +139,10 @@ pub(super) async fn run(server: Server, cost: Cost, start: Start, query: Query) 
                 let _permit = permit;
                 render(fields)
             });
-            Answer { render: Some(render), ..Answer::status(StatusCode::OK) }
+            Answer {
+                content: Some(Box::new(Content::Render(render))),
+                ..Answer::status(StatusCode::OK)
+            }
         }
         Ok(Err(error)) => Answer::error(error.status, error.text),
         Err(_) => unavailable("The command did not finish in time. Try again later"),
