@@ -22,10 +22,13 @@ const TREND_MS: i64 = 5 * 60 * 1000;
 
 pub async fn show(request: Request) -> Outcome {
     let now = request.app.monitor.current().await;
+    // Several findings need the room more than the drawing does.
+    let status = &now.overview.status;
+    let width = if status.problems.len() + status.hints.len() > 1 { 5 } else { 4 };
     let page = Page { banner: Some(banner(&now)), ..Page::new("Overview") }
         .live()
-        .stack(4, [links::panel(&now)])
-        .stack(4, [findings::panel(&now)])
+        .stack(8 - width, [links::panel(&now)])
+        .stack(width, [findings::panel(&now)])
         .stack(4, [recent_events(&request, &now)])
         .full(members::panel(&request, &now))
         .full(traffic(&now));

@@ -26,9 +26,10 @@ impl Table {
         Table { columns: titles.iter().map(column).collect(), rows: Vec::new() }
     }
 
+    /// Adds a row. If it has fewer cells than the table has columns, its last cell spans the rest.
     pub fn row(&mut self, cells: impl IntoIterator<Item = Cell>) {
         let cells = Vec::from_iter(cells);
-        assert_eq!(cells.len(), self.columns.len(), "a row has one cell for each column");
+        assert!(cells.len() <= self.columns.len(), "each cell has a column");
         self.rows.push(cells);
     }
 }

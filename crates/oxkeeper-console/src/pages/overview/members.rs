@@ -58,6 +58,19 @@ pub fn panel(request: &Request, now: &Snapshot) -> Panel {
     let mut table = Table::new(&titles);
     for server in servers {
         let mut row = cells(now, server);
+        if server.summary.zxid.is_none() {
+            // Only an Oxkeeper server that answers still tells its zxid.
+            let (known, why) = match server.report.as_ref().and_then(|report| report.zxid.as_ref())
+            {
+                Some(_) => (3, "It reports no other figures while it is not serving."),
+                None if server.unreachable.is_none() && server.is_known() => {
+                    (2, "It reports no figures while it is not serving.")
+                }
+                None => (2, "Its figures are unknown, because it has not answered."),
+            };
+            table.row(row.into_iter().take(known).chain([Span::muted(why).into()]));
+            continue;
+        }
         row.extend(has_certificates.then(|| {
             Cell::known(seconds_left(server), |left| match left {
                 ..=0.0 => Span::badge(Tone::Bad, "expired").into(),
@@ -73,7 +86,11 @@ pub fn panel(request: &Request, now: &Snapshot) -> Panel {
     }
     let mut panel =
         Panel::new("members", "Members").source(now.read_ms, "oxkeeper status").with(table);
-    if request.is_admin() && request.app.options.may_write("/") && servers.len() > 1 {
+    if request.is_admin()
+        && request.app.options.may_write("/")
+        && servers.len() > 1
+        && now.ensemble.serves()
+    {
         panel = panel.action("Transfer leadership", "transfer".to_owned());
     }
     let apache: Vec<_> = servers.iter().filter(|it| it.mode().is_some() && !it.is_ours()).collect();
