@@ -1,12 +1,16 @@
 //! Edits an ACL in two steps: a review of the difference, and the write.
 
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
+use oxkeeper_files::escape::is_unsafe;
 use oxkeeper_trees::acl::{entry_text, hides_digest, parse_entry};
 
 use super::write::{Basis, WRITE_LIMIT, conflict, difference, done, finish, form_page};
 use crate::request::{Answer, Outcome, Problem, Request};
 use crate::view::{Block, Field, Form, Panel, Tone};
 use crate::znodes::{REPLY_LIMIT, Session, explain};
+
+/// The start of an escaped character in the text of an ACL.
+const ESCAPE: &str = r"\u{";
 
 pub async fn form(request: Request) -> Outcome {
     let path = request.path()?;
@@ -98,13 +102,40 @@ pub fn acl_field(text: &str) -> Field {
 }
 
 pub fn acl_text(acl: &[Acl]) -> String {
-    acl.iter().map(|entry| entry_text(entry) + "\n").collect()
+    acl.iter().map(|entry| escape(&entry_text(entry)) + "\n").collect()
+}
+
+/// Writes control and bidirectional characters as `\u{a}`. An id may contain a line break, which
+/// would otherwise begin another entry. The backslashes of x509 names stay as they are.
+fn escape(entry: &str) -> String {
+    let mut escaped = String::new();
+    for (at, c) in entry.char_indices() {
+        match is_unsafe(c) || entry[at..].starts_with(ESCAPE) {
+            true => escaped.extend(c.escape_unicode()),
+            false => escaped.push(c),
+        }
+    }
+    escaped
+}
+
+/// The reverse of [`escape`].
+fn unescape(line: &str) -> String {
+    let mut pieces = line.split(ESCAPE);
+    let mut entry = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let decoded = piece.split_once('}').and_then(|(digits, rest)| {
+            Some(format!("{}{rest}", char::from_u32(u32::from_str_radix(digits, 16).ok()?)?))
+        });
+        entry += &decoded.unwrap_or_else(|| format!("{ESCAPE}{piece}"));
+    }
+    entry
 }
 
 pub fn parse_acl(text: &str) -> Result<Vec<Acl>, Problem> {
     let mut complaints = Vec::new();
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let acl: Vec<_> = lines.filter_map(|line| parse_entry(line, &mut complaints)).collect();
+    let acl: Vec<_> =
+        lines.filter_map(|line| parse_entry(&unescape(line), &mut complaints)).collect();
     if acl.iter().any(hides_digest) {
         complaints.push(
             "The server has replaced a password hash by x, because you lack the permission admin"
