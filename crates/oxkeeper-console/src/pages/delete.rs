@@ -10,7 +10,7 @@ use super::write::{Basis, WRITE_LIMIT, conflict, done, finish, form_page};
 use crate::request::{Outcome, Problem, Request};
 use crate::view::format::{count, grouped};
 use crate::view::{Block, Field, Form, Panel, Tone};
-use crate::znodes::{REPLY_LIMIT, explain};
+use crate::znodes::{REPLY_LIMIT, explain, is_unknown_outcome};
 
 /// Maximum number of descendants that the console deletes.
 const MAX_DESCENDANTS: u64 = 100_000;
@@ -36,15 +36,21 @@ pub async fn submit(request: Request) -> Outcome {
     if descendants > 0 {
         // `Bulk::new` repeats no request.
         let bulk = Bulk { reply_limit: Some(WRITE_LIMIT), ..Bulk::new(client) };
-        let unlisted = |(at, error): (String, Error)| {
-            let problem = explain(&request, &at, &error);
-            Problem { message: format!("{} Nothing was deleted.", problem.message), ..problem }
-        };
+        let unlisted = |(at, error): (String, Error)| untouched(explain(&request, &at, &error));
         let tree = bulk.list(path, false, usize::MAX).await.map_err(unlisted)?;
         tree.refused().into_iter().next().map_or(Ok(()), |refused| Err(unlisted(refused)))?;
         let below = Vec::from_iter(tree.paths().into_iter().skip(1));
         if below.len() as u64 > confirmed {
             return show(&request, Some(changed())).await;
+        }
+        // A server checks the permission before it looks for children. If the top may not be
+        // deleted, this attempt finds that out while its descendants still exist.
+        let attempt = client.delete(path, basis.version).within(WRITE_LIMIT).await;
+        if attempt != Err(Error::Refused(ErrorCode::NotEmpty)) {
+            let is_refused = attempt.as_ref().is_err_and(|error| !is_unknown_outcome(error));
+            finish(&request, "delete-recursively", path, attempt)
+                .map_err(|problem| if is_refused { untouched(problem) } else { problem })?;
+            return Ok(done("delete", parent(path)));
         }
         let failed = bulk.delete(below).await.unwrap_or_else(|lost| vec![lost]);
         if let Some((at, error)) =
@@ -60,6 +66,10 @@ pub async fn submit(request: Request) -> Outcome {
         _ => finish(&request, "delete-recursively", path, deleted).map_err(partly)?,
     }
     Ok(done("delete", parent(path)))
+}
+
+fn untouched(problem: Problem) -> Problem {
+    Problem { message: format!("{} Nothing was deleted.", problem.message), ..problem }
 }
 
 fn partly(problem: Problem) -> Problem {
