@@ -126,9 +126,16 @@ impl Console {
     pub async fn run(self) {
         let app = &self.app;
         let sweep = async {
+            let mut last_error = None;
             loop {
                 tokio::time::sleep(SWEEP_INTERVAL).await;
-                app.logins.sweep(&app.options);
+                let error = app.logins.sweep(&app.options);
+                if let Some(error) = error.as_ref().filter(|_| error != last_error) {
+                    app.log(&format!(
+                        "Nobody can sign in, and removed users stay signed in: {error}"
+                    ));
+                }
+                last_error = error;
                 app.children.sweep();
                 app.lists.sweep();
             }

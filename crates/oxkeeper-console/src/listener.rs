@@ -63,7 +63,12 @@ pub async fn serve(app: &Arc<App>, listener: TcpListener, tls: Option<Arc<Server
             if open.len() >= MAX_CONNECTIONS {
                 open.pop_front().inspect(AbortHandle::abort);
             }
-            open.push_back(tasks.spawn(connection(app.clone(), socket, from.ip(), tls.clone())));
+            open.push_back(tasks.spawn(connection(
+                app.clone(),
+                socket,
+                from.ip().to_canonical(),
+                tls.clone(),
+            )));
         }
     };
     tokio::join!(accept, follow_renewals(app, tls.as_deref()));

@@ -86,17 +86,20 @@ impl Logins {
     }
 
     /// Ends the logins that are idle or whose user was changed or removed, and closes idle sessions.
-    pub fn sweep(&self, options: &Options) {
+    /// Returns the reason if the user file cannot be read.
+    pub fn sweep(&self, options: &Options) -> Option<String> {
         // A file that cannot be read is probably being replaced, so it ends no login.
-        let users = match &options.sign_in {
-            SignIn::Users(file) => Users::read(file).ok(),
-            _ => None,
+        let read = match &options.sign_in {
+            SignIn::Users(file) => Users::read(file).map(Some),
+            _ => Ok(None),
         };
+        let users = read.as_ref().ok().and_then(Option::as_ref);
         self.by_key.lock().retain(|_, login| {
             login.account.sweep(options.credentials_timeout);
-            let listed = users.as_ref().zip(login.entry.as_ref());
+            let listed = users.zip(login.entry.as_ref());
             login.is_recent(options) && listed.is_none_or(|(users, entry)| users.contains(entry))
         });
+        read.err()
     }
 
     fn add(

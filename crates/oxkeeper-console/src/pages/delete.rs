@@ -28,7 +28,10 @@ pub async fn submit(request: Request) -> Outcome {
     }
     let session = request.login().account.session(&request).await?;
     let client = &session.client;
-    let changed = || conflict("Nothing was deleted. Check the znode, and the count below.");
+    let changed = || {
+        request.audit("delete", path, "refused: the znode or its subtree has changed");
+        conflict("Nothing was deleted. Check the znode, and the count below.")
+    };
     let (stat, descendants) = measure(&request, client, path).await?;
     if Basis::new(stat.version, &stat) != basis || descendants > confirmed {
         return show(&request, Some(changed())).await;

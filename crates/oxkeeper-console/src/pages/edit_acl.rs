@@ -28,7 +28,8 @@ pub async fn submit(request: Request) -> Outcome {
         let new = parse_acl(text)?;
         let session = request.login().account.session(&request).await?;
         let (mut old, mut now) = read(&request, &session, path).await?;
-        if request.get("step") == "save" && now == basis {
+        let is_reviewed = request.get("step") == "save";
+        if is_reviewed && now == basis {
             let written =
                 session.client.set_acl(path, &new, basis.version).within(WRITE_LIMIT).await;
             let is_conflict = written == Err(Error::Refused(ErrorCode::BadVersion));
@@ -37,6 +38,8 @@ pub async fn submit(request: Request) -> Outcome {
                 Err(_) if is_conflict => (old, now) = read(&request, &session, path).await?,
                 Err(problem) => return Err(problem),
             }
+        } else if is_reviewed {
+            request.audit("set-acl", path, "refused: the version has changed");
         }
         let problem = (now != basis).then(|| {
             conflict("Nothing was saved. The review compares your ACL with the current one.")
