@@ -91,7 +91,7 @@ async fn pass(
         _ => {}
     }
     let parameters = match is_post {
-        true => read_form(route, body).await?,
+        true => read_form(body, form_limit(app, route)).await?,
         false => Parameters::parse(head.uri.query().unwrap_or_default().as_bytes()),
     };
     if is_post && !is_same_secret(parameters.get("csrf"), context.csrf()) {
@@ -147,8 +147,12 @@ fn check_writes(route: &Route, request: &Request, is_post: bool) -> Result<(), P
     Err(Problem::new(StatusCode::FORBIDDEN, "This change is not allowed", message))
 }
 
-async fn read_form(route: &Route, body: Incoming) -> Result<Parameters, Problem> {
-    let limit = if route.changes == Changes::Znode { MAX_DATA_FORM_BYTES } else { MAX_FORM_BYTES };
+fn form_limit(app: &App, route: &Route) -> usize {
+    let takes_data = route.changes == Changes::Znode && !app.options.writable.is_empty();
+    if takes_data { MAX_DATA_FORM_BYTES } else { MAX_FORM_BYTES }
+}
+
+async fn read_form(body: Incoming, limit: usize) -> Result<Parameters, Problem> {
     match timeout(TIME_LIMIT, Limited::new(body, limit).collect()).await {
         Ok(Ok(body)) => Ok(Parameters::parse(&body.to_bytes())),
         _ => Err(Problem::new(

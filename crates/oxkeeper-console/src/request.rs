@@ -18,6 +18,8 @@ pub struct Parameters(Vec<(String, String)>);
 impl Parameters {
     /// Maximum number of parameters that are read. No form has more.
     const MAX: usize = 32;
+    /// Maximum length of a path, in bytes. Pages and the log repeat it, and a URL holds no more.
+    const MAX_PATH_BYTES: usize = 64 << 10;
 
     pub fn parse(encoded: &[u8]) -> Parameters {
         Parameters(url::form_urlencoded::parse(encoded).into_owned().take(Self::MAX).collect())
@@ -33,6 +35,10 @@ impl Parameters {
     pub fn path(&self) -> Result<&str, Problem> {
         let text = Some(self.get("path")).filter(|text| !text.is_empty()).unwrap_or("/");
         let text = oxkeeper_trees::path::without_trailing_slash(text);
+        if text.len() > Self::MAX_PATH_BYTES {
+            let limit = Self::MAX_PATH_BYTES;
+            return Err(Problem::bad_request(format!("The path is longer than {limit} bytes.")));
+        }
         path::is_valid(text).then_some(text).ok_or_else(|| {
             Problem::bad_request(format!(
                 "\"{text}\" is not the path of a znode. A path begins with a slash, and has no \

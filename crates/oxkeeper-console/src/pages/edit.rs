@@ -7,11 +7,11 @@ use oxkeeper_trees::acl::hides_digest;
 use oxkeeper_trees::path::parent;
 
 use super::edit_acl::{acl_field, acl_text, parse_acl};
-use super::write::{Basis, WRITE_LIMIT, conflict, difference, done, finish, form_page};
+use super::write::{Basis, WRITE_LIMIT, conflict, data_difference, done, finish, form_page};
 use crate::request::{Answer, Outcome, Problem, Request};
 use crate::view::format::count;
 use crate::view::{Block, Field, Form, Page, Panel, Tone, href};
-use crate::znodes::value::{Format, as_text, hex_dump};
+use crate::znodes::value::Format;
 use crate::znodes::{REPLY_LIMIT, explain};
 
 /// The contents of the editor.
@@ -129,10 +129,7 @@ fn review(path: &str, basis: Basis, old: Option<&[u8]>, new: Option<&[u8]>) -> P
         ),
     };
     let [old_bytes, new_bytes] = [old, new].map(Option::unwrap_or_default);
-    let lines = match (as_text(old_bytes), as_text(new_bytes)) {
-        (Some(old), Some(new)) => difference(old, new),
-        _ => difference(&hex_dump(old_bytes), &hex_dump(new_bytes)),
-    };
+    let lines = data_difference(old_bytes, new_bytes);
     let form = basis
         .add_to(Form::post("edit", "Save", Tone::Good), path)
         .hidden("step", "save")

@@ -9,6 +9,8 @@ use crate::request::{Answer, Outcome, Problem, Request};
 use crate::view::{Block, Field, Form, Panel, Tone};
 use crate::znodes::{REPLY_LIMIT, Session, explain};
 
+/// Maximum length of the text of an ACL, in bytes. Parsing takes many times that in memory.
+const MAX_ACL_BYTES: usize = 256 << 10;
 /// The start of an escaped character in the text of an ACL.
 const ESCAPE: &str = r"\u{";
 
@@ -135,6 +137,9 @@ fn unescape(line: &str) -> String {
 }
 
 pub fn parse_acl(text: &str) -> Result<Vec<Acl>, Problem> {
+    if text.len() > MAX_ACL_BYTES {
+        return Err(Problem::bad_request(format!("The ACL is longer than {MAX_ACL_BYTES} bytes.")));
+    }
     let mut complaints = Vec::new();
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let acl: Vec<_> =

@@ -7,13 +7,19 @@ use oxkeeper_client::{Error, Stat};
 use similar::{ChangeTag, TextDiff};
 
 use crate::request::{Answer, Problem, Request};
+use crate::view::format::grouped;
 use crate::view::{Block, Change, Form, Page, Panel, Tone, href};
+use crate::znodes::value::{as_text, hex_dump};
 use crate::znodes::{explain_write, is_unknown_outcome};
 
 /// How long a write may take before its outcome counts as unknown.
 pub const WRITE_LIMIT: Duration = Duration::from_secs(15);
 /// The time for finding a small difference. After it, the difference is correct but longer.
 const DIFF_LIMIT: Duration = Duration::from_millis(500);
+/// Maximum number of lines of two texts that are compared. Each line takes memory and time.
+const MAX_COMPARED_LINES: usize = 200_000;
+/// Maximum number of lines that a difference shows.
+const MAX_SHOWN_LINES: usize = 2_000;
 
 /// The state of a znode that a form was made for. The write is conditional on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,13 +83,36 @@ pub fn form_page(verb: &str, path: &str, problem: Option<Problem>, panels: Vec<P
     page
 }
 
+/// Like [`difference`], for data. Binary data is compared as hex dumps.
+pub fn data_difference(old: &[u8], new: &[u8]) -> Block {
+    match (as_text(old), as_text(new)) {
+        (Some(old), Some(new)) => difference(old, new),
+        _ if (old.len() + new.len()) / 16 > MAX_COMPARED_LINES => too_large(),
+        _ => difference(&hex_dump(old), &hex_dump(new)),
+    }
+}
+
+fn too_large() -> Block {
+    Block::notice(Tone::Warning, "The old and the new contents are too large to compare.")
+}
+
 /// The lines that differ, with three lines around each change.
 pub fn difference(old: &str, new: &str) -> Block {
+    let breaks = |text: &str| text.bytes().filter(|byte| matches!(byte, b'\n' | b'\r')).count();
+    if breaks(old) + breaks(new) > MAX_COMPARED_LINES {
+        return too_large();
+    }
     let diff = TextDiff::configure().deadline(Instant::now() + DIFF_LIMIT).diff_lines(old, new);
     let mut lines = Vec::new();
     for group in diff.grouped_ops(3) {
         lines.extend((!lines.is_empty()).then_some(Change::Skipped));
         for change in group.iter().flat_map(|operation| diff.iter_changes(operation)) {
+            if lines.len() >= MAX_SHOWN_LINES {
+                let limit = grouped(MAX_SHOWN_LINES as u64);
+                let note = format!("… These are the first {limit} lines of the difference.");
+                lines.push(Change::Same(note.into()));
+                return Block::Difference(lines);
+            }
             let line = change.value().strip_suffix('\n').unwrap_or(change.value()).into();
             lines.push(match change.tag() {
                 ChangeTag::Equal => Change::Same(line),
