@@ -21,7 +21,7 @@ use self::response::{Context, Response};
 use crate::App;
 use crate::auth::{Login, Role, is_same_secret};
 use crate::options::SignIn;
-use crate::pages::sign_in;
+use crate::pages::{edit, sign_in};
 use crate::request::{Outcome, Parameters, Problem, Request};
 use crate::routes::{self, Changes, Route};
 
@@ -85,7 +85,10 @@ async fn pass(
                 has_cookie: cookies(head, &context.cookie).next().is_some(),
                 is_from_other_site: header(head, "sec-fetch-site") == Some("cross-site"),
             };
-            return Ok(sign_in::required(app, &visit).into());
+            let page = sign_in::required(app, &visit);
+            // Anybody can send this request, so a large form is not read.
+            let form = if is_post { read_form(body, MAX_FORM_BYTES).await.ok() } else { None };
+            return Ok(edit::with_typed_text(page, &form.unwrap_or_default()).into());
         }
         (Some(role), Some(login)) if login.role < role => return Err(needs_admin()),
         _ => {}
@@ -94,11 +97,12 @@ async fn pass(
         true => read_form(body, form_limit(app, route)).await?,
         false => Parameters::parse(head.uri.query().unwrap_or_default().as_bytes()),
     };
-    if is_post && !is_same_secret(parameters.get("csrf"), context.csrf()) {
-        return Err(refused(
+    if is_post && !has_token(context, route, &parameters) {
+        let problem = refused(
             "The form has no valid token. It may be from before your last sign-in, or from before \
              the console was restarted. Open its page again.",
-        ));
+        );
+        return Ok(edit::with_typed_text(problem.into(), &parameters).into());
     }
     let request = Request {
         app: app.clone(),
@@ -107,7 +111,13 @@ async fn pass(
         from,
         is_refresh: head.headers.contains_key("x-oxkeeper-refresh"),
     };
-    check_writes(route, &request, is_post)?;
+    match check_writes(route, &request, is_post) {
+        // Only in this form does the user type the path, and can correct it.
+        Err(problem) if is_post && route.name == "create" => {
+            return edit::refuse_creation(&request, problem);
+        }
+        checked => checked?,
+    }
     if is_post {
         // In a task of its own, a write is finished and logged even if the browser goes away.
         let failed = |_| Err(internal_error());
@@ -117,6 +127,13 @@ async fn pass(
         let message = "The servers have not answered within a minute. Overview shows their state.";
         Err(Problem::new(StatusCode::GATEWAY_TIMEOUT, "This page takes too long", message))
     })
+}
+
+/// Whether a form has the visitor's CSRF token. The sign-in form may also have the one for visitors
+/// without a login, because the browser may have signed in since it loaded that form.
+fn has_token(context: &Context, route: &Route, form: &Parameters) -> bool {
+    let is_sent = |token: &str| is_same_secret(form.get("csrf"), token);
+    is_sent(context.csrf()) || route.role.is_none() && is_sent(&context.app.logins.anonymous_csrf)
 }
 
 /// Refuses a write, or its form, that `--allow-writes` does not cover.

@@ -8,11 +8,14 @@ use oxkeeper_trees::path::parent;
 
 use super::edit_acl::{acl_field, acl_text, parse_acl};
 use super::write::{Basis, WRITE_LIMIT, conflict, data_difference, done, finish, form_page};
-use crate::request::{Answer, Outcome, Problem, Request};
-use crate::view::format::count;
+use crate::request::{Answer, Outcome, Parameters, Problem, Request};
+use crate::view::format::{count, shortened};
 use crate::view::{Block, Field, Form, Page, Panel, Tone, href};
 use crate::znodes::value::Format;
 use crate::znodes::{REPLY_LIMIT, explain};
+
+/// Maximum number of characters of a refused path that its form shows again.
+const MAX_REFUSED_PATH: usize = 4096;
 
 /// The contents of the editor.
 struct Draft {
@@ -28,12 +31,12 @@ impl Draft {
         Draft { format, text, is_null: data.is_none() }
     }
 
-    fn of_form(request: &Request) -> Result<Draft, Problem> {
-        let format = Format::of_name(request.get("format"));
+    fn of_form(form: &Parameters) -> Result<Draft, Problem> {
+        let format = Format::of_name(form.get("format"));
         Ok(Draft {
             format: format.ok_or_else(|| Problem::bad_request("The form names no format."))?,
-            text: request.get("data").to_owned(),
-            is_null: !request.get("null").is_empty(),
+            text: form.get("data").to_owned(),
+            is_null: !form.get("null").is_empty(),
         })
     }
 
@@ -60,7 +63,7 @@ pub async fn form(request: Request) -> Outcome {
 /// Shows the review for the editor's form, and writes for the review's form.
 pub async fn submit(request: Request) -> Outcome {
     let (path, basis) = (request.path()?, Basis::of_form(&request)?);
-    let mut draft = Draft::of_form(&request)?;
+    let mut draft = Draft::of_form(&request.parameters)?;
     let is_reviewed = request.get("step") == "save";
     if is_reviewed {
         draft = Draft::of_data(draft.data()?.as_deref());
@@ -153,7 +156,8 @@ pub async fn create_form(request: Request) -> Outcome {
 }
 
 pub async fn create(request: Request) -> Outcome {
-    let (path, draft, acl) = (request.path()?, Draft::of_form(&request)?, request.get("acl"));
+    let (path, draft, acl) =
+        (request.path()?, Draft::of_form(&request.parameters)?, request.get("acl"));
     let attempt = async {
         let (data, acl) = (draft.data()?, parse_acl(acl)?);
         let session = request.login().account.session(&request).await?;
@@ -171,6 +175,31 @@ pub async fn create(request: Request) -> Outcome {
         Ok(_) => done("create", path),
         Err(problem) => creator(path, &draft, acl, Some(problem)).into(),
     })
+}
+
+/// Shows the form of [`create`] again, after the gate has refused its path.
+pub fn refuse_creation(request: &Request, problem: Problem) -> Outcome {
+    let Ok(draft) = Draft::of_form(&request.parameters) else { return Err(problem) };
+    let path = shortened(request.get("path"), MAX_REFUSED_PATH);
+    Ok(creator(&path, &draft, request.get("acl"), Some(problem)).into())
+}
+
+/// Adds the data and the ACL of a form that was refused for its login or token, so that the user
+/// can copy them. The page does not offer to send them again.
+pub fn with_typed_text(mut page: Page, form: &Parameters) -> Page {
+    let data = match Draft::of_form(form).and_then(|draft| draft.data()) {
+        Ok(data) => Draft::of_data(data.as_deref()).text,
+        Err(_) => form.get("data").to_owned(),
+    };
+    let texts = [
+        ("typed-data", "The data that you sent", &*data),
+        ("typed-acl", "The ACL that you sent", form.get("acl")),
+    ];
+    if let Some((_, panels)) = page.stacks.last_mut() {
+        let typed = texts.into_iter().filter(|(_, _, text)| !text.is_empty());
+        panels.extend(typed.map(|(id, title, text)| Panel::new(id, title).with(Block::code(text))));
+    }
+    page
 }
 
 fn creator(path: &str, draft: &Draft, acl: &str, problem: Option<Problem>) -> Page {

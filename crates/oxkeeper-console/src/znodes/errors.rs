@@ -52,6 +52,11 @@ pub fn explain(request: &Request, path: &str, error: &Error) -> Problem {
         }
         _ if is_unknown_outcome(error) => unavailable(&format!("The request has failed: {error}.")),
         Error::Refused(ErrorCode::NodeExists) => conflict(format!("{path} exists already.")),
+        Error::Refused(ErrorCode::InvalidAcl) => conflict(
+            "The ACL is not valid. Check its schemes and ids. The scheme auth needs ZooKeeper \
+             credentials, which you can enter on the page Account."
+                .to_owned(),
+        ),
         Error::Refused(ErrorCode::NotReadOnly) => {
             conflict("The server has no quorum, and serves only reads.".to_owned())
         }
