@@ -257,7 +257,9 @@ impl Site {
             Some((_, public)) if origin == public => true,
             // A proxy's HTTPS must not be bypassed with the same name and plaintext.
             Some((name, public))
-                if public.starts_with("https:") && !self.is_tls && name == host.host() =>
+                if public.starts_with("https:")
+                    && !self.is_tls
+                    && name.eq_ignore_ascii_case(host.host()) =>
             {
                 false
             }
