@@ -1,0 +1,150 @@
+//! The console while members fail, and the load that it puts on them.
+
+use std::time::{Duration, Instant};
+
+use oxkeeper_console::routes::Changes;
+use oxkeeper_console::{Options, SignIn};
+use oxkeeper_testkit::TestEnsemble;
+
+use crate::browser::LIMIT;
+use crate::relay::Relay;
+use crate::site::{SUPER_DIGEST, Site, World, page_of, routes, server, super_digest, writable};
+
+/// The time within which a page must show a failure.
+const NOTICE_LIMIT: Duration = Duration::from_secs(5);
+
+fn ensemble() -> TestEnsemble {
+    TestEnsemble::start_with(3, &[(SUPER_DIGEST, &super_digest())]).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn with_two_of_three_members_stopped_a_user_signs_in_and_overview_names_them() {
+    let mut ensemble = ensemble();
+    let site = Site::start(&ensemble.connect_string(), |_| ()).await;
+    site.sign_in("bob").await.until("", |text| text.contains("is healthy")).await;
+    ensemble.stop(0).unwrap();
+    ensemble.stop(2).unwrap();
+    let names_them = |text: &str| text.contains("not serving: servers 1 and 3 are down");
+    let (stopped, bob) = (Instant::now(), site.sign_in("bob").await);
+    bob.until("", names_them).await.expect(200);
+    assert!(stopped.elapsed() < NOTICE_LIMIT);
+    bob.get("data").await.expect(503).says("does not answer");
+
+    // The member list of a test ensemble has no client addresses, so a console that starts now
+    // knows the stopped members only by their addresses.
+    let (started, later) = (Instant::now(), Site::start(&ensemble.connect_string(), |_| ()).await);
+    let overview = later.sign_in("bob").await.get("").await.expect(200).says("are down");
+    let [first, third] = [0, 2].map(|index| ensemble.servers()[index].connect_string());
+    overview.says(&first).says(&third);
+    assert!(started.elapsed() < NOTICE_LIMIT);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn timeline_shows_a_new_leader_even_after_a_restart_of_the_console() {
+    let mut ensemble = ensemble();
+    let site = Site::start(&ensemble.connect_string(), |_| ()).await;
+    let (bob, leader) = (site.sign_in("bob").await, ensemble.leader().unwrap());
+    // A test server stops in order. The tests of the command kill a leader.
+    let cause = "Leadership was transferred to server";
+    bob.get("timeline").await.expect(200).lacks(cause);
+    ensemble.stop(leader).unwrap();
+    let stopped = Instant::now();
+    bob.until("timeline", |text| text.contains(cause)).await;
+    assert!(stopped.elapsed() < NOTICE_LIMIT);
+    drop(site);
+    let site = Site::start(&ensemble.connect_string(), |_| ()).await;
+    site.sign_in("bob").await.get("timeline").await.says(cause);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn leadership_is_transferred_only_with_unlimited_writes_and_the_servers_consent() {
+    let ensemble = ensemble();
+    let (connect, leader) = (ensemble.connect_string(), ensemble.leader().unwrap());
+    let start = async |top: &[&str]| {
+        let writable = top.iter().map(|top| (*top).to_owned()).collect();
+        let adjust = |it: &mut Options| (it.sign_in, it.writable) = (SignIn::Token, writable);
+        let site = Site::start(&connect, adjust).await;
+        (site.sign_in_with_link().await, site)
+    };
+    let (admin, site) = start(&["/"]).await;
+    admin.until("transfer", |text| text.contains("The leader is")).await;
+    let form = admin.form("transfer", "to").await;
+    for top in [&[][..], &["/app"]] {
+        let (admin, _site) = start(top).await;
+        let csrf = admin.form("account", "csrf").await;
+        admin.submit(&form.clone().set("csrf", csrf.get("csrf").unwrap())).await.expect(403);
+    }
+    for to in ["-1", "9", "9223372036854775807"] {
+        admin.submit(&form.clone().set("to", to)).await.expect(409).says("not a participant");
+    }
+    admin.enter("digest", "nobody", "secret").await.expect(303);
+    admin.submit(&form).await.expect(409).says("did not accept");
+    assert_eq!(ensemble.leader().unwrap(), leader);
+
+    admin.enter("none", "", "").await.expect(303);
+    let to = form.get("to").unwrap();
+    admin.submit(&form).await.expect(200).says(&format!("Server {to} leads now"));
+    assert_eq!((ensemble.leader().unwrap() + 1).to_string(), to);
+    let line = format!(r#"operation=transfer-leader target="server {to}" result="ok""#);
+    assert!(site.log().contains(&line));
+}
+
+#[tokio::test]
+async fn twenty_browsers_on_overview_cause_no_request_to_a_server() {
+    let server = server(&[]);
+    let relay = Relay::start(server.address()).await;
+    let site = Site::start(&relay.address.to_string(), |_| ()).await;
+    let mut browsers = Vec::new();
+    for _ in 0..20 {
+        browsers.push(site.sign_in("ann").await);
+    }
+    // The console's own polls go on, so this waits for a round that falls between two of them.
+    let begin = Instant::now();
+    loop {
+        let before = relay.sent();
+        for browser in &browsers {
+            browser.get("").await.expect(200).says("The ensemble is");
+        }
+        if relay.sent() == before {
+            break assert!(before > 0, "the polls pass through the relay");
+        }
+        assert!(begin.elapsed() < LIMIT, "every round has caused requests");
+    }
+}
+
+#[tokio::test]
+async fn every_page_says_what_is_wrong_during_an_outage_and_recovers() {
+    let mut world = World::start(writable).await;
+    world.create("/a", "old").await;
+    let ann = world.site.sign_in("ann").await;
+    let mut forms = Vec::new();
+    for route in routes("POST").filter(|route| route.changes != Changes::Nothing) {
+        forms.push(world.write_form(&ann, route, "/a").await);
+    }
+    world.server.stop().unwrap();
+    ann.until("", |text| text.contains("not serving")).await;
+    for route in routes("GET").filter(|route| route.role.is_some()) {
+        let page = ann.get(&(page_of(route, "/a", "a") + "&id=0x1&name=no-quorum")).await;
+        let reason = match route.name {
+            "" => "connection refused",
+            "runbook" => "No quorum",
+            "transfer" => "needs a leader",
+            "backups" | "changes" | "history" => "--store",
+            "timeline" | "load" | "sessions" | "ended" | "watches" | "session" => {
+                "connection refused"
+            }
+            _ => "only be read from a server that is serving",
+        };
+        assert!(page.text().contains(reason), "{}: {}", route.name, page.words());
+        page.says("Not serving");
+    }
+    for form in &forms {
+        let answer = ann.submit(form).await.expect(503);
+        if ["/create", "/edit"].contains(&form.action.as_str()) {
+            assert_eq!(answer.form("data").get("data"), Some("changed"));
+        }
+    }
+    world.site.visitor.get("healthz").await.expect(200);
+    world.server.restart().unwrap();
+    ann.until("data?path=/a", |text| text.contains("3 bytes")).await.expect(200);
+}
