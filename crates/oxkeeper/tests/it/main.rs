@@ -4,6 +4,7 @@
 
 mod client_port;
 mod commands;
+mod console;
 mod documents;
 mod events;
 mod export;
