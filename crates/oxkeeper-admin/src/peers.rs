@@ -110,6 +110,7 @@ impl Peers {
     pub fn complete(&self, seen: &Ensemble) -> Ensemble {
         let mut servers: Vec<_> = seen.servers.iter().map(Server::without_answers).collect();
         let members = if seen.config.is_none() { self.members() } else { Vec::new() };
+        let mut missing = Vec::new();
         for member in members {
             if servers.iter().any(|server| server.id == Some(member.id)) {
                 continue;
@@ -124,8 +125,13 @@ impl Peers {
             let named: Vec<_> = (0..servers.len()).filter(|at| is_member(&servers[*at])).collect();
             match named[..] {
                 [at] => servers[at].id = id,
-                _ => servers.push(Server { id, address, ..Server::default() }),
+                _ => missing.push(Server { id, address, ..Server::default() }),
             }
+        }
+        // A silent server that could not be identified is probably one of the missing members, and
+        // must not be counted twice.
+        if servers.iter().all(|server| server.id.is_some()) {
+            servers.append(&mut missing);
         }
         servers.sort_by_key(|server| (server.id.is_none(), server.id));
         Ensemble { config: seen.config.clone(), servers }
@@ -179,5 +185,9 @@ mod tests {
             found.servers.iter().map(show).collect::<Vec<_>>(),
             ["server 1 zk1:2181", "server 2 zk2:2181", "server 3 zk3:2183"]
         );
+        // Forwarded ports do not show which silent server is which member.
+        let servers =
+            vec![at("localhost:1"), at("localhost:2"), Server { id, ..at("localhost:3") }];
+        assert_eq!(peers.complete(&Ensemble { config: None, servers }).servers.len(), 3);
     }
 }

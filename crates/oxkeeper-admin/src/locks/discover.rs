@@ -8,9 +8,11 @@ use oxkeeper_client::{Client, Error};
 use oxkeeper_trees::paced::{Limits, Znode, walk};
 use oxkeeper_trees::path::parent;
 use serde::Serialize;
+use tokio::time::timeout;
 
 use super::names::{self, Recipe};
-use crate::ensemble::{DUMP, Inspector, Server, followers_first};
+use crate::answers::Dump;
+use crate::ensemble::{DUMP, Inspector, QueryError, Server, Unreachable, followers_first};
 use crate::problems::Problems;
 
 /// A znode with sequential ephemeral children.
@@ -64,7 +66,7 @@ pub async fn discover(inspector: &Inspector, servers: &[Server]) -> Discovered {
     for server in followers_first(servers) {
         let dump = match &server.unreachable {
             Some(unreachable) => Err(unreachable.clone().into()),
-            None => inspector.ask(server, &DUMP).await,
+            None => exact_dump(inspector, server).await,
         };
         match dump {
             Ok(dump) => {
@@ -81,6 +83,15 @@ pub async fn discover(inspector: &Inspector, servers: &[Server]) -> Discovered {
         problems.add("the ephemeral znodes", server, reason);
     }
     Discovered { problems: problems.sentences(), ..Discovered::default() }
+}
+
+/// Prefers the super user's JSON, because the four-letter command escapes some characters of paths.
+async fn exact_dump(inspector: &Inspector, server: &Server) -> Result<Dump, QueryError> {
+    match timeout(inspector.limit, inspector.query(server, "dump")).await {
+        Ok(Ok(Some(answer))) => Ok(Dump::of_json(&answer)),
+        Ok(_) => inspector.ask(server, &DUMP).await,
+        Err(_) => Err(Unreachable::Timeout(inspector.limit).into()),
+    }
 }
 
 /// Finds the queues at or below `top` by walking the tree, as far as ACLs and `limits` allow.
