@@ -99,7 +99,7 @@ impl Console {
             site: Site::new(&options, address)?,
             logins: Logins::new(),
             throttle: Throttle::default(),
-            monitor: Monitor::new(options.inspector.clone()),
+            monitor: Monitor::new(options.inspector.clone(), options.guesses_admin_port),
             lists: Lists::default(),
             children: ChildLists::default(),
             options,

@@ -63,6 +63,7 @@ impl Snapshot {
 
 pub struct Monitor {
     inspector: Arc<Inspector>,
+    guesses_admin_port: bool,
     latest: watch::Sender<Option<Arc<Snapshot>>>,
     /// The members and their addresses.
     members: Mutex<Ensemble>,
@@ -72,10 +73,11 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub fn new(inspector: Arc<Inspector>) -> Monitor {
+    pub fn new(inspector: Arc<Inspector>, guesses_admin_port: bool) -> Monitor {
         let (members, settings) = Default::default();
         Monitor {
             inspector,
+            guesses_admin_port,
             latest: watch::Sender::new(None),
             members,
             settings,
@@ -145,9 +147,10 @@ impl Monitor {
         let inspector = &self.inspector;
         let members = self.members.lock().clone();
         // Whatever else listens on the default AdminServer port must not get a request every poll.
-        let may_have_admins = before.is_none_or(|it| {
-            it.ensemble.servers.iter().any(|it| it.admin.is_some() || it.unreachable.is_some())
-        });
+        let may_have_admins = self.guesses_admin_port
+            && before.is_none_or(|it| {
+                it.ensemble.servers.iter().any(|it| it.admin.is_some() || it.unreachable.is_some())
+            });
         let mut ensemble = match may_have_admins || !inspector.admins.is_empty() {
             true => inspector.look(&members).await,
             false => inspector.look_at_client_ports(&members).await,

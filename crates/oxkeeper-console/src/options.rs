@@ -23,6 +23,8 @@ const MIN_PROXY_SECRET: usize = 16;
 pub struct Options {
     /// The ensemble, and the console's own credentials for it.
     pub inspector: Arc<Inspector>,
+    /// Whether to try the default port for AdminServers if the inspector names none.
+    pub guesses_admin_port: bool,
     /// The address to listen on. Port 0 selects a free port.
     pub listen: SocketAddr,
     /// The address under which browsers reach the console, if it is not a loopback one.
@@ -48,6 +50,7 @@ impl Options {
     pub fn new(inspector: Arc<Inspector>) -> Options {
         Options {
             inspector,
+            guesses_admin_port: true,
             listen: ([127, 0, 0, 1], 0).into(),
             url: None,
             tls: None,

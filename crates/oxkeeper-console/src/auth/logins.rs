@@ -13,6 +13,9 @@ use crate::znodes::Account;
 
 /// Maximum number of logins. Above it, the one that has been idle longest ends.
 const MAX_LOGINS: usize = 1024;
+/// Maximum number of ZooKeeper sessions that logins keep open. A server accepts 60 connections from
+/// the console's address by default, and the polls need some of them.
+const MAX_SESSIONS: usize = 24;
 
 /// One signed-in browser, or one user of a proxy.
 pub struct Login {
@@ -83,6 +86,15 @@ impl Logins {
 
     pub fn end(&self, login: &Login) {
         self.by_key.lock().remove(&login.key);
+    }
+
+    /// Closes the sessions that have been idle longest, so that one more stays within the limit.
+    pub fn make_room_for_a_session(&self) {
+        let logins = self.by_key.lock();
+        let mut open: Vec<_> =
+            logins.values().filter_map(|it| Some((it.account.session_used()?, it))).collect();
+        open.sort_by_key(|(used, _)| std::cmp::Reverse(*used));
+        open.iter().skip(MAX_SESSIONS - 1).for_each(|(_, login)| login.account.close_session());
     }
 
     /// Ends the logins that are idle or whose user was changed or removed, and closes idle sessions.

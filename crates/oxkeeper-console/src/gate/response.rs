@@ -91,7 +91,8 @@ impl Context {
         let footer = login.map(|_| {
             let mode = if app.options.writable.is_empty() { "Read-only" } else { "Writes allowed" };
             let (version, zone) = (env!("CARGO_PKG_VERSION"), format::zone());
-            format!("Oxkeeper console {version} · {mode} · Times are in {zone}")
+            let servers: Vec<_> = app.options.inspector.connect.servers.iter().map(ToString::to_string).collect();
+format!("Oxkeeper console {version} · {mode} · Times are in {zone} · Commands need --connect {}", servers.join(","))
         });
         let frame = Frame {
             page,

@@ -38,7 +38,16 @@ pub async fn submit(request: Request) -> Outcome {
 /// Lists the answer to `whoAmI`.
 pub fn identities(ids: Option<&[Id]>) -> Cell {
     let Some(ids) = ids else { return Cell::unknown().note("The server does not answer whoAmI.") };
-    let names: Vec<_> = ids.iter().map(|id| format!("{}:{}", id.scheme, id.id)).collect();
+    let names: Vec<_> = ids
+        .iter()
+        .map(|id| {
+            if id.id.is_empty() {
+                id.scheme.to_string()
+            } else {
+                format!("{}:{}", id.scheme, id.id)
+            }
+        })
+        .collect();
     Span::code(names.join(", ")).into()
 }
 

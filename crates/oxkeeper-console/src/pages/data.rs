@@ -20,6 +20,9 @@ pub async fn show(request: Request) -> Outcome {
         client.get_acl(path).within(REPLY_LIMIT)
     );
     let mut page = frame(path, "data");
+    if let Some(done) = confirmation(request.get("done")) {
+        page = page.intro(Block::notice(Tone::Good, done));
+    }
     let (data, stat) = match (read, &acl) {
         (Ok(read), _) => read,
         // The permission ADMIN allows reading and repairing the ACL of an unreadable znode.
@@ -30,11 +33,11 @@ pub async fn show(request: Request) -> Outcome {
             let stat = details::stat(&request, path, stat);
             return Ok(page.status(denied.status).stack(6, [stat]).stack(6, [access]).into());
         }
-        (Err(error), _) => return Err(explain(&request, path, &error)),
+        (Err(error), _) => {
+            let refusal = Page::from(explain(&request, path, &error));
+            return Ok(Page { intro: page.intro, ..refusal }.into());
+        }
     };
-    if let Some(done) = confirmation(request.get("done")) {
-        page = page.intro(Block::notice(Tone::Good, done));
-    }
     let (children, quota) =
         tokio::join!(children::panel(&request, client, path, &stat), details::quota(client, path));
     let mut main = [content::panel(&request, path, data.as_deref()), children?];

@@ -47,12 +47,25 @@ pub async fn show(request: Request) -> Outcome {
             .stack(7, [panel.with(end(session))])
             .into());
     }
-    let explanation = "It is not among the open sessions, nor among the last 1,024 that each member has seen end.";
+    let (status, what, explanation) = match (list.value.has_all_connections, ended.value.is_known) {
+        (true, true) => (
+            StatusCode::NOT_FOUND,
+            "No member reports this session",
+            "It is not among the open sessions, nor among the last 1,024 that each member has seen end.",
+        ),
+        (true, false) => (
+            StatusCode::NOT_FOUND,
+            "This session has no connection",
+            "Whether and why it has ended is unavailable.",
+        ),
+        (false, _) => (
+            StatusCode::OK,
+            "Unavailable",
+            "The session may be open on a member that has not listed its connections.",
+        ),
+    };
     let panel = panel.problems(list.value.gaps.iter().chain(&ended.value.problems));
-    Ok(page
-        .status(StatusCode::NOT_FOUND)
-        .full(panel.with(Block::empty("No member reports this session", explanation)))
-        .into())
+    Ok(page.status(status).full(panel.with(Block::empty(what, explanation))).into())
 }
 
 fn facts(clients: &Clients, session: &Session) -> Block {

@@ -11,8 +11,7 @@ use super::Session;
 use crate::auth::random_token;
 use crate::request::{Problem, Request};
 
-/// A session is closed after this time without use. All logins share the console's address, and a
-/// server accepts only `maxClientCnxns` connections from it.
+/// A session is closed after this time without use.
 const SESSION_IDLE_LIMIT: Duration = Duration::from_secs(120);
 
 /// The credentials with which a login reads znodes.
@@ -134,6 +133,17 @@ impl Account {
 
     pub fn forget(&self) {
         *self.state.lock() = State::new(None, None);
+    }
+
+    /// When the login's session was last used, or `None` if it has none open.
+    pub fn session_used(&self) -> Option<Instant> {
+        let state = self.state.lock();
+        state.session.as_ref().map(|_| state.last_use)
+    }
+
+    /// Closes the session once no request uses it. The next request opens another one.
+    pub fn close_session(&self) {
+        self.state.lock().session = None;
     }
 
     /// Forgets credentials that have been idle for `timeout`, and closes an idle session.

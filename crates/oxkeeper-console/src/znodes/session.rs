@@ -39,6 +39,7 @@ impl Session {
             }
             servers.clone_from(&inspector.connect.servers);
         }
+        request.app.logins.make_room_for_a_session();
         let access = credentials.access(&inspector.access);
         let settings = Settings {
             connect: ConnectString { servers, chroot: String::new() },

@@ -80,3 +80,14 @@ async fn a_server_that_skips_acls_is_pointed_out() {
     bob.get("data?path=/closed").await.expect(200).says("skipACL");
     bob.get("data?path=/").await.expect(200).lacks("skipACL");
 }
+
+#[tokio::test]
+async fn many_logins_leave_connections_for_the_polls() {
+    let world = World::of(server(&[("maxClientCnxns", "40")]), |_| ()).await;
+    let first = world.site.sign_in("bob").await;
+    first.get("data").await.expect(200);
+    for _ in 0..50 {
+        world.site.sign_in("bob").await.get("data").await.expect(200);
+    }
+    first.get("data").await.expect(200);
+}

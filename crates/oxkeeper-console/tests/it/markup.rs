@@ -69,6 +69,7 @@ async fn names_data_acls_identities_locks_and_watches_stay_text() {
         let page = assert_is_text(ann.get(&page).await.expect(200));
         labels.iter().fold(page, |page, label| page.says(&format!("{label}{SHOWN}")));
     }
+    ann.get("locks").await.lacks("does not exist");
     for (route, field) in [("edit", "data"), ("acl", "acl")] {
         let form = ann.form(&at(route, &top), field).await;
         let changed = if route == "edit" { "AA==" } else { "world:anyone:r" };

@@ -111,6 +111,7 @@ pub async fn start(
         Notice::Log(line) => crate::console::log(line),
     };
     let options = Options {
+        guesses_admin_port: false,
         writable: Vec::from_iter(allows_writes.then(|| "/".to_owned())),
         backups: members.iter().find_map(backup_of),
         notify: Box::new(notify),
