@@ -49,6 +49,12 @@ impl Error {
         matches!(self, Error::Api { code, .. } if *code == status.as_u16())
     }
 
+    /// Whether the operator lacks the permission to read an object, as opposed to changing it.
+    pub fn is_forbidden_read(&self) -> bool {
+        self.is(StatusCode::FORBIDDEN)
+            && matches!(self, Error::Api { what, .. } if what.starts_with("read "))
+    }
+
     /// Whether the state has changed since it was read, so that a new attempt may succeed.
     pub fn is_stale(&self) -> bool {
         matches!(self, Error::Outdated(_))

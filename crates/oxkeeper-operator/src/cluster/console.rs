@@ -45,6 +45,11 @@ impl Worker {
             let cause = format!("the API server did not finish within {REQUEST_LIMIT:?}");
             errors.push(Error::Unanswered { what: "check the console's objects".into(), cause });
         }
+        if wanted.is_empty() {
+            // A Role needs no access to Deployments unless a cluster has a console. A refused
+            // deletion is still reported, because it leaves a console running.
+            errors.retain(|error| !error.is_forbidden_read());
+        }
         let is_complete = errors.extract_if(.., |error| error.is_stale()).count() == 0;
         let messages: Vec<_> = errors.iter().map(Error::to_string).collect();
         let failure =
