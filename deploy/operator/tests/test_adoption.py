@@ -160,6 +160,28 @@ def test_the_chart_is_adopted_and_returned_without_a_restart(zk):
     assert zk.processes() == processes
 
 
+def test_the_console_of_the_chart_is_adopted_and_returned(zk):
+    install_chart(zk, console={"enabled": True})
+    processes, printed = zk.processes(), runbook(zk)
+
+    def wait_owners(*kinds):
+        def owners():
+            metadata = zk.namespace.get("Deployment", "zk-console")["metadata"]
+            return tuple(owner["kind"] for owner in metadata.get("ownerReferences", []))
+
+        wait(f"the console's owners are {kinds}", lambda: owners() == kinds, 90)
+        zk.namespace.kubectl("rollout", "status", "deployment/zk-console")
+
+    follow(printed["steps"])
+    wait_owners("OxkeeperCluster")
+    assert not zk.events("ConsoleFailed")
+
+    follow(printed["way_back"])
+    zk.namespace.helm("upgrade", "zk", str(ROOT / "deploy/helm/oxkeeper"), "--reuse-values", "--wait")
+    wait_owners()
+    assert zk.processes() == processes
+
+
 @pytest.mark.needs("OXKEEPER_PREVIOUS_IMAGE")
 def test_the_previous_chart_is_adopted_without_a_restart_and_then_scales(zk):
     archive = Path("chart.tgz").absolute()

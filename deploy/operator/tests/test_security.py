@@ -2,14 +2,13 @@
 
 import json
 import re
-from datetime import UTC, datetime, timedelta
 
 import pytest
 import trustme
 
 from deploy.operator.harness import ApiError, Cluster, Journal, Outages, holds, wait
+from deploy.operator.harness.certificates import host_names, issue
 
-CA = trustme.CA()
 JAAS = """
 QuorumServer { org.apache.zookeeper.server.auth.DigestLoginModule required user_member="secret"; };
 QuorumLearner { org.apache.zookeeper.server.auth.DigestLoginModule required username="member" password="secret"; };
@@ -18,19 +17,6 @@ TLS_ONLY = {"mode": "only", "secret": "zk-tls"}
 #: The limit for the three rollouts between plaintext and TLS only.
 STEPS_LIMIT_S = 900
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-
-
-def issue(names, days_left=80):
-    """The keys of a Secret, as cert-manager writes them, with a certificate for 90 days."""
-    end = datetime.now(UTC) + timedelta(days=days_left)
-    issued = CA.issue_cert(*names, not_before=end - timedelta(days=90), not_after=end)
-    files = {"ca.crt": CA.cert_pem, "tls.crt": issued.cert_chain_pems[0], "tls.key": issued.private_key_pem}
-    return {key: pem.bytes().decode() for key, pem in files.items()}
-
-
-def host_names(namespace):
-    """Only the names that the manual requires, and the one that the journal uses."""
-    return [f"*.zk-hs.{namespace.name}.svc.cluster.local", f"zk-cs.{namespace.name}.svc", "zk-cs"]
 
 
 def secure_journal(namespace):
