@@ -6,7 +6,7 @@ import ssl
 
 import pytest
 
-from deploy.operator.harness import Cluster, Journal, holds, is_ready, merged, wait
+from deploy.operator.harness import Cluster, Journal, holds, is_ready, merged, say, wait
 from deploy.operator.harness.browser import browse
 from deploy.operator.harness.certificates import CA, host_names, issue
 from deploy.operator.harness.cluster import small_spec
@@ -14,6 +14,8 @@ from deploy.operator.harness.faults import held_down
 from deploy.operator.harness.operator import CHART
 
 NAME = "zk-console"
+#: Overview says this even if it also has a finding, such as the slow disk of an overloaded machine.
+ALL_SERVE = "3 of 3 participants serve"
 
 
 @pytest.fixture(params=["operator", "chart"])
@@ -50,7 +52,11 @@ def objects(namespace):
 
 
 def wait_text(browser, page, text):
-    wait(f"the page /{page} shows {text}", lambda: text in browser.text(page), 90)
+    try:
+        wait(f"the page /{page} shows {text}", lambda: text in browser.text(page), 90)
+    except AssertionError:
+        say(" ".join(browser.text(page).split()))
+        raise
 
 
 def lose_the_quorum(cluster, browser):
@@ -59,7 +65,7 @@ def lose_the_quorum(cluster, browser):
         wait_text(browser, "", "waiting for a quorum")
         holds("the console is ready", lambda: any(map(is_ready, pods(cluster.namespace).values())), 40)
         assert "Server 2 stopped answering" in browser.text("timeline")
-    wait_text(browser, "", "The ensemble is healthy")
+    wait_text(browser, "", ALL_SERVE)
 
 
 @pytest.mark.restricted
@@ -74,7 +80,7 @@ def test_the_link_in_the_log_signs_in_and_no_member_restarts(namespace, deploy):
     url, link = wait("the log has a link", lambda: re.findall(r"(http://\S+)/(login\S+)", namespace.logs(pod)))[-1]
     with browse(namespace, f"deployment/{NAME}", 8181, url) as browser:
         assert browser.sign_in(link)
-        wait_text(browser, "", "The ensemble is healthy")
+        wait_text(browser, "", ALL_SERVE)
         wait_text(browser, "load", journal.path)
 
     deploy(console={"enabled": False})
@@ -100,7 +106,7 @@ def test_a_user_signs_in_to_watch_a_tls_ensemble_lose_its_quorum(namespace, depl
     with browse(namespace, f"service/{NAME}", 443, url, trust) as browser:
         assert not browser.sign_in(user="ana", password="wrong")
         assert browser.sign_in(user="ana", password="only for this test")
-        wait_text(browser, "", "The ensemble is healthy")
+        wait_text(browser, "", ALL_SERVE)
         with Journal(namespace, tls_secret="zk-tls") as journal:
             wait_text(browser, "load", journal.path)
             wait_text(browser, "data?path=/", journal.pod)
