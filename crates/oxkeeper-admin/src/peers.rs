@@ -119,8 +119,13 @@ impl Peers {
             let election_host = member.election_host();
             let is_member = |server: &Server| match (&server.address, &address) {
                 _ if server.id.is_some() => false,
-                (Some(named), None) => Some(&named.host) == election_host.as_ref(),
-                (named, _) => named.is_some() && *named == address,
+                (Some(named), None) => {
+                    election_host.as_ref().is_some_and(|it| is_same_host(&named.host, it))
+                }
+                (Some(named), Some(listed)) => {
+                    named.port == listed.port && is_same_host(&named.host, &listed.host)
+                }
+                (None, _) => false,
             };
             let named: Vec<_> = (0..servers.len()).filter(|at| is_member(&servers[*at])).collect();
             match named[..] {
@@ -157,6 +162,13 @@ fn first_address(text: &str) -> Option<HostPort> {
     first.parse::<ConnectString>().ok()?.servers.into_iter().next()
 }
 
+/// Whether two names are equal, except for a DNS search domain at the end of one of them.
+fn is_same_host(one: &str, two: &str) -> bool {
+    let extends =
+        |long: &str, short| long.strip_prefix(short).is_some_and(|it: &str| it.starts_with('.'));
+    one == two || extends(one, two) || extends(two, one)
+}
+
 fn is_wildcard(host: &str) -> bool {
     host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
@@ -185,6 +197,10 @@ mod tests {
             found.servers.iter().map(show).collect::<Vec<_>>(),
             ["server 1 zk1:2181", "server 2 zk2:2181", "server 3 zk3:2183"]
         );
+        let servers =
+            vec![at("zk2.svc:2181"), at("zk3.svc:2183"), Server { id, ..at("zk1.svc:2181") }];
+        let found = peers.complete(&Ensemble { config: None, servers });
+        assert_eq!(Vec::from_iter(found.servers.iter().map(|it| it.id)), [1, 2, 3].map(Some));
         // Forwarded ports do not show which silent server is which member.
         let servers =
             vec![at("localhost:1"), at("localhost:2"), Server { id, ..at("localhost:3") }];
