@@ -122,8 +122,9 @@ impl Console {
         self.app.sign_in_link()
     }
 
-    /// Polls the ensemble and serves browsers, until the future is dropped.
-    pub async fn run(self) {
+    /// Polls the ensemble and serves browsers until `stop` completes. It then closes the logins'
+    /// ZooKeeper sessions, which would otherwise expire and appear as an incident.
+    pub async fn run(self, stop: impl Future) {
         let app = &self.app;
         let sweep = async {
             let mut last_error = None;
@@ -140,6 +141,15 @@ impl Console {
                 app.lists.sweep();
             }
         };
-        tokio::join!(listener::serve(app, self.listener, self.tls), app.monitor.run(), sweep);
+        let work = async {
+            tokio::join!(listener::serve(app, self.listener, self.tls), app.monitor.run(), sweep)
+        };
+        tokio::select! {
+            _ = work => {}
+            _ = stop => {}
+        }
+        let closing =
+            app.logins.take_sessions().into_iter().map(|it| async move { it.client.close().await });
+        oxkeeper_admin::join_all(Vec::from_iter(closing)).await;
     }
 }

@@ -115,10 +115,8 @@ pub fn run(args: &ConsoleArgs) -> Result<(), Failure> {
             (false, Some(link)) => outln!("Open this link, which signs you in once:\n  {link}"),
             (false, None) => outln!("The console is at {}", console.url()),
         }
-        tokio::select! {
-            () = console.run() => Ok(()),
-            _ = stopped.recv() => Ok(()),
-        }
+        console.run(stopped.recv()).await;
+        Ok(())
     })?
 }
 

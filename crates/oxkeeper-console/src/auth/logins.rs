@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::users::{User, Users};
 use super::{Role, is_same_secret, random_token};
 use crate::options::{Options, SignIn};
-use crate::znodes::Account;
+use crate::znodes::{Account, Session};
 
 /// Maximum number of logins. Above it, the one that has been idle longest ends.
 const MAX_LOGINS: usize = 1024;
@@ -88,13 +88,20 @@ impl Logins {
         self.by_key.lock().remove(&login.key);
     }
 
+    /// Takes the open sessions away from all logins.
+    pub fn take_sessions(&self) -> Vec<Arc<Session>> {
+        self.by_key.lock().values().filter_map(|login| login.account.take_session()).collect()
+    }
+
     /// Closes the sessions that have been idle longest, so that one more stays within the limit.
     pub fn make_room_for_a_session(&self) {
         let logins = self.by_key.lock();
         let mut open: Vec<_> =
             logins.values().filter_map(|it| Some((it.account.session_used()?, it))).collect();
         open.sort_by_key(|(used, _)| std::cmp::Reverse(*used));
-        open.iter().skip(MAX_SESSIONS - 1).for_each(|(_, login)| login.account.close_session());
+        open.iter()
+            .skip(MAX_SESSIONS - 1)
+            .for_each(|(_, login)| drop(login.account.take_session()));
     }
 
     /// Ends the logins that are idle or whose user was changed or removed, and closes idle sessions.

@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use hyper::body::Bytes;
 use hyper::header::{self, HeaderName, HeaderValue};
 
-use crate::auth::Login;
+use crate::auth::{Login, Role};
 use crate::pages::overview;
 use crate::request::{Answer, Outcome};
 use crate::routes::{self, NAVIGATION};
@@ -88,11 +88,16 @@ impl Context {
         let navigation = navigation.map(|(section, title, route)| {
             Link::new(*title, (*route).to_owned()).current(self.section == Some(*section))
         });
-        let footer = login.map(|_| {
+        let footer = login.map(|login| {
             let mode = if app.options.writable.is_empty() { "Read-only" } else { "Writes allowed" };
             let (version, zone) = (env!("CARGO_PKG_VERSION"), format::zone());
-            let servers: Vec<_> = app.options.inspector.connect.servers.iter().map(ToString::to_string).collect();
-format!("Oxkeeper console {version} · {mode} · Times are in {zone} · Commands need --connect {}", servers.join(","))
+            let mut footer = format!("Oxkeeper console {version} · {mode} · Times are in {zone}");
+            if login.role == Role::Admin {
+                let servers = app.options.inspector.connect.servers.iter().map(ToString::to_string);
+                footer +=
+                    &format!(" · Commands need --connect {}", Vec::from_iter(servers).join(","));
+            }
+            footer
         });
         let frame = Frame {
             page,

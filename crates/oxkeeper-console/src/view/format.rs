@@ -71,7 +71,12 @@ pub fn sentence(message: &str) -> String {
     format!("{}{end}", capitalized(message))
 }
 
+/// Capitalizes the first word, unless it is a name such as a host or a path.
 pub fn capitalized(text: &str) -> String {
+    let first = text.split(' ').next().unwrap_or_default().trim_end_matches([':', ',', '.']);
+    if !first.chars().all(char::is_alphabetic) {
+        return text.to_owned();
+    }
     let mut letters = text.chars();
     letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
 }
@@ -87,6 +92,12 @@ pub fn shortened(text: &str, max: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_host_name_keeps_its_case() {
+        let shown = ["server 1: is down", "zk-0.zk:2181: is down"].map(sentence);
+        assert_eq!(shown, ["Server 1: is down.", "zk-0.zk:2181: is down."]);
+    }
 
     #[test]
     fn a_small_value_is_never_shown_as_zero() {

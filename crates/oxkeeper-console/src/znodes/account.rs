@@ -141,9 +141,10 @@ impl Account {
         state.session.as_ref().map(|_| state.last_use)
     }
 
-    /// Closes the session once no request uses it. The next request opens another one.
-    pub fn close_session(&self) {
-        self.state.lock().session = None;
+    /// Takes the session, which closes when no request uses it any more. The next request opens
+    /// another one.
+    pub fn take_session(&self) -> Option<Arc<Session>> {
+        self.state.lock().session.take()
     }
 
     /// Forgets credentials that have been idle for `timeout`, and closes an idle session.

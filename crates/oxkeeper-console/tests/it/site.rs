@@ -107,7 +107,7 @@ impl Site {
         let visitor = Browser { address: console.address(), base, tls: None, headers: Vec::new() }
             .with("Host", url.authority())
             .with("Origin", &url.origin().ascii_serialization());
-        let task = tokio::spawn(console.run());
+        let task = tokio::spawn(console.run(std::future::pending::<()>()));
         Site { visitor, user_file, links, log, task, _directory: directory }
     }
 

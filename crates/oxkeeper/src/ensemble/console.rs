@@ -12,7 +12,8 @@ use oxkeeper_cli::{Failure, OutputArgs};
 use oxkeeper_client::{Access, ConnectString, HostPort};
 use oxkeeper_console::{Console, Notice, Options};
 use oxkeeper_files::Access as FileAccess;
-use tokio::runtime::{Builder, Runtime};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 
 use super::layout::Member;
 
@@ -65,16 +66,19 @@ impl SuperUser {
     }
 }
 
-/// A console that runs on threads of its own until it is dropped.
+/// A console that runs on the runtime of the ensemble's supervisor.
 pub struct Running {
     /// The first sign-in link.
     pub link: String,
-    runtime: Option<Runtime>,
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<()>,
 }
 
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+impl Running {
+    /// Stops the console. Call it while the servers still run, so that its sessions can be closed.
+    pub async fn stop(self) {
+        drop(self.stop);
+        let _ = self.task.await;
     }
 }
 
@@ -91,7 +95,7 @@ pub async fn start(
     super_user: Option<&SuperUser>,
     allows_writes: bool,
     format: OutputArgs,
-) -> Result<Running, String> {
+) -> Result<Running, oxkeeper_console::Error> {
     let host = "127.0.0.1";
     let servers = members.iter().map(|it| HostPort { host: host.to_owned(), port: it.client_port });
     let admins =
@@ -117,16 +121,9 @@ pub async fn start(
         notify: Box::new(notify),
         ..Options::new(Arc::new(inspector))
     };
-    let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(|error| error.to_string())?;
-    let bound = runtime.spawn(Console::bind(options));
-    let handle = runtime.handle().clone();
-    let mut running = Running { link: String::new(), runtime: Some(runtime) };
-    let console =
-        bound.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-    running.link = console.sign_in_link().unwrap_or_default();
-    handle.spawn(console.run());
-    Ok(running)
+    let console = Console::bind(options).await?;
+    let (link, (stop, stopped)) = (console.sign_in_link().unwrap_or_default(), oneshot::channel());
+    Ok(Running { link, stop, task: tokio::spawn(console.run(stopped)) })
 }
 
 /// Returns the backup that the user has added to a member's `zoo.cfg`, if any.

@@ -110,6 +110,8 @@ pub fn run(args: &EnsembleArgs) -> Result<(), Failure> {
     let runtime = oxkeeper_cli::single_threaded_runtime()?;
     let super_user = if args.no_console { None } else { SuperUser::keep(&args.dir, &members)? };
     let result = runtime.block_on(supervise(members, tls, super_user, args));
+    // A reader of the backup may still be waiting for its store.
+    runtime.shutdown_background();
     drop(lock);
     result
 }
@@ -218,7 +220,7 @@ async fn supervise(
         let access = tls.as_ref().map_or_else(Access::default, |tls| tls.access.clone());
         let start =
             console::start(&members, access, super_user.as_ref(), args.allow_writes, format);
-        let warn = |error: &String| errln!("warning: the web console has not started: {error}");
+        let warn = |error: &_| errln!("warning: the web console has not started: {error}");
         console = start.await.inspect_err(warn).ok();
     }
     let link = console.as_ref().map(|console| console.link.as_str());
@@ -236,7 +238,9 @@ async fn supervise(
         }
         () = stop.asked() => Ok(()),
     };
-    drop(console);
+    if let Some(console) = console {
+        console.stop().await;
+    }
     end_all(&mut running, &mut stop).await;
     if result.is_ok() {
         announce(format, &format!("All servers have stopped. Their data is in {}.", dir.display()));

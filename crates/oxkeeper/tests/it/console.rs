@@ -111,8 +111,14 @@ fn it_prints_a_link_for_each_browser_and_ends_on_a_signal() {
     let next: Value = serde_json::from_str(process.output().lines().last().unwrap()).unwrap();
     assert!(next["url"] == first["url"] && next["link"] != first["link"], "{next}");
     Browser::follow(&next["link"]).assert_status("sessions", 200);
+    let has_sessions = |count| {
+        ask(server.address().port(), b"mntr")
+            .is_ok_and(|it| it.contains(&format!("zk_global_sessions\t{count}\n")))
+    };
+    assert!(has_sessions(1));
     process.signal(Signal::TERM);
     assert_eq!(process.exit().0, 0);
+    assert!(has_sessions(0));
 }
 
 #[test]

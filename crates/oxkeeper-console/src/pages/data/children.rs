@@ -115,7 +115,10 @@ async fn table(client: &Client, parent: &str, names: &[String]) -> Table {
             Vec::from_iter([link].into_iter().chain(label)).into(),
             Cell::known(stat, |stat| grouped(stat.num_children.unsigned_abs().into())),
             Cell::known(stat, |stat| size(stat.data_length.unsigned_abs().into())),
-            Cell::known(stat, |stat| time(stat.mtime)),
+            Cell::known(
+                stat,
+                |stat| if stat.mtime == 0 { "never".to_owned() } else { time(stat.mtime) },
+            ),
         ]);
     }
     table
