@@ -192,11 +192,12 @@ impl Activity {
         })
     }
 
-    /// Asks the AdminServer, with the password if there is one.
+    /// Asks the AdminServer, with the password if it may be sent there.
     async fn ask_admin(inspector: &Inspector, server: &Server) -> Option<Activity> {
         let admin = server.admin.as_ref().filter(|_| !server.is_apache())?;
-        if admin.password_proof(&inspector.access).is_some() {
-            let asked = admin.get_authorized(&inspector.access, "activity");
+        let access = inspector.admin_access();
+        if admin.password_proof(&access).is_some() {
+            let asked = admin.get_authorized(&access, "activity");
             if let Ok(answer) = timeout(inspector.limit, asked).await.ok()? {
                 return Some(Activity::of_json(&answer));
             }

@@ -6,7 +6,7 @@ use std::fmt::{self, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_client::diagnostics;
+use oxkeeper_client::{Access, diagnostics};
 use oxkeeper_host::http::StatusCode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -104,11 +104,20 @@ impl Inspector {
         join_all(asked).await
     }
 
+    /// Returns the access for AdminServers. It has the credentials only if the user has named the
+    /// AdminServers, because any program may listen at the default port.
+    pub(crate) fn admin_access(&self) -> Access {
+        match self.admins.is_empty() {
+            true => self.access.without_credentials(),
+            false => self.access.clone(),
+        }
+    }
+
     async fn send_own(&self, server: &Server, command: &OwnCommand) -> Result<Answer, QueryError> {
         let (name, text) = (command.name, command.to_string());
         if let Some(admin) = &server.admin {
             let answer = match command.needs_super_user {
-                true => admin.get_authorized(&self.access, &text).await,
+                true => admin.get_authorized(&self.admin_access(), &text).await,
                 false => admin.get(&self.access, &text).await,
             };
             match answer {

@@ -76,6 +76,32 @@ async fn an_admin_server_is_asked_first_and_tells_whose_it_is() {
 }
 
 #[tokio::test]
+async fn the_password_is_sent_only_to_an_admin_server_that_the_user_has_named() {
+    for is_named in [false, true] {
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let seen = requests.clone();
+        let at = server(move |request| {
+            seen.lock().unwrap().push(request.to_owned());
+            Some("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}".to_owned())
+        });
+        let admin = Admin::new("127.0.0.1", at.await.port);
+        let admins = Vec::from_iter(is_named.then(|| AdminAddress::At(admin.clone())));
+        let access = Access::default().with_auth("digest", "super:secret");
+        let unauthorized = Arc::into_inner(inspector(&admin.at, admins)).unwrap();
+        let limit = Duration::from_secs(10);
+        let inspector = Arc::new(Inspector { access, limit, ..unauthorized });
+        let mut servers = [Server { admin: Some(admin), ..Server::default() }];
+        servers[0].summary.version = Some("3.9.5-oxkeeper".to_owned());
+
+        crate::sessions::Ended::ask(&inspector, &servers).await;
+        crate::activity::Sample::take(&inspector, &servers).await;
+        let requests = requests.lock().unwrap();
+        let has_password = requests.iter().map(|request| request.contains("super:secret"));
+        assert_eq!(Vec::from_iter(has_password), [is_named; 2], "{requests:?}");
+    }
+}
+
+#[tokio::test]
 async fn who_never_answers_and_who_talks_nonsense_holds_nobody_up() {
     let start = std::time::Instant::now();
     let silent = server(|_| None).await;
