@@ -82,7 +82,7 @@ pub trait ServerView {
     fn place(&self) -> Option<Place> {
         None
     }
-    /// For `zabstate`; `None` on a standalone server. It may wait a second for a silent peer.
+    /// For `zabstate`; `None` on a standalone server. It may wait briefly for a silent peer.
     fn quorum(&self) -> Option<Quorum> {
         None
     }

@@ -20,6 +20,9 @@ use tokio::time::timeout;
 
 use super::{ElectionConfig, ElectionEvent};
 
+/// Callers wait this long for a check, and then get the previous result. The commands of `oxkeeper`
+/// ask `zabstate` to find an AdminServer at the default port, and give up after 700 ms.
+const WAIT_LIMIT: Duration = Duration::from_millis(250);
 /// A peer that has not answered a check after this time counts as not responding.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 /// A check is given up after this time. Until then, a late answer still counts.
@@ -50,12 +53,14 @@ impl Peer {
     /// peer that has just failed a check.
     fn awaited_until(&self) -> Option<Instant> {
         let has_failed = self.last.is_some_and(|(at, ok)| !ok && at.elapsed() < CHECK_LIMIT);
-        self.checking.filter(|_| !has_failed).map(|begun| begun + ANSWER_LIMIT)
+        self.checking.filter(|_| !has_failed).map(|begun| begun + WAIT_LIMIT)
     }
 
+    /// Returns `None` if the peer cannot be checked, or while its first check is undecided.
     fn responds(&self) -> Option<bool> {
         let is_overdue = self.checking.is_some_and(|begun| ANSWER_LIMIT <= begun.elapsed());
-        self.is_oxkeeper.then(|| !is_overdue && self.last.is_some_and(|(_, ok)| ok))
+        let responds = if is_overdue { Some(false) } else { self.last.map(|(_, ok)| ok) };
+        responds.filter(|_| self.is_oxkeeper)
     }
 }
 
@@ -81,7 +86,7 @@ impl PeerChecks {
     }
 
     /// Returns those of the `wanted` members that have an election connection, and whether each
-    /// responds. That is `None` for a peer that cannot be checked. Blocks for up to a second.
+    /// responds. That is `None` if it is not known. Blocks for up to a quarter of a second.
     pub fn check(
         self: &Arc<Self>,
         members: &EnsembleConfig,
@@ -101,7 +106,7 @@ impl PeerChecks {
                 self.runtime.spawn(self.clone().run(*id, addresses, begun));
             }
         }
-        let limit = Instant::now() + ANSWER_LIMIT;
+        let limit = Instant::now() + WAIT_LIMIT;
         while let Some(until) = wanted.iter().filter_map(|id| peers.get(id)?.awaited_until()).max()
             && !self.finished.wait_until(&mut peers, until.min(limit)).timed_out()
         {}
@@ -125,5 +130,22 @@ impl PeerChecks {
         // An error is an answer too: the peer closes a TLS connection without saying so first.
         let _ = stream.read(&mut [0]).await;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_peer_delays_an_answer_only_briefly_and_fails_after_a_second() {
+        let begun = Instant::now();
+        let mut peer = Peer { is_oxkeeper: true, checking: Some(begun), last: None };
+        assert!(peer.awaited_until().unwrap() <= begun + Duration::from_millis(350));
+        assert_eq!(peer.responds(), None);
+        peer.last = Some((begun, true));
+        assert_eq!(peer.responds(), Some(true));
+        peer.checking = Some(begun - ANSWER_LIMIT);
+        assert_eq!(peer.responds(), Some(false));
     }
 }
