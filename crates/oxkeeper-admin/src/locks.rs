@@ -165,7 +165,12 @@ impl Queue {
             self.recipe = first.recipe;
         }
         let readers = self.contenders.iter().take_while(|it| it.mode == Mode::Shared).count();
-        self.contenders[..readers.max(1)].iter_mut().for_each(|holder| holder.holds = true);
+        let last = self.contenders[readers.max(1) - 1].sequence;
+        // A Curator writer that also takes the read lock gives both znodes the same number.
+        let is_twin =
+            |it: &&Contender| it.sequence == last && it.recipe == Recipe::CuratorReadWriteLock;
+        let twins = self.contenders[readers.max(1)..].iter().take_while(is_twin).count();
+        self.contenders[..readers.max(1) + twins].iter_mut().for_each(|holder| holder.holds = true);
         let all = &self.contenders;
         if let Some(stuck) = all.iter().find(|it| it.is_persistent()) {
             self.problems.push(format!(
@@ -279,6 +284,18 @@ mod tests {
         assert_eq!(holds(&["write-", "read-", "write-"]), [true, false, false]);
         assert_eq!(queue(&["a__lock__", "b__rlock__"]).recipe, Recipe::KazooLock);
         assert_eq!(queue(&["a__lock__", "member-"]).recipe, Recipe::Inferred);
+    }
+
+    #[test]
+    fn a_curator_writer_that_also_reads_holds_both_locks() {
+        for prefixes in [["__READ__", "__WRIT__", "__READ__"], ["__WRIT__", "__READ__", "__READ__"]]
+        {
+            let mut queue = queue(&prefixes);
+            queue.contenders[1].sequence = queue.contenders[0].sequence;
+            queue.conclude();
+            let holds = queue.contenders.iter().map(|it| it.holds);
+            assert_eq!(Vec::from_iter(holds), [true, true, false], "{prefixes:?}");
+        }
     }
 
     #[test]
