@@ -67,6 +67,17 @@ def test_a_frozen_leader_is_named_as_the_cause_and_is_unreachable_over_tls(tmp_p
     reaches(leader, other)
 
 
+def test_a_removed_leader_names_the_reconfig_as_the_cause(tmp_path):
+    leader = start_ensemble(tmp_path, {"reconfigEnabled": "true"}).leader()
+    earlier = len(events(leader, "election_started"))
+    client = KazooClient(hosts=leader.address, auth_data=[("digest", wire.SUPER_PASSWORD.decode())])
+    client.start()
+    client.reconfig(joining=None, leaving=str(leader.sid), new_members=None)
+    client.stop()
+    harness.until(lambda: events(leader, "election_started")[earlier:], 30, "the election is recorded")
+    assert events(leader, "election_started")[earlier]["cause"].startswith("A reconfiguration changed the leader")
+
+
 def test_a_reconfig_is_an_event_and_changes_the_listed_members(tmp_path):
     group = start_ensemble(tmp_path, {"reconfigEnabled": "true"})
     leader, (stays, leaves) = group.leader(), group.followers()

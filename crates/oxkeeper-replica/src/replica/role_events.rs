@@ -27,6 +27,8 @@ pub(super) struct RoleEvents {
     learners: BTreeMap<LinkId, ServerId>,
     /// The active configuration at the last call. `None` on a standalone server.
     members: Option<Arc<EnsembleConfig>>,
+    /// Whether a reconfig has made this leader give up leadership.
+    is_replaced: bool,
 }
 
 impl RoleEvents {
@@ -49,6 +51,7 @@ impl RoleEvents {
             election_since_ms: Some(now.mono_ms),
             learners: BTreeMap::new(),
             members: zab.map(|zab| zab.members().committed().clone()),
+            is_replaced: false,
         }
     }
 
@@ -109,6 +112,7 @@ impl RoleEvents {
     }
 
     fn members_changed(&mut self, now: Now, zab: &Zab, members: &Arc<EnsembleConfig>) {
+        self.is_replaced |= zab.is_retiring();
         let before = self.members.replace(members.clone());
         if let Some(message) = before.and_then(|before| membership_message(&before, members)) {
             self.record(now, zab, Event::new(Kind::MembershipChanged, message));
@@ -117,6 +121,10 @@ impl RoleEvents {
 
     fn role_ended(&mut self, now: Now, zab: &Zab, lost: &Lost) {
         self.learners.clear();
+        // A replaced leader loses its quorum only because its followers turn to the next leader.
+        let is_replaced = std::mem::take(&mut self.is_replaced);
+        let lost =
+            if is_replaced && *lost == Lost::NoQuorum { &Lost::MembersChanged } else { lost };
         let (leader, has_served) = (self.leader, self.election_since_ms.is_none());
         self.election_since_ms.get_or_insert(now.mono_ms);
         if let Lost::HandedOver(to) = lost
