@@ -53,8 +53,10 @@ def test_a_frozen_leader_is_named_as_the_cause_and_is_unreachable_over_tls(tmp_p
         expected = sorted(server.sid for server in servers)
         harness.until(lambda: command(one, "zabstate")["reachable"] == expected, 30, f"{expected} are reachable")
 
+    # Members that call each other at the start may abandon a TLS handshake, which is logged too.
+    earlier = len(other.log_text())
     reaches(leader, other)
-    assert "Closed the election connection" not in other.log_text()
+    assert "Closed the election connection" not in other.log_text()[earlier:]
     leader.pause()
     reaches(other)
 
