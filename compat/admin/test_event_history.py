@@ -53,8 +53,10 @@ def test_a_frozen_leader_is_named_as_the_cause_and_is_unreachable_over_tls(tmp_p
         expected = sorted(server.sid for server in servers)
         harness.until(lambda: command(one, "zabstate")["reachable"] == expected, 30, f"{expected} are reachable")
 
+    # Members that call each other at the start may abandon a TLS handshake, which is logged too.
+    earlier = len(other.log_text())
     reaches(leader, other)
-    assert "Closed the election connection" not in other.log_text()
+    assert "Closed the election connection" not in other.log_text()[earlier:]
     leader.pause()
     reaches(other)
 
@@ -65,6 +67,17 @@ def test_a_frozen_leader_is_named_as_the_cause_and_is_unreachable_over_tls(tmp_p
     harness.until(lambda: any(cause.startswith(silent) for cause in causes()), 30, "the cause is recorded")
     leader.resume()
     reaches(leader, other)
+
+
+def test_a_removed_leader_names_the_reconfig_as_the_cause(tmp_path):
+    leader = start_ensemble(tmp_path, {"reconfigEnabled": "true"}).leader()
+    earlier = len(events(leader, "election_started"))
+    client = KazooClient(hosts=leader.address, auth_data=[("digest", wire.SUPER_PASSWORD.decode())])
+    client.start()
+    client.reconfig(joining=None, leaving=str(leader.sid), new_members=None)
+    client.stop()
+    harness.until(lambda: events(leader, "election_started")[earlier:], 30, "the election is recorded")
+    assert events(leader, "election_started")[earlier]["cause"].startswith("A reconfiguration changed the leader")
 
 
 def test_a_reconfig_is_an_event_and_changes_the_listed_members(tmp_path):
