@@ -1,9 +1,9 @@
 """The demonstration, the screenshots and the benchmark of the web console."""
 
-from compat.console import demo
+from compat.console import demo, measure, screenshots
 from compat.support import runner
 
-SUBCOMMANDS = {"demo": demo}
+SUBCOMMANDS = {"demo": demo, "measure": measure, "screenshots": screenshots}
 
 
 def main() -> None:

@@ -43,14 +43,14 @@ def run(arguments: argparse.Namespace, directory: Path) -> None:
                 print(console.next_link(max(0, end - time.monotonic())), flush=True)
 
 
-def start_incidents(world: World, choices: random.Random) -> dict[str, object]:
+def start_incidents(world: World, choices: random.Random) -> dict[str, dict[str, object]]:
     """Switches on the four incidents, and returns what an operator should find out about them."""
     reader, holder, deleter = choices.sample(content.SERVICES, 3)
     path = choices.choice([path for path in content.znodes() if path.count("/") >= 6])
     lock, subtree = choices.choice(content.LOCKS), f"/tenants/{choices.choice(content.TENANTS)}"
     # A slow leader would slow down every write, and with it the other incidents.
     member = choices.choice(world.ensemble.followers()).sid
-    truth: dict[str, object] = {
+    truth: dict[str, dict[str, object]] = {
         "slow_disk": {"member": member},
         "hot_path": {"path": path, **world.hammer(reader, path)},
         "stuck_lock": {"path": lock, **world.stick_lock(holder, lock)},

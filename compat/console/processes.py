@@ -67,6 +67,11 @@ class Console:
         """Returns the next sign-in link, which appears when the one before was used. Raises `queue.Empty` if not."""
         return self._links.get(timeout=seconds)
 
+    def memory_mib(self, field: str) -> float:
+        """A field of the process's status: `VmRSS` is its resident memory, and `VmHWM` the peak of that."""
+        status = Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(status.partition(f"{field}:")[2].split()[0]) / 1024
+
     def stop(self) -> None:
         self.process.kill()
         self.process.wait(LIMIT_S)

@@ -64,6 +64,8 @@ class World:
         own = {"oxkeeper.backup.url": self.store} if kind == "oxkeeper" else {}
         self.ensemble = secured_ensemble(kind, directory, _SETTINGS | own | settings)
         self.applications: dict[str, KazooClient] = {}
+        #: The session id of each application, as the console shows it.
+        self.sessions: dict[str, str] = {}
         self._disks: dict[int, slow_fsync.Disk] = {}
         self._clients = Clients()
         self._stopped = threading.Event()
@@ -111,17 +113,19 @@ class World:
             auth_data=[("digest", f"{name}:{password(name)}")],
         )
 
-    def describe(self, name: str, client: KazooClient) -> dict[str, str]:
-        return {"identity": f"digest:{name}", "host": HOSTS[name], "session": hex(client.client_id[0])}
+    def describe(self, name: str) -> dict[str, str]:
+        return {"identity": f"digest:{name}", "host": HOSTS[name], "session": self.sessions[name]}
 
     def wait_for_backup(self) -> None:
-        """Waits until the backup has its first snapshot, after which it has the history of every change."""
+        """Waits until the backup has every change that was made so far."""
+        zxid = int(self.ensemble.leader().srvr()["Zxid"], 16)
 
-        def has_range() -> bool:
+        def is_uploaded() -> bool:
             listed = oxkeeper("backup", "list", "--store", self.store, "-o", "json")
-            return listed.code == 0 and any(timeline["ranges"] for timeline in listed.json["timelines"])
+            timelines = listed.json["timelines"] if listed.code == 0 else []
+            return any(int(kept["to_zxid"], 16) >= zxid for timeline in timelines for kept in timeline["ranges"])
 
-        harness.until(has_range, LIMIT_S, "the backup can be restored")
+        harness.until(is_uploaded, LIMIT_S, f"the backup reaches {zxid:#x}")
 
     def slow_disk(self, sid: int, seconds: float = SLOW_FSYNC_S) -> None:
         """Delays every fsync of one member."""
@@ -135,8 +139,8 @@ class World:
             for reply in [client.get_async(path) for _ in range(20)]:
                 reply.get(timeout=LIMIT_S)
 
-        self._repeat(0.05, read)
-        return self.describe(name, client)
+        self.repeat(0.05, read)
+        return self.describe(name)
 
     def stick_lock(self, name: str, path: str) -> dict[str, str]:
         """Makes an application take a lock and never release it, while the other services wait. Returns the holder."""
@@ -144,9 +148,9 @@ class World:
         assert client.Lock(path, f"{name}-worker").acquire(timeout=LIMIT_S)
         for other in content.SERVICES:
             if other != name:
-                self._contend(self.applications[other].Lock(path, f"{other}-worker"))
+                self.contend(self.applications[other].Lock(path, f"{other}-worker"))
         harness.until(lambda: len(client.get_children(path)) >= len(content.SERVICES), LIMIT_S, "the others wait")
-        return self.describe(name, client)
+        return self.describe(name)
 
     def delete_subtree(self, name: str, path: str) -> dict[str, object]:
         """Makes an application delete a subtree. Returns who did it, and the number of znodes."""
@@ -155,7 +159,7 @@ class World:
         paths = [found for found in content.znodes() if f"{found}/".startswith(f"{path}/")]
         for reply in [client.delete_async(found) for found in reversed(paths)]:
             reply.get(timeout=LIMIT_S)
-        return {**self.describe(name, client), "znodes": len(paths)}
+        return {**self.describe(name), "znodes": len(paths)}
 
     def _populate(self) -> None:
         znodes = list(content.znodes().items())
@@ -174,6 +178,7 @@ class World:
 
     def _start_applications(self) -> None:
         self.applications = {name: self.connect(name, first) for first, name in enumerate(HOSTS)}
+        self.sessions = {name: hex(client.client_id[0]) for name, client in self.applications.items()}
         for number, replica in enumerate(content.REPLICAS, 1):
             self._run_clickhouse(self.applications[f"clickhouse-{number}"], replica)
             self._run_broker(f"kafka-{number}", number)
@@ -196,7 +201,7 @@ class World:
             client.set(f"{table}/replicas/{replica}/log_pointer", b"%d" % number)
             client.delete(entry)
 
-        self._repeat(0.25 / self._pace, insert)
+        self.repeat(0.25 / self._pace, insert)
 
     def _run_broker(self, name: str, number: int) -> None:
         client = self.applications[name]
@@ -209,7 +214,7 @@ class World:
         def read_state() -> None:
             client.get(f"/kafka/brokers/topics/{random.choice(content.TOPICS)}/partitions/{random.randrange(4)}/state")
 
-        self._repeat(0.1 / self._pace, read_state)
+        self.repeat(0.1 / self._pace, read_state)
 
     def _run_service(self, name: str) -> None:
         client = self.applications[name]
@@ -218,7 +223,7 @@ class World:
         client.DataWatch(f"/config/{name}/settings", lambda *_: None)
         for other in content.SERVICES:
             client.ChildrenWatch(f"/services/{other}/instances", lambda _: None)
-        self._contend(client.Lock("/election/scheduler", f"{name}-1"))
+        self.contend(client.Lock("/election/scheduler", f"{name}-1"))
 
         def read_configuration() -> None:
             client.get(f"/config/{name}/flags/rollout/percent")
@@ -231,19 +236,21 @@ class World:
                 client.delete(job)
 
         lock = content.LOCKS[content.SERVICES.index(name)]
-        self._repeat(0.2 / self._pace, read_configuration)
-        self._repeat(1 / self._pace, run_job)
+        self.repeat(0.2 / self._pace, read_configuration)
+        self.repeat(1 / self._pace, run_job)
 
-    def _contend(self, lock: Any) -> None:
+    def contend(self, lock: Any) -> None:
         """Joins the queue of a lock in the background, and keeps the lock when it gets it."""
 
         def acquire() -> None:
             lock.acquire()
             self._stopped.wait()
 
-        self._repeat(0.01, acquire)
+        self.repeat(0.01, acquire)
 
-    def _repeat(self, pause_s: float, step: Callable[[], None]) -> None:
+    def repeat(self, pause_s: float, step: Callable[[], object]) -> None:
+        """Repeats `step` in the background until the ensemble ends, with pauses of about `pause_s`."""
+
         def run() -> None:
             while not self._stopped.wait(pause_s * random.uniform(0.5, 1.5)):
                 # Like real applications, these carry on after an election or an outage.
