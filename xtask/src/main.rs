@@ -11,6 +11,7 @@ mod loc;
 mod manual;
 mod mutations;
 mod notices;
+mod screenshots;
 mod test;
 mod tools;
 mod tree;
@@ -53,6 +54,8 @@ enum Chore {
     Loc,
     /// Build the manual as a site with search, and check all links
     Manual,
+    /// Make the manual's images of the web console, from an ensemble under load
+    Screenshots(Forwarded),
 }
 
 #[derive(Args)]
@@ -83,6 +86,7 @@ fn main() -> ExitCode {
         Chore::Dist(args) => dist::run(&args),
         Chore::Loc => loc::run(),
         Chore::Manual => manual::run(),
+        Chore::Screenshots(args) => screenshots::run(&args.args),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -69,7 +69,11 @@ const KERBEROS: [&str; 9] = [
 /// Installs the missing packages of [`SYSTEM`].
 pub fn system_packages() -> Outcome {
     let missing = SYSTEM.iter().filter(|(_, file)| !Path::new(file).exists());
-    let missing: Vec<&str> = missing.map(|(name, _)| *name).collect();
+    install(&missing.map(|(name, _)| *name).collect::<Vec<_>>())
+}
+
+/// Installs the packages `missing` system-wide.
+pub fn install(missing: &[&str]) -> Outcome {
     if missing.is_empty() {
         return Ok(());
     }

@@ -7,12 +7,15 @@
 //! | Debian | ZooKeeper 3.8.0, Prometheus, a KDC; unpacked, not installed | `debian-*`, `bin` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
 //! | PyPI | chDB, for the stage `clickhouse` only | `chdb`, `chdb-<version>` |
+//! | PyPI, npm | Playwright and axe-core, for the web console only | `venv`, `axe-core` |
 //! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5, 3.8.6 and 3.7.1 | `zookeeper-<version>` |
 //! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee | `<package>-<version>`, `bin` |
 //! | crates.io | cargo-semver-checks and cargo-fuzz, for the second tier | `<package>-<version>` |
 //!
-//! Only compilers, libraries and command-line tools are installed system-wide. No service is.
+//! Only compilers, libraries, command-line tools and Chromium are installed system-wide. No service
+//! is.
 
+mod browser;
 mod debian;
 mod prebuilt;
 
@@ -21,6 +24,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs, thread};
 
+pub use self::browser::browser;
 pub use self::debian::{as_root, kerberos};
 pub use self::prebuilt::{cargo_deny, cargo_fuzz, cargo_semver_checks, lychee, mdbook};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};

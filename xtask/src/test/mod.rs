@@ -73,6 +73,9 @@ pub fn run(args: &TestArgs) -> Outcome {
     // Each application starts several JVMs, which would disturb the timing of the campaigns.
     let applications = report.step(Stage::Applications, "list the tests", || suites.applications());
     job::run_all(applications.unwrap_or_default(), 1, &report);
+    // Some of these tests measure how soon a page shows a failure, so they also run one at a time.
+    let console = report.step(Stage::Console, "install a browser", || suites.console());
+    job::run_all(console.unwrap_or_default(), 1, &report);
     run_heavy_stages(&report, cores);
     let packages = report.step(Stage::Packages, "cargo xtask dist", || suites.packages());
     job::run_all(packages.unwrap_or_default(), 1, &report);

@@ -75,6 +75,8 @@ pub enum Stage {
     Campaigns,
     /// Kafka, Solr and HBase through a leader kill and their own failovers (second tier)
     Applications,
+    /// The web console in Chromium, with checks of its accessibility (second tier)
+    Console,
     /// Build the operator and run its Rust tests, without a cluster (second tier)
     Operator,
     /// Compare the offered Rust API with that of the last release (second tier)
@@ -152,6 +154,7 @@ mod tests {
     fn the_second_tier_runs_only_with_all_or_by_name() {
         let first = Selection::new(&[], false);
         assert!(first.has(Stage::Migration) && !first.has(Stage::Upgrade) && !first.whole);
+        assert!(!first.has(Stage::Console));
         let all = Selection::new(&[], true);
         assert!(all.stages() == Stage::value_variants() && all.whole);
     }

@@ -180,6 +180,13 @@ impl Suites<'_> {
         Ok(files.iter().filter_map(|file| self.file(Stage::Applications, file)).collect())
     }
 
+    /// Installs Chromium and the tools that drive it. The jobs use the web console through them.
+    pub fn console(&self) -> Outcome<Vec<Job>> {
+        install::browser()?;
+        let files = test_files("compat/console")?;
+        Ok(files.iter().filter_map(|file| self.file(Stage::Console, file)).collect())
+    }
+
     /// Builds the release. The jobs install its files on clean machines.
     pub fn packages(&self) -> Outcome<Vec<Job>> {
         crate::dist::debian_packages(&["debootstrap", "lintian", "systemd-container"])?;

@@ -1,0 +1,41 @@
+//! Chromium, and the tools that drive and examine the web console in it.
+
+use std::{env, fs};
+
+use super::{debian, once, python};
+use crate::tools::{self, Outcome, command, compat_cache, on_path};
+
+const PLAYWRIGHT: &str = "playwright==1.66.1";
+/// The version is fixed, so that the findings do not change by themselves.
+const AXE_CORE: &str = "4.14.1";
+
+/// Installs Chromium from Debian, Playwright from PyPI and axe-core from the npm registry.
+///
+/// Playwright downloads no browser of its own. `$CHROMIUM` names one to use instead of Debian's.
+pub fn browser() -> Outcome {
+    if env::var_os("CHROMIUM").is_none() && !on_path("chromium") {
+        debian::install(&["chromium"])?;
+    }
+    once(&compat_cache().join("venv/playwright.txt"), PLAYWRIGHT, || {
+        let pip = ["-m", "pip", "install", "-q", "--disable-pip-version-check", PLAYWRIGHT];
+        tools::run(&mut command(python(), &pip))
+    })?;
+    axe_core()
+}
+
+/// Unpacks the one file that the tests need, without running any script of the package.
+fn axe_core() -> Outcome {
+    let directory = compat_cache().join("axe-core");
+    once(&directory.join("installed.txt"), AXE_CORE, || {
+        if !on_path("npm") {
+            debian::install(&["npm"])?;
+        }
+        fs::create_dir_all(&directory)?;
+        let (package, archive) =
+            (format!("axe-core@{AXE_CORE}"), format!("axe-core-{AXE_CORE}.tgz"));
+        let pack = ["pack", "--silent", "--ignore-scripts", &package];
+        tools::run(command("npm", &pack).current_dir(&directory))?;
+        let unpack = ["-xzf", &archive, "--strip-components=1", "package/axe.min.js"];
+        tools::run(command("tar", &unpack).current_dir(&directory))
+    })
+}
