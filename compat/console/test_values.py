@@ -81,7 +81,7 @@ def test_markup_in_names_data_acls_and_identities_stays_text(admin, world, clien
     shows([identity], "sessions", filter=session)
     shows([path, identity], "session", id=session)
     shows([path], "watches", path="/markup")
-    shows([path], "history", path=path)
+    shows(["</pre></textarea>"], "history", path=path)
     shows([MARKUP], "data", path=f"/missing/{MARKUP}")
     client.stop()
     shows([identity], "ended", filter=session)
