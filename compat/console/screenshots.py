@@ -4,7 +4,7 @@ import argparse
 import time
 from pathlib import Path
 
-from compat.console import content
+from compat.console import content, png
 from compat.console.world import World
 from compat.support import harness
 from compat.support.report import progress
@@ -28,21 +28,28 @@ def run(arguments: argparse.Namespace, directory: Path) -> None:
         # An open page would refresh all the time, and compete with the servers for the CPU.
         admin.open("account")
 
-        def save(name: str, route: str) -> None:
+        def capture(route: str) -> bytes:
             assert admin.open(route) == 200
-            file = arguments.into / f"console-{name}.png"
-            size = len(admin.page.screenshot(path=file, caret="initial"))
-            progress(f"{file} has {size:,} bytes.")
-            assert size <= MAX_BYTES, f"{file} is larger than {MAX_BYTES:,} bytes"
+            image = bytes(admin.page.screenshot(caret="initial"))
+            admin.open("account")
+            return image
 
-        time.sleep(arguments.seconds * 0.55)
+        time.sleep(arguments.seconds * 0.6)
+        # Overview comes first, because a restarted member has no clients.
+        images = {"overview": capture("")}
         leader = world.ensemble.leader()
         leader.kill()
         time.sleep(arguments.seconds * 0.1)
         leader.start().wait_serving()
-        time.sleep(arguments.seconds * 0.35)
-        save("overview", "")
-        save("timeline", "timeline")
+        time.sleep(arguments.seconds * 0.3)
+        images["timeline"] = capture("timeline")
         world.hammer("checkout", f"{content.table_path('01', 'orders')}/replicas/ch-1/log_pointer")
-        save("load", "load?seconds=10")
+        images["load"] = capture("load?seconds=10")
         assert not admin.errors, admin.errors
+    arguments.into.mkdir(parents=True, exist_ok=True)
+    sizes = []
+    for name, image in images.items():
+        file = arguments.into / f"console-{name}.png"
+        sizes.append(file.write_bytes(png.shrunk(image)))
+        progress(f"{file} has {sizes[-1]:,} bytes.")
+    assert max(sizes) <= MAX_BYTES, f"an image is larger than {MAX_BYTES:,} bytes"

@@ -74,7 +74,7 @@ def test_locks_orders_the_contenders_of_kazoo(admin, world):
         locks.append((client.ReadLock if is_reader else client.WriteLock)(path, f"worker-{number:03}"))
         world.contend(locks[-1])
         harness.until(lambda: locks[-1].node, 10, "the contender is in the queue")
-    names = [re.compile(f"{lock.identifier}.*{lock.node}", re.S) for lock in locks]
+    names = [re.compile(f"{lock.data.decode()}.*{lock.node}", re.S) for lock in locks]
     admin.open("locks", path=path)
     holders = admin.rows("queue").filter(has_text="holds")
     expect(admin.rows("queue")).to_have_text(names)
