@@ -5,7 +5,7 @@ mod samples;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::events::{Event, History};
@@ -24,8 +24,11 @@ use crate::view::format::now_ms;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long samples are kept, in milliseconds.
 pub const KEPT_MS: i64 = 3_600_000;
-/// How often the member list and the settings are read. Reading the list may open a session.
-const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
+/// How often the settings are compared.
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(30);
+/// How often the member list is read if the members do not report its changes. Reading it may open
+/// a session, which costs two transactions.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Everything that the console knows after one poll.
 pub struct Snapshot {
@@ -111,14 +114,20 @@ impl Monitor {
         };
         // Discovery can wait for silent servers, so it must not hold up the polls.
         let discovery = async {
+            let mut discovered = Instant::now();
             loop {
                 let now = self.current().await;
                 let differences = Differences::ask(&self.inspector, &now.ensemble.servers).await;
                 *self.settings.lock() = Some(Arc::new(Timed::now(differences)));
-                let _ = timeout(DISCOVERY_INTERVAL, self.members_changed.notified()).await;
+                let has_changed =
+                    timeout(SETTINGS_INTERVAL, self.members_changed.notified()).await.is_ok();
                 // A renewed client certificate. If its files cannot be read, the old one stays.
                 self.inspector.access.refresh();
-                self.discover().await;
+                let is_reported = now.history.is_complete && now.ensemble.config.is_some();
+                if has_changed || !is_reported && discovered.elapsed() >= DISCOVERY_INTERVAL {
+                    self.discover().await;
+                    discovered = Instant::now();
+                }
             }
         };
         tokio::join!(polling, discovery);
