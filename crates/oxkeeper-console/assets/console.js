@@ -99,7 +99,7 @@ async function keepRefreshing() {
   pause.hidden = false;
   pause.addEventListener("click", () => {
     isPaused = !isPaused;
-    pause.textContent = isPaused ? "Resume" : "Pause";
+    pause.firstChild.nodeValue = isPaused ? "Resume" : "Pause";
   });
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));

@@ -74,7 +74,7 @@ pub fn extend(before: &Snapshot, now: &Snapshot) -> Vec<Event> {
     }
     let lasting = |it: &Snapshot| it.samples.back()?.lasting_znodes;
     if let (Some(old), Some(new)) = (lasting(before), lasting(now)) {
-        note_drop(&mut events, (before.read_ms, old), (now.read_ms, new));
+        note_drop(&mut events, old, new, now.read_ms);
     }
     events.drain(..events.len().saturating_sub(MAX_EVENTS));
     events
@@ -85,21 +85,21 @@ fn event(kind: &str, time_ms: i64) -> Event {
 }
 
 /// Adds an event if many znodes have gone between two counts, or extends the last such event.
-fn note_drop(events: &mut Vec<Event>, (old_ms, old): (i64, u64), (new_ms, new): (i64, u64)) {
+fn note_drop(events: &mut Vec<Event>, old: u64, new: u64, now_ms: i64) {
     let dropped = old.saturating_sub(new);
     if dropped < MIN_DROP.max(LARGE_DROP.min(old / 100)) {
         return;
     }
     let is_ongoing = |it: &Event| {
         it.kind == ZNODES_DROPPED
-            && old_ms - it.time_ms < it.duration_ms.unwrap_or(0) as i64 + DROP_PAUSE_MS
+            && now_ms - it.time_ms < it.duration_ms.unwrap_or(0) as i64 + DROP_PAUSE_MS
     };
     let earlier = events.iter().rposition(is_ongoing).map(|at| events.remove(at));
-    let mut drop = earlier.unwrap_or_else(|| event(ZNODES_DROPPED, old_ms));
+    let mut drop = earlier.unwrap_or_else(|| event(ZNODES_DROPPED, now_ms));
     let total = drop.count.unwrap_or(0) + dropped;
     drop.message =
         format!("About {} were deleted, and {} remain.", count(total, "znode"), grouped(new));
-    (drop.count, drop.duration_ms) = (Some(total), u64::try_from(new_ms - drop.time_ms).ok());
+    (drop.count, drop.duration_ms) = (Some(total), u64::try_from(now_ms - drop.time_ms).ok());
     events.push(drop);
 }
 
@@ -110,16 +110,16 @@ mod tests {
     #[test]
     fn a_slow_recursive_delete_is_one_event_and_ordinary_churn_is_none() {
         let mut events = Vec::new();
-        note_drop(&mut events, (0, 1_000_000), (2000, 999_500));
-        note_drop(&mut events, (2000, 100), (4000, 60));
+        note_drop(&mut events, 1_000_000, 999_500, 2000);
+        note_drop(&mut events, 100, 60, 4000);
         assert_eq!(events, []);
-        note_drop(&mut events, (4000, 5000), (6000, 4000));
-        note_drop(&mut events, (6000, 4000), (8000, 2500));
-        note_drop(&mut events, (60_000, 2500), (62_000, 2400));
+        note_drop(&mut events, 5000, 4000, 6000);
+        note_drop(&mut events, 4000, 2500, 8000);
+        note_drop(&mut events, 2500, 2400, 62_000);
         let shown: Vec<_> = events.iter().map(|it| (it.time_ms, it.message.as_str())).collect();
         let expected = [
-            (4000, "About 2,500 znodes were deleted, and 2,500 remain."),
-            (60_000, "About 100 znodes were deleted, and 2,400 remain."),
+            (6000, "About 2,500 znodes were deleted, and 2,500 remain."),
+            (62_000, "About 100 znodes were deleted, and 2,400 remain."),
         ];
         assert_eq!(shown, expected);
     }

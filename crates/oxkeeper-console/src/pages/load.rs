@@ -154,7 +154,7 @@ fn hosts(panel: Panel, rates: &Rates) -> Panel {
     let mut table = Table::new(&["Host", ">Requests"]);
     for (host, (sessions, counts)) in hosts.into_iter().take(TOP_ROWS) {
         let link = Span::code(host).to(href("sessions", &[("filter", host)]));
-        let name = vec![link, Span::muted(format!(" {}", count(sessions, "session")))];
+        let name = vec![link, Span::muted(format!(" · {}", count(sessions, "session")))];
         table.row([name.into(), Cell::from(number(counts.requests)).bar(counts.requests, total)]);
     }
     panel.table_or(table, nothing(rates.has_all_clients))

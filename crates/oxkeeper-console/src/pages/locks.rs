@@ -11,7 +11,7 @@ use super::data::path_form;
 use super::lists;
 use crate::request::{Outcome, Problem, Request};
 use crate::shared::Timed;
-use crate::view::format::{count, duration, grouped, now_ms, quote, shortened};
+use crate::view::format::{count, duration, grouped, now_ms, quote, shortened, time};
 use crate::view::{Block, Cell, Page, Panel, Span, Table, Tone, href};
 use crate::znodes::explain;
 
@@ -140,7 +140,9 @@ async fn queue(request: &Request, path: &str) -> Outcome {
             owner(request, contender),
             Cell::known(contender.session.as_ref(), session),
             Span::code(contender.name.as_str()).to(znode).into(),
-            Cell::known(age_ms(contender), duration),
+            Cell::known(age_ms(contender), duration).note(
+                contender.since_ms.map(|ms| format!("since {}", time(ms))).unwrap_or_default(),
+            ),
         ]);
     }
     let explanation = "This znode has no ephemeral sequential children, so no client holds it as a lock or waits for it.";
@@ -154,6 +156,12 @@ async fn queue(request: &Request, path: &str) -> Outcome {
             "{} later children are not shown",
             grouped(queue.omitted as u64)
         )));
+    }
+    if queue.contenders.iter().any(|contender| !contender.holds) {
+        panel.push(Block::footnote(
+            "To free a lock that is stuck, stop the holder's process. The lock passes on when its session ends. \
+             Deleting its znode instead can leave two clients that each act as the holder",
+        ));
     }
     if !request.is_admin() {
         panel.push(Block::footnote("The clients' addresses need the role admin"));

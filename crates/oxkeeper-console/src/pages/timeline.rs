@@ -138,7 +138,7 @@ fn graphs(now: &Snapshot, window: Window) -> Panel {
     }
     let since = now.samples.front().map_or(now.read_ms, |sample| sample.time_ms);
     let kept = format!(
-        "The console keeps an hour of samples in memory, and has them since {}.",
+        "Triangles mark events. The console keeps an hour of samples, and has them since {}.",
         time(since)
     );
     if panel.blocks.is_empty() {

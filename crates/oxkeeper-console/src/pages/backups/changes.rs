@@ -87,14 +87,15 @@ pub async fn show(request: Request) -> Outcome {
     let undo = largest.and_then(|entry| {
         let command = entry.undo_command(&servers.join(","), timeline, &opener.flags)?;
         let explanation = format!(
-            "This command returns {} to its state before {}. It also reverts later changes there, \
-             and shows its plan before it writes.",
+            "This command returns {} to zxid {}, just before the first of its znodes was deleted at {}. \
+             It also reverts later changes there. Add --dry-run to see the plan without writing.",
             entry.path,
+            entry.before?,
             time(entry.first.time_ms)
         );
         let explanation = Block::Paragraph(vec![Span::plain(explanation)]);
         Some(
-            Panel::new("undo", "Undo the first of these deletes")
+            Panel::new("undo", "Undo the largest delete")
                 .with(explanation)
                 .with(Block::code(&command)),
         )
@@ -128,9 +129,11 @@ async fn table(request: &Request, entries: &[Entry]) -> Table {
             Operation::SetAcl => count(entry.count, "ACL change"),
         };
         let scope = match entry.scope {
-            Scope::At => "",
-            Scope::Below => "Below this znode",
-            Scope::AtAndBelow => "This znode and its descendants",
+            Scope::At => String::new(),
+            Scope::Below => format!("Below this znode, such as {}", entry.examples.join(", ")),
+            Scope::AtAndBelow => {
+                format!("With its descendants, such as {}", entry.examples.join(", "))
+            }
         };
         let length =
             Some(entry.last.time_ms.saturating_sub(entry.first.time_ms)).filter(|ms| *ms >= 1000);

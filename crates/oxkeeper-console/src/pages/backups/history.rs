@@ -17,7 +17,7 @@ const LIMITS: Limits = Limits { events: 100, data_bytes: 200 };
 pub async fn show(request: Request) -> Outcome {
     let (path, period) = (request.path()?, Period::of(&request)?);
     let page = frame("History of a znode", "history", request.get("path"))
-        .subtitle("Every change, by any client. The newest comes first");
+        .subtitle("Every change of one znode, without its descendants. The newest comes first");
     let panel = Panel::new("history", "History in the backup");
     let Some(opener) = &request.app.options.backups else {
         return Ok(page.full(panel.with(store::missing())).into());
@@ -46,6 +46,10 @@ pub async fn show(request: Request) -> Outcome {
         .source(
             now_ms(),
             store::command(opener, &format!("history {} {}", quote(path), period.flags())),
+        )
+        .action(
+            "Changes below it",
+            href("changes", &[("path", path), ("kind", "all"), ("at", request.get("at"))]),
         )
         .action("Open the znode", href("data", &[("path", path)]));
     let (history, caveats, coverage) = match read {

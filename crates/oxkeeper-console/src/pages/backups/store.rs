@@ -119,7 +119,7 @@ pub fn coverage(selection: &Selection<'_>) -> String {
     let (timeline, from, to) =
         (selection.manifest.timeline, point(selection.from), point(selection.to));
     format!(
-        "This covers timeline {timeline} from {from} to {to}. The newest changes appear after their upload."
+        "This covers the backup's timeline {timeline} from {from} to {to}. The newest changes appear after their upload."
     )
 }
 
