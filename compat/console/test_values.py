@@ -152,3 +152,12 @@ def test_a_conflict_keeps_the_text_of_the_second_editor(admin, visit, console, w
     assert [admin.submit("Save"), second.submit("Save")] == [200, 409]
     expect(second.field("Data")).to_have_value("second")
     assert stored(world, path) == (b"first", 1)
+
+
+def test_the_policy_blocks_an_inline_script_and_the_tests_notice_that(admin):
+    with admin.page.expect_console_message():
+        admin.page.evaluate("""() => {
+          document.body.append(Object.assign(document.createElement("script"), { text: "window.hasRun = true" }));
+        }""")
+    assert not admin.page.evaluate("window.hasRun")
+    assert "Content Security Policy" in admin.errors.pop()
