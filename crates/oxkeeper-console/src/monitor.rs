@@ -2,6 +2,7 @@
 
 mod observed;
 mod samples;
+mod verdict;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -181,7 +182,7 @@ impl Monitor {
             &ensemble,
             samples.back().map(|it| &**it),
         )));
-        let (overview, settings) = (Overview::of(&ensemble), self.settings.lock().clone());
+        let (overview, settings) = (verdict::overview(&ensemble), self.settings.lock().clone());
         let mut now = Snapshot {
             read_ms,
             ensemble,
