@@ -1,6 +1,7 @@
 """Makes the manual's images of the console from the staged ensemble. `cargo xtask screenshots` runs it."""
 
 import argparse
+import os
 import time
 from pathlib import Path
 
@@ -11,6 +12,14 @@ from compat.support.report import progress
 
 #: The images are committed, so each must stay small.
 MAX_BYTES = 160_000
+#: A server's default font is unlike that of any desktop. Inter stands in for a desktop's system font.
+FONTS = """<fontconfig>
+<include>/etc/fonts/fonts.conf</include>
+<alias binding="strong"><family>system-ui</family><prefer><family>Inter</family></prefer></alias>
+<alias binding="strong"><family>sans</family><prefer><family>Inter</family></prefer></alias>
+<alias binding="strong"><family>sans-serif</family><prefer><family>Inter</family></prefer></alias>
+</fontconfig>
+"""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -23,6 +32,8 @@ def run(arguments: argparse.Namespace, directory: Path) -> None:
     # The other subcommands work without Playwright.
     from compat.console.browser import Visitor, chromium
 
+    (directory / "fonts.conf").write_text(FONTS)
+    os.environ.setdefault("FONTCONFIG_FILE", str(directory / "fonts.conf"))
     with World(directory, pace=4) as world, world.console("--allow-writes") as console, chromium() as browser:
         admin = Visitor(browser, console, color_scheme=arguments.scheme).sign_in()
         # An open page would refresh all the time, and compete with the servers for the CPU.

@@ -9,6 +9,7 @@ use crate::tools::{self, Outcome, cargo, command};
 pub fn run(args: &[String]) -> Outcome {
     install::run()?;
     install::browser()?;
+    install::screenshot_font()?;
     // The images show latencies and memory, which an unoptimized server would misrepresent.
     if env::var_os("OXKEEPER_BIN").is_none() {
         tools::run(&mut cargo(&["build", "--release", "-p", "oxkeeper"]))?;

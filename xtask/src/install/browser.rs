@@ -1,5 +1,6 @@
 //! Chromium, and the tools that drive and examine the web console in it.
 
+use std::path::Path;
 use std::{env, fs};
 
 use super::{debian, once, python};
@@ -21,6 +22,14 @@ pub fn browser() -> Outcome {
         tools::run(&mut command(python(), &pip))
     })?;
     axe_core()
+}
+
+/// Installs the font of the manual's images.
+pub fn screenshot_font() -> Outcome {
+    match Path::new("/usr/share/doc/fonts-inter").exists() {
+        true => Ok(()),
+        false => debian::install(&["fonts-inter"]),
+    }
 }
 
 /// Unpacks the one file that the tests need, without running any script of the package.

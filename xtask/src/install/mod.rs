@@ -24,7 +24,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs, thread};
 
-pub use self::browser::browser;
+pub use self::browser::{browser, screenshot_font};
 pub use self::debian::{as_root, kerberos};
 pub use self::prebuilt::{cargo_deny, cargo_fuzz, cargo_semver_checks, lychee, mdbook};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
