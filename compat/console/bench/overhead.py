@@ -1,6 +1,7 @@
 """Measures the requests that the console sends to the servers, and the throughput that it costs them."""
 
 import contextlib
+import math
 import statistics
 import time
 from collections import defaultdict
@@ -55,6 +56,13 @@ def _observed(ensemble: harness.Ensemble, case: str, seconds: int, log: Path) ->
         yield
 
 
+def _change(values: list[float], controls: list[float]) -> str:
+    """The geometric mean of the changes within each round, and two standard errors of it."""
+    logs = [math.log(value / control) for value, control in zip(values, controls, strict=True)]
+    error = f" ± {2 * statistics.stdev(logs) / math.sqrt(len(logs)):.1%}" if len(logs) > 1 else ""
+    return f"{math.expm1(statistics.fmean(logs)):+.1%}{error}"
+
+
 def throughput(directory: Path, workload: str, seconds: int, rounds: int) -> None:
     cases = [CONTROL, *PAGES, SAMPLING]
     rates, costs_us = defaultdict(list), defaultdict(list)
@@ -75,12 +83,11 @@ def throughput(directory: Path, workload: str, seconds: int, rounds: int) -> Non
                 rates[case].append(result["throughput"])
 
     def cells(values: dict[str, list[float]], case: str, form: str) -> list[str]:
-        change = statistics.median(one / control for one, control in zip(values[case], values[CONTROL], strict=True))
-        return [report.spread(values[case], form), "" if case == CONTROL else f"{change - 1:+.1%}"]
+        return [report.spread(values[case], form), "" if case == CONTROL else _change(values[case], values[CONTROL])]
 
     report.table(
         f"`oxkeeper bench --workload {workload}` at saturation, in {rounds} interleaved rounds of {seconds} s. The "
-        "figures are medians and ranges, and a change is the median of the changes within each round. The target is "
+        "figures are medians and ranges. A change is the mean over the rounds, with two standard errors. The target is "
         "that sampling costs under 3% of the throughput.",
         ["", "requests per second", "change", "the servers' CPU time per request, in µs", "change"],
         [[case, *cells(rates, case, ",.0f"), *cells(costs_us, case, ".2f")] for case in cases],
