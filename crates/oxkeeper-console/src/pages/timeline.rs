@@ -14,6 +14,8 @@ const RANGES: [(i64, &str); 3] = [(5, "5 min"), (15, "15 min"), (60, "1 hour")];
 const MAX_EVENTS: usize = 40;
 /// Maximum number of events that are marked in a graph.
 const MAX_MARKS: usize = 80;
+/// The title of the only graph that marks slow fsyncs. They are too frequent to mark everywhere.
+const FSYNC_CHART: &str = "Mean fsync latency";
 
 pub async fn show(request: Request) -> Outcome {
     let now = request.app.monitor.current().await;
@@ -98,10 +100,15 @@ fn graphs(now: &Snapshot, window: Window) -> Panel {
         tone: events::tone(event),
         label: events::line(event).into(),
     };
-    let mut marks: Vec<_> =
-        now.events().into_iter().filter(is_marked).take(MAX_MARKS).map(mark).collect();
-    // The gravest of several events at one time is drawn last, on top.
-    marks.sort_by_key(|mark| mark.tone);
+    let events = now.events();
+    let marks = |with_fsyncs: bool| {
+        let marked = events.iter().copied().filter(is_marked);
+        let marked = marked.filter(|event| with_fsyncs || event.kind != "slow_fsync");
+        let mut marks: Vec<_> = marked.take(MAX_MARKS).map(mark).collect();
+        // The gravest of several events at one time is drawn last, on top.
+        marks.sort_by_key(|mark| mark.tone);
+        marks
+    };
     let series = |name: String, figure: &dyn Fn(&Sample) -> Option<f64>| Series {
         name,
         points: now.samples.iter().map(|sample| (sample.time_ms, figure(sample))).collect(),
@@ -119,7 +126,7 @@ fn graphs(now: &Snapshot, window: Window) -> Panel {
             by_member(|it| Timing::mean_ms(it.writes)),
             millis as fn(f64) -> String,
         ),
-        ("Mean fsync latency", by_member(|it| Timing::mean_ms(it.fsyncs)), millis),
+        (FSYNC_CHART, by_member(|it| Timing::mean_ms(it.fsyncs)), millis),
         ("Requests per second", by_member(|it| it.requests_per_second), number),
         ("Znodes", overall(|it| it.znodes), number),
         ("Transactions per second", overall(|it| it.transactions_per_second), number),
@@ -131,7 +138,7 @@ fn graphs(now: &Snapshot, window: Window) -> Panel {
     let (mut panel, mut missing) =
         (Panel::new("graphs", title).source(now.read_ms, "oxkeeper metrics"), Vec::new());
     for (title, series, format) in charts {
-        match Chart::new(title, window, &series, format, &marks) {
+        match Chart::new(title, window, &series, format, &marks(title == FSYNC_CHART)) {
             Some(chart) => panel.push(Block::Chart(Box::new(chart))),
             None => missing.push(title.to_lowercase()),
         }
