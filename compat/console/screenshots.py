@@ -30,7 +30,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace, directory: Path) -> None:
     # The other subcommands work without Playwright.
-    from compat.console.browser import Visitor, chromium
+    from compat.console.browser import LAPTOP, Visitor, chromium
 
     (directory / "fonts.conf").write_text(FONTS)
     os.environ.setdefault("FONTCONFIG_FILE", str(directory / "fonts.conf"))
@@ -41,7 +41,8 @@ def run(arguments: argparse.Namespace, directory: Path) -> None:
 
         def capture(route: str) -> bytes:
             assert admin.open(route) == 200
-            image = bytes(admin.page.screenshot(caret="initial"))
+            height = min(LAPTOP["height"], admin.page.evaluate("document.body.offsetHeight"))
+            image = bytes(admin.page.screenshot(caret="initial", clip={"x": 0, "y": 0, **LAPTOP, "height": height}))
             admin.open("account")
             return image
 
