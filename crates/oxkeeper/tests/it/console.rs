@@ -225,7 +225,7 @@ fn an_ensemble_prints_a_link_to_a_read_only_console_with_a_super_user() {
     let dir = tempfile::tempdir().unwrap();
     let (_process, started) = ensemble(dir.path(), "", &[]);
     let browser = Browser::follow(&started["console"]);
-    assert!(browser.get("account").contains("super:"));
+    assert!(browser.get("account").contains("digest:super"));
     browser.assert_status("create?path=/a", 403);
     assert!(is_super_user(&started, ["--auth-file", started["auth_file"].as_str().unwrap()]));
 }
@@ -246,6 +246,6 @@ fn an_ensemble_keeps_a_configured_super_user() {
     assert!(started["auth_file"].is_null() && !dir.path().join("super.auth").exists());
     assert!(is_super_user(&started, ["--auth", "digest:root:secret"]));
     let browser = Browser::follow(&started["console"]);
-    assert!(!browser.get("account").contains("super:"));
+    assert!(!browser.get("account").contains("digest:super"));
     browser.assert_status("create?path=/a", 200);
 }
