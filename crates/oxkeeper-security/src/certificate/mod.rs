@@ -142,15 +142,57 @@ impl<'a> Certificate<'a> {
     /// Returns whether it names `other` as its issuer. Key identifiers tell apart authorities with
     /// the same subject. The signature is not checked.
     pub(crate) fn names_issuer(&self, other: &Certificate<'_>) -> bool {
+        self.names_key_id_of(other) != Some(false) && self.raw_issuer() == other.raw_subject()
+    }
+
+    /// Returns whether it names the key identifier of `other`, or `None` if either has none.
+    pub(crate) fn names_key_id_of(&self, other: &Certificate<'_>) -> Option<bool> {
         let authority = self.extension(&OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER);
-        let same_key = match (authority, other.extension(&OID_X509_EXT_SUBJECT_KEY_IDENTIFIER)) {
+        match (authority?, other.extension(&OID_X509_EXT_SUBJECT_KEY_IDENTIFIER)?) {
             (
-                Some(ParsedExtension::AuthorityKeyIdentifier(authority)),
-                Some(ParsedExtension::SubjectKeyIdentifier(id)),
-            ) => authority.key_identifier.as_ref().is_none_or(|named| named.0 == id.0),
-            _ => true,
+                ParsedExtension::AuthorityKeyIdentifier(authority),
+                ParsedExtension::SubjectKeyIdentifier(id),
+            ) => authority.key_identifier.as_ref().map(|named| named.0 == id.0),
+            _ => None,
+        }
+    }
+
+    /// Returns whether both have the same key, subject and alternative names.
+    pub(crate) fn has_same_holder_as(&self, other: &Certificate<'_>) -> bool {
+        self.public_key() == other.public_key()
+            && self.comparable_subject() == other.comparable_subject()
+            && self.alternative_names() == other.alternative_names()
+    }
+
+    /// Returns whether its issuer is the subject of `other`, as Java compares names.
+    pub(crate) fn has_issuer_name_of(&self, other: &Certificate<'_>) -> bool {
+        self.raw_issuer() == other.raw_subject()
+            || self.comparable_issuer() == other.comparable_subject()
+    }
+
+    /// Returns whether its authority key identifier, if any, allows `anchor` as its issuer.
+    /// Source: OpenJDK's `AdaptableX509CertSelector`.
+    pub(crate) fn fits_identifiers_of(&self, anchor: &Certificate<'_>) -> bool {
+        let Some(ParsedExtension::AuthorityKeyIdentifier(authority)) =
+            self.extension(&OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER)
+        else {
+            return true;
         };
-        same_key && self.raw_issuer() == other.raw_subject()
+        let serial = authority.authority_cert_serial.filter(|_| anchor.has_extensions());
+        self.names_key_id_of(anchor) != Some(false)
+            && serial.is_none_or(|serial| serial == anchor.0.raw_serial())
+    }
+
+    pub(crate) fn comparable_subject(&self) -> Vec<u8> {
+        name::comparable(self.raw_subject())
+    }
+
+    pub(crate) fn comparable_issuer(&self) -> Vec<u8> {
+        name::comparable(self.raw_issuer())
+    }
+
+    pub(crate) fn der(&self) -> &'a [u8] {
+        self.0.as_raw()
     }
 
     pub(crate) fn raw_subject(&self) -> &'a [u8] {

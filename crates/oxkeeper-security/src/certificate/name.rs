@@ -42,6 +42,29 @@ pub(super) fn common_name(name: &[u8]) -> Option<String> {
     Some(String::from_utf8_lossy(found.value).into_owned())
 }
 
+/// Returns a form that is equal for names that Java takes for equal. Java ignores case and extra
+/// spaces in a UTF8String or PrintableString of a type with a keyword.
+pub(super) fn comparable(name: &[u8]) -> Vec<u8> {
+    let Some(parts) = parts(name) else { return name.to_vec() };
+    let attribute = |&Attribute { id, tag, value }: &Attribute<'_>| {
+        let is_text = STRINGS[..2].contains(&tag) && KEYWORDS.iter().any(|(known, _)| *known == id);
+        let value = match str::from_utf8(value) {
+            Ok(text) if is_text => {
+                let words: Vec<_> = text.split(' ').filter(|word| !word.is_empty()).collect();
+                der::wrap(STRINGS[0], &[words.join(" ").trim().to_lowercase().as_bytes()])
+            }
+            _ => der::wrap(tag, &[value]),
+        };
+        [der::wrap(OBJECT_IDENTIFIER, &[id]), value].concat()
+    };
+    let part = |part: &Vec<Attribute<'_>>| {
+        let mut attributes: Vec<_> = part.iter().map(attribute).collect();
+        attributes.sort();
+        der::wrap(SET, &[&attributes.concat()])
+    };
+    parts.iter().flat_map(part).collect()
+}
+
 struct Attribute<'a> {
     id: &'a [u8],
     tag: u8,

@@ -54,8 +54,8 @@ impl Certificate<'_> {
 
     /// Returns whether the path length constraint allows these authorities below this one. AWS-LC
     /// counts one too few if the peer's certificate has the subject of its issuer.
-    pub(crate) fn allows_intermediates(&self, below: &[Certificate<'_>]) -> bool {
-        let counted = below.iter().filter(|one| one.0.issuer().as_raw() != one.raw_subject());
+    pub(crate) fn allows_intermediates(&self, below: &[&Certificate<'_>]) -> bool {
+        let counted = below.iter().filter(|one| !one.has_issuer_name_of(one));
         let constraints = self.0.basic_constraints().ok().flatten();
         let limit = constraints.and_then(|constraints| constraints.value.path_len_constraint);
         limit.is_none_or(|limit| counted.count() <= limit as usize)

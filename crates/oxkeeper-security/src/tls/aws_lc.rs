@@ -78,7 +78,7 @@ impl X509 {
     }
 
     /// Returns whether the issuer name equals the subject of `other`, ignoring case and encoding.
-    pub(super) fn names_issuer(&self, other: &X509) -> bool {
+    fn names_issuer(&self, other: &X509) -> bool {
         // SAFETY: Both names are borrowed from certificates that outlive the call.
         unsafe {
             let issuer = sys::X509_get_issuer_name(self.0.get());
@@ -86,14 +86,12 @@ impl X509 {
         }
     }
 
-    /// Returns whether the name, the key identifier and the signature all point to `issuer`.
-    fn is_signed_by(&self, issuer: &X509) -> bool {
+    /// Returns whether the key of `issuer` has made its signature.
+    pub(super) fn is_signed_by(&self, issuer: &X509) -> bool {
         // SAFETY: Both certificates outlive the calls, and the key is borrowed from `issuer`.
         unsafe {
             let key = sys::X509_get0_pubkey(issuer.0.get());
-            let is_signed = !key.is_null()
-                && sys::X509_check_issued(issuer.0.get(), self.0.get()) == sys::X509_V_OK
-                && sys::X509_verify(self.0.get(), key) == 1;
+            let is_signed = !key.is_null() && sys::X509_verify(self.0.get(), key) == 1;
             sys::ERR_clear_error();
             is_signed
         }
@@ -153,43 +151,18 @@ impl Crl {
     }
 }
 
-/// Validates a path from `leaf` through any of `intermediates` to `anchor`, as RFC 5280 describes.
+/// Validates exactly this path, from the peer's certificate to the anchor, as RFC 5280 describes.
 ///
-/// Returns the indices of the intermediates in the path, starting with the issuer of the leaf. The
-/// caller must check key usage and the strength of the algorithms.
-pub(super) fn verify_path(
-    leaf: &X509,
-    intermediates: &[X509],
-    anchor: &X509,
-    now_s: i64,
-) -> Result<Vec<usize>, CertificateError> {
-    verify(leaf, intermediates, anchor, None, now_s).or_else(|error| {
-        // Where subjects repeat, only the signatures tell which certificate has issued which.
-        let repeats = intermediates.iter().chain([leaf]).any(|one| one.names_issuer(one));
-        let used = repeats.then(|| signers(leaf, intermediates, anchor)).flatten().ok_or(error)?;
-        let path = [leaf].into_iter().chain(used.iter().map(|at| &intermediates[*at]));
-        let numbered = path.chain([anchor]).enumerate().map(|(depth, certificate)| {
-            certificate.with_key_ids(&depth.to_be_bytes(), &(depth + 1).to_be_bytes())
-        });
-        match numbered.collect::<Option<Vec<_>>>().as_deref() {
-            Some([leaf, between @ .., anchor]) => {
-                verify(leaf, between, anchor, None, now_s).and(Ok(used))
-            }
-            _ => Err(refusal(sys::X509_V_ERR_OUT_OF_MEM)),
-        }
-    })
-}
-
-/// Follows the signatures from `leaf` to `anchor`, and returns the indices of the intermediates.
-fn signers(leaf: &X509, intermediates: &[X509], anchor: &X509) -> Option<Vec<usize>> {
-    let (mut used, mut last) = (Vec::new(), leaf);
-    while !last.is_signed_by(anchor) {
-        let mut unused = (0..intermediates.len()).filter(|at| !used.contains(at));
-        let signer = unused.find(|at| last.is_signed_by(&intermediates[*at]))?;
-        used.push(signer);
-        last = &intermediates[signer];
+/// The caller must check key usage and the strength of the algorithms.
+pub(super) fn verify_path(path: &[&[u8]], now_s: i64) -> Result<(), CertificateError> {
+    // Numbering the keys leaves AWS-LC no other path to find, even where subjects repeat.
+    let numbered = path.iter().enumerate().map(|(depth, der)| {
+        X509::parse(der)?.with_key_ids(&depth.to_be_bytes(), &(depth + 1).to_be_bytes())
+    });
+    match numbered.collect::<Option<Vec<_>>>().as_deref() {
+        Some([leaf, between @ .., anchor]) => verify(leaf, between, anchor, None, now_s),
+        _ => Err(CertificateError::BadEncoding),
     }
-    Some(used)
 }
 
 /// Checks that `crl` is signed by `issuer`, covers `certificate` and does not list it.
@@ -204,7 +177,7 @@ pub(super) fn verify_not_revoked(
     let copy = certificate
         .names_issuer(certificate)
         .then(|| certificate.with_key_ids(b"subject", issuer.key_id().unwrap_or(b"issuer")));
-    verify(copy.flatten().as_ref().unwrap_or(certificate), &[], issuer, Some(crl), now_s).map(drop)
+    verify(copy.flatten().as_ref().unwrap_or(certificate), &[], issuer, Some(crl), now_s)
 }
 
 fn verify(
@@ -213,7 +186,7 @@ fn verify(
     anchor: &X509,
     crl: Option<&Crl>,
     now_s: i64,
-) -> Result<Vec<usize>, CertificateError> {
+) -> Result<(), CertificateError> {
     let no_memory = || refusal(sys::X509_V_ERR_OUT_OF_MEM);
     let untrusted = stack(intermediates.iter().map(|one| one.0.get())).ok_or_else(no_memory)?;
     let trusted = stack([anchor.0.get()]).ok_or_else(no_memory)?;
@@ -250,13 +223,8 @@ fn verify(
         if verified != 1 {
             return Err(refusal(sys::X509_STORE_CTX_get_error(ctx)));
         }
-        let path = sys::X509_STORE_CTX_get0_chain(ctx).cast::<sys::OPENSSL_STACK>();
-        let index = |depth| {
-            let certificate = sys::OPENSSL_sk_value(path, depth).cast::<sys::X509>();
-            let index = intermediates.iter().position(|one| one.0.get() == certificate);
-            index.ok_or(CertificateError::UnknownIssuer)
-        };
-        (1..sys::OPENSSL_sk_num(path).saturating_sub(1)).map(index).collect()
+        let length = sys::OPENSSL_sk_num(sys::X509_STORE_CTX_get0_chain(ctx).cast());
+        (length == intermediates.len() + 2).then_some(()).ok_or(CertificateError::UnknownIssuer)
     }
 }
 
@@ -310,6 +278,9 @@ fn refusal(code: c_int) -> CertificateError {
         | sys::X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
         | sys::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT
         | sys::X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN => CertificateError::UnknownIssuer,
+        sys::X509_V_ERR_INVALID_CA => {
+            other("it or an intermediate was signed by a certificate that is not a CA")
+        }
         _ => {
             // SAFETY: The function returns a static string for every code.
             let text = unsafe { CStr::from_ptr(sys::X509_verify_cert_error_string(code.into())) };

@@ -4,6 +4,7 @@
 mod aws_lc;
 mod files;
 mod keys;
+mod paths;
 mod revocation;
 mod server;
 mod settings;

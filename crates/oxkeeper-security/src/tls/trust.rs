@@ -1,20 +1,21 @@
 //! Decides whether a peer's certificate is trusted, as Java's PKIX trust manager does.
 //!
-//! Two libraries validate certificate paths. `webpki` goes first and accepts the usual paths. It
-//! implements only the profile of the public web, so AWS-LC decides about everything else:
-//! certificate policies, name constraints, RSASSA-PSS, version 1, and authorities that act as peers.
-//! AWS-LC alone would not do, because it tries only one of several issuers with the same name.
+//! The module `paths` chooses the paths to try, and two libraries validate them. `webpki` goes first
+//! and accepts the usual paths. It implements only the profile of the public web, so AWS-LC decides
+//! about everything else: certificate policies, name constraints, RSASSA-PSS, version 1, and
+//! authorities that act as peers.
 //!
 //! As in Java, a certificate that is itself in the trust store is accepted. If it may not issue
 //! certificates, it vouches only for itself; otherwise trusted clients could impersonate each other.
 //! `tests/vectors/verdicts.txt` records Java's decision about each kind of certificate.
 
 use rustls::crypto::WebPkiSupportedAlgorithms;
-use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, DistinguishedName, Error};
 use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, VerifiedPath};
 
 use super::aws_lc::{self, X509};
+use super::paths::{self, Path};
 use super::revocation::Revocation;
 use crate::certificate::Certificate;
 
@@ -25,10 +26,8 @@ const MAX_CHAIN_LENGTH: usize = 10;
 pub struct Trust {
     /// All certificates of the trust store.
     trusted: Vec<CertificateDer<'static>>,
-    /// Those that may issue certificates, for `webpki`.
-    anchors: Vec<TrustAnchor<'static>>,
-    /// The same certificates in the same order, encoded and as AWS-LC has parsed them.
-    issuers: Vec<(CertificateDer<'static>, Option<X509>)>,
+    /// Their subjects in the same order, in the form in which names are compared.
+    subjects: Vec<Option<Vec<u8>>>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
     /// `None` if revocation is not checked.
     revocation: Option<Revocation>,
@@ -41,22 +40,17 @@ pub(super) enum Usage {
     Client,
 }
 
-/// A validated path: the peer's certificate, the intermediates, and the trust anchor.
-type Path<'a> = Vec<&'a [u8]>;
-
 impl Trust {
     pub(super) fn new(
         trusted: Vec<CertificateDer<'static>>,
         algorithms: WebPkiSupportedAlgorithms,
         revocation: Option<Revocation>,
     ) -> Trust {
-        let issuer = |der: &CertificateDer<'static>| {
-            Certificate::read(der).ok().filter(Certificate::is_issuer)?;
-            let anchor = webpki::anchor_from_trusted_cert(der).ok()?.to_owned();
-            Some((anchor, (der.clone(), X509::parse(der))))
+        let subject = |der: &CertificateDer<'_>| {
+            Certificate::read(der).ok().map(|it| it.comparable_subject())
         };
-        let (anchors, issuers) = trusted.iter().filter_map(issuer).unzip();
-        Trust { trusted, anchors, issuers, algorithms, revocation }
+        let subjects = trusted.iter().map(subject).collect();
+        Trust { trusted, subjects, algorithms, revocation }
     }
 
     /// The subjects of all that is trusted. Java's clients look among their certificates for one of these issuers.
@@ -75,6 +69,10 @@ impl Trust {
         now: UnixTime,
         usage: Usage,
     ) -> Result<(), Error> {
+        if others.len() >= MAX_CHAIN_LENGTH {
+            let reason = format!("the chain has more than {MAX_CHAIN_LENGTH} certificates");
+            return Err(aws_lc::other(&reason).into());
+        }
         let certificate = Certificate::read(own).map_err(|_| CertificateError::BadEncoding)?;
         let now_s = unix_seconds(now);
         match certificate.validity_s() {
@@ -86,12 +84,19 @@ impl Trust {
         if !certificate.is_good_for(matches!(usage, Usage::Server)) {
             return Err(CertificateError::InvalidPurpose.into());
         }
-        let path = match self.web_path(own, others, now) {
-            Some(path) => path,
-            None => self.general_path(own, others, now_s)?,
-        };
+        let mut chain = vec![certificate];
+        for der in others {
+            match Certificate::read(der) {
+                Ok(other) => chain.push(other),
+                // An unusual certificate does no harm unless the path needs it.
+                Err(_) if X509::parse(der).is_some() => {}
+                Err(_) => return Err(CertificateError::BadEncoding.into()),
+            }
+        }
+        let named = self.named_by(&chain);
+        let path = paths::find(&chain, &named, now_s, |path| self.validate(path, now))?;
         match &self.revocation {
-            Some(revocation) => Ok(revocation.check(&path, now_s)?),
+            Some(revocation) => Ok(revocation.check(&encoded(&path), now_s)?),
             None => Ok(()),
         }
     }
@@ -114,74 +119,51 @@ impl Trust {
         Err(aws_lc::other(&reason).into())
     }
 
-    /// Finds a path with `webpki`.
-    fn web_path<'a>(
-        &'a self,
-        own: &'a CertificateDer<'_>,
-        others: &'a [CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Option<Path<'a>> {
-        // `webpki` ignores the key usage of issuers and evaluates their constraints only in part.
-        let is_plain = |der: &[u8]| {
-            Certificate::read(der).is_ok_and(|one| one.is_issuer() && !one.has_constraints())
-        };
-        let only_plain = |path: &VerifiedPath<'_>| {
-            let plain = path.intermediate_certificates().all(|one| is_plain(&one.der()));
-            plain.then_some(()).ok_or(webpki::Error::UnknownIssuer)
-        };
-        let leaf = EndEntityCert::try_from(own).ok()?;
-        let (algorithms, anchors) = (self.algorithms.all, &self.anchors);
-        let found = leaf
-            .verify_for_usage(algorithms, anchors, others, now, AnyUsage, None, Some(&only_plain))
-            .ok()?;
-        let mut path = vec![&own[..]];
-        for intermediate in found.intermediate_certificates() {
-            path.push(others.iter().find(|other| **other == intermediate.der())?);
-        }
-        let anchor = anchors.iter().position(|anchor| anchor == found.anchor())?;
-        path.push(&self.issuers[anchor].0);
-        Some(path)
+    /// Returns the certificates of the trust store whose subject is an issuer in `chain`.
+    fn named_by(&self, chain: &[Certificate<'_>]) -> Vec<Certificate<'_>> {
+        let issuers: Vec<_> = chain.iter().map(|one| Some(one.comparable_issuer())).collect();
+        let named = self.trusted.iter().zip(&self.subjects).filter(|(_, it)| issuers.contains(it));
+        named.filter_map(|(der, _)| Certificate::read(der).ok()).collect()
     }
 
-    /// Finds a path with AWS-LC, trying each trusted issuer that the peer's certificates name.
-    fn general_path<'a>(
-        &'a self,
-        own: &'a CertificateDer<'_>,
-        others: &'a [CertificateDer<'_>],
-        now_s: i64,
-    ) -> Result<Path<'a>, CertificateError> {
-        if others.len() >= MAX_CHAIN_LENGTH {
-            let reason = format!("the chain has more than {MAX_CHAIN_LENGTH} certificates");
-            return Err(aws_lc::other(&reason));
+    /// Validates exactly this path.
+    fn validate(&self, path: &Path<'_>, now: UnixTime) -> Result<(), CertificateError> {
+        if self.is_web_path(path, now) {
+            return Ok(());
         }
-        let parse =
-            |der: &CertificateDer<'_>| X509::parse(der).ok_or(CertificateError::BadEncoding);
-        let leaf = parse(own)?;
-        let intermediates = others.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
-        let mut refusal = CertificateError::UnknownIssuer;
-        for (der, anchor) in &self.issuers {
-            let Some(anchor) = anchor else { continue };
-            if !intermediates.iter().chain([&leaf]).any(|one| one.names_issuer(anchor)) {
-                continue;
-            }
-            let path = aws_lc::verify_path(&leaf, &intermediates, anchor, now_s).map(|used| {
-                let used = used.into_iter().map(|index| &others[index][..]);
-                [&own[..]].into_iter().chain(used).chain([&der[..]]).collect::<Path<'a>>()
-            });
-            match path.and_then(|path| check_policy(&path).map(|()| path)) {
-                Ok(path) => return Ok(path),
-                Err(CertificateError::UnknownIssuer) => {}
-                Err(error) => refusal = error,
-            }
+        aws_lc::verify_path(&encoded(path), unix_seconds(now))?;
+        check_policy(path)
+    }
+
+    /// Returns whether `webpki` accepts exactly this path.
+    fn is_web_path(&self, path: &Path<'_>, now: UnixTime) -> bool {
+        let path_der: Vec<_> = encoded(path).into_iter().map(CertificateDer::from).collect();
+        let [own, between @ .., anchor] = &path_der[..] else { return false };
+        // `webpki` ignores the key usage of issuers and evaluates their constraints only in part.
+        if !path[1..=between.len()].iter().all(|one| one.is_issuer() && !one.has_constraints()) {
+            return false;
         }
-        Err(refusal)
+        let (Ok(leaf), Ok(anchor)) =
+            (EndEntityCert::try_from(own), webpki::anchor_from_trusted_cert(anchor))
+        else {
+            return false;
+        };
+        let only_this = |found: &VerifiedPath<'_>| {
+            let used = found.intermediate_certificates().map(|one| one.der());
+            used.eq(between.iter().cloned()).then_some(()).ok_or(webpki::Error::UnknownIssuer)
+        };
+        let (algorithms, anchors) = (self.algorithms.all, [anchor]);
+        leaf.verify_for_usage(algorithms, &anchors, between, now, AnyUsage, None, Some(&only_this))
+            .is_ok()
     }
 }
 
+fn encoded<'a>(path: &Path<'a>) -> Vec<&'a [u8]> {
+    path.iter().map(|one| one.der()).collect()
+}
+
 /// Refuses a path that AWS-LC accepts although it has weak algorithms, or although Java refuses it.
-fn check_policy(path: &[&[u8]]) -> Result<(), CertificateError> {
-    let path = path.iter().map(|der| Certificate::read(der)).collect::<Result<Vec<_>, _>>();
-    let path = path.map_err(|_| CertificateError::BadEncoding)?;
+fn check_policy(path: &Path<'_>) -> Result<(), CertificateError> {
     for (depth, (certificate, issuer)) in path.iter().zip(&path[1..]).enumerate() {
         let is_intermediate = depth > 0;
         let reason = if !certificate.has_strong_signature() {
@@ -194,7 +176,7 @@ fn check_policy(path: &[&[u8]]) -> Result<(), CertificateError> {
             "has issued a certificate, but is not a certificate authority (CA)"
         } else if is_intermediate && !certificate.allows_intermediates(&path[1..depth]) {
             "has more certificate authorities below it than its path length allows"
-        } else if is_intermediate && !certificate.allows_short_name_of(&path[0]) {
+        } else if is_intermediate && !certificate.allows_short_name_of(path[0]) {
             "has name constraints that exclude the peer's common name"
         } else {
             continue;
