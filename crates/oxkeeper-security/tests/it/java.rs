@@ -3,6 +3,8 @@
 //! The certificates are those of ZooKeeper's and Kafka's guides: every member signs its own, and all are in one trust
 //! store. Each test runs keytool and `java/Peer.java` in a folder of its own.
 
+mod chains;
+mod generated;
 mod patterns;
 
 use std::io::{BufRead, BufReader, Read, Write};

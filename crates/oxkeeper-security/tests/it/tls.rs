@@ -153,7 +153,7 @@ fn connect(host: &str, server: &ServerTls, client: Arc<ClientConfig>) -> Result<
     })
 }
 
-fn pass<A, B>(
+pub fn pass<A, B>(
     from: &mut ConnectionCommon<A>,
     to: &mut ConnectionCommon<B>,
 ) -> Result<(), rustls::Error> {

@@ -1,4 +1,4 @@
-// What Java says, for the vectors beside it. Run by make.sh.
+// What Java says, for the vectors beside it. Run by make.sh, and by the test of generated chains.
 
 import java.io.ByteArrayInputStream;
 import java.io.PrintStream;
@@ -46,7 +46,9 @@ public class Recorder {
         String[] words = line.split(" ");
         KeyStore store = KeyStore.getInstance("JKS");
         store.load(null, null);
-        store.setCertificateEntry("trusted", known.get(words[1]));
+        for (String name : words[1].split(",")) {
+            store.setCertificateEntry(name, known.get(name));
+        }
         PKIXBuilderParameters parameters = new PKIXBuilderParameters(store, new X509CertSelector());
         parameters.setRevocationEnabled(false);
         TrustManagerFactory factory = TrustManagerFactory.getInstance("PKIX");
