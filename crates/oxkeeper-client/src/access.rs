@@ -5,9 +5,9 @@ use std::io;
 use std::sync::Arc;
 
 use oxkeeper_names as names;
-use oxkeeper_security::tls::{ClientTls, Scope, TlsError, TlsSettings};
-use rustls::AlertDescription;
+use oxkeeper_security::tls::{ClientTls, Scope, TlsError, TlsSettings, explain_refusal};
 use rustls::pki_types::ServerName;
+use rustls::{AlertDescription, CertificateError};
 use thiserror::Error;
 use tokio_rustls::TlsConnector;
 
@@ -172,7 +172,8 @@ impl Access {
                 format!("'{}' is not a valid host name for TLS", target.host),
             )
         })?;
-        let connected = TlsConnector::from(tls.config()).connect(name, socket).await;
+        let connected =
+            explain_refusal(TlsConnector::from(tls.config()).connect(name, socket)).await;
         Ok(Stream::Tls(Box::new(connected.map_err(explain_handshake)?)))
     }
 }
@@ -207,10 +208,16 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
             "the server rejected the handshake with the alert {alert:?}; check that it trusts the \
              client certificate"
         ),
-        E::InvalidCertificate(why) => format!(
-            "the server's certificate is not accepted: {why}; check the trusted CA and the \
-             host name"
-        ),
+        E::InvalidCertificate(why) => {
+            let why: &dyn fmt::Display = match why {
+                CertificateError::Other(description) => description,
+                _ => why,
+            };
+            format!(
+                "the server's certificate is not accepted: {why}; check the trusted CA and the \
+                 host name"
+            )
+        }
         other => other.to_string(),
     };
     io::Error::new(error.kind(), format!("TLS: {text}"))

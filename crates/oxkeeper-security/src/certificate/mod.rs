@@ -51,6 +51,16 @@ impl<'a> Certificate<'a> {
         name::rfc2253(self.raw_subject()).expect("it was read")
     }
 
+    /// Returns the subject for a message: in quotes, escaped, and of bounded length.
+    pub(crate) fn quoted_subject(&self) -> String {
+        name::quoted(self.raw_subject())
+    }
+
+    /// Returns the issuer in the form of [`Certificate::quoted_subject`].
+    pub(crate) fn quoted_issuer(&self) -> String {
+        name::quoted(self.raw_issuer())
+    }
+
     /// First and last second in which it is valid, in Unix time.
     pub fn validity_s(&self) -> (i64, i64) {
         let validity = self.0.validity();

@@ -32,6 +32,15 @@ pub(super) fn rfc2253(name: &[u8]) -> Option<String> {
     Some(parts.join(","))
 }
 
+/// Returns the name in quotes, with control characters escaped, and cut if it is long.
+pub(super) fn quoted(name: &[u8]) -> String {
+    const MAX_CHARACTERS: usize = 256;
+    let Some(text) = rfc2253(name) else { return "(not a valid name)".to_owned() };
+    let mut escaped = text.escape_debug();
+    let start: String = escaped.by_ref().take(MAX_CHARACTERS).collect();
+    format!("\"{start}{}\"", if escaped.next().is_some() { "..." } else { "" })
+}
+
 /// The common name that stands for a host: the last one.
 pub(super) fn common_name(name: &[u8]) -> Option<String> {
     let common = |attribute: &&Attribute<'_>| {

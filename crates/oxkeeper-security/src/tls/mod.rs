@@ -5,6 +5,7 @@ mod aws_lc;
 mod files;
 mod keys;
 mod paths;
+mod refusal;
 mod revocation;
 mod server;
 mod settings;
@@ -27,6 +28,9 @@ use crate::rsa_pss;
 use crate::store::{self, Identity, StoreError};
 use files::Files;
 use keys::Keys;
+// These serve the other crates of Oxkeeper, and are no part of the offered API.
+#[doc(hidden)]
+pub use refusal::{describe_refusal, explain_refusal};
 pub use revocation::CrlWaiter;
 use revocation::{Downloads, List, Revocation};
 pub use settings::{ClientAuth, ClientNames, Password, Scope, StoreFile, TlsSettings};

@@ -114,7 +114,7 @@ impl Trust {
         let reason = format!(
             "the certificate {} is signed with SHA-224, which TLS 1.3 does not allow; reissue it \
              with SHA-256",
-            certificate.subject()
+            certificate.quoted_subject()
         );
         Err(aws_lc::other(&reason).into())
     }
@@ -181,7 +181,8 @@ fn check_policy(path: &Path<'_>) -> Result<(), CertificateError> {
         } else {
             continue;
         };
-        return Err(aws_lc::other(&format!("the certificate {} {reason}", certificate.subject())));
+        let subject = certificate.quoted_subject();
+        return Err(aws_lc::other(&format!("the certificate {subject} {reason}")));
     }
     Ok(())
 }

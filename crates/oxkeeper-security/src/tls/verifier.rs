@@ -11,6 +11,7 @@ use rustls::{
     SignatureScheme,
 };
 
+use super::refusal::noted;
 use super::trust::{Trust, Usage};
 use crate::certificate::Certificate;
 use crate::{der, rsa_pss};
@@ -47,7 +48,8 @@ impl ClientCertVerifier for Clients {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trust.check(own, others, now, Usage::Client).map(|()| ClientCertVerified::assertion())
+        noted(own, self.trust.check(own, others, now, Usage::Client))?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -56,7 +58,7 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        signed_tls12(message, certificate, signature, &self.trust.algorithms)
+        noted(certificate, signed_tls12(message, certificate, signature, &self.trust.algorithms))
     }
 
     fn verify_tls13_signature(
@@ -65,8 +67,8 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.trust.check_for_tls13(certificate)?;
-        signed_tls13(message, certificate, signature, &self.trust.algorithms)
+        noted(certificate, self.trust.check_for_tls13(certificate))?;
+        noted(certificate, signed_tls13(message, certificate, signature, &self.trust.algorithms))
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -83,10 +85,10 @@ impl ServerCertVerifier for Servers {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.trust.check(own, others, now, Usage::Server)?;
+        noted(own, self.trust.check(own, others, now, Usage::Server))?;
         let certificate = Certificate::read(own).map_err(|_| CertificateError::BadEncoding)?;
         if self.check_name && !certificate.matches_host(&name.to_str()) {
-            return Err(CertificateError::NotValidForName.into());
+            return noted(own, Err(CertificateError::NotValidForName.into()));
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -97,7 +99,7 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        signed_tls12(message, certificate, signature, &self.trust.algorithms)
+        noted(certificate, signed_tls12(message, certificate, signature, &self.trust.algorithms))
     }
 
     fn verify_tls13_signature(
@@ -106,7 +108,7 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        signed_tls13(message, certificate, signature, &self.trust.algorithms)
+        noted(certificate, signed_tls13(message, certificate, signature, &self.trust.algorithms))
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

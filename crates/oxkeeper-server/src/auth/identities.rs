@@ -10,7 +10,7 @@ use oxkeeper_proto::client::Id;
 use oxkeeper_replica::Login;
 use oxkeeper_security::certificate::{Certificate, CompiledClientId};
 use oxkeeper_security::sasl::{SaslError, SaslServerSettings, Server, Step, is_super_user};
-use oxkeeper_security::tls::{ClientNames, ClientTrust};
+use oxkeeper_security::tls::{ClientNames, ClientTrust, describe_refusal};
 use parking_lot::RwLock;
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout;
@@ -94,7 +94,8 @@ impl Identities {
     pub fn of_admin_certificates(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<Id>, String> {
         let trust = self.client_trust.as_ref().ok_or("ssl.trustStore.location is not set")?;
         trust.check(chain).map_err(|error| {
-            format!("the certificate is not trusted by ssl.trustStore: {error}")
+            let why = describe_refusal(chain.first().map_or(&[], |own| own), &error);
+            format!("the certificate is not trusted by ssl.trustStore: {why}")
         })?;
         let own = Certificate::read(&chain[0]).map_err(|error| error.to_string())?;
         Ok(self.of_certificate(&own))

@@ -12,6 +12,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use oxkeeper_security::tls::explain_refusal;
 use rustls::pki_types::ServerName;
 use rustls::server::ClientHello;
 use rustls::{ClientConfig, ServerConfig};
@@ -313,7 +314,7 @@ where
     let shake = async move {
         let silent =
             || io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {limit:?}"));
-        let done = timeout(limit, shake(TcpStream::from_std(socket)?)).await;
+        let done = timeout(limit, explain_refusal(shake(TcpStream::from_std(socket)?))).await;
         let (socket, connection) = done.unwrap_or_else(|_| Err(silent()))?;
         Ok((socket.into_std()?, connection))
     };
@@ -327,7 +328,7 @@ where
 
 /// What went wrong in a handshake, for an operator.
 fn told(error: &io::Error) -> io::Error {
-    use rustls::{Error as E, InvalidMessage};
+    use rustls::{CertificateError, Error as E, InvalidMessage};
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<E>());
     let text = match cause {
         Some(E::InvalidMessage(InvalidMessage::InvalidContentType)) => {
@@ -338,6 +339,9 @@ fn told(error: &io::Error) -> io::Error {
              this server's certificate, and see its log"
         ),
         Some(E::NoCertificatesPresented) => "the other side presented no certificate".to_owned(),
+        Some(E::InvalidCertificate(CertificateError::Other(description))) => {
+            format!("the certificate of the other side was rejected: {description}")
+        }
         Some(E::InvalidCertificate(why)) => {
             format!("the certificate of the other side was rejected: {why:?}")
         }
