@@ -71,10 +71,10 @@ fn status(now: &Snapshot) -> Panel {
         ms.map_or(Span::muted(never), |ms| Span::plain(format!("{} ago", duration(ms))))
     };
     let problems = backup.problems();
-    let state = if problems.is_empty() {
-        Span::badge(Tone::Good, "no problems")
-    } else {
-        Span::badge(Tone::Warning, "has problems")
+    let state = match (&problems[..], &backup.uploader) {
+        ([], Some(_)) => Span::badge(Tone::Good, "no problems"),
+        ([], None) => Span::badge(Tone::Warning, "no member uploads"),
+        _ => Span::badge(Tone::Warning, "has problems"),
     };
     panel.problems(problems.iter().map(|(_, problem)| problem)).with(Block::facts([
         ("State", state.into()),

@@ -56,7 +56,7 @@ impl Draft {
 pub async fn form(request: Request) -> Outcome {
     let path = request.path()?;
     let (data, basis) = read(&request, path).await?;
-    let panel = editor("Data", path, basis, &Draft::of_data(data.as_deref()));
+    let panel = editor("Editor", path, basis, &Draft::of_data(data.as_deref()));
     Ok(form_page("Edit", path, None, vec![panel]).into())
 }
 
@@ -96,8 +96,9 @@ pub async fn submit(request: Request) -> Outcome {
         ];
         Ok::<Answer, Problem>(form_page("Edit", path, problem, panels).into())
     };
-    let keep_text =
-        |problem| form_page("Edit", path, Some(problem), vec![editor("Data", path, basis, &draft)]);
+    let keep_text = |problem| {
+        form_page("Edit", path, Some(problem), vec![editor("Editor", path, basis, &draft)])
+    };
     Ok(attempt.await.unwrap_or_else(|problem| keep_text(problem).into()))
 }
 

@@ -18,8 +18,13 @@ pub async fn form(request: Request) -> Outcome {
     let path = request.path()?;
     let session = request.login().account.session(&request).await?;
     let (acl, basis) = read(&request, &session, path).await?;
-    Ok(form_page("Edit the ACL of", path, None, vec![editor("ACL", path, basis, &acl_text(&acl))])
-        .into())
+    Ok(form_page(
+        "Edit the ACL of",
+        path,
+        None,
+        vec![editor("Editor", path, basis, &acl_text(&acl))],
+    )
+    .into())
 }
 
 /// Shows the review for the editor's form, and writes for the review's form.
@@ -52,7 +57,7 @@ pub async fn submit(request: Request) -> Outcome {
     };
     Ok(attempt
         .await
-        .unwrap_or_else(|problem| page(Some(problem), vec![editor("ACL", path, basis, text)])))
+        .unwrap_or_else(|problem| page(Some(problem), vec![editor("Editor", path, basis, text)])))
 }
 
 async fn read(

@@ -89,7 +89,7 @@ pub fn panel(request: &Request, now: &Snapshot) -> Panel {
     if request.is_admin()
         && request.app.options.may_write("/")
         && servers.len() > 1
-        && now.ensemble.serves()
+        && now.ensemble.leader().is_some_and(Server::is_ours)
     {
         panel = panel.action("Transfer leadership", "transfer".to_owned());
     }
