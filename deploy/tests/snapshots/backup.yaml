@@ -8,9 +8,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -37,9 +37,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -109,9 +109,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -129,9 +129,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/services.yaml
@@ -144,9 +144,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -174,9 +174,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   type: ClusterIP
   selector:
@@ -196,9 +196,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -222,9 +222,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -277,7 +277,7 @@ spec:
             app: zk
       initContainers:
       - name: restore
-        image: oxkeeper:0.2.0
+        image: oxkeeper:0.3.0
         imagePullPolicy: IfNotPresent
         command:
         - oxkeeper
@@ -332,7 +332,7 @@ spec:
           readOnly: true
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.2.0
+        image: oxkeeper:0.3.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
@@ -477,9 +477,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   schedule: "17 */6 * * *"
   concurrencyPolicy: Forbid
@@ -509,7 +509,7 @@ spec:
               type: RuntimeDefault
           containers:
           - name: verify
-            image: oxkeeper:0.2.0
+            image: oxkeeper:0.3.0
             imagePullPolicy: IfNotPresent
             command: [oxkeeper, backup, verify]
             env:

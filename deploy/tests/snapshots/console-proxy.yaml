@@ -9,9 +9,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -55,9 +55,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -135,9 +135,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -155,9 +155,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/console.yaml
@@ -169,9 +169,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   type: ClusterIP
   selector:
@@ -192,9 +192,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -222,9 +222,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   type: ClusterIP
   selector:
@@ -244,9 +244,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -270,9 +270,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   # Logins are kept in memory, so there is never a second pod.
   replicas: 1
@@ -309,7 +309,7 @@ spec:
         operator: Exists
       containers:
       - name: console
-        image: oxkeeper:0.2.0
+        image: oxkeeper:0.3.0
         imagePullPolicy: IfNotPresent
         command:
         - "oxkeeper"
@@ -405,9 +405,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -466,7 +466,7 @@ spec:
         operator: Exists
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.2.0
+        image: oxkeeper:0.3.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper

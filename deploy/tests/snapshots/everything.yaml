@@ -10,9 +10,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -90,9 +90,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -110,9 +110,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
   annotations:
     example.com/role: none
 automountServiceAccountToken: false
@@ -126,9 +126,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
     grafana_dashboard: "1"
 data:
   coordination.json: |
@@ -145,9 +145,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 data:
   count: "5"
 ---
@@ -161,9 +161,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -191,9 +191,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
   annotations:
     example.com/internal: "true"
 spec:
@@ -215,9 +215,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
     monitoring: coordination
 spec:
   clusterIP: None
@@ -241,9 +241,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   serviceName: coordination-hs
   # After more, and before fewer: oxkeeper members scale N, in a pod.
@@ -304,7 +304,7 @@ spec:
         value: coordination
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.2.0
+        image: oxkeeper:0.3.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
@@ -496,9 +496,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
     release: prometheus
 spec:
   # The job is the value of the pod's label `app`: the rules look for it.
@@ -521,9 +521,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
     release: prometheus
 spec:
   # Prometheus alerting rules for Oxkeeper. docs/monitoring.md explains them, and docs/operations.md has the runbooks.

@@ -8,9 +8,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -28,9 +28,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/services.yaml
@@ -43,9 +43,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -73,9 +73,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   type: ClusterIP
   selector:
@@ -95,9 +95,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -118,9 +118,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.2.0
+    helm.sh/chart: oxkeeper-0.3.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -166,7 +166,7 @@ spec:
               topologyKey: kubernetes.io/hostname
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.2.0
+        image: oxkeeper:0.3.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
