@@ -32,6 +32,8 @@ impl Layout {
             tree.add(&format!("usr/share/oxkeeper/bin/{script}"), link)?;
         }
         tree.add("usr/share/oxkeeper/conf", Node::link("/etc/oxkeeper"))?;
+        // Change the files in `etc` only for a good reason, even their comments: dpkg stops an
+        // upgrade with a question if both the user and the package have changed one.
         for (path, source) in [
             ("etc/default/oxkeeper", "default"),
             ("etc/logrotate.d/oxkeeper", "logrotate"),
