@@ -31,12 +31,12 @@ def boot(tmp_path):
     with ExitStack() as stack:
         node = stack.enter_context(pods.Node(tmp_path))
 
-        def boot(name, mounts, packages=()):
+        def boot(name, mounts, packages=(), shared=None):
             # The first run builds the root file system, which can take longer than a test may.
             left = signal.alarm(0)
             root = machines.base_with(*packages) if packages else machines.base()
             signal.alarm(left)
-            machine = machines.Machine(node, name, root, mounts)
+            machine = machines.Machine(node, name, root, mounts, shared or {})
             stack.callback(machine.close)
             machine.boot()
             return machine

@@ -84,13 +84,21 @@ def _systemd_control_groups() -> list[Path]:
 
 
 class Machine:
-    """A booted machine on the network of `node`. `mounts` maps its paths to read-only directories of the host."""
+    """A booted machine on the network of `node`.
 
-    def __init__(self, node: pods.Node, name: str, root: Path, mounts: Mapping[str, Path]) -> None:
+    `mounts` maps its paths to read-only directories of the host, and `shared` to directories that it may write.
+    """
+
+    def __init__(
+        self, node: pods.Node, name: str, root: Path, mounts: Mapping[str, Path], shared: Mapping[str, Path]
+    ) -> None:
         self.name = name
-        self._node, self._mounts = node, mounts
+        self._node, self._mounts, self._shared = node, mounts, shared
         self._id = node.next_name(name)
         self._network = pods.Pod(node, name, None, command=["init"], user="0:0", domain="").place()
+        self.address: str = self._network.address
+        #: The network namespace of the bridge between the machines, from which a client can reach all of them.
+        self.switch = Path("/run/netns", node.name)
         #: The machine's file system, as the host sees it.
         self.root: Path = node.overlay(root, self._id)
         for file in ("hosts", "resolv.conf"):
@@ -113,6 +121,7 @@ class Machine:
         command += ["--resolv-conf=off", "--link-journal=no", "--console=pipe", f"--directory={self.root}"]
         command += [f"--machine={self._id}", f"--network-namespace-path=/run/netns/{self._network.namespace}"]
         command += [f"--bind-ro={source}:{place}" for place, source in self._mounts.items()]
+        command += [f"--bind={source}:{place}" for place, source in self._shared.items()]
         console = self._network.directory / "console"
         with console.open("wb") as log:
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
