@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::tools::{Outcome, cargo, command, output, run, target_dir};
+use crate::tools::{
+    Outcome, cargo, command, files_below, output, read_text, root, run, target_dir,
+};
 
 /// The server that `cargo xtask compare --against` measures beside the current one.
 pub fn baseline() -> PathBuf {
@@ -31,9 +33,7 @@ pub fn set_baseline(file_or_commit: &str) -> Outcome {
 
 /// Builds the server of a commit, unless an earlier call has, and returns its path.
 pub fn build(commit: &str, profile: &str) -> Outcome<PathBuf> {
-    let commit =
-        output(&mut command("git", &["rev-parse", "--verify", &format!("{commit}^{{commit}}")]))?;
-    let commit = commit.trim();
+    let commit = &resolve(commit)?;
     let server = folder(commit).join(format!("oxkeeper-{profile}"));
     if server.exists() {
         return Ok(server);
@@ -46,6 +46,42 @@ pub fn build(commit: &str, profile: &str) -> Outcome<PathBuf> {
     Ok(server)
 }
 
+/// The commit of the last release, which is the last one in `compat/upgrade/previous`.
+pub fn last_release() -> Outcome<String> {
+    let releases = read_text(&root().join("compat/upgrade/previous"))?;
+    let commit = releases.lines().rev().find_map(|line| line.split_whitespace().next());
+    Ok(commit.ok_or("compat/upgrade/previous names no release")?.to_owned())
+}
+
+/// Builds the Debian package of a commit, unless an earlier call has, and returns its path.
+///
+/// The commit's own xtask packages an unoptimized server, so the unit, the conffiles and the
+/// maintainer scripts are those of that release.
+pub fn deb(commit: &str) -> Outcome<PathBuf> {
+    let commit = &resolve(commit)?;
+    let out = root().join(folder(commit)).join("packages");
+    // The checksums are written last, so an interrupted build has none.
+    if !out.join("SHA256SUMS").exists() {
+        crate::dist::debian_packages(&["libkrb5-dev", "libclang-dev"])?;
+        let sources = unpack(commit)?;
+        let target = root().join(target_dir()).join("previous/target");
+        let mut build = cargo(&["build", "-q", "--locked", "--profile", "quick"]);
+        build.args(["-p", "oxkeeper", "-p", "xtask", "--features", "oxkeeper/gssapi"]);
+        run(build.current_dir(&sources).env("CARGO_TARGET_DIR", &target))?;
+
+        // The unpacked sources have no history from which xtask could read these.
+        let log = |format| output(&mut command("git", &["log", "-1", format, commit]));
+        let mut dist = command(target.join("quick/xtask"), &["dist", "deb", "--kerberos-binary"]);
+        dist.arg(target.join("quick/oxkeeper")).arg("--out").arg(&out);
+        dist.env("SOURCE_DATE_EPOCH", log("--format=%ct")?.trim());
+        dist.env("DEBFULLNAME", log("--format=%cn")?.trim());
+        dist.env("DEBEMAIL", log("--format=%ce")?.trim());
+        run(dist.current_dir(&sources).env("CARGO_TARGET_DIR", &target))?;
+    }
+    let name = files_below(&out)?.into_iter().find(|name| name.ends_with(".deb"));
+    Ok(out.join(name.ok_or_else(|| format!("{} has no Debian package", out.display()))?))
+}
+
 /// Unpacks the sources of a commit, and returns their directory.
 pub fn unpack(commit: &str) -> Outcome<PathBuf> {
     let folder = folder(commit);
@@ -56,6 +92,12 @@ pub fn unpack(commit: &str) -> Outcome<PathBuf> {
     // the files, cargo would take the build of another commit for up to date.
     run(command("tar", &["xmf", &archive]).current_dir(&folder))?;
     Ok(folder)
+}
+
+/// The full hash of a commit.
+fn resolve(commit: &str) -> Outcome<String> {
+    let mut git = command("git", &["rev-parse", "--verify", &format!("{commit}^{{commit}}")]);
+    Ok(output(&mut git)?.trim().to_owned())
 }
 
 fn folder(commit: &str) -> PathBuf {

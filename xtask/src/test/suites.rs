@@ -191,9 +191,11 @@ impl Suites<'_> {
     pub fn packages(&self) -> Outcome<Vec<Job>> {
         crate::dist::debian_packages(&["debootstrap", "lintian", "systemd-container"])?;
         crate::tools::run(&mut crate::tools::cargo(&["xtask", "dist"]))?;
+        let previous = earlier::deb(&earlier::last_release()?)?;
         let jobs = test_files("compat/packages")?.into_iter().map(|file| {
             let mut pytest = python(&["pytest", "-q", "--durations=0", &file]);
             pytest.env("OXKEEPER_PACKAGES", crate::dist::packages());
+            pytest.env("OXKEEPER_PREVIOUS_DEB", &previous);
             Job::new(Stage::Packages, file, pytest)
         });
         Ok(jobs.collect())
