@@ -92,9 +92,17 @@ impl State {
         let expected = match self.trust {
             Trust::Exact => digest,
             Trust::FuzzyUntil { at, .. } if zxid < at => return,
-            Trust::FuzzyUntil { at, expected } => {
+            Trust::FuzzyUntil { at, expected } if zxid == at => {
                 self.trust = Trust::Exact;
-                if zxid == at { Some(expected) } else { digest }
+                if compares && !self.accept_digest(expected) {
+                    let mismatch = DigestMismatch { zxid, expected, actual: self.digest };
+                    self.section_mismatch = Some(mismatch);
+                }
+                return;
+            }
+            Trust::FuzzyUntil { .. } => {
+                self.trust = Trust::Exact;
+                digest
             }
             Trust::Presumed { .. } | Trust::Unknown => {
                 if let Some(digest) = digest.filter(|_| compares) {
@@ -104,9 +112,13 @@ impl State {
                 return;
             }
         };
-        if let Some(expected) =
-            expected.filter(|expected| compares && !self.accept_digest(*expected))
+        let unequal = expected.filter(|expected| compares && !self.accept_digest(*expected));
+        if let Some(mismatch) = self.section_mismatch.take()
+            && (expected.is_none() || unequal.is_some())
         {
+            self.note_mismatch(mismatch);
+        }
+        if let Some(expected) = unequal {
             self.note_mismatch(DigestMismatch { zxid, expected, actual: self.digest });
         }
         if compares && was_exact {

@@ -81,6 +81,10 @@ pub struct State {
     pub(crate) restored: bool,
     /// Whether the znodes hold [stand-ins](crate::stand_in) instead of their data.
     pub(crate) has_stand_ins: bool,
+    /// The tree differs from the digest section of its snapshot, and no transaction has followed.
+    /// Apache ZooKeeper's snapshot can already hold the next delete or setACL, which leaves no zxid
+    /// in any stat. So this mismatch is withdrawn if the next record's digest matches.
+    pub(crate) section_mismatch: Option<DigestMismatch>,
     mismatches: u64,
     first_mismatch: Option<DigestMismatch>,
     last_mismatch: Option<DigestMismatch>,
@@ -135,6 +139,7 @@ impl State {
             trust: Trust::Exact,
             restored: false,
             has_stand_ins: false,
+            section_mismatch: None,
             mismatches: 0,
             first_mismatch: None,
             last_mismatch: None,
@@ -203,18 +208,18 @@ impl State {
 
     /// How many records had another digest than the tree after them.
     pub fn digest_mismatches(&self) -> u64 {
-        self.mismatches
+        self.mismatches + u64::from(self.section_mismatch.is_some())
     }
 
     /// The first digest mismatch since this state was loaded: the tree has differed from the
     /// leader's at least since that transaction.
     pub fn first_digest_mismatch(&self) -> Option<DigestMismatch> {
-        self.first_mismatch
+        self.first_mismatch.or(self.section_mismatch)
     }
 
     /// The latest digest mismatch.
     pub fn last_digest_mismatch(&self) -> Option<DigestMismatch> {
-        self.last_mismatch
+        self.section_mismatch.or(self.last_mismatch)
     }
 
     /// Tree digests of the past, oldest first: every 128th, while the tree was exact. Nothing of them

@@ -77,6 +77,53 @@ fn a_digest_section_that_lags_by_one_transaction_causes_no_mismatch() {
     assert_eq!((state.is_verified(), state.digest_mismatches()), (true, 0));
 }
 
+/// Loads a snapshot whose digest section names zxid 5, but which already lacks `/a/child`, whose
+/// delete has zxid 6. The parent was written before that, so no stat shows the delete. Returns the
+/// state after zxid 5, and the delete.
+fn snapshot_with_a_hidden_delete() -> (State, Payload<'static>) {
+    let (mut live, mut log) = (State::new(1), Vec::new());
+    let creates = [("/a", 1), ("/b", 2), ("/c", 3), ("/a/child", 1), ("/d", 4)];
+    for (zxid, (path, cversion)) in (1..).zip(creates) {
+        let mut payload = payload(1, zxid, create(OpCode::Create, path, cversion));
+        live.apply(&payload, &mut (), false);
+        payload.digest = Some(TxnDigest { version: 2, tree: live.digest() as i64 });
+        log.push(payload);
+    }
+    let section = Some((Zxid(5), live.digest()));
+    let delete = || Txn::Delete { op: OpCode::Delete, path: "/a/child".into() };
+    // With the zxid of the create, the delete leaves the parent's stat as it is.
+    let mut fuzzy = load(&body_of(&live), Zxid(5)).unwrap();
+    fuzzy.apply(&payload(1, 4, delete()), &mut (), false);
+    let mut delete = payload(1, 6, delete());
+    live.apply(&delete, &mut (), false);
+    delete.digest = Some(TxnDigest { version: 2, tree: live.digest() as i64 });
+
+    let mut database = database(&body_of(&fuzzy), 4, section, true);
+    database.apply(&log[4], &[]).unwrap();
+    (database.into_state(), delete)
+}
+
+#[test]
+fn a_delete_right_after_the_digest_section_causes_no_mismatch() {
+    let (mut state, delete) = snapshot_with_a_hidden_delete();
+    state.apply(&delete, &mut (), false);
+    assert!(state.is_verified());
+    let mismatches = (state.first_digest_mismatch(), state.last_digest_mismatch());
+    assert_eq!((state.digest_mismatches(), mismatches), (0, (None, None)));
+}
+
+#[test]
+fn a_tree_that_differs_from_the_digest_section_is_reported_unless_the_next_record_matches() {
+    let (mut state, _) = snapshot_with_a_hidden_delete();
+    let first = |state: &State| state.first_digest_mismatch().map(|mismatch| mismatch.zxid);
+    assert_eq!((state.digest_mismatches(), first(&state)), (1, Some(Zxid(5))));
+    let mut other = payload(1, 6, Txn::Error(-101));
+    let expected = state.first_digest_mismatch().unwrap().expected;
+    other.digest = Some(TxnDigest { version: 2, tree: expected as i64 });
+    state.apply(&other, &mut (), false);
+    assert_eq!((state.digest_mismatches(), first(&state)), (2, Some(Zxid(5))));
+}
+
 #[test]
 fn a_snapshot_without_traces_of_later_transactions_is_exact_without_a_log() {
     let (_, mut live) = history();
