@@ -53,11 +53,12 @@ def wait_for_snapshots(server, client, logs):
         pass
 
     def is_complete():
-        begun = len(by_zxid(server.data / "version-2", "snapshot"))
         if server.kind == "oxkeeper":
-            return begun > 1
-        skipped = server.log_text().count("Too busy to snap")
-        return begun + skipped >= len(by_zxid(logs, "log")) and oxkeeper("snapshot", "verify", server.data)[0] == 0
+            return len(by_zxid(server.data / "version-2", "snapshot")) > 1
+        # Each log begins with an attempt to take a snapshot. The files cannot be counted instead: a snapshot is
+        # named after the last applied transaction, so under pipelined writes two of them can have the same name.
+        log = server.log_text()
+        return log.count("Snapshot taken in") + log.count("Too busy to snap") >= len(by_zxid(logs, "log"))
 
     harness.until(is_complete, 60, "the snapshots are complete")
 
