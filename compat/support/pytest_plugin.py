@@ -1,11 +1,13 @@
 """The pytest plugin of all suites. `pytest.ini` loads it.
 
-It gives every test a time limit, puts the tools of `cargo xtask install` on the path, and lists
-skipped tests in the form that `cargo xtask test` reads.
+It gives every test a time limit, puts the tools of `cargo xtask install` on the path, keeps the
+files of a run that fails, and lists skipped tests in the form that `cargo xtask test` reads.
 """
 
 import os
+import shutil
 import signal
+import tempfile
 from collections.abc import Generator
 from pathlib import Path
 
@@ -14,9 +16,17 @@ import pytest
 #: Time limit of a test's setup, of the test itself and of its teardown, each.
 LIMIT_S = 300
 TOOLS = Path(__file__).resolve().parents[1] / ".cache/bin"
+#: The directory of the run's temporary files, unless `--basetemp` names one.
+FILES = pytest.StashKey[Path]()
+#: Whether the setup, the body or the teardown of a test has failed.
+HAS_FAILED = pytest.StashKey[bool]()
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
+    # pytest's own directories are removed by later runs, and those of a failed fixture at once.
+    if not config.option.basetemp:
+        config.option.basetemp = config.stash[FILES] = Path(tempfile.mkdtemp(prefix="oxkeeper-test-"))
     config.addinivalue_line("markers", "limit(seconds): the time limit of the test, without setup and teardown")
     os.environ["PATH"] = f"{TOOLS}{os.pathsep}{os.environ.get('PATH', os.defpath)}"
 
@@ -44,6 +54,28 @@ def pytest_runtest_setup() -> Generator[None, object, object]:
 
 
 pytest_runtest_teardown = pytest_runtest_setup
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Removes the `tmp_path` of a test that has passed, so that a long run does not fill the disk."""
+    report = yield
+    item.stash[HAS_FAILED] = item.stash.get(HAS_FAILED, False) or report.failed
+    directory = getattr(item, "funcargs", {}).get("tmp_path")
+    if report.when == "teardown" and directory and not item.stash[HAS_FAILED]:
+        shutil.rmtree(directory, ignore_errors=True)
+    return report
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
+    """Removes the run's files, unless a test or a fixture has failed or was interrupted."""
+    if not (files := session.config.stash.get(FILES, None)):
+        return
+    if exitstatus == pytest.ExitCode.OK or not any(files.iterdir()):
+        shutil.rmtree(files, ignore_errors=True)
+    else:
+        print(f"\nThe files of this run are kept in {files}")
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:

@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
+use std::{mem, thread};
 
 use super::report::{Record, Report, Skip};
 use super::stages::Stage;
@@ -18,6 +18,10 @@ const DEFAULT_LIMIT: Duration = Duration::from_secs(30 * 60);
 const GRACE: Duration = Duration::from_secs(10);
 /// Number of lines that a failed job shows from the end of its log.
 const SHOWN_LINES: usize = 250;
+/// Maximum number of lines from the log of a failed job that the summary repeats.
+const MAX_CAUSE_LINES: usize = 12;
+/// The summary cuts each of these lines after this many characters.
+const MAX_CAUSE_WIDTH: usize = 400;
 
 /// A command that belongs to a stage.
 pub struct Job {
@@ -69,11 +73,13 @@ impl Job {
         if !passed {
             let lines: Vec<&str> = output.lines().collect();
             let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
+            let log = keep(&log).unwrap_or(log);
             eprintln!("\n--- $ {}\n{end}\n--- whole log: {}", shown(&self.command), log.display());
         }
         let record = Record {
             stage: self.stage,
             skips: skips(&self.name, &output),
+            causes: if passed { Vec::new() } else { causes(&output) },
             name: self.name,
             took: start.elapsed(),
             outcome,
@@ -124,6 +130,29 @@ pub fn run_all(jobs: Vec<Job>, workers: usize, report: &Report) {
     in_parallel(jobs, workers, |job| _ = job.run(report));
 }
 
+/// Copies the log of a failed job to where no later run overwrites it, and returns the copy's path.
+fn keep(log: &Path) -> Option<PathBuf> {
+    let directory = log.with_file_name("failed");
+    let now = SystemTime::UNIX_EPOCH.elapsed().ok()?.as_secs();
+    let copy = directory.join(format!("{now}-{}", log.file_name()?.display()));
+    fs::create_dir_all(directory).and_then(|()| fs::copy(log, &copy)).ok()?;
+    Some(copy)
+}
+
+/// Finds the lines that say why a job has failed: a panic with its message, and pytest's summary.
+fn causes(output: &str) -> Vec<String> {
+    const STARTS: [&str; 3] = ["FAILED ", "ERROR ", "The files of this run are kept"];
+    let mut follows_panic = false;
+    let is_cause = |line: &&str| {
+        let is_panic = line.starts_with("thread '") && line.contains(" panicked at ");
+        mem::replace(&mut follows_panic, is_panic)
+            || is_panic
+            || STARTS.iter().any(|start| line.starts_with(start))
+    };
+    let lines = output.lines().filter(is_cause).take(MAX_CAUSE_LINES);
+    lines.map(|line| line.chars().take(MAX_CAUSE_WIDTH).collect()).collect()
+}
+
 /// Finds the skipped tests in the output of a job.
 ///
 /// Rust's test harness prints `test NAME ... ignored, REASON`. A Rust test that cannot run prints
@@ -162,6 +191,25 @@ mod tests {
             ("x.py::y[1]", "needs root"),
         ];
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn the_causes_of_a_failure_are_panics_and_the_summary_of_pytest() {
+        let output = "running 1 test\nthread 'a' (7) panicked at a.rs:1:2:\nno leader\nnote: x\n\
+                      E   assert 1 == 2\nFAILED x.py::y - assert 1 == 2\n1 failed\n";
+        let expected =
+            ["thread 'a' (7) panicked at a.rs:1:2:", "no leader", "FAILED x.py::y - assert 1 == 2"];
+        assert_eq!(causes(output), expected);
+    }
+
+    #[test]
+    fn the_log_of_a_failure_outlives_the_next_run() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("job.log");
+        fs::write(&log, "first").unwrap();
+        let kept = keep(&log).unwrap();
+        fs::write(&log, "second").unwrap();
+        assert_eq!(fs::read_to_string(kept).unwrap(), "first");
     }
 
     #[test]

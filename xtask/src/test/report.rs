@@ -24,6 +24,8 @@ pub struct Record {
     pub took: Duration,
     pub outcome: Outcome,
     pub skips: Vec<Skip>,
+    /// The lines of a failed job's log that the summary repeats.
+    pub causes: Vec<String>,
 }
 
 /// Collects results from all threads.
@@ -75,7 +77,8 @@ impl Report {
             Err(failure) => (None, Err(failure)),
         };
         let (name, took) = (name.to_owned(), start.elapsed());
-        self.add(Record { stage, name, took, outcome, skips: Vec::new() }, true);
+        let (skips, causes) = Default::default();
+        self.add(Record { stage, name, took, outcome, skips, causes }, true);
         value
     }
 
@@ -109,10 +112,13 @@ impl Report {
             );
         }
         let mut failed = 0;
-        for Record { stage, name, outcome, .. } in records.iter() {
+        for Record { stage, name, outcome, causes, .. } in records.iter() {
             if let Err(failure) = outcome {
                 failed += 1;
                 println!("FAILED: {}: {name}: {failure}", stage.name());
+                for line in causes {
+                    println!("    {line}");
+                }
             }
         }
         records.sort_by_key(|record| Reverse(record.took));
