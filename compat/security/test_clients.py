@@ -128,6 +128,26 @@ def test_large_answers_and_many_requests_pass_over_tls(kind, tmp_path, authority
     assert [each.get(timeout=30) for each in made] == [f"/many-{n}" for n in range(500)]
 
 
+def test_no_tls_record_holds_parts_of_two_packets(kind, tmp_path, authority):
+    """ZooKeeper's C client reads one packet each time its socket is readable, and would miss a second one."""
+    _, _, port = secure(kind, tmp_path, authority)
+    client = wire.Client(("127.0.0.1", port))
+    client.sock = authority.context(authority.issue("ann")).wrap_socket(client.sock, server_hostname="localhost")
+    client.handshake()
+    client.call(*wire.create("/large", bytes(40_000))).ok()
+    # The last request also causes a watch event.
+    requests = [wire.exists("/", True), wire.get_data("/large"), wire.exists("/missing")] * 100 + [wire.set_data("/")]
+    client.send_all(requests)
+    for _ in range(len(requests) + 1):
+        # OpenSSL returns at most one record for each read.
+        packet = client.sock.recv(1 << 16)
+        length = 4 + int.from_bytes(packet[:4], "big")
+        while len(packet) < length:
+            packet += (record := client.sock.recv(1 << 16))
+            assert record
+        assert len(packet) == length
+
+
 def with_logins(kind, tmp_path, **settings):
     """A server alone where clients can log in."""
     jaas = tmp_path / "jaas.conf"

@@ -140,7 +140,7 @@ impl Writer {
             if MAX_WRITE <= self.written - before {
                 return Ok(self.written - before);
             }
-            match half.try_write(self.next_part()) {
+            match half.try_write_packets(self.next_part()) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(n) => self.written += n,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
+mod packet_ends;
 mod tls;
 
 /// A connection to somebody.
@@ -102,6 +103,17 @@ impl WriteHalf {
         match self {
             WriteHalf::Plain(half) => half.try_write(bytes),
             WriteHalf::Tls(half) => half.try_write(&[IoSlice::new(bytes)]),
+        }
+    }
+
+    /// As [`WriteHalf::try_write`], for output that consists of the client protocol's packets.
+    ///
+    /// Over TLS, no record holds parts of two packets. ZooKeeper's C client reads one packet each
+    /// time its socket is readable, so it would wait in vain for a second one in the same record.
+    pub fn try_write_packets(&self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            WriteHalf::Plain(half) => half.try_write(bytes),
+            WriteHalf::Tls(half) => half.try_write_packets(bytes),
         }
     }
 

@@ -11,8 +11,13 @@ use rustls::pki_types::CertificateDer;
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 
+use super::packet_ends::PacketEnds;
+
 /// Most plaintext that is encrypted before the socket has taken it.
 const MOST_AT_ONCE: usize = 256 << 10;
+/// Maximum number of packets that are encrypted before the socket has taken them. rustls sends this
+/// many records with one system call, and adds up the lengths of all waiting records for each new one.
+const MAX_PACKETS_AT_ONCE: usize = 64;
 
 struct Session {
     socket: TcpStream,
@@ -23,6 +28,8 @@ struct State {
     connection: Connection,
     /// Plaintext that is encrypted, but not all in the socket: the caller has it still, and will bring it again.
     in_flight: usize,
+    /// The position in the packets that [`WriteHalf::try_write_packets`] has encrypted.
+    packets: PacketEnds,
 }
 
 impl std::fmt::Debug for Session {
@@ -41,7 +48,7 @@ pub struct WriteHalf(Arc<Session>);
 
 pub(super) fn split(socket: TcpStream, mut connection: Connection) -> (ReadHalf, WriteHalf) {
     connection.set_buffer_limit(Some(MOST_AT_ONCE));
-    let state = Mutex::new(State { connection, in_flight: 0 });
+    let state = Mutex::new(State { connection, in_flight: 0, packets: PacketEnds::default() });
     let session = Arc::new(Session { socket, state });
     (ReadHalf(session.clone()), WriteHalf(session))
 }
@@ -76,7 +83,11 @@ impl WriteHalf {
     }
 
     pub(super) fn try_write(&self, buffers: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.0.write(buffers)
+        self.0.write(|state| state.connection.writer().write_vectored(buffers))
+    }
+
+    pub(super) fn try_write_packets(&self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(|state| state.encrypt_packets(bytes))
     }
 
     /// Offers the waiting ciphertext to the socket, whether or not that was reported as writable.
@@ -92,7 +103,7 @@ impl WriteHalf {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         loop {
-            match self.0.write(&[IoSlice::new(bytes)]) {
+            match self.try_write(&[IoSlice::new(bytes)]) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     ready!(self.0.socket.poll_write_ready(cx))?;
                 }
@@ -143,11 +154,12 @@ impl Session {
         }
     }
 
-    fn write(&self, buffers: &[IoSlice<'_>]) -> io::Result<usize> {
+    /// Calls `encrypt`, unless earlier plaintext is still on its way. Returns the length of the
+    /// plaintext once the socket has taken all of its ciphertext.
+    fn write(&self, encrypt: impl FnOnce(&mut State) -> io::Result<usize>) -> io::Result<usize> {
         let mut state = self.state.lock();
         if state.in_flight == 0 {
-            let written = state.connection.writer().write_vectored(buffers)?;
-            state.in_flight = written;
+            state.in_flight = encrypt(&mut state)?;
         }
         match state.flush(&self.socket)? {
             true => Ok(std::mem::take(&mut state.in_flight)),
@@ -157,6 +169,21 @@ impl Session {
 }
 
 impl State {
+    /// Encrypts as much of `bytes` as fits into the buffer, and ends a record with each packet.
+    /// Returns how many bytes that was.
+    fn encrypt_packets(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut encrypted = 0;
+        for _ in 0..MAX_PACKETS_AT_ONCE {
+            let rest = self.packets.rest_of_packet(&bytes[encrypted..]);
+            let taken = self.connection.writer().write(rest)?;
+            encrypted += self.packets.pass(&rest[..taken]);
+            if taken < rest.len() || encrypted == bytes.len() {
+                break;
+            }
+        }
+        Ok(encrypted)
+    }
+
     /// Moves decrypted bytes to `buf`; true at the end of all.
     fn take_plaintext(&mut self, buf: &mut ReadBuf<'_>) -> io::Result<bool> {
         while buf.remaining() > 0 {
