@@ -155,6 +155,43 @@ fn unpack(name: &str, packages: &[&str]) -> Outcome<PathBuf> {
     Ok(directory)
 }
 
+/// Downloads a source package into `directory`, and unpacks it with Debian's patches. Returns the
+/// root of its files.
+///
+/// Most machines list no source archives. This reads those that belong to the machine's binary
+/// archives, and keeps their package lists in `directory`, so that apt's settings stay unchanged.
+pub fn source(package: &str, directory: &Path) -> Outcome<PathBuf> {
+    let files = directory.join("source");
+    if files.exists() {
+        return Ok(files);
+    }
+    fs::create_dir_all(directory.join("lists/partial"))?;
+    fs::create_dir_all(directory.join("sources.list.d"))?;
+    // `indextargets` shows only archives whose lists were downloaded.
+    update()?;
+    let format = "deb-src $(REPO_URI) $(RELEASE) main";
+    let mut archives = command("apt-get", &["indextargets", "--format", format]);
+    archives.args(["Origin: Debian", "Identifier: Packages", "Component: main"]);
+    fs::write(directory.join("sources.list"), output(&mut archives)?)?;
+    let shown = directory.display();
+    for args in [&["update"][..], &["source", package]] {
+        let mut apt = command("apt-get", &["-qq", "-oAPT::Sandbox::User="]);
+        apt.arg(format!("-oDir::Etc::SourceList={shown}/sources.list"))
+            .arg(format!("-oDir::Etc::SourceParts={shown}/sources.list.d"))
+            .arg(format!("-oDir::State::Lists={shown}/lists"))
+            .arg(format!("-oDir::Cache={shown}"));
+        output(apt.args(args).current_dir(directory))?;
+    }
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.join("debian/changelog").exists() {
+            fs::rename(path, &files)?;
+            return Ok(files);
+        }
+    }
+    Err(Failure(format!("apt-get did not unpack the sources of {package} in {shown}")))
+}
+
 fn update() -> Outcome {
     tools::run(&mut as_root(&["apt-get", "update", "-qq"])?)
 }

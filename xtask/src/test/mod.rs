@@ -76,6 +76,8 @@ pub fn run(args: &TestArgs) -> Outcome {
     // Some of these tests measure how soon a page shows a failure, so they also run one at a time.
     let console = report.step(Stage::Console, "install a browser", || suites.console());
     job::run_all(console.unwrap_or_default(), 1, &report);
+    let clients = report.step(Stage::Clients, "install the clients", || suites.clients());
+    job::run_all(clients.unwrap_or_default(), workers, &report);
     run_heavy_stages(&report, cores);
     let packages = report.step(Stage::Packages, "cargo xtask dist", || suites.packages());
     job::run_all(packages.unwrap_or_default(), 1, &report);

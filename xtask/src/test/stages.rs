@@ -77,6 +77,8 @@ pub enum Stage {
     Applications,
     /// The web console in Chromium, with checks of its accessibility (second tier)
     Console,
+    /// ZooKeeper's C client and go-zookeeper (second tier)
+    Clients,
     /// Build the operator and run its Rust tests, without a cluster (second tier)
     Operator,
     /// Compare the offered Rust API with that of the last release (second tier)

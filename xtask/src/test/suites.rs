@@ -187,6 +187,13 @@ impl Suites<'_> {
         Ok(files.iter().filter_map(|file| self.file(Stage::Console, file)).collect())
     }
 
+    /// Installs the C client and the Go client. The jobs compile programs that use them.
+    pub fn clients(&self) -> Outcome<Vec<Job>> {
+        install::native_clients()?;
+        let files = test_files("compat/native_clients")?;
+        Ok(files.iter().filter_map(|file| self.file(Stage::Clients, file)).collect())
+    }
+
     /// Builds the release. The jobs install its files on clean machines.
     pub fn packages(&self) -> Outcome<Vec<Job>> {
         crate::dist::debian_packages(&["debootstrap", "lintian", "systemd-container"])?;
