@@ -15,10 +15,15 @@ thread_local! {
 }
 
 /// Logs that the process is exiting: at INFO after a normal end or a signal, otherwise at ERROR.
+///
+/// There are two lines, because log alerts match either wording. The first is that of Apache
+/// ZooKeeper and of Oxkeeper 0.1.0.
 pub(crate) fn announce(code: i32) {
-    match code {
-        0 | 129 | 130 | 143 => tracing::info!("Exiting with code {code}"),
-        _ => tracing::error!("Exiting with code {code}"),
+    for words in ["Exiting JVM with code", "Exiting with code"] {
+        match code {
+            0 | 129 | 130 | 143 => tracing::info!("{words} {code}"),
+            _ => tracing::error!("{words} {code}"),
+        }
     }
 }
 
