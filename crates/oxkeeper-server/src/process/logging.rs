@@ -5,6 +5,7 @@
 //! | `line` | one line: `<date> [myid:<n>] - <level> [<thread>:<component>@<line>] - <message>`, or JSON |
 //! | [`level`] | how much is logged: `log4j.properties`, `logback.xml`, properties, `RUST_LOG` |
 //! | [`output`] | stdout behind a bounded queue: a reader that stalls holds up nobody |
+//! | `renamed` | the targets of release 0.1.0 in `RUST_LOG` |
 //!
 //! Source: `docs/spec/operations.md` 7.1, 7.2.
 
@@ -21,6 +22,7 @@ use crate::config::{Form, Invocation, LogFormat, ServerConfig};
 mod level;
 mod line;
 mod output;
+mod renamed;
 
 /// Everything logged so far gets this long to reach stdout when the process ends.
 const FLUSH_LIMIT: Duration = Duration::from_millis(500);
