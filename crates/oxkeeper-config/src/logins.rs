@@ -25,6 +25,15 @@ pub(super) struct Jaas {
     pub(super) checking: Md5,
 }
 
+/// How the JAAS file was found.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// `java.security.auth.login.config` names it.
+    Named,
+    /// It is `~/.java.login.config`.
+    Home,
+}
+
 impl Jaas {
     /// Reads the file that `java.security.auth.login.config` names or, as Java does without that
     /// property, `~/.java.login.config`.
@@ -38,7 +47,7 @@ impl Jaas {
         let mut jaas = Jaas { file: JaasFile::default(), path: None, proving, checking };
         if let Some(named) = settings.process("java.security.auth.login.config") {
             let path = source::path(&named.text, |name| java_property(settings, name));
-            jaas.load(settings, path).map_err(|message| {
+            jaas.load(settings, path, Origin::Named).map_err(|message| {
                 named.wrong(
                     message,
                     "java.security.auth.login.config must name a valid JAAS file that the server \
@@ -50,7 +59,7 @@ impl Jaas {
             && path.exists()
         {
             let shown = path.display().to_string();
-            settings.warn(match jaas.load(settings, path) {
+            settings.warn(match jaas.load(settings, path, Origin::Home) {
                 Ok(()) => Warning::info(format!(
                     "using the JAAS file {shown}, because java.security.auth.login.config is not \
                      set"
@@ -61,11 +70,22 @@ impl Jaas {
         Ok(jaas)
     }
 
-    fn load(&mut self, settings: &Settings, path: PathBuf) -> Result<(), String> {
+    fn load(&mut self, settings: &Settings, path: PathBuf, origin: Origin) -> Result<(), String> {
         let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
         let text = source::read(&path).map_err(|error| wrong(&error))?;
         let file = JaasFile::parse(&text, |name| java_property(settings, name));
-        self.file = file.map_err(|error| wrong(&error))?;
+        let file = file.map_err(|error| wrong(&error))?;
+        if let Some(found) = JaasFile::find_typographic(&text) {
+            // Nobody has asked for the file in the home directory, so a doubtful one is not used.
+            if origin == Origin::Home {
+                return Err(wrong(&found));
+            }
+            settings.warn(Warning::warn(format!(
+                "{}. Until then it is a part of the name or value, as in Java",
+                wrong(&found)
+            )));
+        }
+        self.file = file;
         self.path = Some(path);
         Ok(())
     }

@@ -48,8 +48,8 @@ pub enum Problem {
     /// A name or value has bytes that are not UTF-8. Comments may have them.
     #[error("the text here is not valid UTF-8; save the file as UTF-8")]
     NotUtf8,
-    /// A character that comes with text pasted from a document, and that Java would make a part of
-    /// the name or value.
+    /// A character that comes with text pasted from a document, and that becomes a part of the name
+    /// or value, as in Java. [`JaasFile::parse`] reports it only as the likely cause of a later error.
     #[error(
         "the character U+{:04X} here is a typographic quote or an invisible character; write a \
          plain double quote or space",
@@ -172,9 +172,20 @@ impl JaasFile {
         text: &str,
         property: impl Fn(&str) -> Option<String>,
     ) -> Result<JaasFile, JaasError> {
-        Parser::new(text, &property)
-            .and_then(Parser::file)
-            .map_err(|(problem, Place { line, column })| JaasError { line, column, problem })
+        let file = Parser::new(text, &property).and_then(Parser::file);
+        file.map_err(|(problem, Place { line, column })| {
+            let cause = JaasFile::find_typographic(text)
+                .filter(|cause| (cause.line, cause.column) <= (line, column));
+            cause.unwrap_or(JaasError { line, column, problem })
+        })
+    }
+
+    /// Returns the first [`Problem::Typographic`] in a file's text. It deserves a warning even if
+    /// the file can be parsed, because the character is rarely meant.
+    #[must_use]
+    pub fn find_typographic(text: &str) -> Option<JaasError> {
+        let (c, Place { line, column }) = Lexer::new(text).find_typographic()?;
+        Some(JaasError { line, column, problem: Problem::Typographic(c) })
     }
 
     /// A section by its name. One without modules is as good as none, to Java too.

@@ -28,11 +28,27 @@ pub(super) struct Lexer<'a> {
     chars: Peekable<Chars<'a>>,
     next: Place,
     last: char,
+    /// The first typographic quote or invisible character outside quotes, and the start of its word.
+    typographic: Option<(char, Place)>,
 }
 
 impl<'a> Lexer<'a> {
     pub fn new(text: &'a str) -> Lexer<'a> {
-        Lexer { chars: text.chars().peekable(), next: Place { line: 1, column: 1 }, last: ' ' }
+        Lexer {
+            chars: text.chars().peekable(),
+            next: Place { line: 1, column: 1 },
+            last: ' ',
+            typographic: None,
+        }
+    }
+
+    /// Returns the first typographic quote or invisible character in a word without quotes, and
+    /// where that word starts. The search ends at text that is no token.
+    pub fn find_typographic(mut self) -> Option<(char, Place)> {
+        while self.typographic.is_none() && self.token().is_ok_and(|(token, _)| token != Token::End)
+        {
+        }
+        self.typographic
     }
 
     /// The next token and where it starts.
@@ -51,7 +67,7 @@ impl<'a> Lexer<'a> {
                 Some(first) if starts_word(first) => {
                     let word = self.word(first);
                     if let Some(c) = word.chars().find(|c| is_typographic(*c)) {
-                        return Err((Problem::Typographic(c), at));
+                        self.typographic.get_or_insert((c, at));
                     }
                     Token::Text(word)
                 }

@@ -105,7 +105,11 @@ mod tests {
         assert_eq!(parse(b"S { a.B required user_bob=\"\xf6\"; };"), Err(Problem::NotUtf8));
         for (text, c) in [("\u{a0}Server { };", '\u{a0}'), ("S { a.B required a=“b”; };", '“')]
         {
-            assert_eq!(parse(text.as_bytes()), Err(Problem::Typographic(c)));
+            assert!(parse(text.as_bytes()).is_ok(), "{text}");
+            assert_eq!(JaasFile::find_typographic(text).unwrap().problem, Problem::Typographic(c));
         }
+        assert_eq!(JaasFile::find_typographic("S { a.B required a=\"“b”\"; }; // “"), None);
+        let two_words = "S { a.B required a=“b c”; };";
+        assert_eq!(parse(two_words.as_bytes()), Err(Problem::Typographic('“')));
     }
 }
