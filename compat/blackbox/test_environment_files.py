@@ -69,6 +69,24 @@ def test_a_syntax_error_does_not_drop_a_flag(run, tmp_path):
     assert run("control", "print-cmd").returncode == 2
 
 
+@pytest.mark.parametrize(
+    ("name", "starts"),
+    [
+        ("zookeeper.snapCount", True),
+        ("zookeeper.nio.numWorkerThreads", True),
+        ("jute.maxbuffer", False),
+        ("zookeeper.admin.serverAddress", False),
+        ("zookeeper.ssl.keyStore.password", False),
+    ],
+)
+def test_without_a_shell_only_a_computed_tuning_flag_is_left_out(run, tmp_path, name, starts):
+    # A file with Windows line endings is read without a shell, as in the images.
+    (tmp_path / "java.env").write_text(f'JVMFLAGS="-D{name}=$(nproc) -Dzookeeper.preAllocSize=8"\r\n')
+    done = run("control", "print-cmd")
+    assert done.returncode == (0 if starts else 2) and f"only a shell can compute -D{name} " in done.stderr, done
+    assert ("preAllocSize=8" in done.stdout) == starts and name not in done.stdout, done
+
+
 def test_inspection_runs_no_file_and_predicts_no_refusal(run, tmp_path):
     (tmp_path / "java.env").write_text(f"touch ran; JVMFLAGS=$(echo {FLAG})")
     done = run("check", "--config-only", tmp_path / "zoo.cfg")

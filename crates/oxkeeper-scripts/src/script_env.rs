@@ -4,8 +4,8 @@
 //! On a host, [`shell`] runs the files in Bash. Images and commands that only inspect use the
 //! built-in reader: [`super::sh`] parses the files and [`run`] evaluates them. There, a part of a
 //! value that only a shell could compute is replaced by a mark that names its file and line. The
-//! mark follows the value through other variables, so that [`super::flags`] can stop the start if,
-//! and only if, a setting of the server depends on it. Source: `docs/spec/operations.md` 6.
+//! mark follows the value through other variables, so that [`super::flags`] can report each
+//! setting of the server that depends on it. Source: `docs/spec/operations.md` 6.
 
 mod profile;
 mod run;

@@ -53,7 +53,8 @@ pub fn not_applied(
         doubts = script_env::read_files(conf_dir, &mut env);
     }
     let scripted = Flags::collect(&env, Launcher::Service { is_debian: true, is_kafka: true });
-    let doubts = doubts.iter().chain(&scripted.findings).filter(|finding| finding.grave);
+    let of_flags = scripted.findings.iter().filter(|finding| finding.grave || finding.needs_shell);
+    let doubts = doubts.iter().filter(|finding| finding.grave).chain(of_flags);
     let mut findings: Vec<_> = doubts
         .map(|doubt| Finding::warning(format!("not applied by `oxkeeper server`: {}", doubt.text)))
         .collect();

@@ -287,7 +287,10 @@ impl Flags {
                  file without a shell. Write the literal value, outside any loop or command, or \
                  move the setting into zoo.cfg"
             );
-            let grave = treatment != Treatment::Ignored;
+            // Without the `=`, the shell may compute the end of the name too.
+            let is_tuning = known.contains('=')
+                && property::split(known).is_some_and(|(name, _)| property::is_tuning(name));
+            let grave = treatment != Treatment::Ignored && !is_tuning;
             self.findings.push(Finding { grave, ..Finding::without_shell(text) });
             false
         });

@@ -40,7 +40,8 @@ pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
              control print-cmd` runs it too, and shows the flags",
         ));
     }
-    let is_complete = !for_shell.iter().any(|said| said.grave);
+    let lacks_flag = has_shell && scripted.findings.iter().any(|said| said.needs_shell);
+    let is_complete = !lacks_flag && !for_shell.iter().any(|said| said.grave);
     for said in others {
         let text = said.text.clone();
         findings.push(match said.grave {

@@ -120,7 +120,9 @@ const UNKNOWN: &[&str] = &[
 #[test]
 fn a_value_that_only_a_shell_knows_stops_the_start_if_a_setting_depends_on_it() {
     for statement in UNKNOWN {
-        for flags in ["-Dzookeeper.snapCount=$A", "-Dzookeeper.$A=1", "$A", "@$A"] {
+        for flags in
+            ["-Djute.maxbuffer=$A", "-Dzookeeper.snapCount$A", "-Dzookeeper.$A=1", "$A", "@$A"]
+        {
             let error = start(&format!("A=1\n{statement}\nJVMFLAGS=\"{flags}\"\n")).unwrap_err();
             assert!(error.contains("java.env line 2: only a shell"), "{statement}: {error}");
         }
