@@ -87,6 +87,20 @@ def test_without_a_shell_only_a_computed_tuning_flag_is_left_out(run, tmp_path, 
     assert ("preAllocSize=8" in done.stdout) == starts and name not in done.stdout, done
 
 
+@pytest.mark.parametrize("variable", ["JAVA_OPTS", "KAFKA_OPTS"])
+def test_a_weakening_flag_of_another_script_is_left_out(run, tmp_path, variable):
+    (tmp_path / "java.env").write_text(f'{variable}="-Dzookeeper.skipACL=yes {FLAG}"')
+    done = run("control", "print-cmd")
+    assert done.returncode == 0 and FLAG in done.stdout and "skipACL" not in done.stdout, done
+    assert f"warning: not applied: {variable} sets -Dzookeeper.skipACL," in done.stderr, done
+
+
+def test_a_weakening_flag_in_an_options_file_of_another_script_stops_the_start(run, tmp_path):
+    (tmp_path / "options").write_text("-Dzookeeper.skipACL=yes\n")
+    (tmp_path / "java.env").write_text(f"JAVA_OPTS=@{tmp_path}/options")
+    assert run("control", "print-cmd").returncode == 2
+
+
 def test_inspection_runs_no_file_and_predicts_no_refusal(run, tmp_path):
     (tmp_path / "java.env").write_text(f"touch ran; JVMFLAGS=$(echo {FLAG})")
     done = run("check", "--config-only", tmp_path / "zoo.cfg")

@@ -3,7 +3,7 @@
 //! Apache ZooKeeper's, Debian's and Kafka's scripts each read their own variables and ignore those
 //! of the others. Oxkeeper replaces all three, so a [`Launcher`] says which script is being
 //! replaced. Where that is not certain, a flag is applied unless this could weaken the server's
-//! protection; then the start stops. Source: `docs/spec/operations.md` 1.4.
+//! protection. Source: `docs/spec/operations.md` 1.4.
 
 mod certain;
 pub mod direct;
@@ -301,10 +301,15 @@ impl Flags {
     fn add(
         &mut self,
         origin: &str,
-        words: Vec<String>,
+        mut words: Vec<String>,
         reader: Reader,
         treatment: Treatment,
     ) -> Vec<Flag> {
+        // The server reads the JVM's variables and options files itself, so no flag can be left out
+        // of those. A weakening one there stops the start below.
+        if treatment == Treatment::Doubted && reader != Reader::Jvm {
+            self.findings.extend(remove_weakening(origin, &mut words));
+        }
         let mut added = Vec::new();
         for word in words {
             let flag = Flag::new(origin, word.clone());
@@ -374,6 +379,26 @@ impl Flags {
             }
         }
     }
+}
+
+/// Removes the words that weaken the server's protection, and returns a warning about them.
+fn remove_weakening(origin: &str, words: &mut Vec<String>) -> Option<Finding> {
+    let mut names = Vec::new();
+    words.retain(|word| match property::split(word) {
+        Some((name, value)) if property::is_setting(name) && property::weakens(name, value) => {
+            names.push(name.to_owned());
+            false
+        }
+        _ => true,
+    });
+    (!names.is_empty()).then(|| {
+        Finding::warning(format!(
+            "not applied: {origin} sets {}, which weakens the server's security, and your previous \
+             start script may have ignored it. If you want the setting, move it into the \
+             configuration file; otherwise remove it",
+            listed(names.iter().map(String::as_str))
+        ))
+    })
 }
 
 /// Splits the value of a variable as its reader does. Returns `None` if a quote is not closed.

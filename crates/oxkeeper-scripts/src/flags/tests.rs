@@ -51,8 +51,11 @@ fn a_flag_that_may_have_been_dormant_does_not_weaken_the_server() {
     for (variable, launcher) in
         [("JAVA_OPTS", TARBALL), ("KAFKA_OPTS", DEBIAN), ("JVMFLAGS", Launcher::Kafka)]
     {
-        let error = error(&collect(&[(variable, SKIP_ACL)], launcher));
-        assert!(error.contains(&format!("{variable} sets -Dzookeeper.skipACL,")), "{error}");
+        let flags = collect(&[(variable, SKIP_ACL)], launcher);
+        assert!(flags.arguments.is_empty() && flags.applied.is_empty(), "{flags:?}");
+        let [finding] = &flags.findings[..] else { panic!("{flags:?}") };
+        let expected = format!("{variable} sets -Dzookeeper.skipACL,");
+        assert!(!finding.grave && finding.text.contains(&expected), "{finding}");
     }
     let jmx = "-Dcom.sun.management.jmxremote.authenticate=false";
     assert_eq!(collect(&[("KAFKA_JMX_OPTS", jmx)], TARBALL).findings, []);
