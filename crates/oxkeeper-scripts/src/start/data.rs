@@ -6,6 +6,7 @@
 //! Source: `docs/spec/kubernetes.md` 4.5.
 
 use std::path::Path;
+use std::time::SystemTime;
 use std::{fs, io};
 
 use oxkeeper_backup::restore::EPOCH_MARGIN;
@@ -26,13 +27,26 @@ const ALLOW_STANDALONE: &str = "OXKEEPER_ALLOW_STANDALONE";
 /// The files in `version-2` that only a member of an ensemble writes.
 const EPOCH_FILES: [&str; 2] = ["currentEpoch", "acceptedEpoch"];
 
+/// The beginnings of the names of the files in `version-2` that hold data.
+const DATA_FILES: [&str; 4] = ["snapshot.", "log.", EPOCH_FILES[0], EPOCH_FILES[1]];
+
 /// Does `dir` hold a snapshot, a transaction log or an epoch?
 ///
 /// # Errors
 ///
 /// Fails if this user may not look into the directory.
 pub fn has_data(dir: &Path) -> io::Result<bool> {
-    has_file(dir, &["snapshot.", "log.", EPOCH_FILES[0], EPOCH_FILES[1]])
+    has_file(dir, &DATA_FILES)
+}
+
+/// Returns when a snapshot, a transaction log or an epoch in `dir` was last written. Returns `None`
+/// if there is none, or if this user may not look into the directory.
+pub fn last_write(dir: &Path) -> Option<SystemTime> {
+    let is_data = |entry: &fs::DirEntry| {
+        DATA_FILES.iter().any(|prefix| entry.file_name().to_string_lossy().starts_with(prefix))
+    };
+    let files = fs::read_dir(dir.join("version-2")).ok()?.flatten().filter(is_data);
+    files.filter_map(|entry| entry.metadata().ok()?.modified().ok()).max()
 }
 
 /// Does `version-2` in `dir` hold a file whose name has one of these prefixes?

@@ -2,10 +2,12 @@
 //!
 //! Variables are weak evidence, because each image ignores those of the others and containers often
 //! carry leftovers. So a configuration that the user wrote decides first, then the place of the
-//! data, and variables only if there is no data yet.
+//! data, and variables only if there is no data yet. If two places have data, the variables and the
+//! times of the files must agree on one.
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use rustix::fs::{Access, access};
 
@@ -167,6 +169,33 @@ impl Container {
         }
     }
 
+    /// Returns when the data of `place` was last written, or `None` if that cannot be seen.
+    fn last_write(&self, place: &Place) -> Option<SystemTime> {
+        let dirs = [&place.data_dir, &place.log_dir, &place.data_dir.join("log")];
+        dirs.iter().filter_map(|dir| data::last_write(&self.at(dir))).max()
+    }
+
+    /// Returns the directory that is in use among several with data. It must have been written
+    /// last, variables must point to its image, and nothing may point to the image of another one.
+    fn in_use<'a>(&self, with_data: &[(&Place, &'a Path)]) -> Option<&'a Path> {
+        let (latest, dir) = *with_data.iter().max_by_key(|(place, _)| self.last_write(place))?;
+        let written = self.last_write(latest)?;
+        let (users, others): (Vec<_>, Vec<_>) =
+            with_data.iter().partition(|(_, other)| self.is_same(dir, other));
+        let is_read_by_user =
+            |name: &str| users.iter().any(|(place, _): &&(&Place, &Path)| place.kind.reads(name));
+        let is_leftover = |place: &Place| {
+            !place.is_configured
+                && self.last_write(place).is_some_and(|time| time < written)
+                && self
+                    .variables
+                    .names()
+                    .all(|name| !place.kind.reads(name) || is_read_by_user(name))
+        };
+        let is_hinted = users.iter().any(|(place, _)| self.is_hinted(place.kind));
+        (is_hinted && others.iter().all(|(place, _)| is_leftover(place))).then_some(dir)
+    }
+
     /// Ranks the evidence other than data. Members and protection come first, because ignoring
     /// them does the most harm.
     fn rank(&self, place: &Place) -> [bool; 8] {
@@ -214,7 +243,8 @@ impl Container {
     ///
     /// # Errors
     ///
-    /// Fails if two places have data and no configuration says which one is meant.
+    /// Fails if two places have data, and neither a configuration nor the variables and the
+    /// times of the files say which one is meant.
     pub fn kind(&self) -> Result<Kind, String> {
         if !self.replaces_others() {
             let is_confluent = self.is_hinted(Kind::Confluent);
@@ -224,7 +254,7 @@ impl Container {
             return Ok(Kind::Own);
         }
         let places = IMAGES.map(|kind| self.place(kind));
-        let with_data = self.with_data(&places);
+        let mut with_data = self.with_data(&places);
         let configured: Vec<_> = places.iter().filter(|place| place.is_configured).collect();
         // A file that is mounted for one image is a leftover if variables and data are another's.
         let is_rival = |(place, _): &(&Place, &Path)| {
@@ -236,6 +266,9 @@ impl Container {
         };
         if let ([only], false) = (&configured[..], with_data.iter().any(is_rival)) {
             return Ok(only.kind);
+        }
+        if let Some(in_use) = self.in_use(&with_data) {
+            with_data.retain(|(_, dir)| self.is_same(in_use, dir));
         }
         if let Some((first, dir)) = with_data.first()
             && let Some((second, other)) =
@@ -310,6 +343,19 @@ impl Container {
                 "these variables are not applied: {}. They belong to another image, and this \
                  container follows the conventions of {}, with its data in {data_dir}",
                 ignored.join(", "),
+                kind.name()
+            ));
+        }
+        let places = IMAGES.map(|kind| self.place(kind));
+        let is_other = |dir: &&Path| {
+            ![&place.data_dir, &place.log_dir].iter().any(|own| self.is_same(own, dir))
+        };
+        let unused = self.with_data(&places).into_iter().map(|(_, dir)| dir).find(is_other);
+        if let Some(unused) = unused.filter(|_| !place.is_configured) {
+            warnings.push(format!(
+                "{} also contains ZooKeeper data, which is not used. The server uses {data_dir}, as \
+                 {} does. Unmount the directory that you do not need",
+                unused.display(),
                 kind.name()
             ));
         }

@@ -18,7 +18,9 @@ fn container(variables: Pairs, files: Pairs, mounts: &[&str]) -> (tempfile::Temp
     for (path, text) in files {
         let path = dir.path().join(path.trim_start_matches('/'));
         fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, text).unwrap();
+        fs::write(&path, text).unwrap();
+        // All files are equally old, unless a test writes one again.
+        fs::File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
     }
     let mounts = mounts.iter().map(|place| format!("36 35 98:0 / {place} rw - ext4 /dev/sda rw\n"));
     let (variables, root) = (Variables::of(variables), dir.path().into());
@@ -70,6 +72,35 @@ fn two_places_with_data_stop_the_start() {
     }
     let no_data = ("/bitnami/zookeeper/data/version-2/.oxkeeper.lock", "");
     assert_eq!(kind(&[BITNAMI], &[OFFICIAL_DATA, no_data], &[]), Kind::Official);
+}
+
+#[test]
+fn of_two_places_with_data_the_one_that_variables_and_the_last_write_agree_on_is_used() {
+    let (official, bitnami, own) = (OFFICIAL_DATA.0, BITNAMI_DATA.0, OWN_DATA.0);
+    let after_write = |variables: Pairs, files: Pairs, written: &str| {
+        let (_dir, container) = container(variables, files, &[]);
+        fs::write(container.at(written), "").unwrap();
+        let kind = container.kind().ok()?;
+        let warnings = container.warnings(kind).unwrap();
+        assert!(warnings.iter().any(|text| text.contains("also contains")), "{warnings:?}");
+        Some(kind)
+    };
+    let both = [OFFICIAL_DATA, BITNAMI_DATA];
+    assert_eq!(after_write(&[BITNAMI, SHARED], &both, bitnami), Some(Kind::Bitnami));
+    assert_eq!(after_write(&[OFFICIAL, SHARED], &both, official), Some(Kind::Official));
+    assert_eq!(
+        after_write(&[("ZK_REPLICAS", "3")], &[OFFICIAL_DATA, OWN_DATA], own),
+        Some(Kind::Pod)
+    );
+    let with_log = [OFFICIAL_DATA, BITNAMI_DATA, ("/datalog/version-2/log.1", "")];
+    assert_eq!(after_write(&[OFFICIAL], &with_log, with_log[2].0), Some(Kind::Official));
+
+    assert_eq!(after_write(&[BITNAMI], &both, official), None, "the variables name older data");
+    assert_eq!(after_write(&[BITNAMI, SHARED], &both, official), None);
+    assert_eq!(after_write(&[BITNAMI, OFFICIAL], &both, bitnami), None, "both images are named");
+    assert_eq!(after_write(&[], &both, bitnami), None, "no image is named");
+    let configured = [OFFICIAL_DATA, BITNAMI_DATA, ("/conf/zoo.cfg", "dataDir=/data\n")];
+    assert_eq!(after_write(&[BITNAMI], &configured, bitnami), None);
 }
 
 #[test]
