@@ -165,10 +165,10 @@ def test_a_bundle_is_made_when_no_server_answers(run, tmp_path):
     assert "warning: logs: missing" in made.errors, made
 
 
-def test_a_bundle_warns_of_a_log_that_does_not_exist(run, tmp_path):
+def test_a_bundle_refuses_a_log_that_does_not_exist(run, tmp_path):
     file = tmp_path / "bundle.tar.gz"
     made = run("debug", "bundle", "-f", file, "--logs", tmp_path / "none.log", *no_server())
-    assert made.code == 0 and "none.log" in made.errors and file.exists(), made
+    assert made.code == 2 and "none.log" in made.errors and not file.exists(), made
 
 
 def test_sessions_shows_no_zero_for_what_the_server_does_not_list(kind, run, tmp_path, clients):

@@ -106,6 +106,10 @@ pub fn run(args: DebugArgs) -> Result<ExitCode, Failure> {
     let DebugCommand::Bundle(args) = args.command;
     let inspector = args.ask.inspector()?;
     // Reading a pipe or a device might never end.
+    if let Some(path) = args.logs.iter().find(|path| !path.is_file() && !path.is_dir()) {
+        let what = format!("--logs {}: there is no such file or directory", path.display());
+        return Err(Failure::usage(what).hint("Name a regular file, or a directory of log files."));
+    }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let name = || PathBuf::from(format!("oxkeeper-debug-{}.tar.gz", now.as_secs()));
     let path = args.file.clone().unwrap_or_else(name);
