@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::tools::{Outcome, cargo, command, output, run, target_dir};
+use crate::tools::{Outcome, cargo, command, output, read_text, root, run, target_dir};
 
 /// The server that `cargo xtask compare --against` measures beside the current one.
 pub fn baseline() -> PathBuf {
@@ -44,6 +44,13 @@ pub fn build(commit: &str, profile: &str) -> Outcome<PathBuf> {
     run(build.current_dir(&folder).env("CARGO_TARGET_DIR", &target))?;
     fs::rename(target.join(profile).join("oxkeeper"), &server)?;
     Ok(server)
+}
+
+/// The commit of the last release, which is the last one in `compat/upgrade/previous`.
+pub fn last_release() -> Outcome<String> {
+    let releases = read_text(&root().join("compat/upgrade/previous"))?;
+    let commit = releases.lines().rev().find_map(|line| line.split_whitespace().next());
+    Ok(commit.ok_or("compat/upgrade/previous names no release")?.to_owned())
 }
 
 /// Unpacks the sources of a commit, and returns their directory.

@@ -12,8 +12,6 @@ use super::stages::Stage;
 use crate::tools::{self, Outcome, command, root, target_dir};
 use crate::{earlier, install};
 
-/// The commit of the last release.
-const RELEASE: &str = "12afd5d92fac33a294aceb0f7ab1ef9e64b56b2d";
 /// The offered crates, and the two that the root of `oxkeeper-server` re-exports.
 const CRATES: [&str; 9] =
     ["proto", "files", "names", "client", "security", "testkit", "server", "config", "host"];
@@ -25,9 +23,10 @@ const RUSTDOC_FLAGS: &str = "-Zunstable-options --output-format=json --document-
 pub fn jobs() -> Outcome<Vec<Job>> {
     let checker = install::cargo_semver_checks()?;
     let directory = target_dir().join("api");
-    let (released, current) = (directory.join(RELEASE), directory.join("current"));
+    let release = earlier::last_release()?;
+    let (released, current) = (directory.join(&release), directory.join("current"));
     if !CRATES.iter().all(|name| released.join(file(name)).exists()) {
-        describe(&earlier::unpack(RELEASE)?, &released)?;
+        describe(&earlier::unpack(&release)?, &released)?;
     }
     describe(&root(), &current)?;
     let job = |name| {

@@ -13,9 +13,9 @@ pub fn read(name: &str) -> Outcome<Vec<String>> {
     Ok(lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(String::from).collect())
 }
 
-/// The tests that the first tier leaves out. The default value leaves out nothing.
+/// The tests that a run leaves out. The default value leaves out nothing.
 #[derive(Default)]
-pub struct SecondTier(Vec<String>);
+pub struct LeftOut(Vec<String>);
 
 /// The part of a Python test file that runs.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,9 +26,15 @@ pub enum Part<'a> {
     Except(Vec<&'a str>),
 }
 
-impl SecondTier {
-    pub fn read() -> Outcome<SecondTier> {
-        read("second-tier.txt").map(SecondTier)
+impl LeftOut {
+    /// The tests that the first tier leaves out.
+    pub fn second_tier() -> Outcome<LeftOut> {
+        read("second-tier.txt").map(LeftOut)
+    }
+
+    /// The tests of the last release that the current server is not meant to pass.
+    pub fn changed_since_release() -> Outcome<LeftOut> {
+        read("changed-since-release.txt").map(LeftOut)
     }
 
     /// Whether the Rust test or the whole Python file of this name is left out.
@@ -69,7 +75,7 @@ mod tests {
     #[test]
     fn a_file_is_left_out_as_a_whole_or_test_by_test() {
         let lines = ["a.py", "!a.py::short", "b.py::long", "c.py"];
-        let list = SecondTier(lines.map(String::from).to_vec());
+        let list = LeftOut(lines.map(String::from).to_vec());
         assert_eq!(list.part_of("a.py"), Part::Only(vec!["a.py::short"]));
         assert_eq!(list.part_of("b.py"), Part::Except(vec!["b.py::long"]));
         assert_eq!(list.part_of("c.py"), Part::Only(vec![]));
@@ -86,7 +92,7 @@ mod tests {
 
     #[test]
     fn every_python_test_in_the_second_tier_list_exists() {
-        for line in SecondTier::read().unwrap().0.iter().filter(|line| line.contains(".py")) {
+        for line in LeftOut::second_tier().unwrap().0.iter().filter(|line| line.contains(".py")) {
             let mut parts = line.trim_start_matches('!').split("::");
             let text = fs::read_to_string(root().join(parts.next().unwrap())).expect(line);
             for name in parts.filter_map(|part| part.split('[').next()) {

@@ -12,6 +12,7 @@ mod api;
 mod checks;
 mod job;
 mod lists;
+mod released;
 mod report;
 mod rust;
 mod stages;
@@ -22,7 +23,7 @@ use std::{env, fs, thread};
 use clap::Args;
 
 use self::job::Job;
-use self::lists::{AllowedSkips, SecondTier};
+use self::lists::{AllowedSkips, LeftOut};
 use self::report::Report;
 use self::rust::TestBinary;
 use self::stages::{Selection, Stage};
@@ -57,7 +58,7 @@ pub struct TestArgs {
 /// Runs the selected stages and prints the summary.
 pub fn run(args: &TestArgs) -> Outcome {
     let selection = Selection::new(&args.stages, args.all);
-    let left_out = if selection.whole { SecondTier::default() } else { SecondTier::read()? };
+    let left_out = if selection.whole { LeftOut::default() } else { LeftOut::second_tier()? };
     let allowed = AllowedSkips::read()?;
     let logs = target_dir().join("test-logs");
     fs::create_dir_all(&logs)?;
@@ -70,6 +71,8 @@ pub fn run(args: &TestArgs) -> Outcome {
     let binaries = install_and_build(&report);
     run_tests(&binaries, &suites, workers)?;
     run_second_tier(&suites, workers);
+    let released = report.step(Stage::Released, "unpack the tests", || released::jobs(&suites));
+    job::run_all(released.unwrap_or_default(), workers, &report);
     // Each application starts several JVMs, which would disturb the timing of the campaigns.
     let applications = report.step(Stage::Applications, "list the tests", || suites.applications());
     job::run_all(applications.unwrap_or_default(), 1, &report);

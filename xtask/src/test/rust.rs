@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::job::Job;
-use super::lists::SecondTier;
+use super::lists::LeftOut;
 use super::report::Report;
 use super::stages::Stage;
 use crate::tools::{self, Failure, Outcome, command, output, root, target_dir};
@@ -21,6 +21,9 @@ const SHORT_ZAB_SEEDS: &str = "300";
 const SECURITY: &str = "oxkeeper-security";
 /// The package that only the stage `operator` builds, because its dependencies take minutes.
 const OPERATOR: &str = "oxkeeper-operator";
+/// The arguments of the build with Kerberos.
+const KERBEROS_TARGETS: [&str; 6] =
+    ["--features", "oxkeeper/gssapi", "--bin", "oxkeeper", "--test", "it"];
 
 /// A Cargo subcommand on the whole workspace, in the profile of the tests.
 ///
@@ -80,8 +83,7 @@ pub fn build(report: &Report) -> Vec<TestBinary> {
 
 /// Builds the server and the integration tests with Kerberos, and returns the Rust Kerberos test.
 pub fn build_with_kerberos(report: &Report) -> Option<Job> {
-    let targets = ["--features", "oxkeeper/gssapi", "--bin", "oxkeeper", "--test", "it"];
-    let binaries = build_targets(Stage::Kerberos, &targets, report)?;
+    let binaries = build_targets(Stage::Kerberos, &KERBEROS_TARGETS, report)?;
     report.step(Stage::Kerberos, "find the Rust test", || {
         let binary = binaries.iter().find(|binary| binary.package() == SECURITY);
         let binary = binary.ok_or("the security crate has no integration tests")?;
@@ -90,11 +92,15 @@ pub fn build_with_kerberos(report: &Report) -> Option<Job> {
     })
 }
 
+/// Builds as [`build_with_kerberos`] does, for another stage, and returns the server's path.
+pub fn build_server_with_kerberos(stage: Stage, report: &Report) -> Option<PathBuf> {
+    build_targets(stage, &KERBEROS_TARGETS, report).map(|_| program("oxkeeper"))
+}
+
 /// Builds the operator, and returns its Rust tests.
 pub fn build_operator(report: &Report) -> Option<Vec<Job>> {
     let binaries = build_targets(Stage::Operator, &["--bins", "--tests"], report)?;
-    report
-        .step(Stage::Operator, "list the tests", || tests(&binaries, &SecondTier::default(), true))
+    report.step(Stage::Operator, "list the tests", || tests(&binaries, &LeftOut::default(), true))
 }
 
 fn build_targets(stage: Stage, targets: &[&str], report: &Report) -> Option<Vec<TestBinary>> {
@@ -122,7 +128,7 @@ pub fn doctests() -> Job {
 }
 
 /// One job for each Rust test. A process for each test gives it a time limit and its own log.
-pub fn tests(binaries: &[TestBinary], left_out: &SecondTier, whole: bool) -> Outcome<Vec<Job>> {
+pub fn tests(binaries: &[TestBinary], left_out: &LeftOut, whole: bool) -> Outcome<Vec<Job>> {
     let mut jobs = Vec::new();
     for binary in binaries {
         let list = output(&mut command(&binary.executable, &["--list", "--format", "terse"]))?;

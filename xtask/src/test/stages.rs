@@ -71,6 +71,8 @@ pub enum Stage {
     Clickhouse,
     /// Data directories and ensembles of earlier releases (second tier)
     Upgrade,
+    /// The black-box tests of the last release, unchanged, against this server (second tier)
+    Released,
     /// Long runs of the storage-fault, lost-disk, backup, failover and Keeper campaigns (second tier)
     Campaigns,
     /// Kafka, Solr and HBase through a leader kill and their own failovers (second tier)
@@ -113,7 +115,7 @@ impl Stage {
                 !matches!(self, Install | Fmt | Deny | Manual | Fuzz | Build | Sim | Explore)
             }
             Build => Build < self && !matches!(self, Deploy | Kerberos | Operator | Api | Packages),
-            Image => self == Pod,
+            Image => matches!(self, Pod | Released),
             _ => false,
         }
     }

@@ -10,7 +10,7 @@ use std::process::Command;
 
 use super::TestArgs;
 use super::job::Job;
-use super::lists::{Part, SecondTier};
+use super::lists::{LeftOut, Part};
 use super::report::Report;
 use super::rust;
 use super::stages::Stage;
@@ -19,7 +19,7 @@ use crate::{earlier, image, install};
 
 /// The folders of pytest files. Those with the longest files come first, so that the run does not
 /// end with one long job.
-const FOLDERS: [(Stage, &str); 16] = [
+pub const FOLDERS: [(Stage, &str); 16] = [
     (Stage::Blackbox, "compat/blackbox"),
     (Stage::Migration, "compat/migration"),
     (Stage::Pod, "compat/pod"),
@@ -39,7 +39,7 @@ const FOLDERS: [(Stage, &str); 16] = [
 ];
 
 /// This file needs another build of the server, so it belongs to a stage of its own.
-const KERBEROS_TESTS: &str = "compat/security/test_kerberos.py";
+pub const KERBEROS_TESTS: &str = "compat/security/test_kerberos.py";
 
 /// This file needs a large download, so it belongs to a stage of its own.
 const CLICKHOUSE_TESTS: &str = "compat/keeper/test_clickhouse.py";
@@ -74,7 +74,7 @@ const EARLIER_PROFILE: &str = "earlier";
 pub struct Suites<'a> {
     pub args: &'a TestArgs,
     pub report: &'a Report,
-    pub left_out: &'a SecondTier,
+    pub left_out: &'a LeftOut,
 }
 
 impl Suites<'_> {
@@ -111,20 +111,11 @@ impl Suites<'_> {
 
     /// The job that runs the selected part of a file, if any test of it is selected.
     fn file(&self, stage: Stage, file: &str) -> Option<Job> {
-        let mut pytest = self.pytest(stage);
-        match self.left_out.part_of(file) {
-            Part::Only(tests) if tests.is_empty() => return None,
-            Part::Only(tests) => _ = pytest.args(tests),
-            Part::Except(tests) => {
-                // pytest matches these against ids that are relative to the folder of pytest.ini.
-                let ids = tests.iter().filter_map(|test| test.split_once('/'));
-                pytest.arg(file).args(ids.map(|(_, id)| format!("--deselect={id}")));
-            }
-        }
-        Some(Job::new(stage, file, pytest))
+        select(self.pytest(stage), self.left_out, file).map(|pytest| Job::new(stage, file, pytest))
     }
 
-    fn pytest(&self, stage: Stage) -> Command {
+    /// The pytest command for a file of this stage, without the file.
+    pub fn pytest(&self, stage: Stage) -> Command {
         let mut pytest = python(&["pytest", "-q", "--durations=0"]);
         if !matches!(stage, Stage::Pod | Stage::Zkcli | Stage::DataTools | Stage::Deploy) {
             pytest.arg(format!("--kinds={}", self.args.kinds));
@@ -218,12 +209,27 @@ impl Suites<'_> {
                 for file in &files {
                     let mut pytest = self.pytest(Stage::Upgrade);
                     pytest.arg(file).env("OXKEEPER_PREVIOUS_BIN", &server);
+                    pytest.env("OXKEEPER_PREVIOUS_COMMIT", commit);
                     jobs.push(Job::new(Stage::Upgrade, format!("{file} with {commit:.7}"), pytest));
                 }
             }
         }
         Ok(jobs)
     }
+}
+
+/// Adds the tests of `file` that are not left out to a pytest command. `None` if none remains.
+pub fn select(mut pytest: Command, left_out: &LeftOut, file: &str) -> Option<Command> {
+    match left_out.part_of(file) {
+        Part::Only(tests) if tests.is_empty() => return None,
+        Part::Only(tests) => _ = pytest.args(tests),
+        Part::Except(tests) => {
+            // pytest matches these against ids that are relative to the folder of pytest.ini.
+            let ids = tests.iter().filter_map(|test| test.split_once('/'));
+            pytest.arg(file).args(ids.map(|(_, id)| format!("--deselect={id}")));
+        }
+    }
+    Some(pytest)
 }
 
 /// The jobs of the stage `campaigns`.
@@ -242,8 +248,13 @@ fn python(module: &[&str]) -> Command {
 
 /// The pytest files in a folder, as sorted paths from the root of the workspace.
 fn test_files(folder: &str) -> Outcome<Vec<String>> {
+    test_files_in(&root(), folder)
+}
+
+/// The pytest files in a folder of `sources`, as sorted paths from there.
+pub fn test_files_in(sources: &Path, folder: &str) -> Outcome<Vec<String>> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(root().join(folder))? {
+    for entry in fs::read_dir(sources.join(folder))? {
         let name = entry?.file_name().to_string_lossy().into_owned();
         if name.starts_with("test_") && Path::new(&name).extension().is_some_and(|end| end == "py")
         {

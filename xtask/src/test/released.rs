@@ -1,0 +1,50 @@
+//! Runs the black-box tests of the last release, unchanged, against the current server.
+//!
+//! Our current tests change together with the server, so they cannot show that a change breaks
+//! something that worked. `.ci/changed-since-release.txt` lists the old tests that may fail.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+use super::job::Job;
+use super::lists::LeftOut;
+use super::rust;
+use super::stages::Stage;
+use super::suites::{FOLDERS, KERBEROS_TESTS, Suites, select, test_files_in};
+use crate::tools::{Outcome, compat_cache, root};
+use crate::{earlier, install};
+
+/// Unpacks the last release, and returns one job for each of its test files.
+pub fn jobs(suites: &Suites<'_>) -> Outcome<Vec<Job>> {
+    let sources = root().join(earlier::unpack(&earlier::last_release()?)?);
+    let cache = sources.join("compat/.cache");
+    if fs::symlink_metadata(&cache).is_err() {
+        symlink(compat_cache(), cache)?;
+    }
+    install::chdb()?;
+    install::kerberos()?;
+    let with_kerberos = rust::build_server_with_kerberos(Stage::Released, suites.report);
+    let with_kerberos = with_kerberos.ok_or("the server with Kerberos was not built")?;
+
+    let changed = LeftOut::changed_since_release()?;
+    let mut jobs = Vec::new();
+    // The tests in `deploy` would only compare the old chart with its own snapshots. The stage
+    // `upgrade` gives that chart's values to the current one.
+    let is_wanted = |folder: &str| Path::new(folder).starts_with("compat");
+    for (stage, folder) in FOLDERS.into_iter().filter(|(_, folder)| is_wanted(folder)) {
+        if !sources.join(folder).exists() {
+            continue;
+        }
+        for file in test_files_in(&sources, folder)? {
+            let mut pytest = suites.pytest(stage);
+            pytest.current_dir(&sources);
+            if file == KERBEROS_TESTS {
+                pytest.env("OXKEEPER_BIN", &with_kerberos);
+            }
+            let pytest = select(pytest, &changed, &file);
+            jobs.extend(pytest.map(|pytest| Job::new(Stage::Released, file, pytest)));
+        }
+    }
+    Ok(jobs)
+}
