@@ -76,6 +76,7 @@ def test_files_with_secrets_that_everybody_may_read_are_told_of(kind, tmp_path, 
     server = guarded(kind, tmp_path, authority)
     (tmp_path / "jaas.conf").chmod(0o644)
     server.start()
-    until(lambda: server.mode() == "standalone", 40, f"{server} serves")
+    # Another thread writes the log, so it can lag behind a server that already answers.
+    until(lambda: "binding to port" in server.log_text(), 40, f"{server} has logged its start")
     told = [line for line in server.log_text().splitlines() if "may read it" in line]
     assert len(told) == 2 and "zoo.cfg" in str(told) and "jaas.conf" in str(told), told
