@@ -232,6 +232,11 @@ def test_every_setting_is_accepted_in_the_file_and_as_a_flag(previous, catalog, 
         "oxkeeper.backup.url": tmp_path / "backup",
         "quorum.auth.enableSasl": "false",
         "server.N": members["server.1"],
+        "ssl.ciphersuites": "TLS_AES_128_GCM_SHA256",
+        "ssl.enabledProtocols": "TLSv1.3",
+        "ssl.keyStore.type": "PEM",
+        "ssl.protocol": "TLSv1.3",
+        "ssl.trustStore.location": files / "ca.pem",
         "version": "100000000",
     }
     (tmp_path / "myid").write_text("1\n")
