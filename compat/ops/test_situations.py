@@ -68,6 +68,15 @@ def test_a_member_that_lists_only_itself_does_not_hide_the_others(product, situa
         assert result.json["situation"] == ("split" if standalone == "true" else situation), result
 
 
+def test_two_standalone_servers_are_a_split_but_two_names_of_one_are_not(run, tmp_path):
+    one, other = (harness.standalone("oxkeeper", tmp_path / name).start().wait_serving() for name in ("one", "other"))
+    for alias in (one.address, f"localhost:{one.client_port}"):
+        connect = ["--connect", f"{one.address},{alias}"]
+        assert run("status", *connect, "-o", "json").json["situation"] is None
+        assert run("migrate", "verify", *connect).code == 0
+    assert status(run, [one, other]).json["situation"] == "split"
+
+
 def test_a_clone_is_a_second_leader_but_another_name_of_a_member_is_not(run, tmp_path):
     site, copy = Site(tmp_path / "site").start(), Site(tmp_path / "copy")
     write(site[0], "/kept")

@@ -70,13 +70,33 @@ impl Inspector {
     /// Returns the named servers if they are standalone, or if none of them gives a configuration.
     pub async fn find(self: &Arc<Self>) -> Ensemble {
         let named = &self.connect.servers;
-        if let Some((first, mode)) = self.first_serving(named.clone()).await
-            && mode != "standalone"
-            && let Some(config) = self.config(&first).await
-        {
-            return self.members(config, first).await;
+        let addresses = match self.first_serving(named.clone()).await {
+            Some((_, mode)) if mode == "standalone" => self.named_once().await,
+            Some((first, _)) => match self.config(&first).await {
+                Some(config) => return self.members(config, first).await,
+                None => named.clone(),
+            },
+            None => named.clone(),
+        };
+        Ensemble { config: None, servers: addresses.into_iter().map(Server::at).collect() }
+    }
+
+    /// Returns the named servers without those that resolve to an address of an earlier one.
+    /// A standalone server has no id, so two names of it would otherwise look like a split.
+    async fn named_once(&self) -> Vec<HostPort> {
+        let (named, limit) = (&self.connect.servers, self.limit);
+        let resolve = |name: HostPort| async move {
+            timeout(limit, oxkeeper_names::resolve(&name)).await.ok()?.ok()
+        };
+        let (mut seen, mut distinct) = (Vec::new(), Vec::new());
+        for (name, found) in named.iter().zip(join_all(named.iter().cloned().map(resolve)).await) {
+            let found = found.unwrap_or_default();
+            if !found.iter().any(|address| seen.contains(address)) {
+                distinct.push(name.clone());
+                seen.extend(found);
+            }
         }
-        Ensemble { config: None, servers: named.iter().cloned().map(Server::at).collect() }
+        distinct
     }
 
     /// Finds the client addresses of the members of `config`. `first` is the address of one member.
