@@ -242,9 +242,9 @@ impl Control {
         Path::new(&self.data_dir()).join("zookeeper_server.pid")
     }
 
-    /// The pid file for `stop`. Oxkeeper 0.2.0 ignored a `ZOOPIDFILE` that needs a shell, so the
-    /// default file counts too if its process runs with this configuration.
-    fn pid_file_to_stop(&self) -> PathBuf {
+    /// The pid file that names the running server. Oxkeeper 0.2.0 ignored a `ZOOPIDFILE` that needs
+    /// a shell, so the default file counts too if its process runs with this configuration.
+    fn pid_file_in_use(&self) -> PathBuf {
         let (configured, default) = (self.pid_file(), self.default_pid_file());
         let runs_this_server = || {
             let command = fs::read_to_string(format!(
@@ -256,7 +256,8 @@ impl Control {
             let is_file = |word| fs::canonicalize(word).is_ok_and(|it| it == file);
             Some(command.split('\0').skip_while(|word| *word != "server").any(is_file))
         };
-        if !configured.is_file() && runs_this_server() == Some(true) { default } else { configured }
+        let is_running = read_pid(&configured).is_some_and(is_alive);
+        if !is_running && runs_this_server() == Some(true) { default } else { configured }
     }
 
     /// Where the output of a server in the background goes.
@@ -282,7 +283,7 @@ impl Control {
     fn start(&self) -> ExitCode {
         out!("Starting zookeeper ... ");
         let pid_file = self.pid_file();
-        if let Some(pid) = read_pid(&pid_file).filter(|pid| is_alive(*pid)) {
+        if let Some(pid) = read_pid(&self.pid_file_in_use()).filter(|pid| is_alive(*pid)) {
             outln!("already running as process {}.", pid.as_raw_nonzero());
             return ExitCode::FAILURE;
         }
@@ -354,7 +355,7 @@ impl Control {
 
     fn stop(&self) -> ExitCode {
         out!("Stopping zookeeper ... ");
-        let pid_file = self.pid_file_to_stop();
+        let pid_file = self.pid_file_in_use();
         if !pid_file.is_file() {
             outln!("no zookeeper to stop (could not find file {})", pid_file.display());
             if script::is_of_package(&self.script.conf_dir) {
