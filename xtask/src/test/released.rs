@@ -12,8 +12,11 @@ use super::lists::LeftOut;
 use super::rust;
 use super::stages::Stage;
 use super::suites::{FOLDERS, KERBEROS_TESTS, Suites, select, test_files_in};
-use crate::tools::{Outcome, compat_cache, root};
+use crate::tools::{Outcome, compat_cache, read_text, root};
 use crate::{earlier, install};
+
+/// The pages whose commands the tests run, and which name a package or an image by its version.
+const GUIDES: [&str; 2] = ["docs/install.md", "docs/docker.md"];
 
 /// Unpacks the last release, and returns one job for each of its test files.
 pub fn jobs(suites: &Suites<'_>) -> Outcome<Vec<Job>> {
@@ -22,6 +25,7 @@ pub fn jobs(suites: &Suites<'_>) -> Outcome<Vec<Job>> {
     if fs::symlink_metadata(&cache).is_err() {
         symlink(compat_cache(), cache)?;
     }
+    name_current_packages(&sources)?;
     install::chdb()?;
     install::kerberos()?;
     let with_kerberos = rust::build_server_with_kerberos(Stage::Released, suites.report);
@@ -47,4 +51,15 @@ pub fn jobs(suites: &Suites<'_>) -> Outcome<Vec<Job>> {
         }
     }
     Ok(jobs)
+}
+
+/// Puts the current version into the release's guides, so that they install what is being tested.
+fn name_current_packages(sources: &Path) -> Outcome {
+    let manifest = read_text(&sources.join("Cargo.toml"))?;
+    let version = manifest.lines().find_map(|line| line.strip_prefix("version = "));
+    let version = version.ok_or("the release's Cargo.toml has no version")?.trim_matches('"');
+    for guide in GUIDES.map(|guide| sources.join(guide)) {
+        fs::write(&guide, read_text(&guide)?.replace(version, env!("CARGO_PKG_VERSION")))?;
+    }
+    Ok(())
 }
