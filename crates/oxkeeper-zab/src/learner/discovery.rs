@@ -95,7 +95,13 @@ impl Learner {
     ) -> Result<(), Misbehaved> {
         self.check_leader(core, current)?;
         let data = ack_epoch_data(current);
-        let last = if core.wants_snapshot() { Zxid::ZERO } else { core.claimed_history().1 };
+        let last = match core.wants_snapshot() {
+            // A leader without any transaction answers zxid 0 with a DIFF. Zxid -1 gets a snapshot,
+            // but is reported only in an ACKEPOCH that would not count for the quorum anyway.
+            true if current.is_none() && self.vote.zxid == Zxid::ZERO => Zxid(-1),
+            true => Zxid::ZERO,
+            false => core.claimed_history().1,
+        };
         out.push(Output::to_leader(Packet::with(PacketKind::AckEpoch, last, data)));
         self.step = Step::FirstPacket { epoch };
         Ok(())

@@ -114,6 +114,21 @@ fn a_server_that_needs_a_snapshot_refuses_a_leader_that_is_behind_it() {
     }
 }
 
+/// A leader without any transaction answers zxid 0 with an empty DIFF, which the server must refuse.
+/// If the leader needed this server for its quorum, they would repeat that for ever.
+#[test]
+fn a_server_that_needs_a_snapshot_reports_less_than_a_leader_without_transactions() {
+    let mut server = Alone::needs_snapshot(Zxid::ZERO, 2);
+    let out = server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
+    assert_eq!(to_leader(&out), [(PacketKind::AckEpoch, Zxid(-1))]);
+
+    // With zxid -1, the first ACKEPOCH of an epoch would not count for the leader's quorum.
+    let mut server = Alone::needs_snapshot(Zxid::ZERO, 2);
+    server.leader_says(PacketKind::LeaderInfo, Zxid::new(3, 0));
+    let out = server.input(Input::AcceptedEpochSaved(3));
+    assert_eq!(to_leader(&out), [(PacketKind::AckEpoch, Zxid::ZERO)]);
+}
+
 /// Apache ZooKeeper trusts `currentEpoch.tmp` after a crash. If it were written before the history
 /// of older epochs, a member with part of epoch 2 would claim epoch 3, and outrank the members that
 /// have all of epoch 2.
