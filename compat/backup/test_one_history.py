@@ -28,7 +28,7 @@ def test_the_clone_of_an_idle_standalone_server_gets_a_timeline_of_its_own(backu
     original = backup.standalone(tmp_path / "original", interval=ENSEMBLE_INTERVAL)
     backup.wait_for(write(original))
     clone = Server("oxkeeper", tmp_path / "clone", settings=backup.settings(interval=ENSEMBLE_INTERVAL))
-    shutil.copytree(original.data, clone.data, dirs_exist_ok=True)
+    harness.copy_directory(original.data, clone.data)
     write(clone.start().wait_serving(), 20)
     assert_restores(backup, 2, clone, tmp_path / "second")
     assert_restores(backup, 1, original, tmp_path / "first")
@@ -45,7 +45,7 @@ def test_the_clone_of_a_stopped_ensemble_leaves_its_timeline_alone(backup, tmp_p
     before = backup.objects()
     clone = Ensemble(["oxkeeper"] * 3, tmp_path / "clone", backup.settings(interval=ENSEMBLE_INTERVAL))
     for server in clone:
-        shutil.copytree(source.data / "version-2", server.data / "version-2", dirs_exist_ok=True)
+        harness.copy_directory(source.data / "version-2", server.data / "version-2")
     write(clone.start().leader(), 20)
     assert_restores(backup, 2, clone.leader(), tmp_path / "second")
     assert backup.objects() == before

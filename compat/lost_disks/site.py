@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
@@ -141,5 +140,5 @@ def files(server: Server) -> dict[Path, bytes]:
 def clone(source: Path, server: Server) -> None:
     """Gives a stopped server a copy of a data directory."""
     server.wipe()
-    shutil.copytree(source, server.data, dirs_exist_ok=True)
+    harness.copy_directory(source, server.data)
     server.write_config()

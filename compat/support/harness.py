@@ -152,6 +152,16 @@ def four_letter_word(port, word, seconds=3):
     return reply.decode(errors="replace")
 
 
+def copy_directory(source, target):
+    """Copies a directory in which a server may be running. Its temporary files can disappear meanwhile."""
+
+    def copy_file(file, copy):
+        with contextlib.suppress(FileNotFoundError):
+            shutil.copy2(file, copy)
+
+    shutil.copytree(source, target, copy_function=copy_file, dirs_exist_ok=True)
+
+
 class Server:
     """One server, running or not: its directory, its ports, its zoo.cfg."""
 
