@@ -90,6 +90,8 @@ pub struct Core {
     pub leader: LeaderCapabilities,
     /// Whether clients are served, or wait for the next role.
     pub clients: Clients,
+    /// The last zxid at the start, if this server had run standalone and had only had sessions.
+    sessions_only_at: Option<Zxid>,
     /// Whether the last requested reload of the tree is part of a truncation.
     truncating: bool,
     /// The number of unanswered disk requests, not counting appends.
@@ -116,6 +118,7 @@ impl Hash for Core {
             needs_snapshot,
             leader,
             clients,
+            sessions_only_at,
             truncating,
             disk_pending,
             config: _,
@@ -125,7 +128,7 @@ impl Hash for Core {
             now_ms: _,
             expiry_start_ms: _,
         } = self;
-        (members, identities, fuzzy, leader.move_records, clients).hash(hasher);
+        (members, identities, fuzzy, leader.move_records, clients, sessions_only_at).hash(hasher);
         (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
         (lost_tail, in_memory, has_unsaved_tree, needs_snapshot, truncating, disk_pending)
             .hash(hasher);
@@ -145,6 +148,8 @@ impl Core {
         if identities.is_abandoned() {
             config.members.forget_version();
         }
+        let has_only_sessions =
+            has_transactions && history.last_zxid.epoch() == 0 && !config.members.has_znodes;
         let mut core = Core {
             members: config.members.clone(),
             identities,
@@ -168,6 +173,7 @@ impl Core {
             expiry_start_ms: 0,
             leader: LeaderCapabilities::default(),
             clients: Clients::Disconnected,
+            sessions_only_at: has_only_sessions.then_some(history.last_zxid),
             truncating: false,
             disk_pending: 0,
         };
@@ -228,6 +234,12 @@ impl Core {
         own.clone_from(&identity);
         self.identities.saving += 1;
         self.disk(DiskRequest::SaveIdentity(Identity { recovering: false, ..identity }), out);
+    }
+
+    /// Whether the history is empty, or is known to hold only the sessions of a standalone server.
+    /// A history that a leader has sent since the start may hold anything.
+    pub fn is_as_good_as_empty(&self) -> bool {
+        self.marks.applied() <= Zxid::ZERO || Some(self.marks.applied()) == self.sessions_only_at
     }
 
     /// Whether this server has znodes that may be older than the ensemble `theirs`, which began

@@ -5,9 +5,9 @@
 //! that ignore ids count for neither phase: an ensemble gets its id when a quorum of its voters
 //! exchanges ids. Source: `docs/spec/quorum-protocol.md` 4.3.
 
+use oxkeeper_proto::ServerId;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 use oxkeeper_proto::quorum::Packet;
-use oxkeeper_proto::{ServerId, Zxid};
 
 use super::{Leader, Wait};
 use crate::core::Core;
@@ -28,9 +28,7 @@ impl Leader {
             _ if core.current == 0 && core.identities.is_enabled() => Identity {
                 id: core.identities.fresh,
                 standing: Standing::Proposed(0),
-                // A standalone server that has only had sessions is as good as empty.
-                founded: core.marks.applied() <= Zxid::ZERO
-                    || core.marks.applied().epoch() == 0 && !core.members.has_znodes,
+                founded: core.is_as_good_as_empty(),
                 ..Identity::default()
             },
             _ => Identity::default(),

@@ -394,6 +394,26 @@ fn a_server_that_ran_alone_refuses_new_members_that_began_empty_until_it_is_reco
 }
 
 #[test]
+fn a_leader_with_a_copy_of_a_standalone_history_does_not_call_it_empty() {
+    let mut world = World::new(&Settings { force_snapshot_sync: true, ..Settings::default() });
+    world.with_ids.extend([1, 2, 3]);
+    world.check.split = true;
+    let history = vec![common::proposal(0, 1)];
+    let disk = &mut world.servers.get_mut(&1).unwrap().disk;
+    (disk.log, disk.has_znodes) = (history.clone(), true);
+    [1, 3].into_iter().for_each(|id| world.start(id));
+    assert!(world.settle(LONG_MS, |world| world.server(3).disk.has(history[0].zxid)));
+    world.isolate(1);
+    world.crash(1);
+    world.start(2);
+    assert!(world.settle(LONG_MS, World::all_serve));
+    assert!(!world.zab(3).identity().founded);
+    world.heal();
+    world.start(1);
+    assert_all_serve(&mut world, &history);
+}
+
+#[test]
 fn a_recovery_continues_above_the_epoch_of_the_backup_whichever_survivor_leads() {
     let mut world = serving(&Settings { voters: 5, ..Settings::default() }, &[1, 2, 3, 4, 5]);
     world.crash(2);
