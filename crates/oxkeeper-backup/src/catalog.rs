@@ -265,7 +265,21 @@ pub(crate) async fn delete_old_generations(
     manifest: &Manifest,
 ) -> Result<(), Error> {
     let all = generations(store, manifest.timeline, 0).await?;
+    ensure_not_replaced(store, manifest).await?;
     Ok(delete_generations(store, manifest.timeline, outdated(all, manifest.generation)).await?)
+}
+
+/// Fails unless the store still has `manifest` or a successor of it. Call it between a listing and
+/// a deletion, because a new timeline in an emptied store gets the folder of the old one.
+pub(crate) async fn ensure_not_replaced(
+    store: &dyn Store,
+    manifest: &Manifest,
+) -> Result<(), Error> {
+    let stored = load_existing(store, manifest.timeline, manifest.generation).await?;
+    match stored.id == manifest.id && manifest.generation <= stored.generation {
+        true => Ok(()),
+        false => Err(Error::Conflict { timeline: manifest.timeline }),
+    }
 }
 
 fn outdated(listed: Vec<u64>, newest: u64) -> Vec<u64> {

@@ -250,6 +250,7 @@ async fn sweep(store: &dyn Store, manifest: &Manifest) -> Result<usize, Error> {
                 && !named.names.contains(&short(&format!("objects/{shard}/{name}")))
         });
         if !names.is_empty() {
+            catalog::ensure_not_replaced(store, manifest).await?;
             deleted += names.len();
             let names = names.iter().map(|name| format!("{top}/objects/{shard}/{name}"));
             store.delete(names.collect()).await?;

@@ -50,6 +50,7 @@ async fn garbage(store: &dyn Store, manifest: &Manifest) -> Result<usize, Error>
     let mut old = catalog::generations(store, manifest.timeline, 0).await?;
     old.retain(|generation| *generation <= manifest.generation);
     old.truncate(old.len().saturating_sub(KEPT_GENERATIONS));
+    catalog::ensure_not_replaced(store, manifest).await?;
     // Recent manifests may be locked in a store whose older objects can be deleted.
     if let Err(error) = catalog::delete_generations(store, manifest.timeline, old).await {
         tracing::debug!("Cannot delete old manifests: {error}");

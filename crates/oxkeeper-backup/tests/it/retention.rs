@@ -1,5 +1,7 @@
 //! Pruning keeps the window, the newest chain and the last verified one.
 
+use std::cell::Cell;
+
 use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::store::MemoryStore;
@@ -10,6 +12,7 @@ use oxkeeper_proto::Zxid;
 use pollster::block_on;
 
 use crate::member::*;
+use crate::ruled_store::Ruled;
 
 #[test]
 fn every_time_in_the_window_stays_restorable_and_the_store_stops_growing() {
@@ -57,4 +60,24 @@ fn deleting_a_timeline_leaves_the_others() {
     assert!(store.objects.borrow().keys().all(|name| name.starts_with("timeline-2/")));
     assert!(Catalog::read(&store).unwrap().unreadable.is_empty());
     tree(&store, Until::End).unwrap();
+}
+
+#[test]
+fn a_prune_of_a_deleted_timeline_spares_a_new_one_with_the_same_number() {
+    // The first kind of request lists objects, and the second one lists manifests.
+    for listing in ["list", "list after"] {
+        let (store, new) = (MemoryStore::default(), MemoryStore::default());
+        Member::new(1, 1).work(&store, 30, 1);
+        Member::new(1, 2).work(&new, 3, 1);
+        let has_begun_sweep = Cell::new(false);
+        let rule = |kind: &str, name: &str| {
+            has_begun_sweep.set(has_begun_sweep.get() || name == "timeline-1/objects");
+            if kind == listing && has_begun_sweep.take() {
+                store.objects.replace(new.objects.borrow().clone());
+            }
+            Ok(())
+        };
+        let _ = block_on(retention::prune(&Ruled(&store, rule), 1, &Window::by_wall_clock(0)));
+        assert!(store.objects == new.objects, "{listing}");
+    }
 }
