@@ -58,6 +58,8 @@ pub(super) struct Timeline {
     /// The longest estimate of a round since `writable_ms`. Other members wait longer on a slow
     /// store, so their time must not run out at the moment at which it becomes fast again.
     slowest_round_ms: u64,
+    /// Until when another member may take the store for slow, because it has not read it again.
+    seems_slow_until_ms: u64,
     pub audits: Audits,
     pub neighbors: Neighbors,
     /// The end of the backup when the member found itself behind it, and since when it has been.
@@ -250,7 +252,10 @@ impl Uploader {
             }
         };
         let limit_ms = if is_lagging { 10 * heartbeat_ms } else { self.settings.stuck_ms() };
-        let is_lost = alone || now_ms >= since_ms + limit_ms;
+        // A leader that was replaced can still commit what its followers have acknowledged before.
+        let may_be_cut_off = is_kin && committed.epoch() < end.epoch();
+        let cut_off_ms = if may_be_cut_off { view.position.sync_limit_ms } else { 0 };
+        let is_lost = alone || now_ms >= since_ms + limit_ms.max(cut_off_ms);
         // The position may be older than the manifest.
         let is_current = source.position().is_some_and(|now| now.committed < end);
         Some(if is_lost && is_current { Next::Leave } else { Next::Wait })
@@ -287,7 +292,9 @@ impl Uploader {
             store.put(&name, timeline.manifest.encode()).await?;
             // Without the permission to delete, one small object stays.
             let _ = store.delete(vec![name]).await;
-            timeline.slowest_round_ms = self.slow_round_ms;
+            if timeline.seems_slow_until_ms <= source.mono_ms() {
+                timeline.slowest_round_ms = self.slow_round_ms;
+            }
         }
         Ok(*timeline.writable_ms.get_or_insert(source.mono_ms()))
     }
@@ -368,6 +375,9 @@ impl Uploader {
         self.slow_round_ms =
             (READS_PER_ROUND * (now_ms - began_ms)).min(2 * self.settings.heartbeat_ms());
         timeline.slowest_round_ms = timeline.slowest_round_ms.max(self.slow_round_ms);
+        if self.slow_round_ms > self.settings.takeover_ms() {
+            timeline.seems_slow_until_ms = now_ms + READ_INTERVALS * self.settings.interval_ms;
+        }
         let has_other_writer = manifest.writer != self.writer
             && (&manifest.writer, manifest.written_ms) != (&known.writer, known.written_ms);
         self.clock.observe(&manifest, now_ms, source.wall_ms());
@@ -437,6 +447,7 @@ impl Uploader {
         let may_be_cut_off = epochs[0] < epochs[1] && timeline.last_commit.1 <= since_ms;
         epochs[0] != epochs[1]
             && !may_be_cut_off
+            && (epochs[1] < epochs[0] || since_ms + view.position.sync_limit_ms <= now_ms)
             && since_ms + self.settings.stuck_ms() + margin_ms <= now_ms
     }
 }

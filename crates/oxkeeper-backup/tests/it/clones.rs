@@ -9,6 +9,7 @@ use oxkeeper_proto::txn::{CreateMode, Txn};
 use oxkeeper_storage::{Dir, Disk};
 
 use crate::member::*;
+use crate::ruled_store::{Ruled, refuse_if};
 
 /// Returns a server whose writes are all uploaded, and a copy of it that has not started yet.
 fn original_and_copy(store: &MemoryStore, alone: bool, addresses: [&str; 2]) -> [Member; 2] {
@@ -238,6 +239,39 @@ fn a_member_that_is_cut_off_in_an_old_epoch_begins_no_timeline() {
         run_all(&mut [&mut cut_off, &mut other], &store, 1_000);
     }
     assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+}
+
+#[test]
+fn a_deposed_leader_that_commits_once_more_begins_no_timeline_within_the_sync_limit() {
+    let store = MemoryStore::default();
+    let [mut deposed, mut other] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    other.work(&store, 8, 1);
+    (deposed.uploader, deposed.server.sync_limit_ms) = (uploader(3), 20_000);
+    run_all(&mut [&mut deposed, &mut other], &store, 200);
+    deposed.server.write(1);
+    run_all(&mut [&mut deposed, &mut other], &store, 19_000);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+}
+
+#[test]
+fn a_member_without_proof_waits_for_one_that_still_takes_the_store_for_slow() {
+    let store = MemoryStore::default();
+    let [_, mut proven] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    let mut unproven = Member::new(1, 3);
+    proven.server.write(1);
+    unproven.server.state.set_last_zxid(proven.server.last());
+    // The store's refusal of writes keeps the member without proof from leaving meanwhile.
+    for (member, ms) in [(&mut unproven, 40_000), (&mut proven, 100)] {
+        let waited_ms = member.server.waited_ms.clone();
+        let rule = |kind: &str, _: &str| {
+            waited_ms.set(waited_ms.get() + u64::from(kind == "list after") * 2_000);
+            refuse_if(kind == "put")
+        };
+        member.run(&Ruled(&store, rule), ms);
+    }
+    run_all(&mut [&mut unproven, &mut proven], &store, 12_000);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+    assert_holds(&store, 1, &proven);
 }
 
 #[test]
