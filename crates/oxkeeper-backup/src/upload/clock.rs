@@ -34,6 +34,8 @@ pub(super) struct ClockWatch {
     /// The transactions that were appended since the last manifest, as the zxid before each one and
     /// its time. Of consecutive transactions with the same time, only the first is listed.
     appended: Vec<(Zxid, i64)>,
+    /// The last committed zxid when the first snapshot of a range began, and the monotonic time then.
+    range_began: Option<(Zxid, i64)>,
     /// The monotonic time before the current step of the uploader.
     step_ms: i64,
     /// Whether the current step has read the local log.
@@ -133,6 +135,12 @@ impl ClockWatch {
         Some(self.leader.as_ref()?.record.jumps.last()?.after)
     }
 
+    /// Notes that the first snapshot of a range begins now. The transactions after `committed` show
+    /// a wrong clock even if none follows the first complete round.
+    pub fn begin_range(&mut self, committed: Zxid, mono_ms: u64) {
+        self.range_began = Some((committed, mono_ms as i64));
+    }
+
     /// Takes the log file that is about to be added to the last range of `manifest`.
     pub fn append(&mut self, manifest: &Manifest, log: &[u8]) {
         let Some(range) = manifest.ranges.last() else { return };
@@ -172,6 +180,9 @@ impl ClockWatch {
         let mut evidence = std::mem::take(&mut self.has_stepped).then_some(Evidence::Step);
         for (after, time_ms) in std::mem::take(&mut self.appended) {
             if new.contains(&after) {
+                if let Some((_, began_ms)) = self.range_began.take_if(|(zxid, _)| *zxid <= after) {
+                    leader.complete_ms.get_or_insert(began_ms);
+                }
                 evidence = evidence.max(Some(leader.note(after, time_ms, now)));
             }
         }

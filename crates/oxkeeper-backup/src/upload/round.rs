@@ -334,6 +334,9 @@ impl Uploader {
         let stream = snapshot_file::open(&disk, &name)?;
         let Some(now) = view.renewed(source)? else { return Ok(()) };
         let (file, zxids) = ((name, stream), (zxid, now.position.committed));
+        if begins_range {
+            self.clock.begin_range(now.position.committed, now_ms);
+        }
         self.job = Some(SnapshotJob {
             upload: SnapshotUpload::new(file, zxids, source.wall_ms(), manifest, &mut self.packer),
             length,

@@ -384,3 +384,17 @@ fn the_status_names_a_time_of_its_zxid_if_the_leader_is_slightly_ahead() {
         assert_eq!(run.refusals(&[moment], "skew"), 0);
     }
 }
+
+#[test]
+fn a_leader_that_is_behind_during_the_first_snapshot_is_noticed() {
+    let mut run = Run::unstarted();
+    run.machine.server.write(1);
+    block_on(run.uploader.step(&run.store, &mut run.machine));
+    assert!(manifest(&run.store, 1).snapshot_since.is_some());
+    let before_ms = run.machine.true_ms() - 5_000;
+    run.machine.server.now_ms += 1;
+    run.machine.server.write(1);
+    run.idle(3_000);
+    let clock = &manifest(&run.store, 1).ranges[0].clock;
+    assert!(clock.doubt(before_ms, run.machine.server.last()).is_some());
+}
