@@ -55,8 +55,8 @@ struct Timeline {
 pub(crate) struct Observations {
     /// When the operator last called a chain damaged.
     pub damage_recorded_at: u64,
-    /// When a part of a snapshot last reached a timeline that had no restorable point.
-    first_snapshot_part_at: u64,
+    /// When a part of a snapshot last reached a timeline whose end was not restorable.
+    needed_snapshot_part_at: u64,
     /// When the first part of each snapshot reached the store, by the start of the parts' names.
     snapshots_begun_at: BTreeMap<String, u64>,
     /// When a part last arrived of a snapshot whose upload alone has taken too long.
@@ -107,12 +107,12 @@ impl Observations {
         if *self.snapshots_begun_at.entry(snapshot).or_insert(now) + overdue_us < now {
             self.overdue_snapshot_part_at = now;
         }
-        let is_first = self.timelines.values().any(|Timeline { manifest, .. }| {
+        let is_needed = self.timelines.values().any(|Timeline { manifest, .. }| {
             name.starts_with(&format!("{}/", catalog::folder(manifest.timeline)))
-                && manifest.restorable().next().is_none()
+                && manifest.restorable().next_back().is_none_or(|it| it.newest().damage.is_some())
         });
-        if is_first {
-            self.first_snapshot_part_at = now;
+        if is_needed {
+            self.needed_snapshot_part_at = now;
         }
     }
 

@@ -127,9 +127,9 @@ impl World<'_> {
                 let store_at = uploads.troubled_at.max(uploads.seen.damage_recorded_at);
                 let mut cause_at = store_at.max(hindered_at).max(self.faults.disturbed);
                 if problem == Problem::NotRestorable {
-                    // A large first snapshot takes many intervals, even on a healthy store.
+                    // A large first snapshot or repair takes many intervals, even on a healthy store.
                     // `unfinished_backup` catches an upload that never ends.
-                    cause_at = cause_at.max(uploads.seen.first_snapshot_part_at);
+                    cause_at = cause_at.max(uploads.seen.needed_snapshot_part_at);
                 }
                 if problem == Problem::OldSnapshot {
                     cause_at = cause_at.max(uploads.seen.overdue_snapshot_part_at);

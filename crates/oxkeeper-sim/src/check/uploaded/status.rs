@@ -115,11 +115,17 @@ impl World<'_> {
         let restore = |point: Point<'_>| {
             let tree = tree_at(store, point, ReplayOptions::default())?;
             // An election changes no tree, and a clone's election may have chosen the same epoch.
-            let is_claimed_state = point.zxid.counter() == 0
-                && !uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone)
-                && zxid < point.zxid
-                && self.checks.clients.history.between(zxid.0, point.zxid.0).is_empty();
-            let at = if side == Side::Clone && is_claimed_state { zxid } else { point.zxid };
+            let is_clones = uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone);
+            let history = &self.checks.clients.history;
+            let is_election_of_other_side = match side {
+                Side::Clone => !is_clones && history.between(zxid.0, point.zxid.0).is_empty(),
+                Side::Production => {
+                    is_clones && uploads.clone.as_ref().is_some_and(|it| it.shared <= zxid)
+                }
+            };
+            let is_claimed_state =
+                point.zxid.counter() == 0 && zxid < point.zxid && is_election_of_other_side;
+            let at = if is_claimed_state { zxid } else { point.zxid };
             Ok(self.compare_restored(uploads, (side, manifest), &tree.state, at))
         };
         let point = select(Until::Time(time_ms));
