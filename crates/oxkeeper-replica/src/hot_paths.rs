@@ -6,8 +6,8 @@
 //! costs one relaxed atomic load.
 //!
 //! A request is chosen with the probability 1 / *period*, and then counts as *period* requests.
-//! The estimates are therefore unbiased, however the period changes. It is 1 at low rates, and
-//! grows so that about [`SAMPLES_PER_SECOND`] operations are queued.
+//! The estimates are therefore unbiased, however the period changes. It is 1 at low rates. On a
+//! busy server it grows so that at most about [`SAMPLES_PER_SECOND`] operations are queued.
 
 mod pattern;
 mod table;
@@ -27,17 +27,21 @@ use parking_lot::Mutex;
 use table::Table;
 pub use table::{HotClient, HotPath, MAX_PATHS};
 
-/// Up to this rate of operations all are counted. Above it, at most about this many are sampled.
-pub const SAMPLES_PER_SECOND: u64 = 10_000;
+/// Up to this rate of operations all are counted, because the server has CPU time to spare.
+const EXACT_PER_SECOND: u64 = 10_000;
+/// At most about this many operations of a busier server are sampled. Each costs a few µs.
+pub const SAMPLES_PER_SECOND: u64 = 2_000;
 /// Maximum number of samplings at a time. Each has a table that every sample is added to.
 pub const MAX_SAMPLINGS: usize = 16;
 /// How often a caller should call [`Sampling::collect`], in ms.
-pub const COLLECT_INTERVAL_MS: u64 = 20;
+pub const COLLECT_INTERVAL_MS: u64 = 100;
 
 /// How often the period is derived from the rate of operations, in ms.
 const ADJUST_INTERVAL_MS: u64 = 100;
-/// The period doubles after this many samples between two adjustments, which tames a sudden burst.
+/// The period at least doubles after this many samples between two adjustments, as in a burst.
 const BURST_SAMPLES: u64 = 2048;
+/// The least period of a server that is too busy for exact counts.
+const MIN_BUSY_PERIOD: u64 = (EXACT_PER_SECOND / SAMPLES_PER_SECOND).next_power_of_two();
 /// Upper bound of the period, far above what any real rate needs.
 const MAX_PERIOD: u64 = 1 << 20;
 /// Maximum number of queued samples. Further ones count only towards the total of requests.
@@ -219,8 +223,8 @@ impl HotPaths {
         if self.taken.fetch_add(1, Relaxed) % BURST_SAMPLES == BURST_SAMPLES - 1 {
             // A period of 0 stays 0. If a caller has just changed the period, its value holds.
             let period = self.period.0.load(Relaxed);
-            let doubled = MAX_PERIOD.min(2 * period);
-            let _ = self.period.0.compare_exchange(period, doubled, Relaxed, Relaxed);
+            let longer = if period == 1 { MIN_BUSY_PERIOD } else { MAX_PERIOD.min(2 * period) };
+            let _ = self.period.0.compare_exchange(period, longer, Relaxed, Relaxed);
         }
         if self.queued.fetch_add(1, Relaxed) < MAX_QUEUED {
             self.queue.send(sample).expect("the sampler owns the receiver");
@@ -281,7 +285,10 @@ impl Sampling {
         let elapsed_ms = now_ms.saturating_sub(collector.adjusted_ms);
         if ADJUST_INTERVAL_MS <= elapsed_ms {
             let rate = collector.operations.saturating_mul(1000) / elapsed_ms;
-            let period = rate.div_ceil(SAMPLES_PER_SECOND).min(MAX_PERIOD).next_power_of_two();
+            let period = match rate {
+                ..=EXACT_PER_SECOND => 1,
+                _ => rate.div_ceil(SAMPLES_PER_SECOND).min(MAX_PERIOD).next_power_of_two(),
+            };
             self.sampler.adjust(&mut collector, period, now_ms);
         }
     }

@@ -50,8 +50,8 @@ fn among_a_million_paths_a_deep_one_with_a_fifth_of_the_requests_ranks_first() {
     const HOT: &str = "/services/eu/payments/shards/17/leader/state";
     let mut server = Server::new();
     let sampling = server.sampler.begin(0).unwrap();
-    // 600 requests in each ms. Session 7 sends half of those for the hot path.
-    for n in 0..1_250_000 {
+    // 600 requests in each ms of the default 10 seconds. Session 7 sends half of those for the hot path.
+    for n in 0..6_000_000 {
         match n % 10 {
             0 => server.get(7, HOT),
             5 => server.get(n / 10 % 1000, HOT),
@@ -61,13 +61,13 @@ fn among_a_million_paths_a_deep_one_with_a_fifth_of_the_requests_ranks_first() {
             sampling.collect(n / 600);
         }
     }
-    assert!((64..=128).contains(&server.sampler.period.0.load(Relaxed)));
+    assert!((256..=512).contains(&server.sampler.period.0.load(Relaxed)));
     let report = sampling.finish(usize::MAX);
     let first = &report.paths[0];
     assert_eq!((&*first.path, first.clients[0].session, first.clients.len()), (HOT, 7, 5));
-    assert_near(report.requests, 1_250_000, 3);
-    assert_near(first.requests, 250_000, 5);
-    assert_near(first.clients[0].requests, 125_000, 8);
+    assert_near(report.requests, 6_000_000, 3);
+    assert_near(first.requests, 1_200_000, 5);
+    assert_near(first.clients[0].requests, 600_000, 8);
     assert_eq!(report.paths.len(), MAX_PATHS);
     assert!(report.paths[1].requests < first.requests / 100 && report.paths[1].overcount > 0);
     assert!(report.paths.iter().all(|it| it.requests == it.reads + it.overcount));
@@ -77,22 +77,22 @@ fn among_a_million_paths_a_deep_one_with_a_fifth_of_the_requests_ranks_first() {
 fn a_periodic_client_is_sampled_without_bias_and_exactly_once_it_is_slow_again() {
     let mut server = Server::new();
     let fast = server.sampler.begin(0).unwrap();
-    for n in 0..1_200_000 {
+    for n in 0..6_000_000 {
         server.get(1, format_args!("/p{}", n % 4));
         if n % 12_000 == 0 {
             fast.collect(n / 600);
         }
     }
-    fast.collect(3000);
-    fast.collect(3100);
-    let slow = server.sampler.begin(3100).unwrap();
+    fast.collect(11_000);
+    fast.collect(11_100);
+    let slow = server.sampler.begin(11_100).unwrap();
     let report = fast.finish(10);
     assert_eq!(report.paths.len(), 4);
-    report.paths.iter().for_each(|path| assert_near(path.requests, 300_000, 5));
+    report.paths.iter().for_each(|path| assert_near(path.requests, 1_500_000, 5));
 
     for n in 0..9000 {
         server.get(1, "/slow");
-        slow.collect(3100 + n / 9);
+        slow.collect(11_100 + n / 9);
     }
     assert_eq!(counts(&slow.finish(10)), [("/slow", 9000)]);
 }
@@ -120,11 +120,11 @@ fn clients_do_not_wait_for_a_stalled_caller_and_its_queue_is_bounded() {
     let (sampler, long) = (server.sampler.clone(), format!("/{}", "é".repeat(300)));
     let sampling = sampler.begin(0).unwrap();
     let stalled = sampler.collector.lock();
-    (0..2_000_000).for_each(|_| server.get(1, &long));
+    (0..8_000_000).for_each(|_| server.get(1, &long));
     assert_eq!(sampler.queued.load(Relaxed), MAX_QUEUED);
     drop(stalled);
     let report = sampling.finish(10);
-    assert_near(report.requests, 2_000_000, 5);
+    assert_near(report.requests, 8_000_000, 5);
     assert_eq!(report.paths[0].path, format!("/{}...", "é".repeat(255)));
 }
 
