@@ -272,6 +272,7 @@ impl Uploader {
         let since_ms = self.probe_store(store, source, timeline).await?;
         let due_ms = since_ms + self.settings.interval_ms + timeline.slowest_round_ms;
         if Some(due_ms) <= timeline.read_ms {
+            self.write_probe(store, timeline).await?;
             return Ok(Next::Leave);
         }
         // The next step reads the manifest again.
@@ -287,16 +288,23 @@ impl Uploader {
         timeline: &mut Timeline,
     ) -> Result<u64, Error> {
         if timeline.writable_ms.is_none() {
-            let name = format!("write-probe-{}", self.packer.unique());
-            // A nearly full store may accept a smaller object.
-            store.put(&name, timeline.manifest.encode()).await?;
-            // Without the permission to delete, one small object stays.
-            let _ = store.delete(vec![name]).await;
+            self.write_probe(store, timeline).await?;
             if timeline.seems_slow_until_ms <= source.mono_ms() {
                 timeline.slowest_round_ms = self.slow_round_ms;
             }
         }
         Ok(*timeline.writable_ms.get_or_insert(source.mono_ms()))
+    }
+
+    /// Fails unless the store accepts a write. A member repeats this at the end of its wait, because
+    /// a store that has filled up meanwhile has also stopped the others.
+    async fn write_probe(&mut self, store: &dyn Store, timeline: &Timeline) -> Result<(), Error> {
+        let name = format!("write-probe-{}", self.packer.unique());
+        // A nearly full store may accept a smaller object.
+        store.put(&name, timeline.manifest.encode()).await?;
+        // Without the permission to delete, one small object stays.
+        let _ = store.delete(vec![name]).await;
+        Ok(())
     }
 
     /// Tries to replace an uploader that is overdue. Returns `None` if this member uploads now.
@@ -331,6 +339,9 @@ impl Uploader {
             let limit_ms = claim_ms + claimant_ms + round_ms;
             let is_over = timeline.writable_ms.is_none_or(|since_ms| since_ms + limit_ms <= now_ms);
             let leaves = is_over && timeline.compared.is_some();
+            if leaves && !view.position.alone {
+                self.write_probe(store, timeline).await?;
+            }
             return Ok(Some(if leaves { Next::Leave } else { Next::Wait }));
         }
         if !timeline.is_owner() {

@@ -275,6 +275,21 @@ fn a_member_without_proof_waits_for_one_that_still_takes_the_store_for_slow() {
 }
 
 #[test]
+fn a_member_without_proof_stays_if_the_store_fills_up_during_its_wait() {
+    let store = MemoryStore::default();
+    let [_, mut proven] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    let mut unproven = Member::new(1, 3);
+    proven.server.write(1);
+    unproven.server.state.set_last_zxid(proven.server.last());
+    unproven.run(&store, 5_000);
+    let full = Ruled(&store, |kind: &str, _: &str| refuse_if(matches!(kind, "put" | "create")));
+    run_all(&mut [&mut unproven, &mut proven], &full, 10_000);
+    run_all(&mut [&mut unproven, &mut proven], &store, 6_000);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+    assert_holds(&store, 1, &proven);
+}
+
+#[test]
 fn an_uploader_that_is_cut_off_is_not_taken_for_another_ensemble_within_the_sync_limit() {
     let store = MemoryStore::default();
     let [mut cut_off, mut other] = original_and_copy(&store, false, ["zk:2888"; 2]);
