@@ -67,7 +67,7 @@ impl Uploader {
         let is_due = self.is_round_due(now_ms);
         self.is_snapshots_turn = false;
         self.job.take_if(|job| !job.fits(view, &manifest));
-        let (mut next, mut snapshot) = (Next::Wait, Ok(()));
+        let (mut next, mut snapshot, mut begins_range) = (Next::Wait, Ok(()), false);
         if is_due {
             self.round_ms = now_ms + self.settings.interval_ms;
             let restarts = self.job.as_ref().is_some_and(|job| job.begins_range);
@@ -81,6 +81,7 @@ impl Uploader {
                     if let Some(next) = self.restart(source, view, timeline)? {
                         return Ok(next);
                     }
+                    begins_range = true;
                 }
                 Logs::Gap | Logs::More => (self.round_ms, next) = (0, Next::Continue),
                 Logs::Waiting => {}
@@ -100,6 +101,7 @@ impl Uploader {
         }
         let is_heartbeat = is_due
             && (self.job.is_some()
+                || begins_range
                 || manifest.writer != self.writer
                 || manifest.origin.is_none()
                 || timeline.is_claimed()
@@ -245,8 +247,8 @@ impl Uploader {
         Ok(())
     }
 
-    /// Handles a range that this member cannot continue. Returns `None` if it has begun the
-    /// snapshot of a new range.
+    /// Handles a range that this member cannot continue. Returns `None` if the manifest must show
+    /// the other members that this one is beginning a new range.
     fn restart(
         &mut self,
         source: &mut impl Source,
@@ -276,7 +278,11 @@ impl Uploader {
                     .to_owned(),
             ));
         }
-        Ok(Some(Next::Wait))
+        // Members without proof would begin another timeline while the server writes the snapshot.
+        let shows_progress = !may_restart
+            && source.writes_snapshots_on_request()
+            && self.written_ms + self.settings.interval_ms <= source.mono_ms();
+        Ok((!shows_progress).then_some(Next::Wait))
     }
 
     pub(super) fn is_snapshot_due(&self, view: &View, manifest: &Manifest) -> bool {

@@ -217,6 +217,23 @@ fn a_member_without_proof_waits_for_a_claimant_that_finds_a_gap() {
 }
 
 #[test]
+fn a_member_without_proof_waits_for_one_whose_server_writes_a_snapshot() {
+    let store = MemoryStore::default();
+    let [mut proven, _] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    let server = &mut proven.server;
+    server.commit(server.create_txn("/missed", CreateMode::Persistent), false);
+    server.write(1);
+    server.writes_snapshots = false;
+    let mut unproven = Member::new(1, 3);
+    unproven.server.state.set_last_zxid(server.last());
+    run_all(&mut [&mut unproven, &mut proven], &store, 10_000);
+    proven.server.snapshot();
+    run_all(&mut [&mut unproven, &mut proven], &store, 3_000);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+    assert_eq!(manifest(&store, 1).ranges.len(), 2);
+}
+
+#[test]
 fn the_same_epoch_and_digest_prove_nothing_for_a_clone_that_lacks_a_session() {
     let store = MemoryStore::default();
     let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888"; 2]);
