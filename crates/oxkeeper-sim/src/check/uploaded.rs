@@ -57,6 +57,8 @@ pub(crate) struct Observations {
     pub damage_recorded_at: u64,
     /// When a part of a snapshot last reached a timeline whose end was not restorable.
     needed_snapshot_part_at: u64,
+    /// When a part last arrived of a snapshot after its timeline's end, which begins a new range.
+    range_snapshot_part_at: u64,
     /// When the first part of each snapshot reached the store, by the start of the parts' names.
     snapshots_begun_at: BTreeMap<String, u64>,
     /// When a part last arrived of a snapshot whose upload alone has taken too long.
@@ -107,12 +109,17 @@ impl Observations {
         if *self.snapshots_begun_at.entry(snapshot).or_insert(now) + overdue_us < now {
             self.overdue_snapshot_part_at = now;
         }
-        let is_needed = self.timelines.values().any(|Timeline { manifest, .. }| {
-            name.starts_with(&format!("{}/", catalog::folder(manifest.timeline)))
-                && manifest.restorable().next_back().is_none_or(|it| it.newest().damage.is_some())
-        });
-        if is_needed {
-            self.needed_snapshot_part_at = now;
+        let zxid = name.split('.').nth(1).and_then(|hex| i64::from_str_radix(hex, 16).ok());
+        for Timeline { manifest, .. } in self.timelines.values() {
+            if !name.starts_with(&format!("{}/", catalog::folder(manifest.timeline))) {
+                continue;
+            }
+            if manifest.restorable().next_back().is_none_or(|it| it.newest().damage.is_some()) {
+                self.needed_snapshot_part_at = now;
+            }
+            if Some(manifest.highest_zxid().0) < zxid {
+                self.range_snapshot_part_at = now;
+            }
         }
     }
 

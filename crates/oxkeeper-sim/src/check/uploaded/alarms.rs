@@ -131,6 +131,9 @@ impl World<'_> {
                     // `unfinished_backup` catches an upload that never ends.
                     cause_at = cause_at.max(uploads.seen.needed_snapshot_part_at);
                 }
+                if problem == Problem::Behind {
+                    cause_at = cause_at.max(uploads.seen.range_snapshot_part_at);
+                }
                 if problem == Problem::OldSnapshot {
                     cause_at = cause_at.max(uploads.seen.overdue_snapshot_part_at);
                 }
