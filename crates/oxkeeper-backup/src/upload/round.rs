@@ -84,7 +84,10 @@ impl Uploader {
                     begins_range = true;
                 }
                 Logs::Gap | Logs::More => (self.round_ms, next) = (0, Next::Continue),
-                Logs::Waiting => {}
+                // After the others have had their turn, a log that stays behind ends in a new range.
+                Logs::Waiting => {
+                    begins_range = timeline.gap_since_ms.is_some() && self.stuck_since_ms.is_some();
+                }
                 Logs::Complete => timeline.gap_since_ms = None,
             }
             let continues = matches!(logs, Logs::Complete | Logs::More);

@@ -234,6 +234,22 @@ fn a_member_without_proof_waits_for_one_whose_server_writes_a_snapshot() {
 }
 
 #[test]
+fn a_member_without_proof_waits_for_one_whose_log_does_not_advance() {
+    let store = MemoryStore::default();
+    let [mut proven, _] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    // The next idle heartbeat then comes before the other member starts.
+    proven.run(&store, 6_000);
+    let server = &mut proven.server;
+    server.commit(server.create_txn("/missed", CreateMode::Persistent), false);
+    let mut unproven = Member::new(1, 3);
+    unproven.server.state.set_last_zxid(server.last());
+    proven.run(&store, 4_000);
+    run_all(&mut [&mut unproven, &mut proven], &store, 20_000);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+    assert_eq!(manifest(&store, 1).ranges.len(), 2);
+}
+
+#[test]
 fn the_same_epoch_and_digest_prove_nothing_for_a_clone_that_lacks_a_session() {
     let store = MemoryStore::default();
     let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888"; 2]);
