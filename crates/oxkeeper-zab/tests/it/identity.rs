@@ -402,13 +402,16 @@ fn a_leader_with_a_copy_of_a_standalone_history_does_not_call_it_empty() {
     let disk = &mut world.servers.get_mut(&1).unwrap().disk;
     (disk.log, disk.has_znodes) = (history.clone(), true);
     [1, 3].into_iter().for_each(|id| world.start(id));
-    assert!(world.settle(LONG_MS, |world| world.server(3).disk.has(history[0].zxid)));
-    world.isolate(1);
+    assert!(world.settle(LONG_MS, |world| world.server(3).tree == history));
+    // The leader is lost while the snapshot is being saved, so its id and its epoch are not saved.
+    world.stalled.insert(3);
+    world.pass(100);
     world.crash(1);
+    world.pass(100);
+    world.stalled.clear();
     world.start(2);
     assert!(world.settle(LONG_MS, World::all_serve));
     assert!(!world.zab(3).identity().founded);
-    world.heal();
     world.start(1);
     assert_all_serve(&mut world, &history);
 }
