@@ -4,6 +4,7 @@
 mod congestion;
 mod ending_sessions;
 mod failover;
+mod keeper;
 mod leases;
 mod pipelines;
 mod read_only;

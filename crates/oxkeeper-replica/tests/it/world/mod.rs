@@ -53,6 +53,8 @@ pub struct Rules {
     pub failover: bool,
     /// A member to which `failover` does not apply.
     pub without_failover: Option<ServerId>,
+    /// A member that does not serve ClickHouse Keeper's writes as the leader.
+    pub without_keeper_writes: Option<ServerId>,
     /// Replaces the default of `Limits::last_counter`.
     pub last_counter: Option<u32>,
     /// Replaces the default of `MaintenanceLimits::close_at_once`.
@@ -213,6 +215,7 @@ impl World {
         limits.queued_bytes = queue_limit.unwrap_or(limits.queued_bytes);
         limits.last_counter = self.rules.last_counter.unwrap_or(limits.last_counter);
         let has_failover = self.rules.failover && self.rules.without_failover != Some(id);
+        let keeper_writes = self.rules.without_keeper_writes != Some(id);
         let server = self.server(id);
         let history = server.disk.history();
         let mut state = disk::tree(&server.disk.log);
@@ -251,7 +254,7 @@ impl World {
                     true => Failover { hold_ms: 2_000, leader_timeout_ms: 300 },
                     false => Failover::default(),
                 },
-                keeper_writes: true,
+                keeper_writes,
                 limits,
             };
             let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
