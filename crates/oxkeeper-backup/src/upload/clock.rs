@@ -46,6 +46,8 @@ pub(super) struct ClockWatch {
     offset_ms: Option<i64>,
     /// Whether a clock has made a step that the record does not show as [`Unsteady`] yet.
     has_stepped: bool,
+    /// The last manifest that was read: its id, its `written_ms`, and the monotonic time of the read.
+    observed: Option<(String, i64, i64)>,
 }
 
 /// A reading of this machine's clocks.
@@ -119,6 +121,13 @@ impl ClockWatch {
     pub fn observe(&mut self, manifest: &Manifest, mono_ms: u64, wall_ms: i64) {
         let now = self.read(mono_ms, wall_ms);
         self.has_stepped |= is_clearly_before(wall_ms, manifest.written_ms);
+        let earlier =
+            self.observed.replace((manifest.id.clone(), manifest.written_ms, now.mono_ms));
+        // An upload that is dated long before the last read shows that its writer's clock is behind.
+        self.has_stepped |= earlier.is_some_and(|(id, written_ms, read_ms)| {
+            let is_new = id == manifest.id && written_ms != manifest.written_ms;
+            is_new && manifest.written_ms < read_ms + now.offset_ms - MAX_LAG_MS
+        });
         self.ages.observe(manifest, mono_ms);
         self.appended.clear();
         if let Some(range) = manifest.ranges.last() {

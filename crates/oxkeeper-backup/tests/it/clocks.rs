@@ -398,3 +398,24 @@ fn a_leader_that_is_behind_during_the_first_snapshot_is_noticed() {
     let clock = &manifest(&run.store, 1).ranges[0].clock;
     assert!(clock.doubt(before_ms, run.machine.server.last()).is_some());
 }
+
+#[test]
+fn a_member_that_replaces_an_uploader_whose_clock_is_behind_doubts_the_skipped_times() {
+    for error_ms in [0, -DAY_MS] {
+        let mut run = Run::unstarted();
+        run.set_clocks((error_ms, error_ms), false);
+        let (mut standby, mut moments) = (uploader(2), Vec::new());
+        for _ in 0..30 {
+            run.machine.own_error_ms = error_ms;
+            moments.extend(run.work(1));
+            run.machine.own_error_ms = 0;
+            block_on(standby.step(&run.store, &mut run.machine));
+        }
+        run.uploader = standby;
+        run.work(1);
+        run.idle(8_000);
+        let range = &manifest(&run.store, 1).ranges[0];
+        assert!(moments[29].0 < range.complete_ms);
+        assert_eq!(range.clock.doubt(moments[9].0, range.end.last).is_some(), error_ms != 0);
+    }
+}
