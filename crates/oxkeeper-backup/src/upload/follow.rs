@@ -175,7 +175,7 @@ impl Uploader {
     }
 
     /// Returns for how long another uploader may make no progress before this member takes over.
-    fn patience_ms(&self, view: Option<&View>) -> u64 {
+    pub(super) fn patience_ms(&self, view: Option<&View>) -> u64 {
         match self.lost_races {
             0 if view.is_some_and(|view| view.position.alone) && !self.has_rival => 0,
             races => (self.settings.takeover_ms() << races).max(self.slow_round_ms),

@@ -261,9 +261,12 @@ impl Uploader {
         let manifest = &timeline.manifest;
         let may_restart = manifest.ranges.is_empty() || view.position.alone;
         if !may_restart && timeline.gap_since_ms.is_none() {
-            // Another member may have the transactions that this one lacks.
-            (timeline.gap_since_ms, timeline.is_active) = (Some(source.mono_ms()), false);
-            return Ok(Some(Next::Wait));
+            timeline.gap_since_ms = Some(source.mono_ms());
+            if !self.have_others_had_turn(view, source.mono_ms()) {
+                // Another member may have the transactions that this one lacks.
+                timeline.is_active = false;
+                return Ok(Some(Next::Wait));
+            }
         }
         if Kinship::of(view, manifest) == Kinship::Recovered {
             return Ok(Some(Next::Leave));
@@ -286,6 +289,15 @@ impl Uploader {
             && source.writes_snapshots_on_request()
             && self.written_ms + self.settings.interval_ms <= source.mono_ms();
         Ok((!shows_progress).then_some(Next::Wait))
+    }
+
+    /// Whether this member has been stuck and silent on a working store for so long that any other
+    /// could have taken over. A further wait would make members without proof begin a new timeline.
+    fn have_others_had_turn(&self, view: &View, now_ms: u64) -> bool {
+        self.stuck_since_ms.is_some_and(|stuck_ms| {
+            let since_ms = stuck_ms.max(self.written_ms).max(self.store_failed_ms);
+            since_ms + self.settings.stuck_ms().max(2 * self.patience_ms(Some(view))) <= now_ms
+        })
     }
 
     pub(super) fn is_snapshot_due(&self, view: &View, manifest: &Manifest) -> bool {

@@ -42,6 +42,8 @@ pub struct Uploader {
     pub(super) written_ms: u64,
     /// Since when the local log has not yielded the committed transactions.
     pub(super) stuck_since_ms: Option<u64>,
+    /// When a request to the store last failed.
+    pub(super) store_failed_ms: u64,
     /// Whether the snapshot gets a step before the next round, even if that round is due.
     pub(super) is_snapshots_turn: bool,
     /// How long a round may take on this store, judged by the last read of a manifest.
@@ -105,6 +107,7 @@ impl Uploader {
             round_ms: 0,
             written_ms: 0,
             stuck_since_ms: None,
+            store_failed_ms: 0,
             is_snapshots_turn: false,
             slow_round_ms: 0,
             timeline: None,
@@ -163,6 +166,9 @@ impl Uploader {
             }
             Err(error) => {
                 self.status.failures += 1;
+                if matches!(error, Error::Store(_)) {
+                    self.store_failed_ms = source.mono_ms();
+                }
                 self.error = Some(error);
                 // A longer pause would add to the writes that are lost with all disks.
                 (self.round_ms, self.retry_ms) = (0, source.mono_ms() + 4 * pause_ms);

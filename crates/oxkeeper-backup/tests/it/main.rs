@@ -14,4 +14,5 @@ mod restore;
 mod retention;
 mod ruled_store;
 mod timeline_choice;
+mod unreadable_log;
 mod upload;
