@@ -1,7 +1,7 @@
 //! Connects the uploader of a member to its process and its disk.
 
 use oxkeeper_backup::origin::Site;
-use oxkeeper_backup::upload::{Role, Settings};
+use oxkeeper_backup::upload::{Position, Role, Settings};
 use oxkeeper_node::Op;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::EnsembleConfig;
@@ -27,6 +27,14 @@ pub struct Member {
 }
 
 impl World<'_> {
+    /// Returns the position that `server` shows its uploader, if it serves from its own files.
+    pub(crate) fn upload_position(&self, server: usize) -> Option<Position> {
+        let process = self.servers[server].process.as_ref()?;
+        let in_memory = process.seen.state == ServerState::Observing
+            && self.plan.features.has(Feature::InMemoryObservers);
+        oxkeeper_node::backup::position(process.replica()).filter(|_| !in_memory)
+    }
+
     /// Runs the uploader of `server`, if its process runs.
     pub(super) fn poll_member(&mut self, uploads: &mut Uploads, server: usize) {
         let me = &self.servers[server];
@@ -62,9 +70,7 @@ impl World<'_> {
                 member.config = Some(config.clone());
             }
         }
-        let in_memory = process.seen.state == ServerState::Observing
-            && self.plan.features.has(Feature::InMemoryObservers);
-        let position = oxkeeper_node::backup::position(process.replica()).filter(|_| !in_memory);
+        let position = self.upload_position(server);
         let clocks = self.clocks(server);
         let wants_snapshot =
             member.agent.run(&uploads.store, self.now, position, (clocks.mono_ms, clocks.wall_ms));

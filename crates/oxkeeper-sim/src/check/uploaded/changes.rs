@@ -80,8 +80,13 @@ impl World<'_> {
         let uploads_to_it = actor != Actor::Operator
             && (manifest.writer != known.manifest.writer
                 || manifest.ranges != known.manifest.ranges);
+        // In an emptied store, two uploaders can write one generation. The operator may then have
+        // read the other one, which never had the newest transactions.
+        let follows_other_upload = uploads.seen.has_deletions()
+            && (&manifest.writer, manifest.written_ms)
+                != (&known.manifest.writer, known.manifest.written_ms);
         if is_next && !known.writers.contains(&Side::Clone) {
-            if prunes {
+            if prunes && !follows_other_upload {
                 let is_removed = |zxid| holds(&known.manifest, zxid) && !holds(&manifest, zxid);
                 self.check_retention(uploads, &manifest, is_removed)?;
             } else if actor == Actor::Clone && uploads_to_it {

@@ -36,15 +36,15 @@ impl Claim {
         Some(Claim { side: Side::of(actor), timeline, zxid, time_ms })
     }
 
-    /// Whether this is the clone's claim about production's timeline, which has grown since. A slow
-    /// commit can be dated before the claimed time, and the clone sees it only with its next read.
+    /// Whether the other side has continued the timeline since. A slow commit, or a clock that is
+    /// behind, dates its writes before the claimed time. This side sees them only with its next read.
     fn is_overtaken(self, uploads: &Uploads) -> bool {
-        self.side == Side::Clone
-            && uploads.seen.timelines.values().any(|it| {
-                it.manifest.timeline == self.timeline
-                    && !it.writers.contains(&Side::Clone)
-                    && it.manifest.ranges.last().is_some_and(|range| self.zxid < range.end.last)
-            })
+        uploads.seen.timelines.values().any(|it| {
+            let is_clones = it.writers.contains(&Side::Clone);
+            it.manifest.timeline == self.timeline
+                && is_clones == (self.side == Side::Production)
+                && it.manifest.ranges.last().is_some_and(|range| self.zxid < range.end.last)
+        })
     }
 }
 

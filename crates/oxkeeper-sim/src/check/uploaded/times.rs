@@ -54,8 +54,7 @@ impl World<'_> {
         let error_ms = |server| self.clocks(server).wall_ms - self.wall_without_jumps_ms(server);
         uploads.seen.clock_errors_ms.extend(all.clone().map(error_ms));
         let own = all.filter(|server| !self.servers[*server].foreign);
-        let agents = own.filter_map(|server| uploads.agent(Actor::Member(server)));
-        let applied = agents.filter_map(|it| Some(it.window.borrow().position?.committed)).min();
+        let applied = own.filter_map(|server| self.served_zxid(uploads, server)).min();
         let last = uploads.seen.moments.last();
         let applied = applied.or(last.map(|it| it.applied)).unwrap_or_default();
         let proposed = self.checks.clients.history.last_logged();
@@ -63,6 +62,13 @@ impl World<'_> {
         let is_watched = uploads.seen.steady.is_some();
         uploads.seen.moments.push(Moment { at: self.now, walls_ms, applied, proposed, is_watched });
         uploads.seen.skew_ms = uploads.seen.skew_ms.max(skew_ms);
+    }
+
+    /// Returns the zxid that the uploader of `server` takes for the newest, if that server serves.
+    fn served_zxid(&self, uploads: &Uploads, server: usize) -> Option<Zxid> {
+        let seen = uploads.agent(Actor::Member(server))?.window.borrow().position;
+        // A process can be paused just after it began to serve, before its uploader has seen that.
+        Some(seen.or_else(|| self.upload_position(server))?.committed)
     }
 
     /// The precision that the rules demand of times, in ms.
