@@ -73,7 +73,7 @@ def test_the_chart_works_outside_the_checkout(release, tmp_path):
     if not shutil.which("helm"):
         pytest.skip("helm is not installed")
     chart = shutil.copy(only(release, "oxkeeper-[0-9]*.tgz"), tmp_path)
-    version = re.search(r"oxkeeper-(.*)\.tgz$", chart).group(1)
+    version = re.search(r"oxkeeper-([^/]*)\.tgz$", chart).group(1)
     pods.run("helm", "lint", "--strict", chart, cwd=tmp_path)
     monitoring = "podMonitor.enabled=true,prometheusRule.enabled=true,dashboard.enabled=true"
     text = pods.run("helm", "template", "zk", chart, "--kube-version=1.30.0", "--set", monitoring, cwd=tmp_path)
