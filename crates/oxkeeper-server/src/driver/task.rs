@@ -323,9 +323,9 @@ impl Driver {
 
 impl IoHandles {
     fn dial_at(&mut self, port: Port, role: RoleId, server: ServerId) {
-        let met_at = self.election.as_ref().and_then(|election| election.met_at(server));
+        let contact = self.election.as_ref().and_then(|election| election.contact(server));
         if let Some(peers) = &mut self.peers {
-            peers.dial(role, port, server, met_at);
+            peers.dial(role, port, server, contact);
         }
     }
 }

@@ -132,8 +132,17 @@ impl ElectionError {
 
 type Events = Arc<dyn Fn(ElectionEvent) + Send + Sync>;
 
-/// Where the members were met: the far ends of their election connections.
-type Met = Arc<Mutex<BTreeMap<ServerId, IpAddr>>>;
+/// What a member's last election connection has shown about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Contact {
+    /// The address at the other end.
+    pub address: IpAddr,
+    /// Whether its last vote had no ensemble identity, like those of Apache ZooKeeper.
+    pub may_be_apache: bool,
+}
+
+/// The members that have had an election connection.
+type Met = Arc<Mutex<BTreeMap<ServerId, Contact>>>;
 
 /// The open election port. Closed by [`ElectionLinks::shutdown`] or when dropped.
 pub struct ElectionLinks {
@@ -167,11 +176,14 @@ impl ElectionLinks {
         let log = Arc::new(ElectionLog::default());
         let (received, forward) = (log.clone(), events.clone());
         let checks = Arc::new(PeerChecks::new(config.clone()));
-        let noted = checks.clone();
+        let (noted, contacts) = (checks.clone(), met.clone());
         let from_peers: Events = Arc::new(move |event| {
             noted.note(&event);
             if let ElectionEvent::Notified { from, notification } = &event {
                 received.received(*from, notification);
+                if let Some(contact) = contacts.lock().get_mut(from) {
+                    contact.may_be_apache = notification.identity.is_none();
+                }
             }
             forward(event);
         });
@@ -205,8 +217,8 @@ impl ElectionLinks {
         self.tell(Command::Send { to, frame: frame.into() });
     }
 
-    /// The address at the other end of the last election connection with `peer`.
-    pub fn met_at(&self, peer: ServerId) -> Option<IpAddr> {
+    /// Describes the last election connection with `peer`, if it has had one.
+    pub fn contact(&self, peer: ServerId) -> Option<Contact> {
         self.met.lock().get(&peer).copied()
     }
 
@@ -618,7 +630,9 @@ impl Actor {
         if self.members.contains(id)
             && let Ok(address) = stream.peer_addr()
         {
-            self.met.lock().insert(id, address.ip().to_canonical());
+            let address = address.ip().to_canonical();
+            let first = Contact { address, may_be_apache: false };
+            self.met.lock().entry(id).or_insert(first).address = address;
         }
         info!("The election connection to server {id} is up");
         (self.events)(ElectionEvent::Link { peer: id, up: true });

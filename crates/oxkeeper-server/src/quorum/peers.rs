@@ -1,6 +1,5 @@
 //! The sockets between a leader and its learners: at most one link to a leader and one listener at a time.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -14,11 +13,12 @@ use tokio::runtime::Handle;
 
 use crate::auth::peer_access::PeerAccess;
 use crate::config::ObserverConfig;
+use crate::quorum::election_links::Contact;
 use crate::quorum::election_log::ElectionLog;
 use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::quorum_links::{
-    LeaderEvent, LeaderLink, LeaderLinkConfig, LearnerEvent, LearnerListener, LinkLimits,
-    ListenerConfig,
+    APACHE_REFUSED_FOR, LeaderEvent, LeaderLink, LeaderLinkConfig, LearnerEvent, LearnerListener,
+    LinkLimits, ListenerConfig, REFUSED_FOR,
 };
 
 /// How the peers of an ensemble are reached.
@@ -107,8 +107,8 @@ impl Peers {
         self.listener = None;
     }
 
-    /// Connects to a leader or a master of observers. `met_at`: where it was met during the election.
-    pub fn dial(&mut self, role: RoleId, port: Port, server: ServerId, met_at: Option<IpAddr>) {
+    /// Connects to a leader or a master of observers.
+    pub fn dial(&mut self, role: RoleId, port: Port, server: ServerId, contact: Option<Contact>) {
         let Some(addresses) = self.addresses(server, port) else {
             tracing::error!(
                 "Cannot follow server {server}, because it is not in this server's configuration. \
@@ -116,10 +116,15 @@ impl Peers {
             );
             return self.tell(role, PortEvent::LeaderClosed);
         };
+        let refused_for = match (port, contact) {
+            (Port::Quorum, Some(Contact { may_be_apache: true, .. })) => APACHE_REFUSED_FOR,
+            _ => REFUSED_FOR,
+        };
         let config = LeaderLinkConfig {
             addresses,
             access: self.config.access.clone(),
-            met_at,
+            met_at: contact.map(|contact| contact.address),
+            refused_for,
             connect_timeout: self.config.connect_limit,
             limits: self.config.limits,
             heartbeats: self.config.heartbeats.clone(),

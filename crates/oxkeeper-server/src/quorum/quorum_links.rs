@@ -32,6 +32,9 @@ pub type LinkId = u64;
 /// A leader that refuses connections may be about to open its port: it is tried for this long. (The
 /// reference tries five times, 100 ms apart.)
 pub const REFUSED_FOR: Duration = Duration::from_millis(500);
+/// The same for an Apache ZooKeeper leader. It ends its election 200 ms later than this server, and
+/// then loads classes. If its only follower gave up, there would be no quorum for `initLimit`.
+pub const APACHE_REFUSED_FOR: Duration = Duration::from_secs(2);
 
 /// Bounds of what one connection may make this server hold.
 #[derive(Clone, Copy, Debug)]

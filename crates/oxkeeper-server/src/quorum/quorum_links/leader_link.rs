@@ -16,8 +16,8 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use super::LinkLimits;
 use super::packets::PacketReader;
-use super::{LinkLimits, REFUSED_FOR};
 use crate::auth::peer_access::PeerAccess;
 use crate::net::stream::Stream;
 use crate::quorum::election_log;
@@ -43,6 +43,8 @@ pub struct LeaderLinkConfig {
     pub met_at: Option<IpAddr>,
     /// Limit of connecting as a whole (`initLimit` or `connectToLearnerMasterLimit` ticks).
     pub connect_timeout: Duration,
+    /// For how long a refused connection is tried again.
+    pub refused_for: Duration,
     /// Bounds of the connection.
     pub limits: LinkLimits,
     /// Watches the connection if the leader sends heartbeats.
@@ -167,7 +169,7 @@ async fn attempt(config: &LeaderLinkConfig, limit: Duration) -> io::Result<Strea
 /// Connects, and reads until the connection ends. Returns the reason.
 ///
 /// A leader may be about to open its port, so a refused connection is tried again for
-/// [`REFUSED_FOR`]. So is one that ends before the first packet, which is how a proxy refuses.
+/// `refused_for`. So is one that ends before the first packet, which is how a proxy refuses.
 async fn run<S: SnapshotSink + Send + 'static>(
     config: &LeaderLinkConfig,
     slot: &Mutex<Slot>,
@@ -185,7 +187,7 @@ async fn run<S: SnapshotSink + Send + 'static>(
             },
         };
         let pause = (start.elapsed() / 4).clamp(MIN_PAUSE, MAX_PAUSE);
-        if start.elapsed() + pause > REFUSED_FOR.min(config.connect_timeout) {
+        if start.elapsed() + pause > config.refused_for.min(config.connect_timeout) {
             return reason;
         }
         sleep(pause).await;

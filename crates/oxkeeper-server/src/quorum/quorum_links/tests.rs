@@ -89,6 +89,7 @@ fn link_to_any(
         addresses,
         met_at,
         connect_timeout: Duration::from_secs(5),
+        refused_for: super::REFUSED_FOR,
         limits: LIMITS,
     };
     let (sender, inbox) = unbounded_channel();
