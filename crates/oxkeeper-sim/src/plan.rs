@@ -33,6 +33,8 @@ pub struct Wishes {
     pub without: BTreeSet<usize>,
     /// Features that every run uses if its ensemble can, whatever the seed says.
     pub features: BTreeSet<Feature>,
+    /// The leader's disk hangs after the other faults if the run allows it, whatever the seed says.
+    pub last_hang: bool,
 }
 
 /// Settings of a run that the seed chose.

@@ -203,6 +203,8 @@ pub struct World<'t> {
     pub aims: Aims,
     /// Numbers of the strikes that do not take place.
     pub without: BTreeSet<usize>,
+    /// See [`Wishes::last_hang`].
+    pub wants_last_hang: bool,
 }
 
 impl<'t> World<'t> {
@@ -240,6 +242,7 @@ impl<'t> World<'t> {
             faults: FaultState::default(),
             aims,
             without: wishes.without.clone(),
+            wants_last_hang: wishes.last_hang,
         }
     }
 

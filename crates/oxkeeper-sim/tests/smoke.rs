@@ -78,7 +78,8 @@ fn a_backup_may_be_unrestorable_while_its_large_first_snapshot_is_uploaded() {
 
 #[test]
 fn a_quorum_forms_over_a_narrow_line_while_the_old_leaders_disk_hangs() {
-    let wishes = Wishes { features: [Feature::BackupFaults].into(), ..Wishes::default() };
+    let features = [Feature::BackupFaults].into();
+    let wishes = Wishes { features, last_hang: true, ..Wishes::default() };
     let run = run_seed(16_011_417, &wishes, false).map_err(|it| it.violation).unwrap();
     assert!(run.faults.contains_key("narrow line to the end"));
     assert!(run.disks.contains_key("last hang"));
