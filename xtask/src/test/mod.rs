@@ -110,7 +110,7 @@ fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Ou
         Job::new(Stage::Sim, format!("seeds {seeds}"), sim),
         Job::new(Stage::Explore, "short run", explore),
     ]);
-    thread::scope(|scope| {
+    let last = thread::scope(|scope| -> Outcome<Vec<Job>> {
         scope.spawn(|| {
             // Cargo locks the target directory, so its commands take turns on this thread.
             rust::doctests().run(report);
@@ -122,9 +122,13 @@ fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Ou
             jobs = rust::tests(binaries, suites.left_out, whole)?;
         }
         jobs.extend(suites.jobs()?);
+        // Its time limit could pass while a background job holds Cargo's lock.
+        let (last, jobs) = jobs.into_iter().partition(|job| job.name() == rust::CARGO_TEST);
         job::run_all(jobs, workers, report);
-        Ok(())
-    })
+        Ok(last)
+    })?;
+    job::run_all(last, 1, report);
+    Ok(())
 }
 
 fn run_second_tier(suites: &Suites<'_>, workers: usize) {
