@@ -48,6 +48,8 @@ class Side:
 
     def run(self, step):
         """Carries out a step; returns the lines both sides must agree on."""
+        # Without a ping, the super user's session would expire during a long run, and use a zxid.
+        self.keeper.ping()
         kind, *args = step
         self.session_ends = dsl.ends_session(step)
         lines = getattr(self, f"do_{kind}")(*args)

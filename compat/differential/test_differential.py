@@ -34,3 +34,14 @@ def test_says_what_the_reference_says_to_random_requests(kind):
             again = f"python3 -m compat.differential --target {kind} --seeds {seed} --ops {OPS}"
             assert difference is None, f"\n{difference}\nreplay: {again}"
             seed += 1
+
+
+def test_a_run_may_last_longer_than_the_session_timeout(kind):
+    with run.Pair(kind, {"minSessionTimeout": 6000, "maxSessionTimeout": 6000}, reference=kind) as pair:
+        side = pair.sides[1]
+        side.begin()
+        side.run(("connect", "a", {}))
+        for _ in range(16):
+            time.sleep(0.5)
+            side.run(("call", "a", [("exists", "/t")]))
+        assert any(line.startswith("node '/t' ") for line in side.finish())
