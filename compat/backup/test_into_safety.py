@@ -117,6 +117,8 @@ def test_the_entry_of_a_killed_run_is_removed_above_an_ephemeral(case, server_ki
         assert contents(client, case.top)[case.top][1] == READ_ONLY
 
 
+# An unoptimized build uploads 200 MB, and restores it six times.
+@pytest.mark.limit(900)
 def test_a_restore_takes_less_memory_than_its_data(tmp_path):
     results = into_memory.measure(argparse.Namespace(znodes=200, bytes=1_000_000, seed=0), tmp_path)
     assert max(mib for _, mib, _ in results) < 150, results

@@ -168,7 +168,8 @@ def test_a_chroot_is_honoured(server):
 @pytest.mark.parametrize("number", [0, 5000])
 def test_long_lists_come_whole(server, number):
     script = "create /many\n" + "".join(f"create /many/{n:05}\n" for n in range(number))
-    shells.ours(server.address, script=script)
+    # Each create waits for its own fsync.
+    shells.ours(server.address, script=script, seconds=30 + number * 0.03)
     assert shells.ours(server.address, ["getAllChildrenNumber", "/many"]).stdout.endswith(f"\n{number}\n")
     shells.ours(server.address, ["deleteall", "/many"])
     assert shells.ours(server.address, ["stat", "/many"]).returncode == 1
