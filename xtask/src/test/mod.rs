@@ -122,7 +122,7 @@ fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Ou
             jobs = rust::tests(binaries, suites.left_out, whole)?;
         }
         jobs.extend(suites.jobs()?);
-        // Its time limit could pass while a background job holds Cargo's lock.
+        // The test that runs Cargo comes last, because background jobs hold Cargo's lock.
         let (last, jobs) = jobs.into_iter().partition(|job| job.name() == rust::CARGO_TEST);
         job::run_all(jobs, workers, report);
         Ok(last)
