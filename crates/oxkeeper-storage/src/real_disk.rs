@@ -131,7 +131,10 @@ impl RealDisk {
         if let Some(file) = large {
             let closing = thread::Builder::new().name("unlink".to_owned()).spawn(|| drop(file));
             let mut unlinking = self.0.unlinking.lock().unwrap_or_else(PoisonError::into_inner);
-            unlinking.retain(|thread| !thread.is_finished());
+            // A thread counts as finished shortly before it exits, so it is joined all the same.
+            for thread in unlinking.extract_if(.., |thread| thread.is_finished()) {
+                let _ = thread.join();
+            }
             unlinking.extend(closing);
         }
         Ok(())

@@ -5,7 +5,6 @@
 //! `syncLimit`, so a replica task that hangs is still noticed. Source: `docs/spec/failover.md` 2.
 
 use std::io;
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -16,24 +15,19 @@ use oxkeeper_proto::{Encode, Zxid};
 use parking_lot::Mutex;
 
 use super::outbox::Outbox;
+use crate::base::lifecycle::Lifecycle;
 
 /// A connection, and the number of buffers that it had sent at the last check.
 type Watched = (Weak<Outbox>, u64);
 
-/// The handle of the heartbeat thread, which ends when the last clone is dropped. The default has
-/// no thread.
+/// The handle of the heartbeat thread, which ends when the server is released or the last clone is
+/// dropped. The default has no thread.
 #[derive(Clone, Debug, Default)]
-pub struct Heartbeats(Option<Arc<Running>>);
-
-#[derive(Debug)]
-struct Running {
-    watched: Arc<Mutex<Vec<Watched>>>,
-    _stop_on_drop: mpsc::Sender<()>,
-}
+pub struct Heartbeats(Option<Arc<Mutex<Vec<Watched>>>>);
 
 impl Heartbeats {
     /// Starts the thread, unless `oxkeeper.leaderTimeout` is 0.
-    pub fn start(leader_timeout_ms: u32) -> io::Result<Heartbeats> {
+    pub fn start(leader_timeout_ms: u32, lifecycle: &Arc<Lifecycle>) -> io::Result<Heartbeats> {
         if leader_timeout_ms == 0 {
             return Ok(Heartbeats::default());
         }
@@ -41,24 +35,24 @@ impl Heartbeats {
         let interval =
             Duration::from_millis(leader_timeout_ms.into()) / HEARTBEATS_PER_TIMEOUT as u32;
         let interval = interval + interval / 4;
-        let (stop, stopped) = mpsc::channel();
         let watched = Arc::<Mutex<Vec<Watched>>>::default();
-        let running = Running { watched: watched.clone(), _stop_on_drop: stop };
+        let (handle, server) = (Arc::downgrade(&watched), lifecycle.clone());
         let packet = Bytes::from(Packet::bare(PacketKind::Heartbeat, Zxid::ZERO).to_bytes());
-        std::thread::Builder::new().name("heartbeats".to_owned()).spawn(move || {
-            while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
+        lifecycle.spawn("heartbeats", move || {
+            while server.sleep(interval) {
+                let Some(watched) = handle.upgrade() else { return };
                 watched.lock().retain_mut(|watched| fill_silence(watched, &packet));
             }
         })?;
-        Ok(Heartbeats(Some(Arc::new(running))))
+        Ok(Heartbeats(Some(watched)))
     }
 
     /// Watches the connection if `packets` show that its peer understands heartbeats. Returns
     /// whether they do.
     pub(crate) fn watch_if_supported(&self, outbox: &Arc<Outbox>, packets: &[Packet]) -> bool {
         let supported = packets.iter().any(|packet| packet.kind == PacketKind::Heartbeat as i32);
-        if let Some(running) = self.0.as_ref().filter(|_| supported) {
-            running.watched.lock().push((Arc::downgrade(outbox), 0));
+        if let Some(watched) = self.0.as_ref().filter(|_| supported) {
+            watched.lock().push((Arc::downgrade(outbox), 0));
         }
         supported
     }
@@ -74,4 +68,20 @@ fn fill_silence((outbox, sent): &mut Watched, heartbeat: &Bytes) -> bool {
     }
     *sent = outbox.traffic().sent;
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_released_server_waits_for_the_thread_although_a_handle_is_left() {
+        let lifecycle = Arc::default();
+        let heartbeats = Heartbeats::start(3_600_000, &lifecycle).unwrap();
+        let threads = || Arc::weak_count(heartbeats.0.as_ref().unwrap());
+        assert_eq!(threads(), 1);
+        lifecycle.released.set();
+        lifecycle.join_threads();
+        assert_eq!(threads(), 0);
+    }
 }

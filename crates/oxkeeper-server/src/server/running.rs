@@ -307,7 +307,7 @@ fn join_ensemble(
     };
     let election_config = settings::election_config(quorum, transports.peers.clone());
     let election = runtime.block_on(ElectionLinks::start(election_config, election_events))?;
-    let heartbeats = Heartbeats::start(quorum.failover.leader_timeout_ms)?;
+    let heartbeats = Heartbeats::start(quorum.failover.leader_timeout_ms, &resources.lifecycle)?;
     let peers = Peers::new(
         settings::peer_config(config, quorum, transports.peers.clone(), load, heartbeats),
         runtime.handle().clone(),

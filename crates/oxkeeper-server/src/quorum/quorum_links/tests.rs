@@ -181,7 +181,7 @@ async fn packets_travel_both_ways_in_order() {
 
 #[tokio::test]
 async fn no_heartbeat_comes_between_a_snap_packet_and_its_stream() {
-    let heartbeats = crate::quorum::heartbeats::Heartbeats::start(20).unwrap();
+    let heartbeats = crate::quorum::heartbeats::Heartbeats::start(20, &Arc::default()).unwrap();
     let (listener, mut leader) =
         listen(ListenerConfig { heartbeats, ..listener_config(21339) }).await;
     let (learner_link, mut learner) = link(21339);
