@@ -1,8 +1,10 @@
 """Runs the same steps on two sides, finds the first difference, makes it small."""
 
 import difflib
+import shutil
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from compat.differential import steps as dsl
@@ -32,11 +34,12 @@ class Pair:
         self.servers = []
 
     def __enter__(self):
-        self.directory = tempfile.TemporaryDirectory(prefix="traps-")
+        self.directory = Path(tempfile.mkdtemp(prefix="differential-"))
+        self.keep_files = False
         try:
-            self.sides = self.start(Path(self.directory.name))
-        except BaseException:
-            self.__exit__()
+            self.sides = self.start(self.directory)
+        except BaseException as error:
+            self.__exit__(type(error))
             raise
         return self
 
@@ -49,18 +52,27 @@ class Pair:
         return [Side(label, ("127.0.0.1", server.wait_serving().client_port))
                 for label, server in zip(LABELS, self.servers)]
 
-    def __exit__(self, *_):
+    def __exit__(self, error_type, *_):
         for server in self.servers:
             if server.alive():
                 server.kill()
             elif server.process:
                 server.wait_exit(1)
-        self.directory.cleanup()
+        if error_type or self.keep_files:
+            print(f"The servers' files are kept in {self.directory}")
+        else:
+            shutil.rmtree(self.directory)
 
     def alive(self):
         return all(server.alive() for server in self.servers)
 
-    def compare(self, steps):
+    def compare(self, steps: list) -> "Difference | None":
+        """Returns the first difference, if there is one, and then keeps the servers' files."""
+        difference = self.first_difference(steps)
+        self.keep_files |= difference is not None
+        return difference
+
+    def first_difference(self, steps):
         """None, or the Difference that shows first."""
         for side in self.sides:
             side.begin()
@@ -108,10 +120,16 @@ def fails(pair, steps):
         return new.compare(steps)
 
 
+def still_fails(pair: Callable[[], Pair], steps: list) -> Difference | None:
+    """Like `fails`, but keeps no files, because shrinking repeats one difference many times."""
+    with pair() as new:
+        return new.first_difference(steps)
+
+
 def shrink(pair, difference, seconds=SHRINK_S):
     """A smaller run that still differs, found by leaving steps and requests out."""
     deadline = time.monotonic() + seconds
-    best = fails(pair, difference.steps[:difference.index + 1])
+    best = still_fails(pair, difference.steps[:difference.index + 1])
     if best is None:
         return None
     size = max(1, best.index // 2)
@@ -119,7 +137,7 @@ def shrink(pair, difference, seconds=SHRINK_S):
         at, smaller = 0, False
         while at < len(best.steps) and time.monotonic() < deadline:
             steps = best.steps[:at] + best.steps[at + size:]
-            found = fails(pair, steps) if steps else None
+            found = still_fails(pair, steps) if steps else None
             if found:
                 best, smaller = trimmed(found), True
             else:
@@ -145,7 +163,7 @@ def single_requests(pair, best, deadline):
             kind, name, requests = best.steps[index]
             fewer = (kind, name, requests[:at] + requests[at + 1:])
             steps = best.steps[:index] + [fewer] + best.steps[index + 1:]
-            found = fails(pair, steps)
+            found = still_fails(pair, steps)
             if found:
                 best = trimmed(found)
             else:

@@ -4,6 +4,7 @@
 """
 
 import os
+import shutil
 import time
 
 import pytest
@@ -45,3 +46,14 @@ def test_a_run_may_last_longer_than_the_session_timeout(kind):
             time.sleep(0.5)
             side.run(("call", "a", [("exists", "/t")]))
         assert any(line.startswith("node '/t' ") for line in side.finish())
+
+
+@pytest.mark.parametrize("stopped", [False, True])
+def test_the_files_are_kept_only_after_a_difference(kind, stopped, monkeypatch, capsys):
+    with run.Pair(kind, reference=kind) as pair:
+        if stopped:
+            monkeypatch.setattr(pair.sides[1], "finish", lambda: [run.STOPPED])
+        assert bool(pair.compare([("connect", "a", {})])) == stopped
+    assert any(pair.directory.rglob("zoo.cfg")) == stopped
+    assert (f"kept in {pair.directory}" in capsys.readouterr().out) == stopped
+    shutil.rmtree(pair.directory, ignore_errors=True)

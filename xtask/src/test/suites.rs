@@ -89,6 +89,9 @@ impl Suites<'_> {
             run.args(args.split(' '));
             jobs.push(Job::new(Stage::Differential, args, run));
         }
+        if whole {
+            jobs.extend(self.file(Stage::Differential, "compat/differential/test_differential.py"));
+        }
         for (stage, folder) in FOLDERS {
             for file in test_files(folder)? {
                 if ![KERBEROS_TESTS, CLICKHOUSE_TESTS].contains(&file.as_str()) {
