@@ -71,5 +71,5 @@ def test_members_that_were_empty_in_the_first_election_are_not_reported_to_have_
         connect(leader_of(group)).close()
         group.kill_all()
         for server in group:
-            assert "have no data but have voted before" not in server.log_text()
+            assert "have no data but may have voted before" not in server.log_text()
             server.release_ports()

@@ -595,8 +595,8 @@ impl Election {
                 ),
             };
             tracing::warn!(
-                "Cannot elect a leader: servers {empty:?} have no data but have voted before, so \
-                 they may have acknowledged writes that this server lacks. Their votes do not \
+                "Cannot elect a leader: servers {empty:?} have no data but may have voted before, \
+                 and may have acknowledged writes that this server lacks. Their votes do not \
                  count until a leader has synchronized them. Keep this server's data. {remedy} run \
                  `oxkeeper recover` on the member that has the newest data. See \"A majority has \
                  lost its data\" in the manual. oxkeeper.acceptEmptyVoters=true also lets their \
