@@ -86,8 +86,11 @@ impl World<'_> {
             && (&manifest.writer, manifest.written_ms)
                 != (&known.manifest.writer, known.manifest.written_ms);
         if is_next && !known.writers.contains(&Side::Clone) {
-            if prunes && !follows_other_upload {
-                let is_removed = |zxid| holds(&known.manifest, zxid) && !holds(&manifest, zxid);
+            if prunes {
+                let was_unknown = |zxid| follows_other_upload && manifest.highest_zxid() < zxid;
+                let is_removed = |zxid| {
+                    holds(&known.manifest, zxid) && !holds(&manifest, zxid) && !was_unknown(zxid)
+                };
                 self.check_retention(uploads, &manifest, is_removed)?;
             } else if actor == Actor::Clone && uploads_to_it {
                 self.check_takeover(uploads, &manifest)?;
