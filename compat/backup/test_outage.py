@@ -122,3 +122,25 @@ def test_past_the_pending_limit_the_chain_restarts_and_the_gap_is_reported(remot
     remote.run("restore", "--to", tmp_path / "after").ok()
     expected = before.history.tree() | during.history.tree()
     trees.assert_equal(trees.restored(tmp_path / "after"), expected, "the restore after the gap")
+
+
+def test_the_backup_goes_on_after_a_damaged_record_in_the_open_log(remote, proxy, tmp_path):
+    server = remote.standalone(tmp_path / "server")
+    remote.wait_for(0)
+    refuse(proxy, server)
+    with Load([server], rate=50, keys=4, root="/damaged") as before:
+        before.wait_for_writes(20)
+    with (server.data / "version-2" / "log.1").open("r+b") as log:
+        log.seek(log.read().index(b"/damaged/"))
+        log.write(b"?")
+    proxy.switch("forward")
+    remote.wait_for(last_zxid(server))
+    with Load([server], rate=50, keys=4, root="/after") as after:
+        after.wait_for_writes(20)
+    remote.wait_for(last_zxid(server))
+
+    first, second = remote.manifest()["ranges"]
+    assert first["logs"] and second["logs"]
+    remote.run("restore", "--to", tmp_path / "restored").ok()
+    expected = before.history.tree() | after.history.tree()
+    trees.assert_equal(trees.restored(tmp_path / "restored"), expected, "the restore after the damage")

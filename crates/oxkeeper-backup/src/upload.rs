@@ -70,6 +70,8 @@ pub trait Source {
     fn remember_timeline(&mut self, _id: &str) {}
     /// Asks the server to write a snapshot soon, if it can be asked.
     fn request_snapshot(&mut self);
+    /// Asks the server to write its next transaction to a new log file, if it can be asked.
+    fn request_new_log(&mut self) {}
     /// Whether [`Source::request_snapshot`] has an effect.
     fn writes_snapshots_on_request(&self) -> bool {
         true

@@ -32,6 +32,8 @@ pub enum Op<D: Disk> {
     },
     /// Starts a snapshot of the current state, as soon as no other snapshot is running.
     Snapshot,
+    /// Closes the open log, so that the next transaction begins a new file.
+    RollLog,
 }
 
 /// A result of the disk queue. Each is reported at once, without waiting for the rest of the batch.
@@ -261,6 +263,7 @@ impl<D: Disk> Store<D> {
                 }
                 Ok(())
             }
+            Op::RollLog => self.log.roll().map(drop),
             Op::Snapshot => {
                 match self.snapshot_running {
                     true => self.snapshot_wanted = true,

@@ -98,6 +98,7 @@ fn phase(op: &Op<FuseDisk>) -> Phase {
         Op::Request(DiskRequest::SaveSnapshot) => Phase::Adoption,
         Op::Request(DiskRequest::Reload) => Phase::Reload,
         Op::Request(_) => Phase::Epoch,
+        Op::RollLog => Phase::Roll,
         Op::Publish { .. } | Op::Snapshot => Phase::Publication,
     }
 }

@@ -8,6 +8,7 @@ use oxkeeper_proto::{Decode, Epoch, Zxid};
 use oxkeeper_storage::acknowledged::{self, Found};
 use oxkeeper_storage::continuity::{Continuity, PreviousZxids};
 use oxkeeper_storage::log_file::{HEADER, put_record};
+use oxkeeper_storage::log_reader::log_files;
 use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{Disk, LogReader, LogRecord};
 
@@ -43,6 +44,12 @@ pub(super) struct Batch {
     pub end: End,
     /// Whether the log has the range's last transaction itself, which proves the same history.
     pub matched: bool,
+}
+
+impl Batch {
+    fn empty(end: End) -> Batch {
+        Batch { log: Vec::new(), first: end.last, latest_ms: 0, end, matched: false }
+    }
 }
 
 /// Remembers the position in the log between two reads.
@@ -90,6 +97,29 @@ impl LogTail {
         if committed < end.last {
             return Ok(Tail::Behind);
         }
+        let tail = self.read_from_end(disk, end, committed, max_bytes);
+        if tail.is_ok() || end.fingerprint.is_some() {
+            return tail;
+        }
+        // The range ends with a snapshot, so there is no record to compare, and it does not matter
+        // whether the log before it is readable.
+        if committed <= end.through {
+            return Ok(Tail::Continues(Batch::empty(end)));
+        }
+        match log_files(disk)?.into_iter().find(|(first, _)| first.is_next(end.last)) {
+            Some((first, _)) => self.read_from(disk, open(disk, first)?, end, committed, max_bytes),
+            None => tail,
+        }
+    }
+
+    /// Begins to read in the log that holds the range's last transaction.
+    fn read_from_end<D: Disk>(
+        &mut self,
+        disk: &D,
+        end: End,
+        committed: Zxid,
+        max_bytes: usize,
+    ) -> Result<Tail, Error> {
         if let Some((file, offset, zxid)) = self.bookmark.take().filter(|it| it.2 <= end.last) {
             // The file may have been replaced, so the bookmark counts only if its record is there.
             let resumed = || -> Result<_, Error> {
@@ -205,7 +235,7 @@ impl Scan {
             Found::Intact(watermark) => watermark.zxid,
             Found::Missing | Found::Damaged => Zxid::ZERO,
         };
-        let batch = Batch { log: Vec::new(), first: end.last, latest_ms: 0, end, matched: false };
+        let batch = Batch::empty(end);
         let has_end = evidence.has_snapshot(Zxid(end.last.0 - 1), end.through);
         Ok(Scan { evidence, committed, durable, batch, has_end, is_own: false })
     }

@@ -155,7 +155,7 @@ impl Uploader {
         // must be answered soon, though.
         let is_claimed = manifest.origin.as_ref().is_some_and(|origin| origin.claimed);
         let manifest_ms = if is_claimed { 0 } else { self.slow_round_ms / READS_PER_ROUND };
-        for _ in 0..MAX_LOGS {
+        for batches in 0..MAX_LOGS {
             let Some(range) = manifest.ranges.last() else { return Ok(Logs::Gap) };
             let before = range.end;
             let tail =
@@ -168,6 +168,8 @@ impl Uploader {
                 Ok(Tail::Gap) => return Ok(Logs::Gap),
                 Ok(Tail::Behind) => return Ok(Logs::Waiting),
                 Ok(Tail::Diverged) => return Ok(Logs::Foreign),
+                // An error would discard the earlier batches. The next round meets it again.
+                Err(_) if batches > 0 => break,
                 Err(error) if self.is_stuck(began_ms) => {
                     tracing::warn!("The backup cannot read the transaction log: {error}");
                     return Ok(Logs::Gap);
@@ -348,6 +350,10 @@ impl Uploader {
         let asked_ms = self.requested_ms.filter(|at| now_ms < at + self.settings.heartbeat_ms());
         if asked_ms.is_none() && found.is_none() {
             self.requested_ms = Some(now_ms);
+            if begins_range && self.stuck_since_ms.is_some() {
+                // The open log may be damaged, and no record after the damage can be read.
+                source.request_new_log();
+            }
             source.request_snapshot();
             return Ok(());
         }

@@ -107,6 +107,13 @@ impl Server {
         zxid
     }
 
+    /// Changes a byte in the payload of the open log's last record.
+    pub fn damage_last_record(&mut self) {
+        let (name, log) = self.log.as_mut().expect("a log is open");
+        *log.iter_mut().nth_back(5).unwrap() ^= 1;
+        self.disk.put(Dir::Logs, name, log);
+    }
+
     pub fn create_txn(&self, path: &str, mode: CreateMode) -> Txn<'static> {
         let parent = path.rsplit_once('/').map(|(parent, _)| parent).filter(|it| !it.is_empty());
         let parent = self.state.tree.lookup(parent.unwrap_or("/")).expect("the parent exists");

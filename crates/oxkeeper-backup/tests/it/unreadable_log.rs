@@ -42,3 +42,25 @@ fn a_member_with_the_transactions_gets_its_turn_after_an_outage_of_the_store() {
     assert_eq!(manifest(&store, 1).ranges.len(), 1);
     assert_restores_all(&store, &intact.server, Zxid::new(1, 1));
 }
+
+#[test]
+fn one_new_range_gets_past_a_damaged_record() {
+    for (intact, writes_meanwhile) in [(0, 0), (0, 1), (2, 0), (2, 1)] {
+        let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+        member.work(&store, 3, 1);
+        member.server.write(intact);
+        let last_intact = member.server.last();
+        member.server.write(1);
+        member.server.damage_last_record();
+        member.server.write(2);
+        member.work(&store, 30, writes_meanwhile);
+        assert_eq!(member.uploader.status().error.as_ref().map(ToString::to_string), None);
+        member.work(&store, 3, 1);
+        member.run(&store, INTERVAL_MS);
+
+        let ranges = manifest(&store, 1).ranges;
+        let ends: Vec<Zxid> = ranges.iter().map(|range| range.end.last).collect();
+        assert_eq!(ends, [last_intact, member.server.last()]);
+        assert_restores_all(&store, &member.server, ranges[1].first().zxid);
+    }
+}

@@ -144,6 +144,10 @@ impl Source for ServerSource {
         self.jobs.push(Job::Op(Op::Snapshot));
     }
 
+    fn request_new_log(&mut self) {
+        self.jobs.push(Job::Op(Op::RollLog));
+    }
+
     fn keep_logs_from(&mut self, zxid: Zxid) {
         self.hold.move_to(zxid);
     }

@@ -25,6 +25,7 @@ pub struct Window {
     pub mono_ms: u64,
     pub wall_ms: i64,
     pub wants_snapshot: bool,
+    pub wants_new_log: bool,
     pub keep_from: Option<Zxid>,
 }
 
@@ -57,6 +58,10 @@ impl Source for SimSource {
 
     fn request_snapshot(&mut self) {
         self.0.borrow_mut().wants_snapshot = true;
+    }
+
+    fn request_new_log(&mut self) {
+        self.0.borrow_mut().wants_new_log = true;
     }
 
     fn keep_logs_from(&mut self, zxid: Zxid) {
@@ -93,6 +98,7 @@ impl Agent {
             mono_ms: 0,
             wall_ms: 0,
             wants_snapshot: false,
+            wants_new_log: false,
             keep_from: None,
         };
         Agent {

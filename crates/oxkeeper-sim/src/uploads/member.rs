@@ -74,6 +74,7 @@ impl World<'_> {
         let clocks = self.clocks(server);
         let wants_snapshot =
             member.agent.run(&uploads.store, self.now, position, (clocks.mono_ms, clocks.wall_ms));
+        let wants_new_log = std::mem::take(&mut member.agent.window.borrow_mut().wants_new_log);
         let keep_from = member.agent.window.borrow().keep_from;
         if let Some(from) = keep_from.filter(|_| member.kept_from != keep_from) {
             member.kept_from = keep_from;
@@ -88,6 +89,9 @@ impl World<'_> {
             member.agent.status.role == Role::Uploading && self.has_unproven_log(server);
         if uploads.uploaders().filter(|(_, agent)| agent.is_busy()).count() > 1 {
             self.summary.count_event("two members upload at once");
+        }
+        if wants_new_log {
+            self.queue_disk(server, [Op::RollLog]);
         }
         if wants_snapshot {
             self.queue_disk(server, [Op::Snapshot]);
