@@ -441,7 +441,7 @@ impl Uploader {
             if timeline.has_outdated_uploader(view) { view.position.sync_limit_ms } else { 0 };
         let margin_ms = cut_off_ms + self.slow_round_ms;
         // A clone can have elected a leader for the same epoch. Its writes are then never uploaded.
-        let end = timeline.manifest.highest_zxid();
+        let end = timeline.manifest.ranges.last().map_or(Zxid::ZERO, |range| range.end.through);
         let is_stalled =
             end < view.position.committed && timeline.manifest.snapshot_since.is_none();
         timeline.stalled.take_if(|(earlier, _)| *earlier != end || !is_stalled);

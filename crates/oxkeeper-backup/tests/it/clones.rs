@@ -356,3 +356,30 @@ fn a_reconfiguration_that_replaces_every_address_keeps_the_timeline() {
     member.work(&store, 10, 1);
     assert_holds(&store, 1, &member);
 }
+
+#[test]
+fn a_member_without_proof_waits_while_the_logs_after_the_first_snapshot_are_uploaded() {
+    let store = MemoryStore::default();
+    let (mut uploading, mut unproven) = (Member::new(1, 1), Member::new(1, 2));
+    uploading.server.write(1);
+    uploading.server.snapshot();
+    // The digest of this snapshot is older than its name, so only the last write makes it exact.
+    let bytes = uploading.server.disk.bytes(Dir::Snapshots, "snapshot.100000001").unwrap();
+    uploading.server.disk.put(Dir::Snapshots, "snapshot.200000000", &bytes);
+    uploading.server.enter_epoch(2);
+    uploading.server.write(1_000);
+    let waited_ms = uploading.server.waited_ms.clone();
+    let slow = Ruled(&store, |kind: &str, name: &str| {
+        let is_log = kind == "put" && name.contains("/log.");
+        waited_ms.set(waited_ms.get() + u64::from(is_log) * INTERVAL_MS);
+        Ok(())
+    });
+    for _ in 0..45 {
+        pollster::block_on(uploading.uploader.step(&slow, &mut uploading.server));
+        uploading.server.write(1);
+        unproven.server.state.set_last_zxid(uploading.server.last());
+        unproven.run(&store, INTERVAL_MS);
+    }
+    assert!(!manifest(&store, 1).ranges[0].is_restorable(), "the upload is still catching up");
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+}
