@@ -423,6 +423,8 @@ class Tutorial:
             for event in events
             if event["involvedObject"].get("uid") in self.ensemble.uids
             and event["message"].startswith("Liveness")
+            # The kubelet cannot run a probe in a container that an earlier step has just stopped.
+            and not re.match("Liveness probe errored.*no running task found", event["message"])
         ]
         self.run.check(
             "it has passed all the time", not failures, "; ".join(failures) or "no failure in the events"
