@@ -150,7 +150,9 @@ fn has_same_tree<D: Disk>(disk: &D, view: &View, kinship: Kinship, range: &Range
         // The digest ignores sessions, so it also fits a clone that lacks the last transactions.
         // Its election may even have chosen the recorded epoch.
         let last = range.end.last;
-        let has_snapshot = snapshot_files(disk).is_ok_and(|all| all.iter().any(|it| last <= it.0));
+        // A snapshot after the position may have been written since, and proves nothing about it.
+        let has_snapshot = snapshot_files(disk)
+            .is_ok_and(|all| all.iter().any(|it| (last..=position.committed).contains(&it.0)));
         let is_after_election = is_same && position.committed.counter() == 0 && has_snapshot;
         let is_at_end = recorded.zxid == position.committed
             && (last == recorded.zxid

@@ -383,3 +383,18 @@ fn a_member_without_proof_waits_while_the_logs_after_the_first_snapshot_are_uplo
     assert!(!manifest(&store, 1).ranges[0].is_restorable(), "the upload is still catching up");
     assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
 }
+
+#[test]
+fn a_snapshot_that_a_clone_writes_during_a_slow_read_proves_nothing() {
+    let store = MemoryStore::default();
+    let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    original.server.commit(Txn::CreateSession { timeout_ms: 4_000 }, true);
+    original.run(&store, 2_000);
+    // The uploader takes the position before it reads the store, and lists the files afterward.
+    let [_, mut later] = original_and_copy(&MemoryStore::default(), false, ["zk:2888"; 2]);
+    later.server.disk = clone.server.disk.clone();
+    later.server.create("/clone");
+    later.server.snapshot();
+    clone.run(&store, 2_000);
+    assert_eq!(clone.uploader.status().timeline, None);
+}
