@@ -327,6 +327,17 @@ impl World<'_> {
         self.faults.slow_stream = Some(link);
     }
 
+    /// Returns the µs until the next piece of a stream that a fault slows down. This delay does not
+    /// count toward the time within which the learner must serve.
+    pub fn delay_slow_stream(&mut self, link: ConnId) -> u64 {
+        let delay = self.dice.between(50, self.plan.sync_limit_us() / 2);
+        let [learner, _] = self.conns[&link].nodes;
+        if let Some(served) = self.faults.served.get_mut(learner) {
+            *served = (self.faults.disturbed.max(*served) + delay).min(self.now);
+        }
+        delay
+    }
+
     /// A learner has read the SNAP on `link` to its end.
     pub fn snapshot_received(&mut self, link: ConnId, server: usize) {
         let slow = self.faults.slow_stream == Some(link);

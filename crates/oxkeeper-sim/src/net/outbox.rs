@@ -193,7 +193,7 @@ impl World<'_> {
                 if !tree.making {
                     tree.making = true;
                     let delay = match self.faults.slow_stream == Some(id) {
-                        true => self.dice.between(50, self.plan.sync_limit_us() / 2),
+                        true => self.delay_slow_stream(id),
                         false => self.dice.between(50, 3_000),
                     };
                     self.after(delay, Event::Stream { conn: id });
