@@ -270,14 +270,13 @@ impl World<'_> {
         }
     }
 
-    fn carry_out(&mut self, server: usize, ops: Vec<Op<FuseDisk>>) -> Result<(), StorageError> {
-        // As if no snapshot was old enough to cut behind it.
-        let cut = |op: &Op<_>| matches!(op, Op::Request(DiskRequest::Truncate(_)));
-        if ops.iter().any(cut) && self.dice.one_in(3) {
-            self.done(server, Done::Input(Input::Zab(Z::TruncateFailed)));
-            return Ok(());
-        }
-        if let Some(op) = ops.first() {
+    fn carry_out(&mut self, server: usize, mut ops: Vec<Op<FuseDisk>>) -> Result<(), StorageError> {
+        if let [Op::Request(DiskRequest::Truncate(zxid))] = &mut ops[..]
+            && self.dice.one_in(3)
+        {
+            // No snapshot is this old, so the store refuses the truncation.
+            *zxid = Zxid(i64::MIN);
+        } else if let Some(op) = ops.first() {
             self.servers[server].disk.enter(phase(op));
             self.changes_history(server, op);
         }

@@ -92,3 +92,9 @@ fn a_store_that_was_slow_or_gone_causes_no_needless_timeline() {
         assert_eq!(failure.map(|it| it.violation.to_string()), None, "seed {seed}");
     }
 }
+
+#[test]
+fn a_server_that_leads_after_a_refused_truncation_publishes_snapshots() {
+    let failure = run_seed(66_011_600, &Wishes::default(), false).err();
+    assert_eq!(failure.map(|it| it.violation.to_string()), None);
+}
