@@ -12,7 +12,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use self::full_store::Obsolete;
 use crate::catalog::{self, folder};
 use crate::jumps::{LeaderClock, is_clearly_before};
-use crate::manifest::{End, Range, Snapshot};
+use crate::manifest::{End, Range, Segment, Snapshot};
 use crate::object::{Object, generation_of};
 use crate::read::children;
 use crate::{Error, Manifest, Store, StoreError};
@@ -112,15 +112,27 @@ fn later_part(range: &Range, first_kept: usize) -> Range {
     let mut kept = range.clone();
     kept.snapshots.drain(..first_kept);
     let first = &mut kept.snapshots[0];
+    first.taken_ms = start_ms(range, first);
     kept.logs.retain(|log| first.zxid < log.last);
-    if let Some(dropped) = range.logs.iter().rfind(|log| log.last <= first.zxid) {
+    if let Some(dropped) = last_log_before(range, first) {
         kept.clock.jumps.retain(|jump| dropped.last <= jump.after);
-        // A snapshot that a wrong clock has dated back must not answer for the pruned times.
-        if is_clearly_before(first.taken_ms, dropped.latest_ms) {
-            first.taken_ms = dropped.latest_ms;
-        }
     }
     kept
+}
+
+/// The last log that a part of `range` does not need if that part begins with `snapshot`.
+fn last_log_before<'a>(range: &'a Range, snapshot: &Snapshot) -> Option<&'a Segment> {
+    range.logs.iter().rfind(|log| log.last <= snapshot.zxid)
+}
+
+/// The time of `snapshot` as the first one of a part of `range`.
+///
+/// An uploader whose clock is behind dates a snapshot too early. Once the objects before it are
+/// pruned, it would answer for their times. It therefore gets the latest time that they prove.
+fn start_ms(range: &Range, snapshot: &Snapshot) -> i64 {
+    let earliest_ms =
+        last_log_before(range, snapshot).map_or(range.began_ms(), |log| log.latest_ms);
+    if is_clearly_before(snapshot.taken_ms, earliest_ms) { earliest_ms } else { snapshot.taken_ms }
 }
 
 /// The part of `range` that was verified together with `snapshot`, as a range of its own.
@@ -136,7 +148,7 @@ fn verified_part(range: &Range, snapshot: &Snapshot) -> Range {
     let complete_ms = if logs.is_empty() { snapshot.taken_ms.min(range.complete_ms) } else { 0 };
     Range {
         id: range.id,
-        snapshots: vec![snapshot.clone()],
+        snapshots: vec![Snapshot { taken_ms: start_ms(range, snapshot), ..snapshot.clone() }],
         logs,
         end: End { last, fingerprint: None, through: last.max(until) },
         complete_ms,

@@ -324,6 +324,46 @@ fn a_verified_chain_with_a_jump_does_not_answer_for_pruned_times() {
 }
 
 #[test]
+fn a_prune_does_not_move_the_start_of_a_range_back() {
+    let mut run = Run::new();
+    let earlier = (run.machine.true_ms() - 60_000, Zxid(-1));
+    let from_ms = manifest(&run.store, 1).ranges[0].from_ms();
+    // No log ends before this snapshot, so only the first snapshot shows that its time is wrong.
+    run.machine.server.snapshot();
+    run.set_clocks((-DAY_MS, 0), false);
+    let moments = run.work(6);
+    run.set_clocks((0, 0), false);
+    let snapshots = manifest(&run.store, 1).ranges[0].snapshots.clone();
+    assert!(snapshots.len() == 2 && snapshots[1].taken_ms < earlier.0, "{snapshots:?}");
+
+    assert_eq!(run.prune(1), 1);
+    assert_eq!((run.refusals(&[earlier], "earlier"), run.refusals(&moments[..3], "later")), (1, 0));
+    assert_eq!(manifest(&run.store, 1).ranges[0].from_ms(), from_ms);
+}
+
+#[test]
+fn a_verified_chain_that_is_dated_back_does_not_answer_for_pruned_times() {
+    let mut run = Run::new();
+    let moments = run.work(6);
+    run.idle(2_000);
+    run.set_clocks((-DAY_MS, 0), false);
+    run.idle(14_000);
+    run.set_clocks((0, 0), false);
+    run.work(3);
+    let verified = manifest(&run.store, 1);
+    let chain = chains(&verified)[1];
+    assert!(chain.snapshot.taken_ms < moments[0].0);
+    block_on(chain.record(&run.store, 1, (Method::Stream, 0), None)).unwrap();
+    run.idle(2_000);
+
+    assert_eq!(run.prune(1), 1);
+    assert_eq!(run.refusals(&moments[..5], "pruned"), 5);
+    let kept = &manifest(&run.store, 1).ranges[0];
+    assert!(moments[4].0 < kept.from_ms(), "{kept:?}");
+    tree(&run.store, Until::Zxid(moments[5].1)).unwrap();
+}
+
+#[test]
 fn a_small_or_lasting_step_never_gives_another_state_without_a_warning() {
     for errors_ms in [(0, -4_000), (3_000, 3_000)] {
         let mut run = Run::new();
