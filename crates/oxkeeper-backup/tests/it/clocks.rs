@@ -354,11 +354,12 @@ fn a_verified_chain_that_is_dated_back_does_not_answer_for_pruned_times() {
     let chain = chains(&verified)[1];
     assert!(chain.snapshot.taken_ms < moments[0].0);
     block_on(chain.record(&run.store, 1, (Method::Stream, 0), None)).unwrap();
-    run.idle(2_000);
+    run.work(6);
 
     assert_eq!(run.prune(1), 1);
     assert_eq!(run.refusals(&moments[..5], "pruned"), 5);
-    let kept = &manifest(&run.store, 1).ranges[0];
+    let ranges = manifest(&run.store, 1).ranges;
+    let [kept, _] = &ranges[..] else { panic!("the verified chain is a range: {ranges:?}") };
     assert!(moments[4].0 < kept.from_ms(), "{kept:?}");
     tree(&run.store, Until::Zxid(moments[5].1)).unwrap();
 }
