@@ -94,3 +94,27 @@ def test_a_create_that_reaches_the_leader_after_the_session_has_moved_is_not_app
             # The creation of this session follows the delayed create on the same link.
             with connect(home) as later:
                 assert later.call(*ops.get_children("/lock")).ok() == []
+
+
+@pytest.mark.parametrize("write", [ops.set_data("/lock", b"new"), ops.close_session()], ids=["setData", "closeSession"])
+def test_the_refusal_of_a_late_create_does_not_close_the_new_connection(write, tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
+    with links.between(group) as proxies:
+        leader, (home, follower) = leader_of(group.start(LIMIT_S)), group.followers()
+        client = connect(home)
+        client.call(*ops.create("/lock")).ok()
+        proxies.cut([(home, leader)])
+        xid = client.next_xid
+        break_during_a_create(client)
+        with resume_on(follower, client) as resumed:
+            resumed.call(*ops.exists("/lock")).ok()
+            proxies.cut([(home, leader), (follower, leader)])
+            # kazoo restarts its xids on each connection, so two writes can have the same one.
+            resumed.send(*write, xid=xid)
+            with pytest.raises(TimeoutError):
+                resumed.recv(0.3)
+            proxies.cut([(follower, leader)])
+            # The refusal of the create is committed before this session is.
+            connect(home).close()
+            proxies.restore()
+            assert resumed.reply(xid).err == 0

@@ -168,9 +168,7 @@ impl Replica {
     /// nothing more. The session must then not be resumed.
     fn log_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) -> bool {
         let from = self.tracker().and_then(|tracker| tracker.owner(session));
-        if !self.zab().is_some_and(|zab| zab.leader_capabilities().move_records)
-            || [Some(to), Some(Owner::Local)].contains(&from)
-        {
+        if !self.leader_logs_moves() || [Some(to), Some(Owner::Local)].contains(&from) {
             return true;
         }
         let (Some(zxid), Some(leading)) = (self.next_zxid(now, out), &mut self.leading) else {
@@ -179,6 +177,10 @@ impl Replica {
         leading.last_move = Some(zxid);
         self.propose_error(now, session, MOVE_CXID, ErrorCode::SessionMoved, out);
         self.is_serving()
+    }
+
+    fn leader_logs_moves(&self) -> bool {
+        self.zab().is_some_and(|zab| zab.leader_capabilities().move_records)
     }
 
     fn last_move(&self) -> Option<Zxid> {
@@ -245,6 +247,15 @@ impl Replica {
         }
         // The requests stay queued, so that a write that the leader has accepted is still audited.
         self.in_flight.of(session).for_each(|request| self.connections.close(&request.client));
+    }
+
+    /// Whether the log proves that the leader has not refused any request that the session has in
+    /// flight here as moved. A move record precedes such a refusal, and makes the connection stale.
+    /// The proof covers the transactions up to the one that is being applied.
+    pub(super) fn is_proven_owner(&self, session: SessionId) -> bool {
+        let may_write =
+            |client| self.connections.is_current(client) && !self.connections.is_stale(client);
+        self.leader_logs_moves() && self.in_flight.of(session).all(|it| may_write(&it.client))
     }
 
     /// Observer master: returns true if the request must not reach the leader. This applies to a

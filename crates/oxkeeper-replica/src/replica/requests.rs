@@ -69,7 +69,7 @@ impl Replica {
         if !request.closes_session() && self.connections.is_stale(&client) {
             self.disconnect_session(session);
             // The session has moved, so the leader would fail the write with `SessionMoved`. That
-            // error would also close the session's new connection if it has the same xid in flight.
+            // error can also close the session's new connection if it has the same xid in flight.
             // So drop the write, except with `electionHoldTime=0`, which promises the same zxids as
             // Apache ZooKeeper.
             if self.zab().is_some_and(|zab| zab.failover().hold_ms > 0) {
@@ -204,6 +204,12 @@ impl Replica {
         payload: &Payload<'_>,
     ) -> Option<InFlight> {
         let session = payload.header.client_id;
+        if matches!(payload.txn, Txn::Error(code) if code == ErrorCode::SessionMoved.code())
+            && self.is_proven_owner(session)
+        {
+            // The leader has refused a write of an earlier connection, which may have the same xid.
+            return None;
+        }
         let (earlier, answered) = self.in_flight.take_answered(&payload.header)?;
         for request in earlier {
             if reports_moved_session(&payload.txn) {

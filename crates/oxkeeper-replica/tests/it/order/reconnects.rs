@@ -33,6 +33,7 @@ fn a_late_write_of_an_earlier_connection_answers_nothing_at_the_leader() {
     assert_eq!(heard(&mut world, "A"), [RESUMED, "set /a new -> ok"]);
 }
 
+/// Without move records, a follower cannot tell which connection the leader has refused.
 #[test]
 fn a_late_write_of_an_earlier_connection_answers_nothing_at_a_follower() {
     let mut world = with_client("ensemble 3", 1);
@@ -191,6 +192,37 @@ fn a_write_on_a_connection_that_its_session_has_left_does_not_close_the_new_one(
             assert_eq!(heard(&mut world, "A")[0], "is closed");
         }
     }
+}
+
+/// The old server forwards the write before it learns of the move, so the leader logs a refusal.
+#[test]
+fn the_refusal_of_a_late_write_does_not_close_the_new_connection() {
+    let moves = [1, 2, 4].into_iter().flat_map(|from| (1..=4).map(move |to| (from, to)));
+    for (from, to) in moves.filter(|(from, to)| from != to) {
+        for (requests, answers) in [
+            ("set /none x; get /a", ["set /none x -> NoNode", "get /a -> \"old\""]),
+            ("set /a new; get /a", ["set /a new -> ok", "get /a -> \"new\""]),
+            ("close", ["close -> ok", "is closed"]),
+        ] {
+            let mut world = with_client("ensemble 3 observers 1 failover", from);
+            run(&mut world, &format!("mute {from} | A counts from 9 | A: set /a late"));
+            run(&mut world, &format!("B resumes {to} as A | B: sync | hold | unmute {from}"));
+            assert_eq!(heard(&mut world, "B"), [RESUMED, "sync -> ok"]);
+            run(&mut world, &format!("B counts from 9 | B: {requests} | release"));
+            assert_eq!(heard(&mut world, "B"), answers, "from {from} to {to}");
+            assert_eq!(heard(&mut world, "A"), ["is closed"], "from {from} to {to}");
+        }
+    }
+}
+
+#[test]
+fn the_refusal_of_a_late_write_does_not_close_the_new_connection_after_an_election() {
+    let mut world = with_client("ensemble 3 failover", 1);
+    run(&mut world, "mute 1 | A counts from 9 | A: set /a late | B resumes 2 as A | B: sync");
+    run(&mut world, "hold | unmute 1 | mute 2 | B counts from 9 | B: set /a new; get /a");
+    run(&mut world, "crash 3 | unmute 2 | release | settle");
+    let answers = [RESUMED, "sync -> ok", "set /a new -> ok", "get /a -> \"new\""];
+    assert_eq!(heard(&mut world, "B"), answers);
 }
 
 #[test]
