@@ -14,8 +14,11 @@ use crate::{Effect, Output};
 pub enum Clients {
     Disconnected,
     Served,
-    /// Clients wait for the target of a leadership transfer, but not for an election.
-    Paused,
+    /// Clients that were served in `epoch` wait for the target of a leadership transfer, but not
+    /// for an election.
+    Paused {
+        epoch: Epoch,
+    },
     /// Clients that were served in `epoch` stay connected and wait, even through several elections.
     Held {
         epoch: Epoch,
@@ -23,14 +26,19 @@ pub enum Clients {
 }
 
 impl Clients {
-    /// Begins to serve `epoch`. Clients that stayed connected during the election are disconnected
-    /// first, unless it is safe to keep them.
+    /// Begins to serve `epoch`. Clients that stayed connected while the leader changed are
+    /// disconnected first, unless it is safe to keep them.
     pub fn serve(&mut self, epoch: Epoch, leading: bool, logs_moves: bool, out: &mut Vec<Output>) {
         // Keeping the waiting clients is unsafe in these cases:
         // - The epoch is unchanged: writes sent on the old link may still be committed.
-        // - An epoch was skipped, or the leader does not log session moves: a session may have
-        //   moved to another server unnoticed.
-        if matches!(*self, Clients::Held { epoch: held } if held + 1 != epoch || !logs_moves) {
+        // - An epoch was skipped, or an elected leader does not log session moves: a session may
+        //   have moved to another server unnoticed.
+        let is_unsafe = match *self {
+            Clients::Held { epoch: held } => held + 1 != epoch || !logs_moves,
+            Clients::Paused { epoch: paused } => paused + 1 != epoch,
+            Clients::Disconnected | Clients::Served => false,
+        };
+        if is_unsafe {
             self.disconnect(out);
         }
         *self = Clients::Served;
@@ -42,8 +50,8 @@ impl Clients {
         out.push(Output::Replica(Effect::Hold { until_ms }));
     }
 
-    pub fn pause(&mut self, out: &mut Vec<Output>) {
-        *self = Clients::Paused;
+    pub fn pause(&mut self, epoch: Epoch, out: &mut Vec<Output>) {
+        *self = Clients::Paused { epoch };
         out.push(Output::Replica(Effect::Pause));
     }
 

@@ -40,7 +40,7 @@ struct EndedRole {
 impl Zab {
     pub(super) fn start_election(&mut self, out: &mut Vec<Output>) {
         self.role = Role::Looking;
-        if self.core.clients == Clients::Paused {
+        if matches!(self.core.clients, Clients::Paused { .. }) {
             self.core.clients.disconnect(out);
         }
         self.election.set_abstains(self.abstains());
@@ -162,7 +162,7 @@ impl Zab {
             (Clients::Served, Some(until_ms)) => clients.hold(self.core.current, until_ms, out),
             // Keep clients only if `pending` is empty, or they would see uncommitted proposals.
             (Clients::Served, None) if transferee.is_some() && pending.is_empty() => {
-                clients.pause(out)
+                clients.pause(self.core.current, out)
             }
             (Clients::Held { .. }, _) if !history_is_in_doubt => {}
             _ => clients.disconnect(out),

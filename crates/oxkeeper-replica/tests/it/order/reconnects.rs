@@ -277,3 +277,30 @@ fn a_resumed_session_does_not_wait_for_the_writes_of_others() {
         }
     }
 }
+
+/// Moves A's session to B under leader 2, which logs no move records. A's server misses that epoch,
+/// and then follows the first transfer to leader 1.
+fn with_move_in_a_missed_epoch() -> crate::world::World {
+    let mut world = with_client("ensemble 3 observers 1 failover except 2", 4);
+    run(&mut world, "hold | A: set /a old | handover 3 1 | stall 4 | release");
+    run(&mut world, "pass 250 | handover 1 2 | pass 50");
+    assert_eq!(world.replica(3).leader(), Some(2));
+    run(&mut world, "B resumes 3 as A | B: sync | handover 2 1 | pass 50 | flow 4 | settle");
+    assert_eq!(heard(&mut world, "B"), [RESUMED, "sync -> ok"]);
+    world
+}
+
+#[test]
+fn a_refused_write_gets_no_other_result_after_a_missed_epoch() {
+    let mut world = with_move_in_a_missed_epoch();
+    run(&mut world, "B: set /a new | A counts from 9 | A: set /none x | pass 5000");
+    run(&mut world, "B counts from 9 | B: set /a newer");
+    assert_eq!(heard(&mut world, "A")[..2], ["set /a old -> ok", "is closed"]);
+}
+
+#[test]
+fn the_new_connection_keeps_its_session_after_a_missed_epoch() {
+    let mut world = with_move_in_a_missed_epoch();
+    run(&mut world, "A: set /a late | B: get /a; set /a new | pass 5000");
+    assert_eq!(heard(&mut world, "B"), ["get /a -> \"old\"", "set /a new -> ok"]);
+}
