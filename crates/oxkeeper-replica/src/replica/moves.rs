@@ -168,7 +168,7 @@ impl Replica {
     /// nothing more. The session must then not be resumed.
     fn log_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) -> bool {
         let from = self.tracker().and_then(|tracker| tracker.owner(session));
-        if !self.leader_logs_moves() || [Some(to), Some(Owner::Local)].contains(&from) {
+        if !self.leader_logs_moves || [Some(to), Some(Owner::Local)].contains(&from) {
             return true;
         }
         let (Some(zxid), Some(leading)) = (self.next_zxid(now, out), &mut self.leading) else {
@@ -177,10 +177,6 @@ impl Replica {
         leading.last_move = Some(zxid);
         self.propose_error(now, session, MOVE_CXID, ErrorCode::SessionMoved, out);
         self.is_serving()
-    }
-
-    fn leader_logs_moves(&self) -> bool {
-        self.zab().is_some_and(|zab| zab.leader_capabilities().move_records)
     }
 
     fn last_move(&self) -> Option<Zxid> {
@@ -249,13 +245,31 @@ impl Replica {
         self.in_flight.of(session).for_each(|request| self.connections.close(&request.client));
     }
 
-    /// Whether the log proves that the leader has not refused any request that the session has in
-    /// flight here as moved. A move record precedes such a refusal, and makes the connection stale.
-    /// The proof covers the transactions up to the one that is being applied.
+    /// Leader: refuses a write from a learner that does not own the session.
+    pub(super) fn refuse_as_moved(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        session: SessionId,
+        cxid: i32,
+        out: &mut Vec<Output>,
+    ) {
+        // A learner ignores the refusal unless it knows of the move. No move was logged if the
+        // owner got the session by being the first to write after a leader change.
+        let learner = self.zab().and_then(|zab| zab.learner(link));
+        if self.leader_logs_moves && learner.is_some_and(|it| it.capabilities.moved_sessions) {
+            self.send_moved(now, link, session.to_bytes().into(), out);
+        }
+        self.propose_error(now, session, cxid, ErrorCode::SessionMoved, out);
+    }
+
+    /// Whether a `SessionMoved` error that is applied now cannot belong to any request that the
+    /// session has in flight here. The refusal of such a request follows a move record or TURNED,
+    /// either of which makes its connection stale.
     pub(super) fn is_proven_owner(&self, session: SessionId) -> bool {
         let may_write =
             |client| self.connections.is_current(client) && !self.connections.is_stale(client);
-        self.leader_logs_moves() && self.in_flight.of(session).all(|it| may_write(&it.client))
+        self.leader_logs_moves && self.in_flight.of(session).all(|it| may_write(&it.client))
     }
 
     /// Observer master: returns true if the request must not reach the leader. This applies to a

@@ -123,7 +123,7 @@ impl Replica {
         } else if check.any == Err(ErrorCode::SessionMoved) {
             // Always fail with `SessionMoved`. Any other result could be taken as the answer to a
             // write with the same xid on the session's current connection.
-            return self.propose_error(now, session, cxid, ErrorCode::SessionMoved, out);
+            return self.refuse_as_moved(now, request.link, session, cxid, out);
         }
         let from = Requester { session, cxid, ids: request.ids(), check };
         if let Err(code) = self.propose(now, from, request.op, request.body(), out) {
@@ -150,11 +150,10 @@ impl Replica {
         if self.zab().is_some_and(|zab| zab.learner(link).is_some())
             && let Some(leading) = &mut self.leading
         {
-            let code = match leading.tracker.check(session, Owner::Learner(link)) {
-                Err(ErrorCode::SessionMoved) => ErrorCode::SessionMoved,
-                _ => ErrorCode::ThrottledOp,
-            };
-            self.propose_error(now, session, cxid, code, out);
+            match leading.tracker.check(session, Owner::Learner(link)) {
+                Err(ErrorCode::SessionMoved) => self.refuse_as_moved(now, link, session, cxid, out),
+                _ => self.propose_error(now, session, cxid, ErrorCode::ThrottledOp, out),
+            }
         }
     }
 

@@ -39,6 +39,8 @@ pub(super) enum LeaderChange {
 impl Replica {
     /// Begins to serve in an established role. A standalone server has no epoch, and leads.
     pub(super) fn start_serving(&mut self, now: Now, epoch: Option<u32>, leading: bool) {
+        self.leader_logs_moves =
+            self.zab().is_some_and(|zab| zab.leader_capabilities().move_records);
         self.end_hold(now);
         let mut state = self.shared.state.write();
         // The tree is no longer fuzzy, because a role starts to serve only with a complete history.

@@ -1,7 +1,8 @@
 //! A write is answered by its own transaction, not by another one with the same session and xid.
 
-use oxkeeper_proto::Decode;
+use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
 use oxkeeper_proto::txn::TxnHeader;
+use oxkeeper_proto::{Decode, OpCode, Zxid};
 
 use super::{heard, run, start, with_client};
 
@@ -278,6 +279,18 @@ fn a_resumed_session_does_not_wait_for_the_writes_of_others() {
     }
 }
 
+/// The learner handles the commit of the refusal and the HANDOVER packet in one batch.
+#[test]
+fn the_refusal_of_a_late_write_does_not_close_the_new_connection_during_a_transfer() {
+    let mut world = with_client("ensemble 3 failover", 1);
+    run(&mut world, "mute 1 | A counts from 9 | A: set /a late | B resumes 2 as A | B: sync");
+    run(&mut world, "hold | unmute 1 | handover 3 1 | B counts from 9 | B: set /a new");
+    run(&mut world, "stall 2 | release");
+    world.deliver_batch(2);
+    run(&mut world, "flow 2 | settle");
+    assert_eq!(heard(&mut world, "B"), [RESUMED, "sync -> ok", "set /a new -> ok"]);
+}
+
 /// Moves A's session to B under leader 2, which logs no move records. A's server misses that epoch,
 /// and then follows the first transfer to leader 1.
 fn with_move_in_a_missed_epoch() -> crate::world::World {
@@ -303,4 +316,18 @@ fn the_new_connection_keeps_its_session_after_a_missed_epoch() {
     let mut world = with_move_in_a_missed_epoch();
     run(&mut world, "A: set /a late | B: get /a; set /a new | pass 5000");
     assert_eq!(heard(&mut world, "B"), ["get /a -> \"old\"", "set /a new -> ok"]);
+}
+
+/// A member of Oxkeeper 0.2.0 can keep an abandoned connection through a missed epoch. If that
+/// connection writes first, its server owns the session without a move record.
+#[test]
+fn a_refusal_closes_its_own_connection_although_no_move_was_logged() {
+    let mut world = with_client("ensemble 3 failover", 2);
+    run(&mut world, "handover 3 1 | settle");
+    let session = world.session_of("A");
+    let mut write = Vec::new();
+    Request { session, cxid: 77, op: OpCode::SetData.code(), body: &[] }.encode(&mut write);
+    world.learner_sends(3, Packet::with(PacketKind::Request, Zxid(-1), write));
+    run(&mut world, "A: set /a new");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
 }

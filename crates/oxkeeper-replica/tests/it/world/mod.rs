@@ -350,6 +350,25 @@ impl World {
         self.zab(learner, Z::FromLeader(packet));
     }
 
+    /// Gives a stalled learner all waiting packets in one batch, as the server's event loop can.
+    pub fn deliver_batch(&mut self, learner: ServerId) {
+        let link = self.server(learner).my_link.expect("the learner is connected");
+        let waiting = &mut self.links.get_mut(&link).expect("a known link").to_learner;
+        let mut packets = Vec::new();
+        while let Some(Message::Packet(packet)) =
+            waiting.pop_front_if(|message| matches!(message, Message::Packet(_)))
+        {
+            packets.push(packet);
+        }
+        let (now, mut out) = (self.now(), Vec::new());
+        let replica = self.server(learner).replica.as_mut().expect("the server is up");
+        for packet in packets {
+            replica.handle(now, Input::Zab(Z::FromLeader(packet)), &mut out);
+        }
+        replica.finish(now, &mut out);
+        self.perform(learner, out);
+    }
+
     pub fn replica(&self, id: ServerId) -> &Replica {
         self.servers[&id].replica.as_ref().expect("the server is up")
     }
