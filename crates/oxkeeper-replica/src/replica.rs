@@ -72,9 +72,10 @@ pub struct Replica {
     /// end the role, even a proposal, so code must check this field again after each one.
     leading: Option<Leading>,
     connections: Connections,
-    /// Whether the leader under which this server last began to serve logs move records. Zab
-    /// forgets a leader's capabilities before the replica has applied that leader's last commits.
-    leader_logs_moves: bool,
+    /// Whether the leader under which this server last began to serve logs move records, and sends
+    /// TURNED before it refuses a write. Zab forgets a leader's capabilities before the replica has
+    /// applied that leader's last commits.
+    leader_reports_moves: bool,
     in_flight: RequestQueues,
     /// The sessions that only this server knows. See [`NewSessions`].
     local_sessions: SessionTracker,
@@ -149,7 +150,7 @@ impl Replica {
             serving: Serving::No,
             leading: None,
             connections: Connections::default(),
-            leader_logs_moves: false,
+            leader_reports_moves: false,
             in_flight: RequestQueues::default(),
             local_sessions: SessionTracker::new(settings.tick_ms),
             next_session: oxkeeper_proto::ids::first_session_id(settings.server, now.wall_ms),

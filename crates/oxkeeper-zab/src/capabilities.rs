@@ -89,6 +89,9 @@ pub struct LeaderCapabilities {
     pub ending_sessions: bool,
     /// The leader logs a move record when a session changes its server.
     pub move_records: bool,
+    /// If it logs move records, the leader also sends TURNED before it refuses a write with
+    /// `SessionMoved`. Oxkeeper 0.2.0 does not.
+    pub announced_refusals: bool,
 }
 
 impl LeaderCapabilities {
@@ -101,6 +104,7 @@ impl LeaderCapabilities {
             keeper_writes: config.keeper_writes,
             ending_sessions: true,
             move_records: config.failover.hold_ms > 0,
+            announced_refusals: true,
         }
     }
 
@@ -110,6 +114,7 @@ impl LeaderCapabilities {
         let markers = [
             self.keeper_writes.then(serves_writes_marker),
             self.ending_sessions.then(hides_ending_sessions_marker),
+            self.announced_refusals.then(announced_refusals_marker),
             expiry_delay,
             Some(unsolicited_reports_marker()),
         ];
@@ -126,6 +131,7 @@ impl LeaderCapabilities {
             keeper_writes: has_marker(packet, &serves_writes_marker()),
             ending_sessions: has_marker(packet, &hides_ending_sessions_marker()),
             move_records: self.move_records,
+            announced_refusals: has_marker(packet, &announced_refusals_marker()),
         };
     }
 
@@ -150,6 +156,10 @@ pub fn heartbeat_answer(heartbeat: Heartbeat) -> Packet {
 
 fn unsolicited_reports_marker() -> Id {
     Id::new("oxkeeper", "unsolicited-reports")
+}
+
+fn announced_refusals_marker() -> Id {
+    Id::new("oxkeeper", "announced-refusals")
 }
 
 fn has_marker(packet: &Packet, marker: &Id) -> bool {

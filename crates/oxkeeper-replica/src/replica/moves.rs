@@ -168,7 +168,7 @@ impl Replica {
     /// nothing more. The session must then not be resumed.
     fn log_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) -> bool {
         let from = self.tracker().and_then(|tracker| tracker.owner(session));
-        if !self.leader_logs_moves || [Some(to), Some(Owner::Local)].contains(&from) {
+        if !self.leader_reports_moves || [Some(to), Some(Owner::Local)].contains(&from) {
             return true;
         }
         let (Some(zxid), Some(leading)) = (self.next_zxid(now, out), &mut self.leading) else {
@@ -257,7 +257,7 @@ impl Replica {
         // A learner ignores the refusal unless it knows of the move. No move was logged if the
         // owner got the session by being the first to write after a leader change.
         let learner = self.zab().and_then(|zab| zab.learner(link));
-        if self.leader_logs_moves && learner.is_some_and(|it| it.capabilities.moved_sessions) {
+        if self.leader_reports_moves && learner.is_some_and(|it| it.capabilities.moved_sessions) {
             self.send_moved(now, link, session.to_bytes().into(), out);
         }
         self.propose_error(now, session, cxid, ErrorCode::SessionMoved, out);
@@ -269,7 +269,7 @@ impl Replica {
     pub(super) fn is_proven_owner(&self, session: SessionId) -> bool {
         let may_write =
             |client| self.connections.is_current(client) && !self.connections.is_stale(client);
-        self.leader_logs_moves && self.in_flight.of(session).all(|it| may_write(&it.client))
+        self.leader_reports_moves && self.in_flight.of(session).all(|it| may_write(&it.client))
     }
 
     /// Observer master: returns true if the request must not reach the leader. This applies to a

@@ -39,8 +39,9 @@ pub(super) enum LeaderChange {
 impl Replica {
     /// Begins to serve in an established role. A standalone server has no epoch, and leads.
     pub(super) fn start_serving(&mut self, now: Now, epoch: Option<u32>, leading: bool) {
-        self.leader_logs_moves =
-            self.zab().is_some_and(|zab| zab.leader_capabilities().move_records);
+        let capabilities = self.zab().map(Zab::leader_capabilities);
+        self.leader_reports_moves =
+            capabilities.is_some_and(|leader| leader.move_records && leader.announced_refusals);
         self.end_hold(now);
         let mut state = self.shared.state.write();
         // The tree is no longer fuzzy, because a role starts to serve only with a complete history.
@@ -58,7 +59,7 @@ impl Replica {
         drop(state);
         self.leading =
             leading.then(|| Leading::new(&self.shared, &self.config, self.zab(), now.mono_ms));
-        let leader = self.zab().filter(|_| !leading).map(Zab::leader_capabilities);
+        let leader = capabilities.filter(|_| !leading);
         self.defer_reads_for_closes(leader.is_none_or(|leader| leader.ending_sessions));
         self.offer_keeper_writes(leader.is_none_or(|leader| leader.keeper_writes));
         (self.serving, self.touches.since_ms) = match self.serving.take_paused_work() {

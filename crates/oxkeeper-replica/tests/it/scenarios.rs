@@ -37,6 +37,7 @@ pub fn rules(line: &str) -> Rules {
         failover: words.contains(&"failover"),
         without_failover: after("except").map(number),
         without_keeper_writes: after("no-keeper-writes").map(number),
+        earlier_release: after("earlier-release").map(number),
         last_counter: after("last-counter").map(number),
         close_at_once: after("close-at-once").map(number),
     }

@@ -318,16 +318,30 @@ fn the_new_connection_keeps_its_session_after_a_missed_epoch() {
     assert_eq!(heard(&mut world, "B"), ["get /a -> \"old\"", "set /a new -> ok"]);
 }
 
-/// A member of Oxkeeper 0.2.0 can keep an abandoned connection through a missed epoch. If that
-/// connection writes first, its server owns the session without a move record.
-#[test]
-fn a_refusal_closes_its_own_connection_although_no_move_was_logged() {
-    let mut world = with_client("ensemble 3 failover", 2);
+/// Returns what A hears for a write after another server has become the owner of its session
+/// without a move record. A member of Oxkeeper 0.2.0 can keep an abandoned connection through a
+/// missed epoch, and becomes the owner if that connection writes first.
+fn answer_after_an_unlogged_move(rules: &str) -> Vec<String> {
+    let mut world = with_client(rules, 2);
     run(&mut world, "handover 3 1 | settle");
     let session = world.session_of("A");
     let mut write = Vec::new();
     Request { session, cxid: 77, op: OpCode::SetData.code(), body: &[] }.encode(&mut write);
     world.learner_sends(3, Packet::with(PacketKind::Request, Zxid(-1), write));
+    run(&mut world, "settle");
+    assert!(heard(&mut world, "A").is_empty(), "the connection survives the transfer");
     run(&mut world, "A: set /a new");
-    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+    heard(&mut world, "A")
+}
+
+#[test]
+fn a_refusal_closes_its_own_connection_although_no_move_was_logged() {
+    assert_eq!(answer_after_an_unlogged_move("ensemble 3 failover"), ["is closed"]);
+}
+
+/// Oxkeeper 0.2.0 logs move records, but sends no TURNED before a refusal.
+#[test]
+fn a_refusal_by_an_earlier_release_is_not_ignored() {
+    let answer = answer_after_an_unlogged_move("ensemble 3 failover earlier-release 1");
+    assert_eq!(answer, ["is closed"]);
 }

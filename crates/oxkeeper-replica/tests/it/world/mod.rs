@@ -55,6 +55,8 @@ pub struct Rules {
     pub without_failover: Option<ServerId>,
     /// A member that does not serve ClickHouse Keeper's writes as the leader.
     pub without_keeper_writes: Option<ServerId>,
+    /// A member that, as the leader, announces no capability in UPTODATE and sends no TURNED.
+    pub earlier_release: Option<ServerId>,
     /// Replaces the default of `Limits::last_counter`.
     pub last_counter: Option<u32>,
     /// Replaces the default of `MaintenanceLimits::close_at_once`.
@@ -547,8 +549,18 @@ impl World {
         }
     }
 
-    fn send_to_learner(&mut self, link: LinkId, message: Message) {
-        self.links.get_mut(&link).expect("a known link").to_learner.push_back(message);
+    fn send_to_learner(&mut self, link: LinkId, mut message: Message) {
+        let link = self.links.get_mut(&link).expect("a known link");
+        if let Message::Packet(packet) = &mut message
+            && self.rules.earlier_release == Some(link.leader)
+        {
+            match packet.known_kind() {
+                Some(PacketKind::UpToDate) => packet.auth = None,
+                Some(PacketKind::Turned) => return,
+                _ => {}
+            }
+        }
+        link.to_learner.push_back(message);
     }
 
     // ---- clients
