@@ -12,6 +12,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::process::{Process, ask, free_port, until, wait_until_it_serves};
+use crate::test_dir::TestDir;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_oxkeeper");
 
@@ -101,7 +102,7 @@ fn assert_fails(output: &Output, code: i32, reason: &str) {
 
 #[test]
 fn it_prints_a_link_for_each_browser_and_ends_on_a_signal() {
-    let (server, dir) = (TestServer::start().unwrap(), tempfile::tempdir().unwrap());
+    let (server, dir) = (TestServer::start().unwrap(), TestDir::new());
     let flags = ["--allow-writes=/app/", "--allow-writes=/other"];
     let (mut process, first) = start_console(&server.connect_string(), &flags, dir.path());
     let browser = Browser::follow(&first["link"]);
@@ -123,7 +124,7 @@ fn it_prints_a_link_for_each_browser_and_ends_on_a_signal() {
 
 #[test]
 fn a_printed_user_line_signs_its_user_in_although_no_server_runs() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let line = String::from_utf8(user(&["bob"], "long-enough\r\n").stdout).unwrap();
     assert!(line.starts_with("bob:user:v1:600000:") && !line.contains("long-enough"), "{line}");
     let file = dir.path().join("users");
@@ -145,7 +146,7 @@ fn wrong_arguments_are_explained() {
     assert_fails(&user(&["bob", "--role", "root"], "long-enough\n"), 2, "user or admin");
 
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let (taken, dir) = (listener.local_addr().unwrap().to_string(), tempfile::tempdir().unwrap());
+    let (taken, dir) = (listener.local_addr().unwrap().to_string(), TestDir::new());
     let missing = dir.path().join("missing").display().to_string();
     for (flags, code, reason) in [
         (&["--listen", "0.0.0.0:0"][..], 2, "needs a login"),
@@ -168,7 +169,7 @@ fn timeline_shows_a_killed_leader_even_after_a_restart_of_the_console() {
     let line = |id| format!("server.{id}=127.0.0.1:{}:{}\n", free_port(), free_port());
     let members = [1, 2, 3].map(line).concat();
     let servers = [1, 2, 3].map(|id| {
-        let data = tempfile::tempdir().unwrap();
+        let data = TestDir::new();
         fs::write(data.path().join("myid"), id.to_string()).unwrap();
         let config = format!(
             "dataDir=DIR\nclientPort={}\nclientPortAddress=127.0.0.1\ninitLimit=10\nsyncLimit=5\n\
@@ -179,7 +180,7 @@ fn timeline_shows_a_killed_leader_even_after_a_restart_of_the_console() {
     });
     ports.into_iter().for_each(wait_until_it_serves);
     let leader = ports.iter().position(|port| ask(*port, "srvr").unwrap().contains("Mode: leader"));
-    let (leader, dir) = (leader.unwrap(), tempfile::tempdir().unwrap());
+    let (leader, dir) = (leader.unwrap(), TestDir::new());
     let connect = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
     let (process, first) = start_console(&connect, &[], dir.path());
     let (browser, cause) =
@@ -222,7 +223,7 @@ fn is_super_user(ensemble: &Value, flags: [&str; 2]) -> bool {
 
 #[test]
 fn an_ensemble_prints_a_link_to_a_read_only_console_with_a_super_user() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let (_process, started) = ensemble(dir.path(), "", &[]);
     let browser = Browser::follow(&started["console"]);
     assert!(browser.get("account").contains("digest:super"));
@@ -232,7 +233,7 @@ fn an_ensemble_prints_a_link_to_a_read_only_console_with_a_super_user() {
 
 #[test]
 fn an_ensemble_without_a_console_has_no_super_user() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let (_process, started) = ensemble(dir.path(), "", &["--no-console"]);
     assert!(started["console"].is_null() && started["auth_file"].is_null(), "{started}");
     assert!(!dir.path().join("super.auth").exists());
@@ -240,7 +241,7 @@ fn an_ensemble_without_a_console_has_no_super_user() {
 
 #[test]
 fn an_ensemble_keeps_a_configured_super_user() {
-    let (dir, digest) = (tempfile::tempdir().unwrap(), oxkeeper_server::digest("root:secret"));
+    let (dir, digest) = (TestDir::new(), oxkeeper_server::digest("root:secret"));
     let setting = format!("DigestAuthenticationProvider.superDigest={digest}");
     let (_process, started) = ensemble(dir.path(), &setting, &["--allow-writes"]);
     assert!(started["auth_file"].is_null() && !dir.path().join("super.auth").exists());

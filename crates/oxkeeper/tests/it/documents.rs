@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::Command;
 
+use crate::test_dir::TestDir;
+
 fn generate(args: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_oxkeeper"));
     let output = command.arg("generate").args(args).output().unwrap();
@@ -22,7 +24,7 @@ fn the_command_reference_is_up_to_date() {
 
 #[test]
 fn every_command_of_the_reference_has_a_man_page() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let pages = dir.path().join("man1");
     generate(&["man", pages.to_str().unwrap()]);
     let page = |name: &str| fs::read_to_string(pages.join(format!("{name}.1"))).unwrap();

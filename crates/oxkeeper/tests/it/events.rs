@@ -9,6 +9,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::process::{Process, ask, connect, free_port, until, wait_until_it_serves};
+use crate::test_dir::TestDir;
 
 const SUPER: &str = "super:secret";
 
@@ -20,7 +21,7 @@ struct Server {
 
 impl Server {
     fn start(id: usize, more: &str) -> Server {
-        let (client, admin, dir) = (free_port(), free_port(), tempfile::tempdir().unwrap());
+        let (client, admin, dir) = (free_port(), free_port(), TestDir::new());
         std::fs::write(dir.path().join("myid"), id.to_string()).unwrap();
         let config = format!(
             "dataDir=DIR\nclientPort={client}\nclientPortAddress=127.0.0.1\n\

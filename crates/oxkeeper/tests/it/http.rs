@@ -9,15 +9,16 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use crate::process::{Process, ask};
+use crate::test_dir::TestDir;
 
 const PROMETHEUS: &str = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.\
                           PrometheusMetricsProvider\nmetricsProvider.httpHost=127.0.0.1";
 
 fn start(client: u16, more: &str) -> Process {
-    start_in(tempfile::tempdir().unwrap(), client, more)
+    start_in(TestDir::new(), client, more)
 }
 
-fn start_in(data: tempfile::TempDir, client: u16, more: &str) -> Process {
+fn start_in(data: TestDir, client: u16, more: &str) -> Process {
     let config = format!(
         "dataDir=DIR\nclientPort={client}\nclientPortAddress=127.0.0.1\n\
          4lw.commands.whitelist=*\nadmin.serverAddress=127.0.0.1\n{more}\n"
@@ -200,7 +201,7 @@ fn leader_follower_and_observer_export_valid_metrics() {
         .map(|(id, role)| format!("server.{id}=127.0.0.1:{}:{}:{role}\n", port(id, 1), port(id, 2)))
         .concat();
     let _servers = [1, 2, 3].map(|id| {
-        let data = tempfile::tempdir().unwrap();
+        let data = TestDir::new();
         std::fs::write(data.path().join("myid"), id.to_string()).unwrap();
         let more = format!(
             "{members}initLimit=10\nsyncLimit=5\nadmin.serverPort={}\n{PROMETHEUS}\n\

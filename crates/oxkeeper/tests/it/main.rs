@@ -14,4 +14,5 @@ mod output;
 mod pod;
 mod process;
 mod server_process;
+mod test_dir;
 mod test_server;

@@ -7,9 +7,9 @@ use std::process::{Command, Stdio};
 use oxkeeper_testkit::TestServer;
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
 use crate::process::{Process, ask, free_port, until};
+use crate::test_dir::TestDir;
 
 /// Commands that need no server and print to standard output.
 const LOCAL: &[&str] = &[
@@ -82,7 +82,7 @@ const REMOTE: &[&str] = &[
 
 /// A home and working directory, and a server, for the commands of one test.
 struct Site {
-    home: TempDir,
+    home: TestDir,
     server: TestServer,
     /// A port where nothing listens, so that no command tries the AdminServer's default port.
     admin_port: u16,
@@ -90,7 +90,7 @@ struct Site {
 
 impl Site {
     fn new() -> Site {
-        let (home, server) = (tempfile::tempdir().unwrap(), TestServer::start().unwrap());
+        let (home, server) = (TestDir::new(), TestServer::start().unwrap());
         Site { home, server, admin_port: free_port() }
     }
 

@@ -11,18 +11,18 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
-use tempfile::TempDir;
 
 use crate::process::{Process, free_port, until};
+use crate::test_dir::TestDir;
 
 /// An installation of its own: `bin` with the program and a link per name.
 struct Image {
-    dir: TempDir,
+    dir: TestDir,
 }
 
 impl Image {
     fn new() -> Image {
-        let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        let dir = TestDir::below(env!("CARGO_TARGET_TMPDIR"));
         let bin = dir.path().join("bin");
         fs::create_dir(&bin).unwrap();
         let (program, copy) = (env!("CARGO_BIN_EXE_oxkeeper"), bin.join("oxkeeper"));

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_testkit::ReservedPort;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tempfile::TempDir;
+
+use crate::test_dir::TestDir;
 
 /// How long a test waits for anything that should happen at once.
 pub const LIMIT: Duration = Duration::from_secs(30);
@@ -21,7 +22,7 @@ pub struct Process {
     /// The file that receives standard error, and standard output unless that is a pipe.
     log: Option<PathBuf>,
     /// The directory of a server.
-    dir: Option<TempDir>,
+    dir: Option<TestDir>,
 }
 
 impl Process {
@@ -40,12 +41,12 @@ impl Process {
 
     /// Starts `oxkeeper server` on this zoo.cfg, in which `DIR` stands for a temporary directory.
     pub fn server(config: &str, arguments: &[&str], environment: &[(&str, &str)]) -> Process {
-        Process::server_in(tempfile::tempdir().unwrap(), config, arguments, environment)
+        Process::server_in(TestDir::new(), config, arguments, environment)
     }
 
     /// Starts a server as [`Process::server`] does, in a directory that the test has prepared.
     pub fn server_in(
-        dir: TempDir,
+        dir: TestDir,
         config: &str,
         arguments: &[&str],
         environment: &[(&str, &str)],

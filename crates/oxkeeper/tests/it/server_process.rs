@@ -10,6 +10,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use crate::process::{Process, ask, free_port, wait_until_it_serves};
+use crate::test_dir::TestDir;
 
 /// What is promised for a shutdown, and some room for a busy machine.
 const END_LIMIT: Duration = Duration::from_secs(8);
@@ -58,7 +59,7 @@ fn ensemble(data: &Path, election_port: u16, retries: u32) -> String {
 #[test]
 fn a_busy_election_port_ends_with_14() {
     let held = TcpListener::bind("127.0.0.1:0").unwrap();
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let config = ensemble(&dir.path().join("data"), held.local_addr().unwrap().port(), 1);
     let mut server = Process::server_in(dir, &config, &[], &[]);
     assert_eq!(server.exit().0, 14);
@@ -71,7 +72,7 @@ fn a_busy_election_port_ends_with_14() {
 
 #[test]
 fn one_address_of_several_is_enough_to_start_and_the_other_is_told_of_once() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let port = free_port();
     let config = ensemble(&dir.path().join("data"), port, 1).replace(
         "\nserver.2",
@@ -93,7 +94,7 @@ fn one_address_of_several_is_enough_to_start_and_the_other_is_told_of_once() {
 #[test]
 fn term_ends_the_wait_for_a_busy_election_port() {
     let held = TcpListener::bind("127.0.0.1:0").unwrap();
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let config = ensemble(&dir.path().join("data"), held.local_addr().unwrap().port(), 0);
     let mut server = Process::server_in(dir, &config, &[], &[]);
     std::thread::sleep(Duration::from_millis(1500));
@@ -106,7 +107,7 @@ fn term_ends_the_wait_for_a_busy_election_port() {
 
 #[test]
 fn a_member_alone_and_with_a_peer_that_does_not_resolve_goes_on_looking() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let config = ensemble(&dir.path().join("data"), free_port(), 1);
     let mut server = Process::server_in(dir, &config, &[], &[]);
     std::thread::sleep(Duration::from_secs(3));
@@ -158,7 +159,7 @@ fn quit_dumps_the_state_and_the_server_goes_on() {
 /// A file that nobody writes to stands for a disk that hangs.
 #[test]
 fn term_ends_a_server_whose_disk_hangs_while_it_starts() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     let data = dir.path().join("data");
     let config = ensemble(&data, free_port(), 1);
     fs::remove_file(data.join("myid")).unwrap();
@@ -231,7 +232,7 @@ fn the_log_file_beside_the_configuration_sets_the_level_and_json_is_a_choice() {
     }
     assert!(output.contains("Exiting with code 143"), "{output}");
 
-    let dir = tempfile::tempdir().unwrap();
+    let dir = TestDir::new();
     fs::write(dir.path().join("log4j.properties"), "zookeeper.console.threshold=ERROR\n").unwrap();
     let port = free_port();
     let mut server = Process::server_in(dir, &standalone(port), &[], &[]);

@@ -6,15 +6,15 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::Signal;
-use tempfile::TempDir;
 
 use crate::process::{Process, ask, connect, until};
+use crate::test_dir::TestDir;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_oxkeeper");
 
 /// Starts `command` with a temporary directory of its own, and reads the port from its first line.
-fn start(command: &mut Command) -> (Process, u16, TempDir) {
-    let tmp = tempfile::tempdir().unwrap();
+fn start(command: &mut Command) -> (Process, u16, TestDir) {
+    let tmp = TestDir::new();
     let mut process = Process::start(command.env("TMPDIR", tmp.path()).stdout(Stdio::piped()));
     let mut line = String::new();
     BufReader::new(process.child.stdout.as_mut().unwrap()).read_line(&mut line).unwrap();
@@ -24,7 +24,7 @@ fn start(command: &mut Command) -> (Process, u16, TempDir) {
     (process, port, tmp)
 }
 
-fn has_data(tmp: &TempDir) -> bool {
+fn has_data(tmp: &TestDir) -> bool {
     fs::read_dir(tmp.path()).unwrap().next().is_some()
 }
 
@@ -78,7 +78,7 @@ fn it_ends_when_its_parent_is_killed() {
 fn a_wrong_setting_is_named_and_leaves_no_data() {
     for (setting, named) in [("snapcount=5", "snapCount"), ("tickTime=x", "tickTime"), ("a", "KEY")]
     {
-        let tmp = tempfile::tempdir().unwrap();
+        let tmp = TestDir::new();
         let mut command = Command::new(PROGRAM);
         command.args(["test-server", "--set", setting]).env("TMPDIR", tmp.path());
         let output = command.output().unwrap();
@@ -91,7 +91,7 @@ fn a_wrong_setting_is_named_and_leaves_no_data() {
 #[test]
 fn a_temporary_directory_that_is_not_utf8_is_refused() {
     use std::os::unix::ffi::OsStrExt;
-    let outer = tempfile::tempdir().unwrap();
+    let outer = TestDir::new();
     let tmp = outer.path().join(std::ffi::OsStr::from_bytes(b"u\xff"));
     fs::create_dir(&tmp).unwrap();
     let mut command = Command::new(PROGRAM);
