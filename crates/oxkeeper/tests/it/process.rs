@@ -23,12 +23,15 @@ pub struct Process {
     log: Option<PathBuf>,
     /// The directory of a server.
     dir: Option<TestDir>,
+    /// The part of standard output that [`Process::wait_for_stdout`] has taken from the pipe.
+    printed: Vec<u8>,
 }
 
 impl Process {
     /// Starts `command` with the standard streams that it has.
     pub fn start(command: &mut Command) -> Process {
-        Process { child: command.process_group(0).spawn().unwrap(), log: None, dir: None }
+        let child = command.process_group(0).spawn().unwrap();
+        Process { child, log: None, dir: None, printed: Vec::new() }
     }
 
     /// Starts `command` with all of its output going to the file `log`.
@@ -82,9 +85,19 @@ impl Process {
         self.log.as_ref().and_then(|log| fs::read_to_string(log).ok()).unwrap_or_default()
     }
 
-    /// Reads the pipe of standard output to its end.
+    /// Waits until the process has written `text` to the pipe of standard output.
+    pub fn wait_for_stdout(&mut self, text: &str) {
+        let pipe = self.child.stdout.as_mut().unwrap();
+        until(text, || {
+            let available = rustix::io::ioctl_fionread(&*pipe).unwrap();
+            pipe.take(available).read_to_end(&mut self.printed).unwrap();
+            String::from_utf8_lossy(&self.printed).contains(text)
+        });
+    }
+
+    /// Reads the pipe of standard output to its end, and returns all that it has carried.
     pub fn stdout(&mut self) -> String {
-        io::read_to_string(self.child.stdout.take().unwrap()).unwrap()
+        io::read_to_string(self.printed.chain(self.child.stdout.take().unwrap())).unwrap()
     }
 
     /// Returns the termination log of a server.

@@ -3,13 +3,15 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use rustix::fs::{Mode, OFlags, open};
 use rustix::process::Signal;
 
-use crate::process::{Process, ask, free_port, wait_until_it_serves};
+use crate::process::{LIMIT, Process, ask, free_port, until, wait_until_it_serves};
 use crate::test_dir::TestDir;
 
 /// What is promised for a shutdown, and some room for a busy machine.
@@ -79,6 +81,7 @@ fn one_address_of_several_is_enough_to_start_and_the_other_is_told_of_once() {
         &format!("|not-yet.invalid:1:{port}\nmultiAddress.enabled=true\nserver.2"),
     );
     let mut server = Process::server_in(dir, &config, &[], &[]);
+    server.wait_for_stdout("cannot open the election port");
     std::thread::sleep(Duration::from_millis(3500));
     server.signal(Signal::TERM);
     let code = server.exit().0;
@@ -97,12 +100,11 @@ fn term_ends_the_wait_for_a_busy_election_port() {
     let dir = TestDir::new();
     let config = ensemble(&dir.path().join("data"), held.local_addr().unwrap().port(), 0);
     let mut server = Process::server_in(dir, &config, &[], &[]);
-    std::thread::sleep(Duration::from_millis(1500));
+    server.wait_for_stdout("trying again");
     server.signal(Signal::TERM);
     let (code, took) = server.exit();
     assert_eq!(code, 143);
     assert!(took < END_LIMIT, "{took:?}");
-    assert!(server.stdout().contains("trying again"));
 }
 
 #[test]
@@ -110,6 +112,7 @@ fn a_member_alone_and_with_a_peer_that_does_not_resolve_goes_on_looking() {
     let dir = TestDir::new();
     let config = ensemble(&dir.path().join("data"), free_port(), 1);
     let mut server = Process::server_in(dir, &config, &[], &[]);
+    server.wait_for_stdout("New election");
     std::thread::sleep(Duration::from_secs(3));
     server.signal(Signal::TERM);
     assert_eq!(server.exit().0, 143);
@@ -144,16 +147,23 @@ fn signals_end_a_server_with_their_code() {
 
 #[test]
 fn quit_dumps_the_state_and_the_server_goes_on() {
-    let port = free_port();
-    let mut server = Process::server(&standalone(port), &[], &[]);
+    let (port, dir) = (free_port(), TestDir::new());
+    let path = dir.path().join("notify");
+    let systemd = UnixDatagram::bind(&path).unwrap();
+    let environment = [("NOTIFY_SOCKET", path.to_str().unwrap())];
+    let mut server = Process::server_in(dir, &standalone(port), &[], &environment);
+    // A server answers clients a moment before its start has ended. Until it reports that it is
+    // ready, QUIT prints only "state: starting".
+    let mut message = [0; 64];
+    systemd.set_read_timeout(Some(LIMIT)).unwrap();
+    systemd.recv(&mut message).unwrap();
+    assert!(message.starts_with(b"READY=1"));
     wait_until_it_serves(port);
     server.signal(Signal::QUIT);
-    std::thread::sleep(Duration::from_millis(300));
+    server.wait_for_stdout("state: znodes ");
     assert_eq!(ask(port, "ruok").unwrap(), "imok");
     server.signal(Signal::TERM);
     assert_eq!(server.exit().0, 143);
-    let output = server.stdout();
-    assert!(output.contains("state: znodes "), "{output}");
 }
 
 /// A file that nobody writes to stands for a disk that hangs.
@@ -165,7 +175,12 @@ fn term_ends_a_server_whose_disk_hangs_while_it_starts() {
     fs::remove_file(data.join("myid")).unwrap();
     assert!(Command::new("mkfifo").arg(data.join("myid")).status().unwrap().success());
     let mut server = Process::server_in(dir, &config, &[], &[]);
-    std::thread::sleep(Duration::from_millis(1000));
+    // This succeeds once the server has opened the file. Its read then waits for data.
+    let mut writer = None;
+    until("the server opens myid", || {
+        writer = open(data.join("myid"), OFlags::WRONLY | OFlags::NONBLOCK, Mode::empty()).ok();
+        writer.is_some()
+    });
     server.signal(Signal::TERM);
     let (code, took) = server.exit();
     assert_eq!(code, 143);
