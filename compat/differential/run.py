@@ -5,6 +5,7 @@ import shutil
 import tempfile
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from compat.differential import steps as dsl
@@ -82,7 +83,9 @@ class Pair:
             seen.append(both[0])
             if both[0] != both[1] or both[0][:1] == [STOPPED]:
                 return Difference(steps, index, seen, both)
-        both = [self.guarded(side.finish) for side in self.sides]
+        # A large tree takes long to read and remove. If one side waited for that, its sessions could expire.
+        with ThreadPoolExecutor(len(self.sides)) as pool:
+            both = list(pool.map(self.guarded, [side.finish for side in self.sides]))
         seen.append(both[0])
         same = both[0] == both[1] and both[0][:1] != [STOPPED]
         return None if same else Difference(steps, len(steps), seen, both)

@@ -104,8 +104,8 @@ class Side:
         self.ask(ops.delete, found[::-1])
 
     def ask(self, request, paths):
-        """The replies to a request for each path. Many are under way at once: while one side's tree is read or
-        removed, the sessions of the other side must not run out."""
+        """The replies to a request for each path. Many are under way at once, so that the tree is read
+        before the idle sessions expire."""
         return [reply for at in range(0, len(paths), UNDER_WAY)
                 for reply in self.keeper.call_all([request(path) for path in paths[at:at + UNDER_WAY]])]
 

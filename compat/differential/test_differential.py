@@ -48,6 +48,20 @@ def test_a_run_may_last_longer_than_the_session_timeout(kind):
         assert any(line.startswith("node '/t' ") for line in side.finish())
 
 
+def test_a_side_that_ends_slowly_lets_no_session_of_the_other_expire(kind, monkeypatch):
+    with run.Pair(kind, {"minSessionTimeout": 6000, "maxSessionTimeout": 6000}, reference=kind) as pair:
+        slow, restore = pair.sides[0], pair.sides[0].restore
+
+        def restore_slowly():
+            for _ in range(16):
+                time.sleep(0.5)
+                slow.keeper.ping()
+            restore()
+
+        monkeypatch.setattr(slow, "restore", restore_slowly)
+        assert pair.compare([("connect", "a", {})]) is None
+
+
 @pytest.mark.parametrize("stopped", [False, True])
 def test_the_files_are_kept_only_after_a_difference(kind, stopped, monkeypatch, capsys):
     with run.Pair(kind, reference=kind) as pair:
