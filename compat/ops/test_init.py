@@ -31,7 +31,7 @@ def contents(directory):
 )
 def test_the_files_are_private_and_pass_check_config(tmp_path, flags):
     said = oxkeeper("init", *NAMES, "--dir", tmp_path, *flags).ok()
-    assert not said.errors and "systemctl enable --now oxkeeper" in said.text, said
+    assert not said.warnings and "systemctl enable --now oxkeeper" in said.text, said
     for number, name in enumerate(NAMES, 1):
         assert (tmp_path / name / "myid").read_text() == f"{number}\n"
         assert f"member {number} of" in oxkeeper("check-config", tmp_path / name / "zoo.cfg").ok().text

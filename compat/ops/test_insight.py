@@ -114,7 +114,7 @@ def test_one_session_shows_its_identities_and_watches(site, ask, clients):
     result = ask("watches", "--path", "/w/", "--session", session_of(client), "-o", "json")
     kinds = {row["path"]: [watch["kind"] for watch in row["watches"]] for row in result.ok().json}
     if site.is_ours:
-        assert kinds == {"/w/a b&c": ["data"], "/w/parent": ["children"]} and not result.errors, result
+        assert kinds == {"/w/a b&c": ["data"], "/w/parent": ["children"]} and not result.warnings, result
     else:
         assert kinds == {"/w/a b&c": [None]} and "child watches" in result.errors, result
     assert "2 sessions" in ask("watches", "--path", "/w").ok().text

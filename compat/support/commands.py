@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -39,6 +40,11 @@ class Result:
     @property
     def output(self) -> str:
         return self.text + self.errors
+
+    @property
+    def warnings(self) -> list[str]:
+        """The lines of standard error, without the progress lines that a command prints after two seconds."""
+        return [line for line in self.errors.splitlines() if not re.search(r" \(\d+ s\)$", line)]
 
     def ok(self) -> Self:
         assert self.code == 0, repr(self)
