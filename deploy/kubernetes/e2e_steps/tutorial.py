@@ -5,6 +5,7 @@ import re
 import shlex
 
 from . import kubectl
+from .probes import liveness_failures
 from .run import Step
 from .watch import contains_in_order, first, ordered_start, rolling, states, told
 
@@ -319,7 +320,8 @@ class Tutorial:
     def t19(self):
         answer = self.run.type("exec", "zk-0", "--", "ps", "-elf")
         rows = self.processes(answer, 3, 4, 14)
-        users = {row[2] for row in rows}
+        # The container runtime starts a probe as root, and changes the user before it runs the command.
+        users = {row[2] for row in rows if not re.fullmatch(r"runc init|\[?runc:\[\d:[A-Z]+\]\]?", row[14])}
         self.run.check("user zookeep+ everywhere", users == {"zookeep+"}, users)
 
     def t20(self):
@@ -417,15 +419,7 @@ class Tutorial:
 
     def t27(self):
         self.probe("livenessProbe")
-        events = kubectl.get(["events", "--field-selector", "reason=Unhealthy"]).get("items", [])
-        failures = [
-            f"{event['involvedObject']['name']}: {event['message']}"
-            for event in events
-            if event["involvedObject"].get("uid") in self.ensemble.uids
-            and event["message"].startswith("Liveness")
-            # The kubelet cannot run a probe in a container that an earlier step has just stopped.
-            and not re.match("Liveness probe errored.*no running task found", event["message"])
-        ]
+        failures = liveness_failures(kubectl.get(["events"]).get("items", []), self.ensemble.uids)
         self.run.check(
             "it has passed all the time", not failures, "; ".join(failures) or "no failure in the events"
         )
