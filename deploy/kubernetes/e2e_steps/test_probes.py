@@ -21,9 +21,8 @@ class LivenessFailures(unittest.TestCase):
         for other in (("a", 2, DELETED), ("b", 0, DELETED), ("a", 1, "Container zk failed liveness probe")):
             self.assertEqual(failures(("a", 1, FAILED), other), [f"a: {FAILED}"])
 
-    def test_a_probe_that_the_end_of_its_container_has_interrupted_does_not_count(self):
+    def test_a_probe_that_the_deletion_of_its_pod_has_interrupted_does_not_count(self):
         self.assertEqual(failures(("a", 1, FAILED), ("a", 1, DELETED)), [])
-        self.assertEqual(failures(("a", 1, "Liveness probe errored: no running task found")), [])
 
     def test_other_pods_do_not_count(self):
         self.assertEqual(failures(("c", 1, FAILED)), [])

@@ -83,6 +83,7 @@ class Tutorial:
         self.domain = domain
         self.began = 0  # the watch's mark before the objects were created
         self.deleted = 0  # before the StatefulSet was deleted
+        self.failed_before_kill = []  # the liveness probes that had failed before T26
         self.patched = 0  # before its template was changed
         self.stat = None
         self.volumes = {}
@@ -395,7 +396,11 @@ class Tutorial:
         self.run.wait(f"{pod} 1/1 Running {restarts}", limit, back, lambda: told(self.ensemble.events(), pod))
         self.ensemble.show(self.ensemble.events())
 
+    def failed_probes(self) -> list[str]:
+        return liveness_failures(kubectl.get(["events"]).get("items", []), self.ensemble.uids)
+
     def t26(self):
+        self.failed_before_kill = self.failed_probes()
         restarts = self.watch.latest["zk-0"].restarts
         answer = self.run.type("exec", "zk-0", "--", "pkill", "java")
         self.run.check("exit 0", answer.ok, answer.text())
@@ -419,7 +424,9 @@ class Tutorial:
 
     def t27(self):
         self.probe("livenessProbe")
-        failures = liveness_failures(kubectl.get(["events"]).get("items", []), self.ensemble.uids)
+        # T26 has just killed zk-0's server, which fails a probe that runs at that moment.
+        others = [failure for failure in self.failed_probes() if not failure.startswith("zk-0:")]
+        failures = sorted({*self.failed_before_kill, *others})
         self.run.check(
             "it has passed all the time", not failures, "; ".join(failures) or "no failure in the events"
         )
