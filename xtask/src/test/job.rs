@@ -51,6 +51,11 @@ impl Job {
         Job { limit, is_rust_test: true, ..Job::new(stage, name, command) }
     }
 
+    /// Replaces the default time limit.
+    pub fn with_limit(self, limit: Duration) -> Job {
+        Job { limit, ..self }
+    }
+
     /// Lowers the job's priority, so that it uses only the CPU time that the tests leave.
     pub fn in_background(self) -> Job {
         let mut nice = command("nice", &["-n", "15"]);

@@ -7,6 +7,7 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use super::TestArgs;
 use super::job::Job;
@@ -69,6 +70,10 @@ const CAMPAIGNS: [&str; 8] = [
 
 /// The profile in which earlier releases are built; see `.cargo/config.toml`.
 const EARLIER_PROFILE: &str = "earlier";
+
+/// Time limit of a job of the stage `packages`. `test_cargo.py` has two tests that compile, and
+/// allows each of them an hour.
+const PACKAGES_LIMIT: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Creates the jobs of the Python suites.
 pub struct Suites<'a> {
@@ -197,7 +202,7 @@ impl Suites<'_> {
             let mut pytest = python(&["pytest", "-q", "--durations=0", &file]);
             pytest.env("OXKEEPER_PACKAGES", crate::dist::packages());
             pytest.env("OXKEEPER_PREVIOUS_DEB", &previous);
-            Job::new(Stage::Packages, file, pytest)
+            Job::new(Stage::Packages, file, pytest).with_limit(PACKAGES_LIMIT)
         });
         Ok(jobs.collect())
     }
