@@ -284,6 +284,7 @@ def test_data_and_children_watches_see_changes_made_on_another_server(three):
         until(lambda: values[-1] == b"%d" % number, 10, f"value {number} is seen")
     three[2].create("/watched/child")
     until(lambda: children[-1] == ["child"], 10, "the child is seen")
+    three[0].sync("/watched")
     three[0].delete("/watched", recursive=True)
     until(lambda: values[-1] is None, 10, "the deletion is seen")
 
