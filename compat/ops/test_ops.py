@@ -12,6 +12,7 @@ import threading
 
 import pytest
 
+from compat.keeper.servers import wait_for_equal_zxids
 from compat.support.harness import binary, free_port, standalone, until
 
 SECRET = "correct-horse-battery"
@@ -64,6 +65,7 @@ def test_sessions_show_a_client_and_its_end(group, run, clients):
     assert "/app/waited-for" in watched.text and session in watched.text, watched
 
     client.stop()
+    wait_for_equal_zxids(group)
     gone = run("sessions", *words, "--path", "/app/lock")
     assert gone.code == 0 and session not in gone.text and "0 sessions" in gone.text, gone
 
