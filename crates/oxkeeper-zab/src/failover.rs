@@ -101,9 +101,17 @@ impl Silence {
 }
 
 impl Core {
+    /// When Apache ZooKeeper would replace a leader that has been silent since `heard_ms`. Such a
+    /// leader pings every half tick, so it could have sent its last ping that much later.
+    pub fn apache_elects_ms(&self, heard_ms: u64) -> u64 {
+        heard_ms + self.ticks_ms(self.config.sync_limit) + self.config.tick_ms / 2
+    }
+
     /// Keeps later leaders from starting the timeouts of inherited sessions before `until_ms`.
     pub fn delay_expiry(&mut self, until_ms: u64) {
-        self.expiry_start_ms = self.expiry_start_ms.max(until_ms);
+        // Neither a faulty peer nor Oxkeeper 0.3.0, which can ask for `initLimit`, may exceed this.
+        let latest_ms = self.apache_elects_ms(self.now_ms);
+        self.expiry_start_ms = self.expiry_start_ms.max(until_ms.min(latest_ms));
     }
 
     /// Builds the `auth` entry that tells a peer how much longer to delay session expiry. Returns
@@ -118,9 +126,7 @@ impl Core {
         let mut ids = packet.auth.iter().flat_map(|ids| ids.iter());
         let marker = ids.find(|id| id.scheme == EXPIRY_DELAY_SCHEME);
         if let Some(delay_ms) = marker.and_then(|id| id.id.parse::<u64>().ok()) {
-            // A faulty peer must not be able to turn expiry off.
-            let max_ms = self.ticks_ms(self.config.init_limit + self.config.sync_limit);
-            self.delay_expiry(self.now_ms + delay_ms.min(max_ms));
+            self.delay_expiry(self.now_ms.saturating_add(delay_ms));
         }
     }
 }

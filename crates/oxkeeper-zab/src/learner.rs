@@ -175,6 +175,11 @@ impl Learner {
         self.heard_ms + self.limit_ms
     }
 
+    /// When the leader's last packet other than a heartbeat arrived, in ms.
+    pub fn last_packet_ms(&self) -> u64 {
+        self.heard_ms
+    }
+
     /// The next deadline of any kind.
     pub fn next_timeout(&self) -> u64 {
         let observers = self.observers.as_ref().map(|observers| observers.next_timeout());

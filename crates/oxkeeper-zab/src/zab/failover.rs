@@ -140,9 +140,7 @@ impl Zab {
         if !learner.silence.is_too_long() {
             return;
         }
-        // Add half a tick, the ping interval of Apache ZooKeeper: such a leader could have sent its
-        // last ping that much later.
-        core.delay_expiry(learner.deadline_ms() + core.config.tick_ms / 2);
+        core.delay_expiry(core.apache_elects_ms(learner.last_packet_ms()));
         let has_lost = |id| {
             id == core.config.me || learner.lost_by.get(&id).is_some_and(|ms| core.now_ms <= *ms)
         };
