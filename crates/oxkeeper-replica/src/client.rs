@@ -521,6 +521,8 @@ impl Client {
         assert_eq!(inner.phase, ConnectionPhase::Connecting, "a handshake is answered once");
         shared.watches.lock().register(self.id, inner.ids.clone());
         self.session.store(session, Ordering::Relaxed);
+        // The client could not ping while it waited for this answer.
+        self.heard_ms.fetch_max(now_ms, Ordering::Relaxed);
         self.timeout_ms.store(timeout_ms, Ordering::Relaxed);
         let read_only = inner.read_only_byte.map(|_| read_only);
         let password = session_password(session);

@@ -26,6 +26,7 @@ mod maintenance;
 mod moves;
 mod proposals;
 mod protocol;
+mod reports;
 mod requests;
 mod restore;
 mod roles;

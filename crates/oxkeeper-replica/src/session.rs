@@ -149,6 +149,13 @@ impl SessionTracker {
         true
     }
 
+    /// Records a heartbeat that the server `from` has reported. The timeout counts only if the
+    /// session has not moved to another server, where it may have negotiated a different one.
+    pub fn report(&mut self, id: SessionId, from: Owner, timeout_ms: i32, now_ms: u64) {
+        let is_owner = self.owner(id).is_none_or(|owner| owner == from);
+        self.touch(id, is_owner.then_some(timeout_ms), now_ms);
+    }
+
     /// Records the session's new owner after it was resumed here or revalidated by a learner.
     pub fn set_owner(&mut self, id: SessionId, owner: Owner) {
         if let Some(session) = self.sessions.get_mut(&id) {

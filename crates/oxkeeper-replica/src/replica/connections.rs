@@ -198,6 +198,14 @@ impl Connections {
         Some(oldest)
     }
 
+    /// The sessions and timeouts of the clients that wait for the reply to a REVALIDATE.
+    pub fn resuming_sessions(&self) -> impl Iterator<Item = (SessionId, i32)> {
+        self.revalidations.iter().filter_map(|(session, waiting)| match waiting.last()? {
+            Revalidation::Client { timeout_ms, .. } => Some((*session, *timeout_ms)),
+            Revalidation::Observer(_) | Revalidation::Gone => None,
+        })
+    }
+
     /// Gives up all revalidations, and returns the handshakes of the clients that waited for one.
     pub fn take_handshakes(&mut self) -> impl Iterator<Item = ClientWork> + use<> {
         std::mem::take(&mut self.revalidations).into_iter().flat_map(|(session, waiting)| {

@@ -156,6 +156,16 @@ impl RequestQueues {
         self.queues.get(&session).into_iter().flatten()
     }
 
+    /// The clients that wait for a new session, each with the session's id and timeout.
+    pub fn new_sessions(&self) -> impl Iterator<Item = (&Client, (SessionId, i32))> {
+        self.queues.iter().filter_map(|(session, queue)| match queue.front()? {
+            InFlight { client, kind: InFlightKind::Connect { timeout_ms }, .. } => {
+                Some((&**client, (*session, *timeout_ms)))
+            }
+            _ => None,
+        })
+    }
+
     /// Whether the last request of this connection closes its local session.
     pub fn ends_local_session(&self, client: &Client) -> bool {
         self.of(client.session()).next_back().is_some_and(|last| {

@@ -57,8 +57,12 @@ impl Replica {
         self.leases.probes.clear();
         self.leases.leader_ms = 0;
         self.shared.lease.limit(now.mono_ms);
+        let has_clients = self.connections.sessions().len() > 0;
         match self.is_leader() {
             true => self.extend_leader_lease(now),
+            false if has_clients && self.zab().is_some_and(Zab::may_report_unsolicited) => {
+                self.report_sessions(now, UNSOLICITED, out)
+            }
             false => self.send_probe(now, out),
         }
     }
@@ -86,10 +90,7 @@ impl Replica {
 
     /// Learner: reports the active sessions in a PING with this zxid, and asks for a new lease.
     pub(super) fn report_sessions(&mut self, now: Now, zxid: Zxid, out: &mut Vec<Output>) {
-        let global =
-            self.connections.sessions().filter(|(id, _)| !self.local_sessions.contains(*id));
-        let max_bytes = self.shared.settings.limits.max_buffer;
-        let touches = self.touches.next_report(global.map(|(_, it)| &**it), max_bytes, now.mono_ms);
+        let touches = self.next_report(now, self.shared.settings.limits.max_buffer);
         self.zab_input(now, oxkeeper_zab::Input::PingReply { zxid, touches }, out);
         self.send_probe(now, out);
     }

@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use oxkeeper_proto::Zxid;
 use oxkeeper_proto::client::Id;
-use oxkeeper_proto::quorum::{Packet, PacketKind, Request, decode_touches};
-use oxkeeper_proto::{SessionId, Zxid};
+use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
 use oxkeeper_state::State;
 use oxkeeper_zab::{DiskRequest, Effect, HistoryRelation, Input, PortRequest, Zab};
 
 use super::leases::Grant;
 use super::roles::LeaderChange;
 use super::{Now, Output, Replica, Sequencer};
+use crate::session::Owner;
 
 pub(super) fn request_packet(request: Request<'_>, ids: Option<Arc<Vec<Id>>>) -> Packet {
     let mut data = Vec::with_capacity(16 + request.body.len());
@@ -189,15 +190,8 @@ impl Replica {
             Effect::Revalidate { link, data } => self.on_revalidate(now, link, &data, out),
             Effect::Revalidated(data) => self.on_revalidated(now, &data, out),
             Effect::Pinged(zxid) => self.report_sessions(now, zxid, out),
-            Effect::Touched { touches, link: _ } if self.is_leader() => {
-                for (session, timeout_ms) in decode_touches(&touches) {
-                    self.touch(session, Some(timeout_ms), now.mono_ms);
-                }
-            }
-            Effect::Touched { touches, link: _ } => {
-                let state = self.shared.state.read();
-                let known = |(session, _): &(SessionId, i32)| state.session(*session).is_some();
-                self.touches.extend(decode_touches(&touches).filter(known));
+            Effect::Touched { touches, link } => {
+                self.on_report(now, Owner::Learner(link), &touches)
             }
         }
     }

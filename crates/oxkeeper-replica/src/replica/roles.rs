@@ -62,11 +62,8 @@ impl Replica {
         let leader = capabilities.filter(|_| !leading);
         self.defer_reads_for_closes(leader.is_none_or(|leader| leader.ending_sessions));
         self.offer_keeper_writes(leader.is_none_or(|leader| leader.keeper_writes));
-        (self.serving, self.touches.since_ms) = match self.serving.take_paused_work() {
-            // The new leader must also learn of the heartbeats that arrived during the pause.
-            Some(work) => (Serving::Resuming(work), self.times.unavailable_since_ms),
-            None => (Serving::Full, now.mono_ms),
-        };
+        self.serving = self.serving.take_paused_work().map_or(Serving::Full, Serving::Resuming);
+        self.begin_reports(now);
         self.shared.set_serving_since(now.mono_ms);
         if let Some(zab) = self.zab() {
             self.times.record_start(leading, zab.state(), now.mono_ms, &self.shared.metrics);

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use oxkeeper_proto::SessionId;
-use oxkeeper_proto::quorum::put_touch;
+use oxkeeper_proto::quorum::{decode_touches, put_touch};
 
 use crate::Map;
 use crate::client::Client;
@@ -20,7 +20,7 @@ pub(super) struct Touches {
     /// Encoded session heartbeats that did not fit into the last PING reply.
     unsent: Bytes,
     /// The next report covers the activity since this time.
-    pub since_ms: u64,
+    since_ms: u64,
 }
 
 impl Touches {
@@ -37,6 +37,13 @@ impl Touches {
     /// millisecond, so that a request at the very time of a report is not lost.
     pub fn is_active(&self, client: &Client) -> bool {
         self.since_ms <= client.heard_ms() + 1
+    }
+
+    /// Makes the very next report cover all activity since `since_ms`.
+    pub fn restart(&mut self, since_ms: u64) {
+        let unsent = std::mem::take(&mut self.unsent);
+        self.extend(decode_touches(&unsent));
+        self.since_ms = since_ms;
     }
 
     pub fn clear(&mut self) {
