@@ -49,7 +49,7 @@ impl Lease {
         self.is_extended.store(is_extended, Ordering::Relaxed);
     }
 
-    /// Makes an unlimited lease count from `now_ms`, because other servers may now expire sessions.
+    /// Makes the lease count from `now_ms` at the latest, also if it was unlimited.
     pub fn limit(&self, now_ms: u64) {
         self.confirmed_ms.fetch_min(now_ms, Ordering::Relaxed);
     }

@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use oxkeeper_proto::quorum::PacketKind;
 use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_zab::{ElectionRequest, LinkId, UNSOLICITED, Zab};
 
@@ -31,8 +32,18 @@ pub(super) struct Leases {
     probed_ms: u64,
     /// Learner: see [`Probe::leader_ms`].
     leader_ms: u64,
+    /// Learner: set if the leader sends no grants, as Apache ZooKeeper and Oxkeeper 0.2.0.
+    last_answer: Option<LastAnswer>,
     /// A lower bound on the timeouts of the global sessions connected here, if there are any.
     shortest_timeout_ms: Option<i32>,
+}
+
+/// The newest answer to a probe from a leader that sends no grants.
+#[derive(Debug)]
+struct LastAnswer {
+    arrived_ms: u64,
+    /// The number of pings that have arrived since.
+    pings: u32,
 }
 
 /// The sender of an unanswered probe, which is a request to renew a lease.
@@ -56,6 +67,7 @@ impl Replica {
     pub(super) fn begin_lease(&mut self, now: Now, out: &mut Vec<Output>) {
         self.leases.probes.clear();
         self.leases.leader_ms = 0;
+        self.leases.last_answer = None;
         self.shared.lease.limit(now.mono_ms);
         let has_clients = self.connections.sessions().len() > 0;
         match self.is_leader() {
@@ -165,7 +177,11 @@ impl Replica {
     pub(super) fn on_probe_reply(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
         match self.leases.probes.pop_front() {
             Some(ProbeSender::Own { sent_ms }) => {
-                self.renew_learner_lease(sent_ms, quorum_age_of(data))
+                if let Some(age_ms) = quorum_age_of(data) {
+                    return self.renew_learner_lease(sent_ms, age_ms);
+                }
+                self.leases.last_answer = Some(LastAnswer { arrived_ms: now.mono_ms, pings: 0 });
+                self.shared.lease.renew(now.mono_ms, false);
             }
             Some(ProbeSender::Observer(link)) => {
                 let reply = revalidate_packet(data.clone());
@@ -183,15 +199,29 @@ impl Replica {
             && self.leases.probes.contains(&ProbeSender::Own { sent_ms: grant.probe_ms })
         {
             self.leases.leader_ms = grant.leader_ms;
-            self.renew_learner_lease(grant.probe_ms, Some(grant.age_ms));
+            self.renew_learner_lease(grant.probe_ms, grant.age_ms);
         }
     }
 
-    fn renew_learner_lease(&self, probe_ms: u64, age_ms: Option<u64>) {
+    fn renew_learner_lease(&self, probe_ms: u64, age_ms: u64) {
         // An observer behind an observer master gets no extended lease, because the leader cannot
         // notice when that observer goes silent.
-        let is_extended = age_ms.is_some() && !self.is_behind_master();
-        self.shared.lease.renew(probe_ms.saturating_sub(age_ms.unwrap_or(0)), is_extended);
+        self.shared.lease.renew(probe_ms.saturating_sub(age_ms), !self.is_behind_master());
+    }
+
+    /// Learner: renews the lease while the answers of a leader without grants wait behind proposals.
+    ///
+    /// This server probes more often than the leader pings. So however long the queue is, it has an
+    /// answer between any two pings, unless the probes have stopped reaching the leader.
+    pub(super) fn on_leader_packet(&mut self, now: Now, kind: Option<PacketKind>) {
+        let Some(answer) = &mut self.leases.last_answer else { return };
+        answer.pings += u32::from(kind == Some(PacketKind::Ping));
+        if answer.pings > 1 {
+            self.shared.lease.limit(answer.arrived_ms);
+            self.leases.last_answer = None;
+        } else if matches!(kind, Some(PacketKind::Proposal | PacketKind::Inform)) {
+            self.shared.lease.renew(now.mono_ms, false);
+        }
     }
 
     /// Whether the lease for sessions with this timeout has ended.
