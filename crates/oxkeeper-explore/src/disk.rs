@@ -105,7 +105,9 @@ impl From<&DiskRequest> for Request {
             DiskRequest::PrepareCurrentEpoch(epoch) => Request::PrepareCurrent(*epoch),
             DiskRequest::SaveCurrentEpoch(epoch) => Request::SaveCurrent(*epoch),
             DiskRequest::SaveSnapshot => Request::SaveSnapshot,
-            DiskRequest::Truncate(zxid) => Request::Truncate(*zxid),
+            DiskRequest::Truncate(zxid) | DiskRequest::TruncateLog(zxid) => {
+                Request::Truncate(*zxid)
+            }
             DiskRequest::Reload => Request::Reload,
             DiskRequest::SaveIdentity(_) | DiskRequest::Replacing(_) | DiskRequest::EndRecovery => {
                 unreachable!("the explored servers ignore ensemble ids")

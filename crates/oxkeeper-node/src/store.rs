@@ -10,7 +10,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_storage::{
     CompleteSnapshot, Disk, EpochFiles, LogOptions, Purger, Roll, RollPolicy, StorageError, Synced,
-    TxnLog, WatermarkSync, identity,
+    TxnLog, WatermarkSync, identity, names,
 };
 use oxkeeper_zab::{DiskRequest, HistoryRelation, Input as Z};
 
@@ -242,6 +242,7 @@ impl<D: Disk> Store<D> {
         match op {
             Op::Request(
                 request @ (DiskRequest::Truncate(_)
+                | DiskRequest::TruncateLog(_)
                 | DiskRequest::SaveSnapshot
                 | DiskRequest::Reload),
             ) => {
@@ -305,6 +306,7 @@ impl<D: Disk> Store<D> {
                 }
                 Err(error) => return Err(error),
             },
+            DiskRequest::TruncateLog(zxid) => self.truncate_log(zxid, done)?,
             DiskRequest::SaveIdentity(identity) => {
                 identity::save(&self.disk, &identity)?;
                 answer(Z::IdentitySaved);
@@ -320,6 +322,27 @@ impl<D: Disk> Store<D> {
             }
         }
         Ok(())
+    }
+
+    /// Removes transactions that have never reached the tree. If that fails or changes the
+    /// snapshots, the tree is reloaded, so that it is certain to match the files.
+    fn truncate_log(
+        &mut self,
+        zxid: Zxid,
+        done: &mut impl FnMut(Done<D>),
+    ) -> Result<(), StorageError> {
+        let is_log = |name: &String| names::log_zxid(name).is_some();
+        match self.log.truncate(zxid, self.relation) {
+            Ok(truncated) if truncated.last == zxid && truncated.removed.iter().all(is_log) => {
+                self.history.0 += 1;
+                self.replacing = false;
+                self.log = TxnLog::open(self.disk.clone(), self.settings.log.clone(), zxid)?;
+                done(Done::Input(Input::Zab(Z::LogTruncated(zxid))));
+                Ok(())
+            }
+            Ok(_) | Err(StorageError::CannotTruncate { .. }) => self.reload(done),
+            Err(error) => Err(error),
+        }
     }
 
     /// Installs the tree in memory as the new history. The replica waits until it is durable.

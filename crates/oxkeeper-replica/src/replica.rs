@@ -36,7 +36,7 @@ mod sessions;
 use std::sync::Arc;
 
 use oxkeeper_proto::quorum::ServerState;
-use oxkeeper_proto::{Epochs, ServerId, SessionId};
+use oxkeeper_proto::{Epochs, ServerId, SessionId, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_zab::{History, Proposal, Zab};
 
@@ -85,6 +85,9 @@ pub struct Replica {
     leases: Leases,
     /// The proposals that are ready to be applied to the tree, in zxid order.
     to_apply: Vec<Proposal>,
+    /// An upper bound on the zxids in the tree. Unlike the tree's own last zxid, it does not advance
+    /// to the start of a new epoch.
+    last_applied: Zxid,
     /// The state from the leader's snapshot or from a restore, until Zab asks to install it.
     received: Option<Box<State>>,
     restored: Restored,
@@ -143,6 +146,7 @@ impl Replica {
 
     fn new(shared: Arc<Shared>, config: ReplicaConfig, sequencer: Sequencer, now: Now) -> Replica {
         let settings = &shared.settings;
+        let last_applied = shared.state.read().last_zxid();
         Replica {
             config,
             role_events: RoleEvents::new(now, settings.server, sequencer.zab()),
@@ -158,6 +162,7 @@ impl Replica {
             touches: Touches::default(),
             leases: Leases::default(),
             to_apply: Vec::new(),
+            last_applied,
             received: None,
             restored: Restored::Never,
             zab_out: Vec::new(),

@@ -51,12 +51,39 @@ struct Session {
     closed_by_client: bool,
 }
 
+impl Session {
+    fn due(&self, session: SessionId) -> Due {
+        Due { session, owner: self.owner, timeout_ms: self.timeout_ms, touched_ms: self.touched_ms }
+    }
+
+    /// The session's expiry bucket after a restart of its timeout at `start_ms`.
+    fn extended_ms(&self, start_ms: u64, tick_ms: u64) -> u64 {
+        self.deadline_ms.max(deadline(start_ms, self.timeout_ms, tick_ms))
+    }
+
+    fn reschedule(&mut self, id: SessionId, deadline_ms: u64, buckets: &mut Buckets) {
+        if self.deadline_ms != deadline_ms && !self.closing {
+            remove_from_bucket(buckets, self.deadline_ms, id);
+            self.deadline_ms = deadline_ms;
+            buckets.entry(deadline_ms).or_default().insert(id);
+        }
+    }
+}
+
+/// The open sessions by the time of their next check for expiry.
+type Buckets = BTreeMap<u64, BTreeSet<SessionId>>;
+
+/// The first tick after a timeout that starts at `start_ms`.
+fn deadline(start_ms: u64, timeout_ms: u64, tick_ms: u64) -> u64 {
+    ((start_ms + timeout_ms) / tick_ms + 1) * tick_ms
+}
+
 /// The ensemble's global sessions as the leader sees them, or one server's local sessions.
 #[derive(Debug)]
 pub struct SessionTracker {
     tick_ms: u64,
     sessions: Map<SessionId, Session>,
-    buckets: BTreeMap<u64, BTreeSet<SessionId>>,
+    buckets: Buckets,
     /// Sessions resumed since the last reset. Their previous servers may not know of the move.
     resumed: BTreeSet<SessionId>,
     /// When to continue a check for expiry that has used up its budget.
@@ -101,14 +128,10 @@ impl SessionTracker {
         self.buckets.iter().map(|(deadline, sessions)| (*deadline, sessions))
     }
 
-    fn deadline(&self, now_ms: u64, timeout_ms: u64) -> u64 {
-        ((now_ms + timeout_ms) / self.tick_ms + 1) * self.tick_ms
-    }
-
     /// Starts tracking a new session.
     pub fn insert(&mut self, id: SessionId, timeout_ms: i32, owner: Option<Owner>, now_ms: u64) {
         let timeout_ms = timeout_ms.max(0) as u64;
-        let deadline_ms = self.deadline(now_ms, timeout_ms);
+        let deadline_ms = deadline(now_ms, timeout_ms, self.tick_ms);
         self.remove(id);
         let session = Session {
             timeout_ms,
@@ -132,7 +155,6 @@ impl SessionTracker {
 
     /// Records a heartbeat at `heard_ms`. Returns false if the session is unknown or closing.
     pub fn touch(&mut self, id: SessionId, timeout_ms: Option<i32>, heard_ms: u64) -> bool {
-        let tick_ms = self.tick_ms;
         let Some(session) = self.sessions.get_mut(&id).filter(|session| !session.closing) else {
             return false;
         };
@@ -140,12 +162,7 @@ impl SessionTracker {
             session.timeout_ms = timeout_ms.max(0) as u64;
         }
         session.touched_ms = session.touched_ms.max(heard_ms);
-        let deadline_ms = ((heard_ms + session.timeout_ms) / tick_ms + 1) * tick_ms;
-        if session.deadline_ms < deadline_ms {
-            remove_from_bucket(&mut self.buckets, session.deadline_ms, id);
-            session.deadline_ms = deadline_ms;
-            self.buckets.entry(deadline_ms).or_default().insert(id);
-        }
+        session.reschedule(id, session.extended_ms(heard_ms, self.tick_ms), &mut self.buckets);
         true
     }
 
@@ -161,6 +178,20 @@ impl SessionTracker {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.owner = Some(owner);
             self.resumed.insert(id);
+        }
+    }
+
+    /// Gives the sessions of `old` to `new`. `start_ms` may restart the timeout of each.
+    pub fn replace_owner(&mut self, old: Owner, new: Owner, start_ms: impl Fn(Due) -> Option<u64>) {
+        for (id, session) in self.sessions.iter_mut().filter(|(_, it)| it.owner == Some(old)) {
+            if let Some(start_ms) = start_ms(session.due(*id)) {
+                session.reschedule(
+                    *id,
+                    session.extended_ms(start_ms, self.tick_ms),
+                    &mut self.buckets,
+                );
+            }
+            session.owner = Some(new);
         }
     }
 
@@ -240,9 +271,8 @@ impl SessionTracker {
             {
                 budget -= 1;
                 let session = self.sessions.get(&id).expect("buckets name only live sessions");
-                let Session { owner, timeout_ms, touched_ms, .. } = *session;
-                let heard = heard_ms(Due { session: id, owner, timeout_ms, touched_ms })
-                    .map(|heard| self.deadline(heard, session.timeout_ms));
+                let heard =
+                    heard_ms(session.due(id)).map(|ms| session.extended_ms(ms, self.tick_ms));
                 let later = heard.filter(|later| *later > deadline_ms);
                 let session = self.sessions.get_mut(&id).expect("looked up above");
                 match later {
@@ -267,11 +297,7 @@ impl SessionTracker {
     }
 }
 
-fn remove_from_bucket(
-    buckets: &mut BTreeMap<u64, BTreeSet<SessionId>>,
-    deadline_ms: u64,
-    id: SessionId,
-) {
+fn remove_from_bucket(buckets: &mut Buckets, deadline_ms: u64, id: SessionId) {
     if let Some(bucket) = buckets.get_mut(&deadline_ms) {
         bucket.remove(&id);
         if bucket.is_empty() {

@@ -267,7 +267,10 @@ impl World<'_> {
         let survivor = self.disaster.as_ref().is_some_and(|it| !it.lost[server]) && !me.foreign;
         let changes = matches!(
             request,
-            DiskRequest::Append(_) | DiskRequest::Truncate(_) | DiskRequest::SaveSnapshot
+            DiskRequest::Append(_)
+                | DiskRequest::Truncate(_)
+                | DiskRequest::TruncateLog(_)
+                | DiskRequest::SaveSnapshot
         );
         let link = me.process.as_ref().and_then(|process| process.port.leader());
         let Some(link) = link.filter(|_| survivor && changes).and_then(|id| self.conns.get(&id))

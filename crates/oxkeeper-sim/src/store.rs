@@ -94,7 +94,7 @@ impl Queue {
 fn phase(op: &Op<FuseDisk>) -> Phase {
     match op {
         Op::Request(DiskRequest::Append(_)) => Phase::Append,
-        Op::Request(DiskRequest::Truncate(_)) => Phase::Cut,
+        Op::Request(DiskRequest::Truncate(_) | DiskRequest::TruncateLog(_)) => Phase::Cut,
         Op::Request(DiskRequest::SaveSnapshot) => Phase::Adoption,
         Op::Request(DiskRequest::Reload) => Phase::Reload,
         Op::Request(_) => Phase::Epoch,
@@ -271,7 +271,8 @@ impl World<'_> {
     }
 
     fn carry_out(&mut self, server: usize, mut ops: Vec<Op<FuseDisk>>) -> Result<(), StorageError> {
-        if let [Op::Request(DiskRequest::Truncate(zxid))] = &mut ops[..]
+        if let [Op::Request(DiskRequest::Truncate(zxid) | DiskRequest::TruncateLog(zxid))] =
+            &mut ops[..]
             && self.dice.one_in(3)
         {
             // No snapshot is this old, so the store refuses the truncation.
@@ -300,7 +301,7 @@ impl World<'_> {
     fn changes_history(&mut self, server: usize, op: &Op<FuseDisk>) {
         let durable = self.servers[server].durable;
         self.servers[server].trust.under_way = match op {
-            Op::Request(DiskRequest::Truncate(zxid)) => {
+            Op::Request(DiskRequest::Truncate(zxid) | DiskRequest::TruncateLog(zxid)) => {
                 self.servers[server].attic = Attic::default();
                 Some(UnderWay::Down(*zxid))
             }
@@ -373,6 +374,11 @@ impl World<'_> {
             Input::Reloaded(_, history) => {
                 self.servers[server].durable = history.last_zxid;
                 self.checks.deliveries.loaded(server, history.last_zxid);
+            }
+            Input::Zab(Z::LogTruncated(zxid)) => {
+                self.servers[server].durable = *zxid;
+                self.checks.deliveries.loaded(server, *zxid);
+                self.summary.count_event("log truncated with clients held");
             }
             Input::Zab(Z::AcceptedEpochSaved(epoch)) => {
                 self.servers[server].trust.accepted = *epoch;

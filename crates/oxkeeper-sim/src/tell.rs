@@ -87,7 +87,7 @@ impl World<'_> {
             Output::Disk(DiskRequest::Append(proposal)) => {
                 Some(Line { what: format!("{me} logs"), zxid: Some(proposal.zxid) })
             }
-            Output::Disk(DiskRequest::Truncate(to)) => {
+            Output::Disk(DiskRequest::Truncate(to) | DiskRequest::TruncateLog(to)) => {
                 Some(Line { what: format!("{me} cuts its log to"), zxid: Some(*to) })
             }
             Output::Disk(request) => Some(plain(format!("{me} asks its disk: {request:?}"))),

@@ -20,6 +20,8 @@ use crate::Config;
 const OXKEEPER: &[u8] = b"+";
 /// A learner puts this zxid in its answer to a HEARTBEAT to announce `protects_sessions`.
 const PROTECTS_SESSIONS: Zxid = Zxid(1);
+/// The scheme of the marker that carries [`LeaderCapabilities::old_link_ends_at`].
+const OLD_LINK_SCHEME: &str = "oxkeeper-old-link";
 /// The length of the fields of FOLLOWERINFO and OBSERVERINFO that Apache ZooKeeper defines.
 const LEARNER_INFO_LEN: usize = 20;
 
@@ -42,6 +44,8 @@ pub struct LearnerCapabilities {
     pub protects_sessions: bool,
     /// The learner follows the server that a HANDOVER names. Unknown until a transfer begins.
     pub handover: bool,
+    /// The learner has kept its clients connected since its last role, and could go on serving them.
+    pub holds_clients: bool,
 }
 
 impl LearnerCapabilities {
@@ -50,6 +54,10 @@ impl LearnerCapabilities {
         let identity = Identity::decode(packet.data.as_deref()?.get(LEARNER_INFO_LEN..)?);
         self.ensemble_ids = identity.is_some();
         identity
+    }
+
+    pub(crate) fn read_ack_epoch(&mut self, packet: &Packet) {
+        self.holds_clients = has_marker(packet, &holds_clients_marker());
     }
 
     /// Reads any ACK. Only the ACK of UPTODATE has data, and only if it comes from Oxkeeper.
@@ -92,6 +100,11 @@ pub struct LeaderCapabilities {
     /// If it logs move records, the leader also sends TURNED before it refuses a write with
     /// `SessionMoved`. Oxkeeper 0.2.0 does not.
     pub announced_refusals: bool,
+    /// The leader also logs the moves between an observer master and its observers.
+    pub all_moves: bool,
+    /// Set if this learner has returned to the same leader with its clients. No request from its old
+    /// link has been or will be proposed after this zxid.
+    pub old_link_ends_at: Option<Zxid>,
 }
 
 impl LeaderCapabilities {
@@ -105,6 +118,8 @@ impl LeaderCapabilities {
             ending_sessions: true,
             move_records: config.failover.hold_ms > 0,
             announced_refusals: true,
+            all_moves: config.failover.hold_ms > 0 && config.observers.masters,
+            old_link_ends_at: None,
         }
     }
 
@@ -115,6 +130,8 @@ impl LeaderCapabilities {
             self.keeper_writes.then(serves_writes_marker),
             self.ending_sessions.then(hides_ending_sessions_marker),
             self.announced_refusals.then(announced_refusals_marker),
+            self.all_moves.then(all_moves_marker),
+            self.old_link_ends_at.map(|zxid| Id::new(OLD_LINK_SCHEME, zxid.0.to_string())),
             expiry_delay,
             Some(unsolicited_reports_marker()),
         ];
@@ -124,13 +141,17 @@ impl LeaderCapabilities {
 
     pub(crate) fn read_up_to_date(&mut self, packet: &Packet) {
         let is_oxkeeper = packet.data.as_deref() == Some(OXKEEPER);
+        let all_moves = has_marker(packet, &all_moves_marker());
         *self = LeaderCapabilities {
             cumulative_acks: is_oxkeeper,
             reads_capabilities: is_oxkeeper,
             unsolicited_reports: !is_oxkeeper || has_marker(packet, &unsolicited_reports_marker()),
             keeper_writes: has_marker(packet, &serves_writes_marker()),
             ending_sessions: has_marker(packet, &hides_ending_sessions_marker()),
-            move_records: self.move_records,
+            // An observer master sends no heartbeats, which announce the move records otherwise.
+            move_records: self.move_records || all_moves,
+            all_moves,
+            old_link_ends_at: marker_value(packet, OLD_LINK_SCHEME).map(Zxid),
             announced_refusals: has_marker(packet, &announced_refusals_marker()),
         };
     }
@@ -160,6 +181,20 @@ fn unsolicited_reports_marker() -> Id {
 
 fn announced_refusals_marker() -> Id {
     Id::new("oxkeeper", "announced-refusals")
+}
+
+fn all_moves_marker() -> Id {
+    Id::new("oxkeeper", "all-moves")
+}
+
+/// The marker in ACKEPOCH that announces [`LearnerCapabilities::holds_clients`].
+pub fn holds_clients_marker() -> Id {
+    Id::new("oxkeeper", "holds-clients")
+}
+
+/// Parses the id of the marker that has this scheme.
+pub fn marker_value<T: std::str::FromStr>(packet: &Packet, scheme: &str) -> Option<T> {
+    packet.auth.as_ref()?.iter().find(|id| id.scheme == scheme)?.id.parse().ok()
 }
 
 fn has_marker(packet: &Packet, marker: &Id) -> bool {

@@ -32,6 +32,7 @@ pub enum DiskAnswer {
     Identity,
     Snapshot,
     Reloaded(History),
+    LogTruncated(Zxid),
     TruncateFailed,
     LogRead { link: LinkId, proposals: Option<Vec<Proposal>> },
 }
@@ -86,6 +87,8 @@ pub struct Core {
     pub needs_snapshot: bool,
     /// See [`crate::Zab::expiry_start_ms`].
     pub expiry_start_ms: u64,
+    /// When the replica gives up [held](Clients::Held) clients at the latest, in ms.
+    pub hold_ends_ms: u64,
     /// The capabilities of the leader of the current or last role.
     pub leader: LeaderCapabilities,
     /// Whether clients are served, or wait for the next role.
@@ -127,6 +130,7 @@ impl Hash for Core {
             logged_newer: _,
             now_ms: _,
             expiry_start_ms: _,
+            hold_ends_ms: _,
         } = self;
         (members, identities, fuzzy, leader.move_records, clients, sessions_only_at).hash(hasher);
         (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
@@ -171,6 +175,7 @@ impl Core {
             fuzzy: false,
             needs_snapshot: false,
             expiry_start_ms: 0,
+            hold_ends_ms: 0,
             leader: LeaderCapabilities::default(),
             clients: Clients::Disconnected,
             sessions_only_at: has_only_sessions.then_some(history.last_zxid),
@@ -346,7 +351,7 @@ impl Core {
     pub fn serve(&mut self, epoch: Epoch, leading: bool, out: &mut Vec<Output>) {
         self.note_voters(out);
         self.fuzzy = false;
-        self.clients.serve(epoch, leading, self.leader.move_records, out);
+        self.clients.serve(epoch, leading, self.leader, out);
     }
 
     /// Takes the change of members that has not been applied to the role yet.
@@ -528,6 +533,10 @@ impl Core {
                     // Keep `lost_tail`: truncating the log does not bring the lost proposals back.
                     self.lost_tail = self.lost_tail.or(before);
                 }
+            }
+            DiskAnswer::LogTruncated(zxid) => {
+                self.marks = Watermarks::at(zxid);
+                self.log.truncate(zxid);
             }
             DiskAnswer::TruncateFailed => self.needs_snapshot = true,
             DiskAnswer::LogRead { .. } => {}

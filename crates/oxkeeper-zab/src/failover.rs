@@ -6,6 +6,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::quorum::Packet;
 
+use crate::capabilities::marker_value;
 use crate::core::Core;
 
 /// The scheme of the `auth` entry in FOLLOWERINFO and UPTODATE that says for how many ms a new
@@ -123,9 +124,7 @@ impl Core {
 
     /// Delays session expiry by the time in the packet's [`Self::expiry_delay_marker`], if present.
     pub fn note_expiry_delay(&mut self, packet: &Packet) {
-        let mut ids = packet.auth.iter().flat_map(|ids| ids.iter());
-        let marker = ids.find(|id| id.scheme == EXPIRY_DELAY_SCHEME);
-        if let Some(delay_ms) = marker.and_then(|id| id.id.parse::<u64>().ok()) {
+        if let Some(delay_ms) = marker_value(packet, EXPIRY_DELAY_SCHEME) {
             self.delay_expiry(self.now_ms.saturating_add(delay_ms));
         }
     }

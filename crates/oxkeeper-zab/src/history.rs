@@ -53,6 +53,18 @@ pub enum Choice {
     },
 }
 
+/// When a learner gets a snapshot although the proposals that it lacks are available.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapPolicy {
+    /// `forceSnapshotSync` is set.
+    Always,
+    /// If it has uncommitted proposals of an earlier epoch, as in Apache ZooKeeper.
+    Default,
+    /// Never, because a snapshot would disconnect the clients that it holds. It has served in this
+    /// epoch or the previous one, so its log has the zxid that a TRUNC names.
+    Avoid,
+}
+
 impl CommittedLog {
     /// Keeps at most `limit` proposals, and at most `max_bytes` of payload unless only one is left.
     pub fn new(limit: usize, max_bytes: usize, recent: Vec<Proposal>) -> CommittedLog {
@@ -87,6 +99,13 @@ impl CommittedLog {
         }
     }
 
+    /// Removes the proposals after `zxid`, which were never committed.
+    pub fn truncate(&mut self, zxid: Zxid) {
+        while let Some(last) = self.proposals.pop_back_if(|last| zxid < last.zxid) {
+            self.bytes -= last.payload.len();
+        }
+    }
+
     /// Empties the cache after the tree was replaced.
     pub fn clear(&mut self) {
         self.proposals.clear();
@@ -99,23 +118,23 @@ impl CommittedLog {
         &self,
         learner: Zxid,
         last: Zxid,
-        force_snapshot: bool,
+        policy: SnapPolicy,
         logged: Option<&[Proposal]>,
     ) -> Choice {
         let min = self.proposals.front().map_or(last, |proposal| proposal.zxid);
         let max = self.proposals.back().map_or(last, |proposal| proposal.zxid);
-        if force_snapshot {
+        if policy == SnapPolicy::Always {
             Choice::Snap
         } else if last == learner {
             Choice::Diff(learner, Vec::new())
         } else if max < learner && learner.counter() != 0 {
             Choice::Trunc(max, Vec::new())
         } else if min <= learner && learner <= max {
-            scan(self.proposals.iter(), learner, max)
+            scan(self.proposals.iter(), learner, max, policy)
         } else if learner < min {
             match logged {
                 None => Choice::ReadLog { to: min },
-                Some(logged) => self.with_logged(learner, max, min, logged),
+                Some(logged) => self.with_logged(learner, max, min, logged, policy),
             }
         } else {
             Choice::Snap
@@ -123,7 +142,14 @@ impl CommittedLog {
     }
 
     /// Combines the log on disk and the cached proposals, for a learner that is behind the cache.
-    fn with_logged(&self, learner: Zxid, max: Zxid, min: Zxid, logged: &[Proposal]) -> Choice {
+    fn with_logged(
+        &self,
+        learner: Zxid,
+        max: Zxid,
+        min: Zxid,
+        logged: &[Proposal],
+        policy: SnapPolicy,
+    ) -> Choice {
         // `logged` must cover everything from the learner's zxid to the start of the cache, which
         // may have advanced since the read was requested. If the cache starts a new epoch, the two
         // must overlap, because a zxid does not show where the previous epoch ended.
@@ -137,12 +163,17 @@ impl CommittedLog {
         let empty = self.proposals.is_empty();
         let only_logged = |zxid: Zxid| if empty { zxid <= max } else { zxid < min };
         let from_log = logged.iter().filter(|proposal| only_logged(proposal.zxid));
-        scan(from_log.chain(self.proposals.iter()), learner, max)
+        scan(from_log.chain(self.proposals.iter()), learner, max, policy)
     }
 }
 
 /// Walks the proposals from the learner's last zxid on (`docs/spec/quorum-protocol.md` 10.3).
-fn scan<'a>(proposals: impl Iterator<Item = &'a Proposal>, learner: Zxid, max: Zxid) -> Choice {
+fn scan<'a>(
+    proposals: impl Iterator<Item = &'a Proposal>,
+    learner: Zxid,
+    max: Zxid,
+    policy: SnapPolicy,
+) -> Choice {
     let mut before = None;
     let mut proposals = proposals.peekable();
     while let Some(proposal) = proposals.next_if(|proposal| proposal.zxid < learner) {
@@ -156,7 +187,7 @@ fn scan<'a>(proposals: impl Iterator<Item = &'a Proposal>, learner: Zxid, max: Z
         Choice::Diff(max, proposals.cloned().collect())
     } else if learner.counter() == 0 {
         Choice::Diff(max, proposals.cloned().collect())
-    } else if first.zxid.epoch() == learner.epoch()
+    } else if (first.zxid.epoch() == learner.epoch() || policy == SnapPolicy::Avoid)
         && let Some(before) = before
     {
         // The learner has a proposal that was never committed.
@@ -190,14 +221,17 @@ mod tests {
     #[test]
     fn a_learner_with_the_same_history_gets_an_empty_diff() {
         let log = log(&[(1, 1), (1, 2)]);
-        assert_eq!(log.choose(z(1, 2), z(1, 2), false, None), Choice::Diff(z(1, 2), vec![]));
+        assert_eq!(
+            log.choose(z(1, 2), z(1, 2), SnapPolicy::Default, None),
+            Choice::Diff(z(1, 2), vec![])
+        );
     }
 
     #[test]
     fn a_learner_behind_gets_what_it_lacks_and_diff_names_the_last() {
         let log = log(&[(1, 1), (1, 2), (1, 3)]);
         assert_eq!(
-            log.choose(z(1, 1), z(2, 0), false, None),
+            log.choose(z(1, 1), z(2, 0), SnapPolicy::Default, None),
             Choice::Diff(z(1, 3), proposals(&[(1, 2), (1, 3)]))
         );
     }
@@ -205,16 +239,19 @@ mod tests {
     #[test]
     fn a_learner_ahead_is_cut_back() {
         let log = log(&[(1, 1), (1, 2)]);
-        assert_eq!(log.choose(z(1, 5), z(1, 2), false, None), Choice::Trunc(z(1, 2), vec![]));
+        assert_eq!(
+            log.choose(z(1, 5), z(1, 2), SnapPolicy::Default, None),
+            Choice::Trunc(z(1, 2), vec![])
+        );
     }
 
     #[test]
     fn an_uncommitted_tail_gets_a_trunc_within_an_epoch_and_a_snap_across_epochs() {
         let log = log(&[(1, 1), (1, 2), (2, 1)]);
-        assert_eq!(log.choose(z(1, 5), z(2, 1), false, None), Choice::Snap);
+        assert_eq!(log.choose(z(1, 5), z(2, 1), SnapPolicy::Default, None), Choice::Snap);
         let log = self::log(&[(1, 1), (1, 2), (1, 4), (1, 5)]);
         assert_eq!(
-            log.choose(z(1, 3), z(1, 5), false, None),
+            log.choose(z(1, 3), z(1, 5), SnapPolicy::Default, None),
             Choice::Trunc(z(1, 2), proposals(&[(1, 4), (1, 5)]))
         );
     }
@@ -223,7 +260,7 @@ mod tests {
     fn a_learner_at_an_epochs_start_has_nothing_to_cut() {
         let log = log(&[(1, 1), (1, 2), (3, 1)]);
         assert_eq!(
-            log.choose(z(2, 0), z(3, 1), false, None),
+            log.choose(z(2, 0), z(3, 1), SnapPolicy::Default, None),
             Choice::Diff(z(3, 1), proposals(&[(3, 1)]))
         );
     }
@@ -231,8 +268,12 @@ mod tests {
     #[test]
     fn the_log_on_disk_fills_in_only_without_a_gap() {
         let log = log(&[(1, 4), (1, 5)]);
-        let choose = |logged: &[Proposal]| log.choose(z(1, 1), z(1, 5), false, Some(logged));
-        assert_eq!(log.choose(z(1, 1), z(1, 5), false, None), Choice::ReadLog { to: z(1, 4) });
+        let choose =
+            |logged: &[Proposal]| log.choose(z(1, 1), z(1, 5), SnapPolicy::Default, Some(logged));
+        assert_eq!(
+            log.choose(z(1, 1), z(1, 5), SnapPolicy::Default, None),
+            Choice::ReadLog { to: z(1, 4) }
+        );
         assert_eq!(choose(&[]), Choice::Snap);
         assert_eq!(choose(&proposals(&[(1, 1), (1, 2)])), Choice::Snap);
         assert_eq!(choose(&proposals(&[(1, 2), (1, 3)])), Choice::Snap);
@@ -245,10 +286,13 @@ mod tests {
     #[test]
     fn an_empty_memory_leaves_the_last_proposal_to_the_log() {
         let log = log(&[]);
-        assert_eq!(log.choose(z(1, 1), z(1, 3), false, None), Choice::ReadLog { to: z(1, 3) });
+        assert_eq!(
+            log.choose(z(1, 1), z(1, 3), SnapPolicy::Default, None),
+            Choice::ReadLog { to: z(1, 3) }
+        );
         let logged = proposals(&[(1, 1), (1, 2), (1, 3)]);
         assert_eq!(
-            log.choose(z(1, 1), z(1, 3), false, Some(&logged)),
+            log.choose(z(1, 1), z(1, 3), SnapPolicy::Default, Some(&logged)),
             Choice::Diff(z(1, 3), proposals(&[(1, 2), (1, 3)]))
         );
     }
@@ -257,7 +301,8 @@ mod tests {
     fn the_log_on_disk_must_overlap_a_memory_that_begins_with_an_epoch() {
         // The log was read up to 1.2. Meanwhile the cache has dropped 1.2 and 1.3.
         let log = log(&[(2, 1), (2, 2)]);
-        let choose = |logged: &[Proposal]| log.choose(z(1, 1), z(2, 2), false, Some(logged));
+        let choose =
+            |logged: &[Proposal]| log.choose(z(1, 1), z(2, 2), SnapPolicy::Default, Some(logged));
         assert_eq!(choose(&proposals(&[(1, 1), (1, 2)])), Choice::Snap);
         assert_eq!(
             choose(&proposals(&[(1, 1), (1, 2), (1, 3), (2, 1)])),

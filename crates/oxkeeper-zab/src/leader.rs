@@ -86,6 +86,8 @@ pub struct Leader {
     epoch_acks: BTreeSet<ServerId>,
     new_leader_acks: BTreeSet<ServerId>,
     pub links: Links,
+    /// The link over which each member last began to serve. It may be closed.
+    last_links: BTreeMap<ServerId, LinkId>,
     proposed: Zxid,
     committed: Zxid,
     outstanding: ProposalQueue,
@@ -216,6 +218,7 @@ impl Leader {
             });
         }
         self.advance_handover(core, out);
+        self.note_quorum_contact(core);
         let late = self.links.late(core.now_ms, |link| self.has_deadline(link));
         for (id, error) in late {
             self.misbehaved(id, error, out);
@@ -310,6 +313,7 @@ impl Leader {
             LinkEvent::Connected => self.links.connected(core, link, out),
             LinkEvent::Streamed { bytes, ended } => self.links.streamed(core, link, bytes, ended),
             LinkEvent::Closed => {
+                self.note_quorum_contact(core);
                 self.links.remove(&link);
                 self.forget_syncs(link);
                 self.check_quorum(core)?;
@@ -428,7 +432,10 @@ impl Leader {
                 self.on_log_read(core, link, proposals, out);
             }
             // These answer a restore, which is handled above, or a request of an earlier role.
-            DiskAnswer::Snapshot | DiskAnswer::Reloaded(_) | DiskAnswer::TruncateFailed => {}
+            DiskAnswer::Snapshot
+            | DiskAnswer::Reloaded(_)
+            | DiskAnswer::LogTruncated(_)
+            | DiskAnswer::TruncateFailed => {}
         }
         self.advance_restore(core, out);
         Ok(())

@@ -61,8 +61,8 @@ enum Step {
     SavingCurrent { epoch: Epoch },
     /// Waiting for UPTODATE.
     Acknowledged { epoch: Epoch },
-    /// UPTODATE has arrived, and the learner serves clients. After a fuzzy snapshot, it must first
-    /// apply the transactions up to `Learner::exact_at`.
+    /// UPTODATE has arrived, and the learner serves clients. It may first have to apply
+    /// the transactions up to `Learner::exact_at`.
     Broadcast,
 }
 
@@ -83,8 +83,8 @@ pub struct Learner {
     epoch: Epoch,
     /// The identity that the leader has announced. `None` if it ignores ensemble ids.
     leader_identity: Option<Identity>,
-    /// After a fuzzy snapshot, the zxid that must be applied before the tree is consistent and
-    /// clients can be served. `None` if there is nothing to wait for.
+    /// The zxid that must be applied before clients are served: the end of a fuzzy snapshot, or of
+    /// the proposals that may answer held clients. `None` if there is nothing to wait for.
     exact_at: Option<Zxid>,
     /// The kind of synchronization, once the leader has chosen it.
     pub sync: Option<SyncKind>,
@@ -331,8 +331,9 @@ impl Learner {
             DiskAnswer::CurrentEpoch(epoch) => self.on_current_saved(core, epoch, out),
             DiskAnswer::Identity => self.on_identity_saved(core, out),
             DiskAnswer::Snapshot => self.on_snapshot_saved(core, out),
-            DiskAnswer::Reloaded(_) => {
-                return self.on_truncated(core, out).map_err(|error| self.lost(error));
+            DiskAnswer::Reloaded(_) | DiskAnswer::LogTruncated(_) => {
+                let is_reloaded = matches!(answer, DiskAnswer::Reloaded(_));
+                return self.on_truncated(core, is_reloaded, out).map_err(|error| self.lost(error));
             }
             DiskAnswer::TruncateFailed => return Err(Lost::TruncateFailed(self.leader)),
             DiskAnswer::LogRead { link, proposals } => {

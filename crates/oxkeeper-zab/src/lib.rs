@@ -39,6 +39,7 @@ mod watermarks;
 mod zab;
 
 pub use capabilities::{LeaderCapabilities, LearnerCapabilities};
+pub use clients::Hold;
 pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
 pub use failover::{Failover, UNSOLICITED};
@@ -211,6 +212,8 @@ pub enum Input {
     SnapshotSaved,
     /// Answer to [`DiskRequest::Truncate`] and [`DiskRequest::Reload`]: the tree was reloaded.
     Reloaded(History),
+    /// Answer to [`DiskRequest::TruncateLog`]: the log now ends at this zxid.
+    LogTruncated(Zxid),
     /// Answer to [`DiskRequest::Truncate`] if that is impossible. The log is unchanged.
     TruncateFailed,
     /// Answer to [`Output::ReadLog`].

@@ -13,10 +13,10 @@ use oxkeeper_proto::failover::CONFIRMATION;
 use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind};
 use oxkeeper_proto::{Decode, Epoch, ServerId, Zxid};
 
-use crate::capabilities::LearnerCapabilities;
+use crate::capabilities::{LeaderCapabilities, LearnerCapabilities};
 use crate::core::Core;
 use crate::error::{CloseReason, Misbehaved};
-use crate::history::Choice;
+use crate::history::{Choice, SnapPolicy};
 use crate::{Effect, Forwarded, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
 pub use link::{Link, Stage, commit_and_activate};
 
@@ -214,7 +214,12 @@ impl Links {
     ) -> bool {
         let Some(link) = self.links.get_mut(&id) else { return false };
         let (from, last) = (link.last_zxid, core.marks.applied());
-        let choice = core.log.choose(from, last, core.config.force_snapshot_sync, logged);
+        let policy = match (core.config.force_snapshot_sync, link.capabilities.holds_clients) {
+            (true, _) => SnapPolicy::Always,
+            (false, true) => SnapPolicy::Avoid,
+            (false, false) => SnapPolicy::Default,
+        };
+        let choice = core.log.choose(from, last, policy, logged);
         let (sync, kind, zxid, missing) = match choice {
             Choice::ReadLog { to } => {
                 link.stage = Stage::ReadingLog;
@@ -240,11 +245,19 @@ impl Links {
         true
     }
 
-    /// Sends UPTODATE, which allows the learner to serve.
-    pub fn up_to_date(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
+    /// Sends UPTODATE, which allows the learner to serve. See
+    /// [`LeaderCapabilities::old_link_ends_at`].
+    pub fn up_to_date(
+        &mut self,
+        core: &Core,
+        id: LinkId,
+        old_link_ends_at: Option<Zxid>,
+        out: &mut Vec<Output>,
+    ) {
         let Some(link) = self.links.get_mut(&id) else { return };
         link.up_to_date(core.now_ms, core.ticks_ms(core.config.sync_limit), self.syncs);
-        out.push(Output::to_learner(id, core.leader.up_to_date(core.expiry_delay_marker())));
+        let leader = LeaderCapabilities { old_link_ends_at, ..core.leader };
+        out.push(Output::to_learner(id, leader.up_to_date(core.expiry_delay_marker())));
         // Older Apache ZooKeeper followers cannot handle a commit between NEWLEADER and UPTODATE.
         for packet in link.deferred_commits.take() {
             out.push(Output::to_learner(id, packet));

@@ -98,7 +98,7 @@ impl ObserverMaster {
             }
             (Stage::NewLeaderSent, Some(PacketKind::Ack)) => {
                 link.acknowledged();
-                self.links.up_to_date(core, id, out);
+                self.links.up_to_date(core, id, None, out);
             }
             // This is the ACK of UPTODATE, because observers acknowledge no proposals.
             (Stage::UpToDate, Some(PacketKind::Ack)) => {

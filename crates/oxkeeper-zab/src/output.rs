@@ -5,7 +5,7 @@ use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Notification, Packet};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
-use crate::{CloseReason, Forwarded, HistoryRelation, LinkId, Membership, Proposal};
+use crate::{CloseReason, Forwarded, HistoryRelation, Hold, LinkId, Membership, Proposal};
 
 /// An action for the driver or the replica. Outputs must be performed in order.
 #[derive(Clone, Debug)]
@@ -126,6 +126,10 @@ pub enum DiskRequest {
     /// [`Input::Reloaded`](crate::Input::Reloaded), or
     /// [`Input::TruncateFailed`](crate::Input::TruncateFailed).
     Truncate(Zxid),
+    /// The replica sends this in place of `Truncate` if no later transaction has reached its tree,
+    /// which it then keeps. Answer: [`Input::LogTruncated`](crate::Input::LogTruncated), or
+    /// [`Input::Reloaded`](crate::Input::Reloaded) if more than truncating the log is needed.
+    TruncateLog(Zxid),
     /// Drop the tree and load it again. Answer: [`Input::Reloaded`](crate::Input::Reloaded).
     Reload,
     /// Write the identity. Answer: [`Input::IdentitySaved`](crate::Input::IdentitySaved).
@@ -146,6 +150,7 @@ impl std::fmt::Debug for DiskRequest {
             DiskRequest::SaveCurrentEpoch(epoch) => write!(f, "save currentEpoch {epoch}"),
             DiskRequest::SaveSnapshot => write!(f, "save snapshot"),
             DiskRequest::Truncate(zxid) => write!(f, "truncate to {zxid}"),
+            DiskRequest::TruncateLog(zxid) => write!(f, "truncate only the log to {zxid}"),
             DiskRequest::Reload => write!(f, "reload"),
             DiskRequest::SaveIdentity(identity) => {
                 write!(f, "save ensemble id {} as {:?}", identity.id, identity.standing)
@@ -204,10 +209,7 @@ pub enum Effect {
     /// from now on count as committed only at the next [`Effect::StartServing`]. A pending write
     /// that is not applied by then was never committed. [`Effect::StopServing`] ends the wait
     /// early.
-    Hold {
-        /// When the replica must disconnect the clients, if it does not serve again by then.
-        until_ms: u64,
-    },
+    Hold(Hold),
     /// The oldest unanswered [`Input::Sync`](crate::Input::Sync) is done. [`Effect::Apply`] has
     /// already delivered every transaction that the client must see.
     SyncDone,
@@ -215,6 +217,13 @@ pub enum Effect {
     // ---- requests and sessions, at a leader or an observer master
     /// Leader only: a learner has forwarded a client's request other than a sync.
     Forwarded(Forwarded),
+    /// Leader only: a learner has connected again, and has kept the clients of its old link.
+    Rejoined {
+        /// The closed link.
+        old: LinkId,
+        /// The link that owns those sessions from now on.
+        new: LinkId,
+    },
     /// A learner asks with REVALIDATE whether a session is alive. Answer:
     /// [`Input::ToLearner`](crate::Input::ToLearner).
     Revalidate {

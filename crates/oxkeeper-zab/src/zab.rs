@@ -213,6 +213,7 @@ impl Zab {
             (Input::IdentitySaved, _) => self.on_disk(DiskAnswer::Identity, out),
             (Input::SnapshotSaved, _) => self.on_disk(DiskAnswer::Snapshot, out),
             (Input::Reloaded(history), _) => self.on_disk(DiskAnswer::Reloaded(history), out),
+            (Input::LogTruncated(zxid), _) => self.on_disk(DiskAnswer::LogTruncated(zxid), out),
             (Input::TruncateFailed, _) => self.on_disk(DiskAnswer::TruncateFailed, out),
             (Input::LogRead { link, proposals }, _) => {
                 self.on_disk(DiskAnswer::LogRead { link, proposals }, out);

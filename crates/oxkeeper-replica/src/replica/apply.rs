@@ -91,8 +91,9 @@ impl Replica {
         }
         latencies.record();
         self.statistics.written.flush_writes();
-        if let (Some(last), Some(leading)) = (proposals.last(), &mut self.leading) {
-            leading.prepare.applied(last.zxid);
+        self.last_applied = proposals.last().map_or(self.last_applied, |last| last.zxid);
+        if let Some(leading) = &mut self.leading {
+            leading.prepare.applied(self.last_applied);
         }
         proposals.clear();
         proposals.shrink_to(super::MAX_IDLE_CAPACITY);

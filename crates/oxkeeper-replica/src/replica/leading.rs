@@ -13,12 +13,12 @@ use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::{ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::prepare::{Members, Prepare, Prepared, SessionCheck, WriteRequest};
-use oxkeeper_zab::{Proposal, Zab};
+use oxkeeper_zab::{LinkId, Proposal, Zab};
 
 use super::connections::Connections;
 use super::work::{ClientWork, Work};
 use super::{EnsembleRules, ReplicaConfig};
-use crate::session::{Due, SessionTracker};
+use crate::session::{Due, Owner, SessionTracker};
 use crate::shared::Shared;
 use backlog::Backlog;
 use closes::Closes;
@@ -134,6 +134,13 @@ impl Leading {
         let budget = shared.settings.maintenance.expiry_checks;
         let ephemerals = |session| shared.state.read().ephemerals_count_of(session);
         self.tracker.expired(now_ms, budget, heard, ephemerals)
+    }
+
+    /// Gives the sessions of a learner's closed link to its new one. Clients that the learner has
+    /// disconnected meanwhile keep their time to reconnect.
+    pub fn continue_link(&mut self, old: LinkId, new: LinkId, tick_ms: u64) {
+        let start_ms = |due: Due| self.contacts.timeout_start_ms(&due, tick_ms);
+        self.tracker.replace_owner(Owner::Learner(old), Owner::Learner(new), start_ms);
     }
 
     /// Whether all writes must wait until the close of a session has made progress.

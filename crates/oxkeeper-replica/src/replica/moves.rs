@@ -168,7 +168,10 @@ impl Replica {
     /// nothing more. The session must then not be resumed.
     fn log_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) -> bool {
         let from = self.tracker().and_then(|tracker| tracker.owner(session));
-        if !self.leader_reports_moves || [Some(to), Some(Owner::Local)].contains(&from) {
+        // With observer masters, one link can lead to several servers.
+        let all_moves = self.zab().is_some_and(|zab| zab.leader_capabilities().all_moves);
+        let stays = from == Some(to) && !all_moves;
+        if !self.leader_reports_moves || stays || from == Some(Owner::Local) {
             return true;
         }
         let (Some(zxid), Some(leading)) = (self.next_zxid(now, out), &mut self.leading) else {

@@ -143,6 +143,11 @@ impl Replica {
     fn before_disk_request(&mut self, now: Now, request: &mut DiskRequest) {
         match request {
             DiskRequest::SaveSnapshot => self.apply_before_snapshot(now),
+            DiskRequest::Truncate(zxid) if self.holds_clients() && self.last_applied <= *zxid => {
+                // The uncommitted proposals have not reached the tree, so the clients can stay.
+                self.to_apply.retain(|proposal| proposal.zxid <= *zxid);
+                *request = DiskRequest::TruncateLog(*zxid);
+            }
             DiskRequest::Truncate(_) | DiskRequest::Reload => {
                 // Clients cannot stay connected, because the tree is about to be replaced.
                 if self.holds_clients() {
@@ -158,6 +163,7 @@ impl Replica {
                 }
             }
             DiskRequest::Append(_)
+            | DiskRequest::TruncateLog(_)
             | DiskRequest::SaveAcceptedEpoch(_)
             | DiskRequest::PrepareCurrentEpoch(_)
             | DiskRequest::SaveCurrentEpoch(_)
@@ -180,8 +186,11 @@ impl Replica {
             }
             Effect::Drain => self.drain(now),
             Effect::Pause => self.wait_for_leader(now, LeaderChange::Transfer),
-            Effect::Hold { until_ms } => {
-                self.wait_for_leader(now, LeaderChange::Election { until_ms })
+            Effect::Hold(hold) => self.wait_for_leader(now, LeaderChange::Election(hold)),
+            Effect::Rejoined { old, new } => {
+                if let Some(leading) = &mut self.leading {
+                    leading.continue_link(old, new, self.shared.settings.tick_ms);
+                }
             }
             Effect::SendMovedSessions(link) => self.send_all_moved(now, link, out),
             Effect::SessionsMoved(sessions) => self.on_sessions_moved(now, &sessions, out),

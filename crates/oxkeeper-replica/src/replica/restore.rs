@@ -85,6 +85,7 @@ impl Replica {
             self.stop_serving(now);
         }
         self.session_ends.state_replaced(&state);
+        self.last_applied = state.last_zxid();
         let old = {
             let mut current = self.shared.state.write();
             self.shared.next_state_id();

@@ -32,7 +32,7 @@ const READ_ONLY_AFTER_MS: u64 = 2_000;
 #[derive(Clone, Copy)]
 pub(super) enum LeaderChange {
     Transfer,
-    Election { until_ms: u64 },
+    Election(oxkeeper_zab::Hold),
 }
 
 // Starting and stopping.
@@ -201,7 +201,10 @@ impl Replica {
         self.disconnect_moved_sessions();
         let (until_ms, hold) = match change {
             LeaderChange::Transfer => (now.mono_ms + self.shared.settings.tick_ms, None),
-            LeaderChange::Election { until_ms } => {
+            LeaderChange::Election(hold) if hold.follows_silence => {
+                (hold.until_ms, Some(Hold::default()))
+            }
+            LeaderChange::Election(oxkeeper_zab::Hold { until_ms, .. }) => {
                 (until_ms, Some(Hold::new(&self.connections, now.mono_ms, until_ms)))
             }
         };
@@ -260,9 +263,9 @@ impl Replica {
         if !matches!(self.serving, Serving::Resuming(_)) {
             return;
         }
-        if self.is_behind_master() {
-            // Disconnect all clients, because this observer's master cannot report which sessions
-            // have moved since the last role ended.
+        if self.is_behind_master() && !self.leader_reports_moves {
+            // Disconnect all clients, because neither the log nor this observer's master says which
+            // sessions have moved since the last role ended.
             return self.close_clients(now, Serving::Full);
         }
         let waiting = std::mem::replace(&mut self.serving, Serving::Full).take_paused_work();

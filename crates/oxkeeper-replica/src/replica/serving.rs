@@ -86,11 +86,14 @@ impl Serving {
     }
 }
 
-/// The additional deadlines for clients that are kept connected through an election.
-#[derive(Debug)]
+/// The additional deadlines for clients that are kept connected through an election. The default
+/// has none.
+#[derive(Debug, Default)]
 pub(super) struct Hold {
     /// The deadline for reaching a quorum (see [`CONNECT_MS`]), or `None` once it has passed.
     connected_by_ms: Option<u64>,
+    /// Whether that deadline has passed.
+    requires_quorum: bool,
     /// When to disconnect each session whose timeout is too short to wait out the election. Sorted
     /// with the latest deadline first.
     short_sessions: Vec<(u64, SessionId)>,
@@ -104,7 +107,7 @@ impl Hold {
         });
         let mut short_sessions: Vec<_> = deadlines.filter(|(ms, _)| *ms < until_ms).collect();
         short_sessions.sort_unstable_by_key(|deadline| Reverse(*deadline));
-        Hold { connected_by_ms: Some(now_ms + CONNECT_MS), short_sessions }
+        Hold { connected_by_ms: Some(now_ms + CONNECT_MS), requires_quorum: false, short_sessions }
     }
 
     fn next_timeout(&self) -> Option<u64> {
@@ -119,7 +122,7 @@ impl Hold {
 
     /// Whether the server has had enough time to connect to a quorum of voters.
     pub fn requires_quorum(&mut self, now_ms: u64) -> bool {
-        self.connected_by_ms.take_if(|at_ms| *at_ms <= now_ms);
-        self.connected_by_ms.is_none()
+        self.requires_quorum |= self.connected_by_ms.take_if(|at_ms| *at_ms <= now_ms).is_some();
+        self.requires_quorum
     }
 }

@@ -163,6 +163,7 @@ impl Leader {
             .is_some_and(|theirs| ![EnsembleId::NONE, self.identity.id].contains(&theirs.id));
         let has_history = current != 0 && !(other_id && packet.zxid <= Zxid::ZERO);
         link.last_zxid = packet.zxid;
+        link.capabilities.read_ack_epoch(packet);
         link.stage = Stage::WaitingForSync;
         // Once a quorum has acknowledged the epoch, any newer history is an uncommitted tail.
         let open = self.wait < Wait::NewLeaderAcks;

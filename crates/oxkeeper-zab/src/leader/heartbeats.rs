@@ -22,6 +22,8 @@ pub(super) struct Heartbeats {
     /// Members that answered no heartbeat when they last joined, or that run Oxkeeper 0.2.0. After
     /// a quick failover they could stay with the old leader, or lead and expire sessions too early.
     members_without: BTreeSet<ServerId>,
+    /// The latest [`Leader::quorum_followed_ms`], which is kept when links close.
+    followed_ms: Option<u64>,
 }
 
 fn interval_ms(core: &Core) -> u64 {
@@ -38,6 +40,26 @@ impl Leader {
         let all_have = !self.heartbeats.members_without.iter().any(|id| core.members.contains(*id));
         let timeout_ms = if all_have { core.config.failover.leader_timeout_ms } else { 0 };
         Heartbeat { timeout_ms, logs_moves: core.leader.move_records }
+    }
+
+    /// Remembers when a quorum last followed. Call it before links are removed.
+    pub(super) fn note_quorum_contact(&mut self, core: &Core) {
+        if self.heartbeats.next_ms.is_some() {
+            let followed_ms = self.quorum_followed_ms(core, None).map(|ms| ms.min(core.now_ms));
+            self.heartbeats.followed_ms = self.heartbeats.followed_ms.max(followed_ms);
+        }
+    }
+
+    /// Whether all members take part in replacing a silent leader, and protect their sessions.
+    pub fn has_quick_failover(&self, core: &Core) -> bool {
+        self.heartbeat(core).timeout_ms > 0
+    }
+
+    /// When a quorum last followed, if that is so long ago that it may have replaced this leader.
+    pub fn silent_since_ms(&self, core: &Core) -> Option<u64> {
+        let timeout_ms = u64::from(core.config.failover.leader_timeout_ms);
+        let followed_ms = self.heartbeats.followed_ms.filter(|_| self.has_quick_failover(core))?;
+        (followed_ms + timeout_ms <= core.now_ms).then_some(followed_ms)
     }
 
     /// Begins to send heartbeats to a learner that has introduced itself, so that it notices if

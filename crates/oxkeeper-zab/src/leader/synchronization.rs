@@ -9,7 +9,7 @@ use super::{Leader, Wait};
 use crate::core::Core;
 use crate::error::Misbehaved;
 use crate::links::{Link, Stage};
-use crate::{LinkId, Output, Proposal};
+use crate::{Effect, LinkId, Output, Proposal};
 
 impl Leader {
     /// Caches more than `commitLogCount` proposals while the log is read for a learner, or while
@@ -131,8 +131,8 @@ impl Leader {
         assert_eq!(core.current, self.epoch, "currentEpoch is durable before the epoch is served");
         self.committed = Zxid::new(self.epoch, 0);
         core.marks.begin_epoch(self.committed);
-        self.holds_end_ms =
-            core.leader.move_records.then(|| core.now_ms + core.config.failover.hold_ms);
+        let holds_end_ms = core.expiry_start_ms.max(core.now_ms + core.config.failover.hold_ms);
+        self.holds_end_ms = core.leader.move_records.then_some(holds_end_ms);
         // Announce the ensemble id before UPTODATE and before any proposal, so that each server
         // stores the id before it logs a transaction of this epoch.
         self.advance_identity(core, out);
@@ -147,6 +147,23 @@ impl Leader {
     pub(super) fn up_to_date(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         assert!(self.serving(), "nobody serves an epoch before its leader");
         self.offer_heartbeats(core, id, out);
-        self.links.up_to_date(core, id, out);
+        let old_link_ends_at = self.continue_old_link(core, id, out);
+        self.links.up_to_date(core, id, old_link_ends_at, out);
+    }
+
+    /// If a member returns with its clients, gives their sessions to its new link. Returns the last
+    /// zxid that can belong to a request from the old link, which is closed by now.
+    fn continue_old_link(
+        &mut self,
+        core: &Core,
+        new: LinkId,
+        out: &mut Vec<Output>,
+    ) -> Option<Zxid> {
+        let link = self.links.get(&new)?;
+        let server = link.server.filter(|server| core.members.contains(*server))?;
+        let old =
+            self.last_links.insert(server, new).filter(|_| link.capabilities.holds_clients)?;
+        out.push(Output::Replica(Effect::Rejoined { old, new }));
+        Some(self.proposed)
     }
 }

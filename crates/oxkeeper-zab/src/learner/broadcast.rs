@@ -28,10 +28,13 @@ impl Learner {
         }
         out.push(Output::to_leader(core.leader.ack_up_to_date(epoch)));
         self.step = Step::Broadcast;
-        if core.fuzzy {
-            // The snapshot was made before UPTODATE, so it holds nothing beyond the proposals
-            // received so far. Their commits may come after UPTODATE.
-            self.exact_at = Some(self.last_seen);
+        // A fuzzy snapshot was made before UPTODATE, so it holds nothing beyond the proposals
+        // received so far. Their commits may come after UPTODATE.
+        let snapshot_end = core.fuzzy.then_some(self.last_seen);
+        // The counter is 0 if the leader has not proposed anything.
+        let old_link_end = core.leader.old_link_ends_at.filter(|zxid| zxid.counter() != 0);
+        self.exact_at = snapshot_end.max(old_link_end);
+        if self.exact_at.is_some() {
             core.note_voters(out);
         } else {
             core.serve(epoch, false, out);
@@ -49,7 +52,7 @@ impl Learner {
         Ok(())
     }
 
-    /// After a fuzzy snapshot, begins to serve once all commits up to `exact_at` are applied.
+    /// Begins to serve once all commits up to `exact_at` are applied.
     pub(super) fn serve_if_exact(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if self.exact_at.take_if(|zxid| *zxid <= core.marks.applied()).is_some() {
             core.serve(self.epoch, false, out);

@@ -6,6 +6,7 @@ use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind, 
 use oxkeeper_proto::{Encode, Epoch, Zxid};
 
 use super::{Learner, Step, unexpected};
+use crate::capabilities::holds_clients_marker;
 use crate::core::Core;
 use crate::links::MAX_EPOCH;
 use crate::{DiskRequest, Misbehaved, Output};
@@ -102,7 +103,11 @@ impl Learner {
             true => Zxid::ZERO,
             false => core.claimed_history().1,
         };
-        out.push(Output::to_leader(Packet::with(PacketKind::AckEpoch, last, data)));
+        let mut packet = Packet::with(PacketKind::AckEpoch, last, data);
+        if core.clients.may_stay_in(epoch) && core.now_ms < core.hold_ends_ms {
+            packet.auth = Some(vec![holds_clients_marker()].into());
+        }
+        out.push(Output::to_leader(packet));
         self.step = Step::FirstPacket { epoch };
         Ok(())
     }

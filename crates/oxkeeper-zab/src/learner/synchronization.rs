@@ -62,10 +62,12 @@ impl Learner {
         }
     }
 
-    /// Handles the buffered packets, now that the log is truncated and the tree is reloaded.
+    /// Handles the buffered packets, now that the log is truncated. Unless the tree was reloaded,
+    /// the rest is like a DIFF.
     pub(super) fn on_truncated(
         &mut self,
         core: &mut Core,
+        is_reloaded: bool,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         if let Step::Truncating { epoch, zxid } = self.step {
@@ -74,7 +76,7 @@ impl Learner {
                 return Err(Misbehaved::Gap { previous: core.marks.applied(), got: zxid });
             }
             self.last_seen = core.marks.applied();
-            self.step = Step::Synchronizing { epoch, memory: true };
+            self.step = Step::Synchronizing { epoch, memory: is_reloaded };
             self.buffered_bytes = 0;
             for packet in std::mem::take(&mut self.buffered) {
                 self.on_packet(core, packet, out)?;

@@ -9,7 +9,7 @@ use oxkeeper_proto::quorum::{Notification, ServerState};
 use super::{Role, Zab};
 use crate::election::Vote;
 use crate::error::{Lost, Misbehaved};
-use crate::{Failover, LinkId, Output};
+use crate::{Failover, Hold, LinkId, Output};
 
 impl Zab {
     /// This server's own failover settings.
@@ -151,23 +151,28 @@ impl Zab {
         }
     }
 
-    /// Until when clients may stay connected after the role ends for the reason `lost`. `None` if
+    /// How long clients may stay connected after the role ends for the reason `lost`. `None` if
     /// they may not wait for an election. The caller must check that the role was serving clients.
-    pub(super) fn hold_until_ms(&self, lost: &Lost) -> Option<u64> {
-        let core = &self.core;
-        let limit_ms = match (&self.role, lost) {
+    pub(super) fn hold_after(&self, lost: &Lost) -> Option<Hold> {
+        let (core, sync_limit_ms) = (&self.core, self.sync_limit_ms());
+        let (limit_ms, follows_silence) = match (&self.role, lost) {
             (
                 Role::Learning(learner),
                 Lost::LeaderClosed(_)
                 | Lost::LeaderSilent { .. }
                 | Lost::Leader { error: Misbehaved::Silent(_), .. },
-            ) => learner.deadline_ms(),
+            ) => (learner.deadline_ms(), learner.silence.is_too_long()),
+            (Role::Leading(leader), Lost::NoQuorum) => {
+                (leader.silent_since_ms(core)? + sync_limit_ms, true)
+            }
             (Role::Leading(_), Lost::ZxidsUsedUp | Lost::PromisedNewer { .. }) => {
-                core.now_ms + core.ticks_ms(core.config.sync_limit)
+                (core.now_ms + sync_limit_ms, false)
             }
             _ => return None,
         };
-        let until_ms = limit_ms.min(core.now_ms + core.config.failover.hold_ms);
-        (core.leader.move_records && core.now_ms < until_ms).then_some(until_ms)
+        let hold_ms = core.config.failover.hold_ms;
+        let until_ms = if follows_silence { limit_ms } else { limit_ms.min(core.now_ms + hold_ms) };
+        (hold_ms > 0 && core.leader.move_records && core.now_ms < until_ms)
+            .then_some(Hold { until_ms, follows_silence })
     }
 }

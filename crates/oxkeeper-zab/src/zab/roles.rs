@@ -145,7 +145,11 @@ impl Zab {
     /// Ends the role. Its uncommitted proposals are applied, because the tree and the log must
     /// agree when this server votes. The next leader decides whether they survive.
     pub(super) fn end_role(&mut self, lost: Lost, out: &mut Vec<Output>) {
-        let hold_until_ms = self.hold_until_ms(&lost);
+        let hold = self.hold_after(&lost);
+        let was_direct = matches!(&self.role, Role::Learning(learner) if learner.master.is_none());
+        if let (Role::Leading(leader), Lost::NoQuorum, None) = (&self.role, &lost, hold) {
+            leader.forbid_hold(&self.core, out);
+        }
         self.schedule_election();
         let EndedRole { pending, transferee } = self.close_role(&lost, out);
         tracing::info!(
@@ -158,8 +162,11 @@ impl Zab {
         }
         let history_is_in_doubt = matches!(lost, Lost::Recovering | Lost::Overruled);
         let clients = &mut self.core.clients;
-        match (*clients, hold_until_ms) {
-            (Clients::Served, Some(until_ms)) => clients.hold(self.core.current, until_ms, out),
+        match (*clients, hold) {
+            (Clients::Served, Some(hold)) => {
+                self.core.hold_ends_ms = hold.until_ms;
+                clients.hold(self.core.current, was_direct, hold, out);
+            }
             // Keep clients only if `pending` is empty, or they would see uncommitted proposals.
             (Clients::Served, None) if transferee.is_some() && pending.is_empty() => {
                 clients.pause(self.core.current, out)
@@ -202,9 +209,6 @@ impl Zab {
                 EndedRole { transferee, pending: learner.into_pending() }
             }
             Role::Leading(leader) => {
-                if *lost == Lost::NoQuorum {
-                    leader.forbid_hold(&self.core, out);
-                }
                 out.push(Output::Port(PortRequest::StopListening));
                 self.core.log.set_extended(false);
                 if leader.steps_down() {

@@ -77,12 +77,12 @@ fn a_hold_ends_at_sync_limit_and_at_a_third_of_the_session_timeout() {
 }
 
 #[test]
-fn clients_are_disconnected_after_a_snapshot_and_by_the_same_leader() {
+fn clients_are_disconnected_after_a_snapshot_and_by_the_same_leader_of_an_earlier_release() {
     let mut world = with_client("ensemble 3 failover snapshots", 1);
     run(&mut world, "crash 3 | settle");
     assert_eq!(heard(&mut world, "A"), ["is closed"]);
 
-    let mut world = with_client(THREE, 1);
+    let mut world = with_client("ensemble 3 failover earlier-release 3", 1);
     run(&mut world, "isolate 1 | heal | settle");
     assert_eq!(heard(&mut world, "A"), ["is closed"]);
 }

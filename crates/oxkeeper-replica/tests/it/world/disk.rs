@@ -15,6 +15,7 @@ pub enum DiskOp {
     /// The transactions whose effects are in the snapshot.
     SaveSnapshot(Vec<Proposal>),
     Truncate(Zxid),
+    TruncateLog(Zxid),
     Reload,
     SaveIdentity,
 }
@@ -85,6 +86,10 @@ impl Disk {
             DiskOp::Truncate(zxid) => {
                 self.log.retain(|proposal| proposal.zxid <= zxid);
                 Input::Reloaded(tree(&self.log), self.history())
+            }
+            DiskOp::TruncateLog(zxid) => {
+                self.log.retain(|proposal| proposal.zxid <= zxid);
+                Input::Zab(Z::LogTruncated(zxid))
             }
             DiskOp::Reload => Input::Reloaded(tree(&self.log), self.history()),
         }

@@ -543,6 +543,9 @@ impl World {
                 queue.push_back(DiskOp::SaveSnapshot(tree));
             }
             Output::Disk(DiskRequest::Truncate(zxid)) => queue.push_back(DiskOp::Truncate(zxid)),
+            Output::Disk(DiskRequest::TruncateLog(zxid)) => {
+                queue.push_back(DiskOp::TruncateLog(zxid))
+            }
             Output::Disk(DiskRequest::Reload) => queue.push_back(DiskOp::Reload),
             Output::Disk(DiskRequest::SaveIdentity(_)) => queue.push_back(DiskOp::SaveIdentity),
             _ => {}

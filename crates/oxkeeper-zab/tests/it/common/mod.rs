@@ -584,7 +584,10 @@ impl World {
                 }
             }
             Output::Replica(Effect::Drain) => server.draining = true,
-            Output::Replica(Effect::Hold { .. }) => unreachable!("no server here holds clients"),
+            Output::Replica(Effect::Hold(_) | Effect::Rejoined { .. })
+            | Output::Disk(DiskRequest::TruncateLog(_)) => {
+                unreachable!("no server here holds clients")
+            }
             Output::Replica(Effect::Pause) => {
                 server.serving = false;
                 server.leading = false;

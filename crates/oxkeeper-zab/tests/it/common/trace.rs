@@ -101,7 +101,7 @@ impl Trace {
                 format!("disk: currentEpoch {epoch}")
             }
             Output::Disk(DiskRequest::SaveSnapshot) => "disk: snapshot".to_owned(),
-            Output::Disk(DiskRequest::Truncate(zxid)) => {
+            Output::Disk(DiskRequest::Truncate(zxid) | DiskRequest::TruncateLog(zxid)) => {
                 format!("disk: cut behind {}", show(*zxid))
             }
             Output::Disk(DiskRequest::Reload) => "disk: load anew".to_owned(),
@@ -111,7 +111,7 @@ impl Trace {
                 format!("serves epoch {epoch}{}", if *leading { " as leader" } else { "" })
             }
             Output::Replica(Effect::StopServing) => "stops serving".to_owned(),
-            Output::Replica(Effect::SendMovedSessions(_)) => return None,
+            Output::Replica(Effect::SendMovedSessions(_) | Effect::Rejoined { .. }) => return None,
             Output::Replica(Effect::SessionsMoved(_)) => "lets sessions go".to_owned(),
             Output::Replica(Effect::Drain) => "takes no more requests".to_owned(),
             Output::Replica(Effect::Pause) => "pauses".to_owned(),
