@@ -294,6 +294,7 @@ impl Turn {
             // Clients, their syncs and sessions, and pings are not in the model.
             Effect::Drain
             | Effect::SendMovedSessions(_)
+            | Effect::Deadlines(_)
             | Effect::Rejoined { .. }
             | Effect::SessionsMoved(_)
             | Effect::SyncDone

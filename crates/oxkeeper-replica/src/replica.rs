@@ -20,6 +20,7 @@ mod work;
 
 // These modules add the methods of `Replica` that involve several parts of its state.
 mod apply;
+mod deadlines;
 mod dispatch;
 mod leases;
 mod maintenance;
@@ -46,6 +47,7 @@ use crate::events::EventLog;
 use crate::session::SessionTracker;
 use crate::shared::{Service, Shared, StateId};
 use connections::Connections;
+use deadlines::FormerLeading;
 use in_flight::RequestQueues;
 pub use interface::{EnsembleRules, Input, LearnerCounts, NewSessions, Now, Output, ReplicaConfig};
 use leading::Leading;
@@ -72,6 +74,7 @@ pub struct Replica {
     /// Set while this server serves as the leader or as a standalone server. Any input to Zab can
     /// end the role, even a proposal, so code must check this field again after each one.
     leading: Option<Leading>,
+    former_leading: Option<FormerLeading>,
     connections: Connections,
     /// Whether the leader under which this server last began to serve logs move records, and sends
     /// TURNED before it refuses a write. Zab forgets a leader's capabilities before the replica has
@@ -154,6 +157,7 @@ impl Replica {
             sequencer,
             serving: Serving::No,
             leading: None,
+            former_leading: None,
             connections: Connections::default(),
             leader_reports_moves: false,
             in_flight: RequestQueues::default(),

@@ -41,6 +41,8 @@ struct Session {
     timeout_ms: u64,
     /// The last heartbeat that was reported to the tracker.
     touched_ms: u64,
+    /// Whether nothing was heard of the session since an earlier leader left it to this one.
+    is_inherited: bool,
     /// The session's expiry bucket. The real deadline is later if the client was heard since.
     deadline_ms: u64,
     /// The client's server. `None` after a leader change, until the first request or revalidation.
@@ -84,7 +86,7 @@ pub struct SessionTracker {
     tick_ms: u64,
     sessions: Map<SessionId, Session>,
     buckets: Buckets,
-    /// Sessions resumed since the last reset. Their previous servers may not know of the move.
+    /// Sessions resumed under this leader. Their previous servers may not know of the move.
     resumed: BTreeSet<SessionId>,
     /// When to continue a check for expiry that has used up its budget.
     resume_ms: u64,
@@ -103,14 +105,47 @@ impl SessionTracker {
         }
     }
 
-    /// Replaces all sessions with `sessions`, each with a full timeout and no owner.
-    pub fn reset(&mut self, sessions: impl Iterator<Item = (SessionId, i32)>, now_ms: u64) {
-        self.sessions.clear();
-        self.buckets.clear();
-        self.resumed.clear();
-        for (session, timeout_ms) in sessions {
-            self.insert(session, timeout_ms, None, now_ms);
+    /// Forgets all sessions.
+    pub fn clear(&mut self) {
+        *self = SessionTracker::new(self.tick_ms);
+    }
+
+    /// Adds the sessions of an earlier leader, without an owner. Their timeouts start at `start_ms`.
+    pub fn inherit(
+        &mut self,
+        sessions: impl Iterator<Item = (SessionId, i32)>,
+        now_ms: u64,
+        start_ms: u64,
+    ) {
+        for (id, timeout_ms) in sessions {
+            self.insert(id, timeout_ms, None, start_ms);
+            let session = self.sessions.get_mut(&id).expect("inserted above");
+            (session.touched_ms, session.is_inherited) = (now_ms, true);
         }
+    }
+
+    /// Lists each session with the time at which it expires. `start_ms` may restart its timeout.
+    pub fn deadlines(
+        &self,
+        start_ms: impl Fn(Due) -> Option<u64>,
+    ) -> impl Iterator<Item = (Due, u64)> {
+        self.sessions.iter().map(move |(id, session)| {
+            let extended_ms = start_ms(session.due(*id)).map(|ms| ms + session.timeout_ms + 1);
+            (session.due(*id), session.deadline_ms.max(extended_ms.unwrap_or(0)))
+        })
+    }
+
+    /// Replaces the deadline of [`Self::inherit`] with one of the previous leader's
+    /// [deadlines](Self::deadlines). Heartbeats that have arrived meanwhile still count.
+    pub fn continue_timeout(&mut self, previous: Due, mut deadline_ms: u64) {
+        let Some(session) = self.sessions.get_mut(&previous.session) else { return };
+        if session.is_inherited {
+            (session.touched_ms, session.timeout_ms) = (previous.touched_ms, previous.timeout_ms);
+        } else {
+            deadline_ms =
+                deadline_ms.max(deadline(session.touched_ms, session.timeout_ms, self.tick_ms));
+        }
+        session.reschedule(previous.session, deadline_ms, &mut self.buckets);
     }
 
     /// Number of live sessions.
@@ -138,6 +173,7 @@ impl SessionTracker {
             touched_ms: now_ms,
             deadline_ms,
             owner,
+            is_inherited: false,
             closing: false,
             closed_by_client: false,
         };
@@ -162,6 +198,7 @@ impl SessionTracker {
             session.timeout_ms = timeout_ms.max(0) as u64;
         }
         session.touched_ms = session.touched_ms.max(heard_ms);
+        session.is_inherited = false;
         session.reschedule(id, session.extended_ms(heard_ms, self.tick_ms), &mut self.buckets);
         true
     }
@@ -195,7 +232,7 @@ impl SessionTracker {
         }
     }
 
-    /// Returns the sessions that were resumed since the last reset and are not owned by `server`.
+    /// Returns the sessions that were resumed under this leader and are not owned by `server`.
     pub fn moved_from(&self, server: Owner) -> impl Iterator<Item = SessionId> + '_ {
         self.resumed.iter().copied().filter(move |id| self.owner(*id) != Some(server))
     }
@@ -342,7 +379,7 @@ mod tests {
     #[test]
     fn after_a_leader_change_the_first_request_settles_the_owner() {
         let mut tracker = SessionTracker::new(1000);
-        tracker.reset([(1, 5000)].into_iter(), 0);
+        tracker.inherit([(1, 5000)].into_iter(), 0, 0);
         assert_eq!(tracker.check(1, Owner::Learner(2)), Ok(()));
         assert_eq!(tracker.check(1, Owner::Local), Err(ErrorCode::SessionMoved));
     }

@@ -19,6 +19,9 @@ pub const NOT_HEARD: Zxid = Zxid(1);
 /// The zxid of a PING by which a learner reports its sessions without having been pinged.
 pub const UNSOLICITED: Zxid = Zxid(-1);
 
+/// The type of the packet in which the previous leader passes on the deadlines of the sessions.
+pub const DEADLINES: i32 = 104;
+
 /// A learner suspects its leader after this many checks in a row without a packet. The first check
 /// comes after half the timeout, and each later one after a tenth.
 const CHECKS: u32 = 6;

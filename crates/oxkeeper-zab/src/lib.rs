@@ -42,7 +42,7 @@ pub use capabilities::{LeaderCapabilities, LearnerCapabilities};
 pub use clients::Hold;
 pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
-pub use failover::{Failover, UNSOLICITED};
+pub use failover::{DEADLINES, Failover, UNSOLICITED};
 pub use forwarded::Forwarded;
 pub use history::HistorySummary;
 pub use identity::{HistoryRelation, IdentityAtStart, RECOVERY_EPOCH_GAP};

@@ -224,6 +224,8 @@ pub enum Effect {
         /// The link that owns those sessions from now on.
         new: LinkId,
     },
+    /// Leader only: the data of a [`DEADLINES`](crate::DEADLINES) packet.
+    Deadlines(Bytes),
     /// A learner asks with REVALIDATE whether a session is alive. Answer:
     /// [`Input::ToLearner`](crate::Input::ToLearner).
     Revalidate {

@@ -32,6 +32,8 @@ pub(super) struct Leading {
     pub prepare: Prepare,
     /// The owner and the expiry time of every global session.
     pub tracker: SessionTracker,
+    /// When the timeouts of the inherited sessions start, in ms.
+    pub expiry_start_ms: u64,
     pub contacts: Contacts,
     pub lag: FollowerLag,
     pub backlog: Backlog,
@@ -47,7 +49,15 @@ impl Leading {
     pub fn new(shared: &Shared, config: &ReplicaConfig, zab: Option<&Zab>, now_ms: u64) -> Leading {
         let state = shared.state.read();
         let mut tracker = SessionTracker::new(shared.settings.tick_ms);
-        tracker.reset(state.sessions(), now_ms.max(zab.map_or(0, Zab::expiry_start_ms)));
+        let expiry_start_ms = now_ms.max(zab.map_or(0, Zab::expiry_start_ms));
+        tracker.inherit(state.sessions(), now_ms, expiry_start_ms);
+        if now_ms < expiry_start_ms {
+            tracing::info!(
+                "Session expiry is delayed by {} ms (syncLimit), because the previous leader went \
+                 silent and may still have clients. The locks of dead clients stay that much longer",
+                expiry_start_ms - now_ms
+            );
+        }
         let mut closes = Closes::default();
         for session in state.ending_sessions() {
             tracker.set_closing(session);
@@ -56,6 +66,7 @@ impl Leading {
         Leading {
             prepare: Prepare::new(&state, config.prepare.clone()),
             tracker,
+            expiry_start_ms,
             contacts: Contacts::default(),
             lag: FollowerLag::default(),
             backlog: Backlog::default(),

@@ -178,12 +178,14 @@ impl Replica {
             Effect::InstallSnapshot(zxid) => self.install_snapshot(now, zxid),
             Effect::StartServing { epoch, leading } => {
                 self.start_serving(now, Some(epoch), leading);
+                self.pass_on_deadlines(now, out);
                 self.begin_lease(now, out);
             }
             Effect::StopServing => {
                 self.apply_committed(now);
                 self.stop_serving(now);
             }
+            Effect::Deadlines(data) => self.on_deadlines(now, &data),
             Effect::Drain => self.drain(now),
             Effect::Pause => self.wait_for_leader(now, LeaderChange::Transfer),
             Effect::Hold(hold) => self.wait_for_leader(now, LeaderChange::Election(hold)),

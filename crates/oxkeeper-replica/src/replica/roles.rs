@@ -81,10 +81,15 @@ impl Replica {
             self.times.unavailable_since_ms = now.mono_ms;
         }
         self.shared.set_service(Service::None);
-        if let Some(leading) = self.leading.take() {
-            self.drop_work(leading.backlog.into_client_work());
-        }
+        self.stop_leading();
         self.close_clients(now, Serving::No);
+    }
+
+    fn stop_leading(&mut self) {
+        if let Some((former, work)) = self.leading.take().map(Leading::end) {
+            self.former_leading = self.zab().is_some().then_some(former);
+            self.drop_work(work);
+        }
     }
 
     /// Closes all connections, forgets their requests, and enters the state `next`.
@@ -104,8 +109,12 @@ impl Replica {
         self.record_dropped_local_sessions(now);
         let paused = std::mem::replace(&mut self.serving, next).take_paused_work();
         self.drop_work(paused.unwrap_or_default());
+        if let Some(former) = &mut self.former_leading {
+            // These clients must reconnect, so the next leader gives them a whole timeout.
+            self.connections.sessions().for_each(|(session, _)| former.tracker.remove(session));
+        }
         self.connections.close_all();
-        self.local_sessions.reset(std::iter::empty(), 0);
+        self.local_sessions.clear();
         self.in_flight.clear();
         self.touches.clear();
     }
@@ -197,7 +206,7 @@ impl Replica {
             return self.stop_serving(now);
         }
         let work = self.pause(now);
-        self.leading = None;
+        self.stop_leading();
         self.disconnect_moved_sessions();
         let (until_ms, hold) = match change {
             LeaderChange::Transfer => (now.mono_ms + self.shared.settings.tick_ms, None),

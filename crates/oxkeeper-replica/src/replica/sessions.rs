@@ -215,6 +215,9 @@ impl Replica {
     /// Saves the last heartbeat of a connection that no longer serves its session. Expiry checks
     /// and reports to the leader can no longer read the heartbeat from the connection.
     fn save_last_heartbeat(&mut self, client: &Client) {
+        if let Some(former) = &mut self.former_leading {
+            former.tracker.touch(client.session(), None, client.heard_ms());
+        }
         if self.local_sessions.contains(client.session()) {
             self.local_sessions.touch(client.session(), None, client.heard_ms());
         } else if self.is_leader() {

@@ -14,6 +14,9 @@ use crate::failover::NOT_HEARD;
 use crate::links::{Link, Stage};
 use crate::{Failover, LinkId, Output};
 
+/// How long the leader timeout stays raised after a needless election.
+const RAISED_FOR_MS: u64 = 600_000;
+
 /// The leader's part of the heartbeats.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Heartbeats {
@@ -24,6 +27,8 @@ pub(super) struct Heartbeats {
     members_without: BTreeSet<ServerId>,
     /// The latest [`Leader::quorum_followed_ms`], which is kept when links close.
     followed_ms: Option<u64>,
+    /// A timeout that replaces `oxkeeper.leaderTimeout`, and until when it does, in ms.
+    raised: Option<(u32, u64)>,
 }
 
 fn interval_ms(core: &Core) -> u64 {
@@ -38,8 +43,26 @@ fn gets_heartbeats(link: &Link) -> bool {
 impl Leader {
     fn heartbeat(&self, core: &Core) -> Heartbeat {
         let all_have = !self.heartbeats.members_without.iter().any(|id| core.members.contains(*id));
-        let timeout_ms = if all_have { core.config.failover.leader_timeout_ms } else { 0 };
+        let timeout_ms = match self.heartbeats.raised {
+            _ if !all_have => 0,
+            Some((timeout_ms, until_ms)) if core.now_ms < until_ms => timeout_ms,
+            _ => core.config.failover.leader_timeout_ms,
+        };
         Heartbeat { timeout_ms, logs_moves: core.leader.move_records }
+    }
+
+    /// See [`crate::Zab::raise_leader_timeout`].
+    pub fn raise_timeout(&mut self, core: &Core, max_ms: u32) {
+        let configured_ms = core.config.failover.leader_timeout_ms;
+        let timeout_ms = configured_ms.saturating_mul(2).min(max_ms);
+        if configured_ms < timeout_ms {
+            tracing::info!(
+                "The previous leader was only slow. For {} minutes, this leader is replaced after \
+                 a silence of {timeout_ms} ms instead of {configured_ms} ms (oxkeeper.leaderTimeout)",
+                RAISED_FOR_MS / 60_000
+            );
+            self.heartbeats.raised = Some((timeout_ms, core.now_ms + RAISED_FOR_MS));
+        }
     }
 
     /// Remembers when a quorum last followed. Call it before links are removed.

@@ -36,6 +36,40 @@ impl Zab {
         leader.quorum_followed_ms(&self.core, asking)
     }
 
+    /// Whether the session deadlines that this server had as the leader still apply to the role that
+    /// has just begun to serve. Otherwise the new leader restarts all timeouts, as Apache ZooKeeper
+    /// does after an election.
+    pub fn passes_on_deadlines(&self) -> bool {
+        let core = &self.core;
+        let applies = |(epoch, until_ms)| epoch == core.current && core.now_ms < until_ms;
+        // Apache ZooKeeper would log a warning for the packet.
+        core.leader.reads_capabilities && self.passes_on_deadlines.is_some_and(applies)
+    }
+
+    /// Notes whether the role that ends is a leadership that Apache ZooKeeper would have continued.
+    pub(super) fn note_end_of_leadership(&mut self, lost: &Lost) {
+        let core = &self.core;
+        if let Role::Leading(leader) = &self.role
+            && leader.serving()
+        {
+            let followed_ms = match lost {
+                Lost::NoQuorum => leader.silent_since_ms(core),
+                Lost::HandedOver(_) => leader.has_quick_failover(core).then_some(core.now_ms),
+                _ => None,
+            };
+            self.passes_on_deadlines =
+                followed_ms.map(|ms| (core.current + 1, core.apache_elects_ms(ms)));
+        }
+    }
+
+    /// Leader: doubles the leader timeout for a while, but not beyond `max_ms`. Call it if the
+    /// previous leader turns out to be alive, because the cause of its silence may return.
+    pub fn raise_leader_timeout(&mut self, max_ms: u32) {
+        if let Role::Leading(leader) = &mut self.role {
+            leader.raise_timeout(&self.core, max_ms);
+        }
+    }
+
     /// Leader: records that the learner on `link` still followed at `at_ms`.
     pub fn note_followed(&mut self, link: LinkId, at_ms: u64) {
         if let Role::Leading(leader) = &mut self.role

@@ -150,6 +150,7 @@ impl Zab {
         if let (Role::Leading(leader), Lost::NoQuorum, None) = (&self.role, &lost, hold) {
             leader.forbid_hold(&self.core, out);
         }
+        self.note_end_of_leadership(&lost);
         self.schedule_election();
         let EndedRole { pending, transferee } = self.close_role(&lost, out);
         tracing::info!(

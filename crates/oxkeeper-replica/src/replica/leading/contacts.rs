@@ -37,6 +37,15 @@ impl Contacts {
         }
     }
 
+    /// Closes the record of a former leader, which no quorum has answered since `confirmed_ms`.
+    pub fn end(&mut self, confirmed_ms: u64, now_ms: u64, settings: &ClientPortSettings) {
+        // Probes that the leader has read after its silence renewed no lease. It went silent within
+        // one ping interval.
+        let silent_ms = confirmed_ms.saturating_add(settings.tick_ms / 4);
+        self.granted.values_mut().for_each(|at_ms| *at_ms = silent_ms.min(*at_ms));
+        self.record_gap(confirmed_ms, now_ms, settings);
+    }
+
     /// Drops the lease renewals and quorum gaps that can no longer delay a session's expiry.
     fn forget_old(&mut self, now_ms: u64, settings: &ClientPortSettings) {
         let keep_ms = u64::from(settings.max_session_timeout_ms.unsigned_abs()) + settings.tick_ms;

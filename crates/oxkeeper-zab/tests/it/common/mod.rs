@@ -612,7 +612,10 @@ impl World {
             }
             Output::Replica(Effect::Revalidate { .. })
             | Output::Replica(
-                Effect::Touched { .. } | Effect::SendMovedSessions(_) | Effect::SessionsMoved(_),
+                Effect::Touched { .. }
+                | Effect::SendMovedSessions(_)
+                | Effect::Deadlines(_)
+                | Effect::SessionsMoved(_),
             )
             | Output::Replica(Effect::Revalidated(_)) => {}
         }

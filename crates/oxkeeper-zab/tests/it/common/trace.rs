@@ -111,7 +111,9 @@ impl Trace {
                 format!("serves epoch {epoch}{}", if *leading { " as leader" } else { "" })
             }
             Output::Replica(Effect::StopServing) => "stops serving".to_owned(),
-            Output::Replica(Effect::SendMovedSessions(_) | Effect::Rejoined { .. }) => return None,
+            Output::Replica(
+                Effect::SendMovedSessions(_) | Effect::Deadlines(_) | Effect::Rejoined { .. },
+            ) => return None,
             Output::Replica(Effect::SessionsMoved(_)) => "lets sessions go".to_owned(),
             Output::Replica(Effect::Drain) => "takes no more requests".to_owned(),
             Output::Replica(Effect::Pause) => "pauses".to_owned(),
