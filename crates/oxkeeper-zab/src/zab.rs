@@ -56,6 +56,8 @@ pub struct Zab {
     failures: u64,
     /// How often this observer has tried to connect to an observer master.
     masters_tried: u64,
+    /// The leader under which this server has last served.
+    previous_leader: Option<ServerId>,
     /// When the next election may begin.
     election_at_ms: u64,
     /// When this server last stopped serving, or when it started.
@@ -81,6 +83,7 @@ impl Hash for Zab {
             sync_counts: _,
             elections: _,
             failures: _,
+            previous_leader: _,
             election_at_ms: _,
             idle_since_ms: _,
         } = self;
@@ -134,6 +137,7 @@ impl Zab {
             elections: 0,
             failures: 0,
             masters_tried: 0,
+            previous_leader: None,
             election_at_ms: now_ms,
             idle_since_ms: now_ms,
         };

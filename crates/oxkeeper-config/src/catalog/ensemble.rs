@@ -59,7 +59,7 @@ section! {
          or with a unit, as in `5s`. The leader's value applies, and the minimum is 100 ms. With 0 \
          on any member, or with an Apache ZooKeeper member, only `syncLimit` applies.";
     "oxkeeper.electionHoldTime" Process Number "2000" "ms" Used
-        "Sets how long a member keeps its clients connected while a new leader is elected. No \
+        "Sets how long a member keeps its clients connected after its leader has crashed. No \
          client is kept for more than a third of its session timeout. With 0, the member \
          disconnects its clients at once, as Apache ZooKeeper does. The value may have a unit, as \
          in `2s`.";

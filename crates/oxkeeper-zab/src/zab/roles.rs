@@ -119,6 +119,10 @@ impl Zab {
         }
         let voters = self.core.members.committed().voters();
         let mut masters: Vec<_> = voters.filter(|voter| *voter != leader).collect();
+        if masters.len() > 1 && self.core.now_ms < self.core.hold_ends_ms {
+            // The previous leader may be silent, and held clients cannot wait for that timeout.
+            masters.retain(|voter| Some(*voter) != self.previous_leader);
+        }
         masters.sort_by_key(|id| mix(rules.seed ^ *id as u64));
         let turn = self.masters_tried as usize;
         self.masters_tried += 1;
@@ -192,6 +196,7 @@ impl Zab {
         }
         if self.serving() {
             self.idle_since_ms = self.core.now_ms;
+            self.previous_leader = self.leader();
         } else {
             self.failures += 1;
         }

@@ -248,3 +248,10 @@ fn a_leader_that_can_send_but_not_receive_is_replaced() {
         [1, 2].iter().all(|server| world.replica(*server).zab().unwrap().last_loss().is_some())
     );
 }
+
+#[test]
+fn a_member_that_is_dropped_for_its_stalled_disk_lets_its_clients_go_at_once() {
+    let mut world = with_client(THREE, 1);
+    run(&mut world, "hold 1 | B connects 3 | pass 1050");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+}

@@ -10,7 +10,7 @@ const MASTERS: &str = "ensemble 3 observers 1 masters failover";
 
 /// Lets client A ping every 200 ms, beginning after `first_ms`. Returns after how many ms it was
 /// disconnected, if that happened within `limit_ms`.
-fn ping_until_closed(world: &mut World, first_ms: u64, limit_ms: u64) -> Option<u64> {
+pub(super) fn ping_until_closed(world: &mut World, first_ms: u64, limit_ms: u64) -> Option<u64> {
     (0..limit_ms).step_by(10).find(|ms| {
         if ms % 200 == first_ms {
             run(world, "A: ping");

@@ -3,9 +3,11 @@
 
 mod congestion;
 mod ending_sessions;
+mod expiry;
 mod failover;
 mod keeper;
 mod leases;
+mod needless_elections;
 mod pipelines;
 mod read_only;
 mod reconnects;
