@@ -7,6 +7,7 @@ import pytest
 from compat.availability import links
 from compat.availability.checks import LEADER_TIMEOUT, PATIENT, StaleReadCheck, check_a_stopped_leader_stays
 from compat.availability.servers import LIMIT_S, connect, epoch, leader_of
+from compat.support.commands import oxkeeper
 from compat.support.harness import Ensemble
 from compat.support.rawclient import ops
 from compat.support.writers import Writers
@@ -67,3 +68,25 @@ def test_a_sync_waits_for_a_quorum_even_right_after_a_write(tmp_path):
                 client.recv(1)
             proxies.restore()
             client.reply(xid, LIMIT_S).ok()
+
+
+@either_fault
+def test_a_replaced_leader_keeps_its_clients_and_its_return_ends_the_expiry_delay(fault, tmp_path):
+    group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
+    with links.between(group) as proxies, Writers.pinned(group.start(LIMIT_S)) as writers:
+        leader, others = leader_of(group), group.followers()
+        leader.pause() if fault == "stopped" else proxies.cut_off(leader)
+        successor = leader_of(others)
+        writers.wait_for_progress(writers.without(leader))
+
+        def is_delayed():
+            status = oxkeeper("status", "--connect", f"127.0.0.1:{successor.client_port}", "-o", "json")
+            return any("Session expiry is delayed" in hint for hint in status.json["hints"])
+
+        assert is_delayed()
+        assert "Session expiry is delayed" in successor.log_text()
+        leader.resume() if fault == "stopped" else proxies.restore()
+        writers.wait_for_progress(list(writers))
+        assert [writer.disconnects for writer in writers] == [0, 0, 0]
+        assert not is_delayed()
+        writers.assert_sound(group)

@@ -25,7 +25,7 @@ pub struct Status {
     pub non_members: Vec<Row>,
     /// Everything that an operator should act on.
     pub problems: Vec<Problem>,
-    /// Advice on how to get the values that are missing.
+    /// Notes that are not problems, such as how to get the values that are missing.
     pub hints: Vec<String>,
     /// Whether a standalone server was found.
     #[serde(skip)]
@@ -151,6 +151,7 @@ fn non_member_rows(ensemble: &Ensemble) -> Vec<Row> {
 fn hints(ensemble: &Ensemble) -> Vec<String> {
     let mut hints = Vec::new();
     hints.extend(regaining_the_quorum(ensemble));
+    hints.extend(expiry_delay(ensemble));
     hints.extend(backup::several_uploaders(ensemble));
     hints.extend(backup::hint(ensemble));
     hints.extend(unknown_addresses(&ensemble.servers));
@@ -179,6 +180,16 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
         );
     }
     hints
+}
+
+/// Explains why the locks of dead clients are not freed yet.
+fn expiry_delay(ensemble: &Ensemble) -> Option<String> {
+    let delay_ms = ensemble.servers.iter().filter_map(|it| it.details.expiry_delay_ms).max()?;
+    Some(format!(
+        "Session expiry is delayed for another {} s, because the previous leader went silent and \
+         may still have clients. The locks of dead clients stay that much longer. No action is needed.",
+        delay_ms.div_ceil(1000)
+    ))
 }
 
 /// Gives the next step for an ensemble without a quorum whose cause is not known.

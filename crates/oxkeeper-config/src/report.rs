@@ -66,6 +66,9 @@ pub struct Details {
     pub epoch: Option<u32>,
     /// For how long no quorum has answered this leader; `None` unless that is unusually long.
     pub cut_off_ms: Option<u64>,
+    /// For how much longer this leader delays session expiry, after its predecessor went silent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expiry_delay_ms: Option<u64>,
     /// The servers that follow this one, but are not in its member list.
     pub non_members: Vec<ServerId>,
     /// The resident memory of the server's process.

@@ -50,9 +50,9 @@ impl Leading {
 }
 
 impl Replica {
-    /// Leader: for how many more ms the timeouts of the inherited sessions stand still.
-    pub fn expiry_delay_ms(&self, now_ms: u64) -> u64 {
-        self.leading.as_ref().map_or(0, |leading| leading.expiry_start_ms.saturating_sub(now_ms))
+    /// Leader: when the timeouts of the inherited sessions start or have started, in ms.
+    pub fn expiry_start_ms(&self) -> Option<u64> {
+        self.leading.as_ref().map(|leading| leading.expiry_start_ms)
     }
 
     /// If this server led the previous epoch, gives its deadlines to the present leader. Call it

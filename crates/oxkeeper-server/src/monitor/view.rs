@@ -108,6 +108,7 @@ struct Role {
     snaps: u64,
     elections: u64,
     refused_newer_histories: u64,
+    expiry_start_ms: Option<u64>,
     /// Acknowledged transactions are gone: no vote until a leader has brought this member up to date.
     lost_tail: bool,
     identity: Identity,
@@ -437,6 +438,7 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         refused_newer_histories: zab.map_or(0, |zab| zab.refused_newer_histories()),
         lost_tail: zab.is_some_and(|zab| zab.lost_tail().is_some()),
         identity: zab.map(Identity::of).unwrap_or_default(),
+        expiry_start_ms: replica.expiry_start_ms(),
         in_quorum: zab.is_some_and(Zab::serving),
         members: zab.map(|zab| zab.members().committed().clone()),
         leader: zab.and_then(Zab::leader),

@@ -112,6 +112,10 @@ impl View<'_> {
         details.voters.extend(role.members.iter().flat_map(|members| members.voters()));
         (details.leader, details.epoch) = (role.leader, role.epoch);
         details.cut_off_ms = silence_ms.filter(|ms| limit_ms <= *ms);
+        details.expiry_delay_ms = role
+            .expiry_start_ms
+            .and_then(|ms| ms.checked_sub(inspector.clock.mono_ms()))
+            .filter(|ms| *ms > 0);
         if let Some(members) = &role.members {
             let learners = role.queues.iter().map(|(id, _)| *id);
             details.non_members.extend(learners.filter(|id| !members.servers.contains_key(id)));
