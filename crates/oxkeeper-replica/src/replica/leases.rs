@@ -213,8 +213,15 @@ impl Replica {
     ///
     /// This server probes more often than the leader pings. So however long the queue is, it has an
     /// answer between any two pings, unless the probes have stopped reaching the leader.
-    pub(super) fn on_leader_packet(&mut self, now: Now, kind: Option<PacketKind>) {
-        let Some(answer) = &mut self.leases.last_answer else { return };
+    pub(super) fn follow_lagging_answers(&mut self, now: Now, input: &oxkeeper_zab::Input) {
+        let answer = self.leases.last_answer.as_mut().filter(|_| self.serving.has_role());
+        let Some(answer) = answer else { return };
+        let kind = match input {
+            oxkeeper_zab::Input::FromLeader(packet) => packet.known_kind(),
+            // While this server serves, this is a part of a large proposal.
+            oxkeeper_zab::Input::SnapshotProgress => Some(PacketKind::Proposal),
+            _ => return,
+        };
         answer.pings += u32::from(kind == Some(PacketKind::Ping));
         if answer.pings > 1 {
             self.shared.lease.limit(answer.arrived_ms);

@@ -50,9 +50,7 @@ impl Replica {
                 sample.observe(&input, zab, now.mono_ms, metrics);
             }
         }
-        if let (Input::FromLeader(packet), true) = (&input, self.is_serving()) {
-            self.on_leader_packet(now, packet.known_kind());
-        }
+        self.follow_lagging_answers(now, &input);
         let saved = matches!(input, Input::SnapshotSaved);
         let answers_ping = matches!(&input, Input::FromLearner(_, packet)
             if packet.known_kind() == Some(PacketKind::Ping));

@@ -190,7 +190,7 @@ impl Zab {
     pub(super) fn hold_after(&self, lost: &Lost) -> Option<Hold> {
         let (core, sync_limit_ms) = (&self.core, self.sync_limit_ms());
         let is_disk_stalled =
-            core.disk_deadline_ms().is_some_and(|ms| ms <= core.now_ms + sync_limit_ms / 2);
+            core.unflushed.oldest().is_some_and(|it| it.at_ms + sync_limit_ms / 2 <= core.now_ms);
         let (limit_ms, follows_silence) = match (&self.role, lost) {
             // The next role must wait for the disk, so the clients are better off elsewhere.
             (Role::Learning(_), Lost::LeaderClosed(_)) if is_disk_stalled => return None,

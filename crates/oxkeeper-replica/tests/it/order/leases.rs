@@ -2,6 +2,9 @@
 //!
 //! A tick has 200 ms, `syncLimit` is 1,000 ms, and the sessions have a timeout of 600 ms.
 
+use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateReply};
+use oxkeeper_proto::{Encode, Zxid};
+
 use super::{has_session, heard, run, start};
 use crate::world::World;
 
@@ -133,4 +136,23 @@ fn without_a_leader_timeout_paused_followers_disconnect_nobody_before_sync_limit
     run(&mut world, "A connects 3 600 | freeze 1 2");
     assert_eq!(ping_until_closed(&mut world, 0, 900), None);
     assert!(ping_until_closed(&mut world, 0, 200).is_some());
+}
+
+#[test]
+fn proposals_of_a_leader_without_grants_renew_the_lease_until_its_answers_are_missing() {
+    for (pings, stays) in [(1, true), (2, false)] {
+        let mut world = start("ensemble 3");
+        run(&mut world, "A connects 1 600 | B connects 3 | mute 1 | stall 1 | pass 100");
+        let answer = RevalidateReply { session: i64::MIN, valid: false }.to_bytes();
+        world.leader_sends(1, Packet::with(PacketKind::Revalidate, Zxid(-1), answer));
+        for step in 0..6 {
+            run(&mut world, &format!("B: create /b{step} b | pass 100"));
+            let last = world.log(3).last().unwrap().clone();
+            world.leader_sends(1, Packet::with(PacketKind::Proposal, last.zxid, last.payload));
+            if step < pings {
+                world.leader_sends(1, Packet::bare(PacketKind::Ping, last.zxid));
+            }
+        }
+        assert_eq!(heard(&mut world, "A").last().unwrap() != "is closed", stays);
+    }
 }

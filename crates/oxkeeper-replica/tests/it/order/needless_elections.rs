@@ -57,7 +57,7 @@ fn a_member_that_returns_to_the_same_leader_carries_out_each_write_once() {
 fn an_observer_behind_a_master_keeps_its_clients() {
     for change in ["freeze 3", "crash 3", "handover 3 1"] {
         let mut world = with_client(MASTERS, 4);
-        run(&mut world, &format!("pass 600 | {change} | A: set /a new | pass 900"));
+        run(&mut world, &format!("{change} | A: set /a new | pass 900"));
         assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"], "{change}");
     }
 }
@@ -76,11 +76,8 @@ fn an_observer_does_not_repeat_the_write_of_a_client_that_has_moved_to_its_maste
 fn after_a_needless_election_the_next_leader_may_pause_for_longer() {
     for (timeout_ms, epoch) in [(30_000, 2), (900, 3)] {
         let mut world = start(THREE);
-        run(
-            &mut world,
-            &format!("pass 600 | A connects 1 {timeout_ms} | freeze 3 | pass 450 | thaw 3"),
-        );
-        run(&mut world, "pass 600 | freeze 2 | pass 450 | thaw 2 | settle");
+        run(&mut world, &format!("A connects 1 {timeout_ms} | freeze 3 | pass 550 | thaw 3"));
+        run(&mut world, "pass 100 | freeze 2 | pass 450 | thaw 2 | settle");
         assert_eq!(world.replica(1).zab().unwrap().epoch(), epoch, "{timeout_ms}");
     }
 }
