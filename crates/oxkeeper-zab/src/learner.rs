@@ -331,6 +331,11 @@ impl Learner {
             DiskAnswer::CurrentEpoch(epoch) => self.on_current_saved(core, epoch, out),
             DiskAnswer::Identity => self.on_identity_saved(core, out),
             DiskAnswer::Snapshot => self.on_snapshot_saved(core, out),
+            // A refused `TruncateLog` is answered with the reloaded, unchanged history.
+            DiskAnswer::Reloaded(_) if self.has_untruncated_tail(core) => {
+                core.needs_snapshot = true;
+                return Err(Lost::TruncateFailed(self.leader));
+            }
             DiskAnswer::Reloaded(_) | DiskAnswer::LogTruncated(_) => {
                 let is_reloaded = matches!(answer, DiskAnswer::Reloaded(_));
                 return self.on_truncated(core, is_reloaded, out).map_err(|error| self.lost(error));

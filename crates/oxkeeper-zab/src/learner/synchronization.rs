@@ -62,6 +62,11 @@ impl Learner {
         }
     }
 
+    /// Whether the history still goes beyond the zxid of the leader's TRUNC.
+    pub(super) fn has_untruncated_tail(&self, core: &Core) -> bool {
+        matches!(self.step, Step::Truncating { zxid, .. } if zxid < core.marks.applied())
+    }
+
     /// Handles the buffered packets, now that the log is truncated. Unless the tree was reloaded,
     /// the rest is like a DIFF.
     pub(super) fn on_truncated(
