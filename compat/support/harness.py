@@ -62,7 +62,8 @@ def binary(kind="oxkeeper"):
 def classpath(kind):
     """The class path of an Apache kind, with a log configuration at level INFO."""
     if kind in JARS:
-        return f"{COMPAT / 'apache'}:{JARS[kind]}/*"
+        # The JVM can archive classes only if no folder precedes their jars.
+        return f"{JARS[kind]}/*:{COMPAT / 'apache'}"
     if kind == "apache-3.8.0":
         return f"{DEBIAN_JARS}/*"
     raise ValueError(f"not an Apache kind: {kind}")
