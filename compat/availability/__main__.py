@@ -16,11 +16,13 @@ from compat.availability.bench import (
     stalls,
     steady,
 )
+from compat.availability.grey import campaign
 from compat.support import runner
 
 BENCHMARKS = {
     "kills": kills,
     "silent": silent,
+    "grey": campaign,
     "stalls": stalls,
     "steady": steady,
     "clients": applications,
