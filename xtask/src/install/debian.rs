@@ -9,7 +9,7 @@ use super::{add_program, jars, once};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, on_path, output};
 
 /// The packages that are installed system-wide, each with a file that shows that it is there.
-const SYSTEM: [(&str, &str); 9] = [
+const SYSTEM: [(&str, &str); 10] = [
     ("default-jdk-headless", "/usr/bin/javac"),
     ("maven", "/usr/bin/mvn"),
     ("python3", "/usr/bin/python3"),
@@ -17,6 +17,7 @@ const SYSTEM: [(&str, &str); 9] = [
     ("openssl", "/usr/bin/openssl"),
     ("runc", "/usr/sbin/runc"),
     ("iproute2", "/usr/share/doc/iproute2"),
+    ("nftables", "/usr/sbin/nft"),
     // The feature `gssapi` is built with these two.
     ("libkrb5-dev", "/usr/include/gssapi/gssapi_krb5.h"),
     ("libclang-dev", "/usr/share/doc/libclang-dev"),
