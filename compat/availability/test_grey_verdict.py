@@ -25,6 +25,7 @@ def compare(oxkeeper, apache):
         ("disconnects", [1, 0, 0], [0, 0, 0], "equal"),
         ("disconnects", [19], [18], "equal"),
         ("disconnects", [6, 6], [18, 18], "better"),
+        ("failures", [2], [1], "equal"),
         ("failures", [4, 4, 4], [1, 5, 1], "equal"),
         ("failures", [4, 4, 4], [1, 2, 1], "worse"),
         ("expiries", [1, 0, 0], [0, 0, 0], "worse"),

@@ -259,6 +259,10 @@ class RollingRestart(Fault):
             member.settings[self.setting] = self.old
 
     def apply(self, scene: Scene) -> None:
+        if self.new > self.old:
+            # These try the members in opposite orders, so one gets its longer timeout while the leader has the old one.
+            for job in ("moving0", "moving1"):
+                scene.add_client(job, scene.healthy, 40)
         due = 0.0
         for member in sorted(scene.members, key=lambda member: member.sid == LEADER):
             time.sleep(max(1, due - time.monotonic()))

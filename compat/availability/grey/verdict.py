@@ -56,7 +56,8 @@ def measures(tick_s: float) -> list[Measure]:
     return [
         Measure("disconnects", lambda run: sum(client.disconnects for client in run.clients)),
         Measure("expired sessions", lambda run: sum(client.expiries for client in run.clients), grave=1),
-        Measure("failed requests", lambda run: sum(client.failures for client in run.clients)),
+        # It is chance whether a request is in flight at a disconnect, which is counted in any case.
+        Measure("failed requests", lambda run: sum(client.failures for client in run.clients), resolution=1),
         # A client pauses for up to a second before it reconnects.
         Measure("gap at the victim", partial(_gap, VICTIM), " s", resolution=1),
         Measure("gap elsewhere", partial(_gap, OTHERS), " s", resolution=1),
