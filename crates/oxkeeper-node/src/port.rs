@@ -7,7 +7,7 @@ use oxkeeper_proto::quorum::{Packet, PacketKind, put_payload_packet};
 use oxkeeper_proto::{Encode, Zxid};
 use oxkeeper_replica::Input;
 use oxkeeper_state::StateLoader;
-use oxkeeper_zab::{Input as Z, LinkId, Proposal};
+use oxkeeper_zab::{Input as Z, LinkId, Proposal, is_receipt};
 
 use crate::node::Driver;
 
@@ -239,7 +239,8 @@ impl Port {
             // keeps following without observers.
             PortEvent::ListenFailed => take(Input::Zab(Z::StepDown)),
             PortEvent::LearnerConnected(link) => take(Input::Zab(Z::LearnerConnected(link))),
-            PortEvent::FromLearner(link, packets) => {
+            PortEvent::FromLearner(link, mut packets) => {
+                advance_receipts(&mut packets);
                 for packet in packets {
                     take(Input::Zab(Z::FromLearner(link, packet)));
                 }
@@ -248,6 +249,17 @@ impl Port {
                 take(Input::Zab(Z::SnapshotStreamed { link, bytes, ended }));
             }
             PortEvent::LearnerClosed(link) => take(Input::Zab(Z::LearnerClosed(link))),
+        }
+    }
+}
+
+/// Moves each request for a receipt before the REQUEST that it follows, which has arrived too. The
+/// receipt then does not wait behind that request's proposal, so a narrow link carries the next
+/// request at the same time.
+fn advance_receipts(packets: &mut [Packet]) {
+    for at in 1..packets.len() {
+        if is_receipt(&packets[at]) && packets[at - 1].kind == PacketKind::Request as i32 {
+            packets.swap(at - 1, at);
         }
     }
 }

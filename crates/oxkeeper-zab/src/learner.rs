@@ -26,6 +26,7 @@ use crate::error::{Lost, Misbehaved};
 use crate::failover::{NOT_HEARD, Silence};
 use crate::observer_master::ObserverMaster;
 use crate::queue::ProposalQueue;
+use crate::uplink::Uplink;
 use crate::{Output, PortRequest};
 
 /// How a learner was brought up to date.
@@ -74,6 +75,8 @@ pub struct Learner {
     pub master: Option<ServerId>,
     /// Set while this follower is an observer master.
     pub observers: Option<Box<ObserverMaster>>,
+    /// The requests that wait for the link to the leader.
+    pub uplink: Uplink,
     /// The vote that elected the leader, with the leader's history at that time.
     vote: Vote,
     /// Whether this is an observer, which gets INFORM instead of PROPOSAL and COMMIT.
@@ -293,6 +296,10 @@ impl Learner {
     /// closes the link, and the next election waits for the disk.
     fn check_queues(&self, core: &mut Core) -> Result<(), Lost> {
         core.check_disk_bytes()?;
+        let bytes = self.uplink.waiting_bytes();
+        if Uplink::capacity(core) < bytes / 2 {
+            return Err(Lost::TooMuchQueued { leader: self.leader, bytes });
+        }
         let bytes = self.queued_bytes();
         if bytes <= core.config.limits.queued_bytes {
             return Ok(());

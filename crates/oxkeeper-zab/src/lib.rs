@@ -34,6 +34,7 @@ mod observer_master;
 mod output;
 mod proposal;
 mod queue;
+mod uplink;
 mod voted;
 mod watermarks;
 mod zab;
@@ -52,6 +53,7 @@ pub use membership::Membership;
 pub use output::{DiskRequest, Effect, ElectionRequest, LogRead, Output, PortRequest};
 pub use proposal::Proposal;
 pub use queue::MAX_QUEUED_BYTES;
+pub use uplink::is_receipt;
 pub use voted::Voted;
 pub use zab::Zab;
 
@@ -228,7 +230,7 @@ pub enum Input {
     // ---- from the replica
     /// Leader only, while serving: a prepared transaction. Its zxid is [`Zab::next_zxid`].
     Propose(Proposal),
-    /// Learner only, while serving: a REQUEST packet for the leader.
+    /// Learner only, while serving: a REQUEST or REVALIDATE packet for the leader.
     Forward(Packet),
     /// While serving: the sync of a local client, as a REQUEST packet. A learner forwards it to the
     /// leader. A leader waits for the commit of its outstanding proposals.

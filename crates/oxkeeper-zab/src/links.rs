@@ -17,6 +17,7 @@ use crate::capabilities::{LeaderCapabilities, LearnerCapabilities};
 use crate::core::Core;
 use crate::error::{CloseReason, Misbehaved};
 use crate::history::{Choice, SnapPolicy};
+use crate::uplink::{is_receipt, receipt};
 use crate::{Effect, Forwarded, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
 pub use link::{Link, Stage, commit_and_activate};
 
@@ -315,8 +316,12 @@ pub fn learner_info(core: &Core, packet: &Packet) -> Result<LearnerInfo, Misbeha
 }
 
 /// Passes a serving learner's PING or REVALIDATE on to the replica, and ignores any other packet.
+/// A request for a receipt is answered here.
 pub fn on_session_packet(link: LinkId, packet: Packet, out: &mut Vec<Output>) {
     use PacketKind::*;
+    if is_receipt(&packet) {
+        return out.push(Output::to_learner(link, receipt()));
+    }
     let Some(kind) = packet.known_kind() else { return };
     let data = packet.data.unwrap_or_default();
     match kind {

@@ -16,6 +16,7 @@ use crate::links::{
     Link, LinkEvent, Links, MAX_SYNCS, Stage, SyncFor, inform_and_activate, leader_info,
     learner_info, on_session_packet, unexpected,
 };
+use crate::uplink::Uplink;
 use crate::{Forwarded, LinkId, Output, PortRequest, Proposal};
 
 /// The part of a follower that serves observers.
@@ -56,7 +57,14 @@ impl ObserverMaster {
     }
 
     /// Handles an event on a link. An observer that misbehaves loses its link.
-    pub fn on_link(&mut self, core: &Core, id: LinkId, event: LinkEvent, out: &mut Vec<Output>) {
+    pub fn on_link(
+        &mut self,
+        core: &Core,
+        id: LinkId,
+        event: LinkEvent,
+        uplink: &mut Uplink,
+        out: &mut Vec<Output>,
+    ) {
         match event {
             LinkEvent::Connected => self.links.connected(core, id, out),
             LinkEvent::Closed => drop(self.links.remove(&id)),
@@ -64,12 +72,12 @@ impl ObserverMaster {
             // Ignore the ensemble id that an observer reports: only voters help to confirm an id.
             LinkEvent::Packet(packet) if packet.kind == PacketKind::Identity as i32 => {}
             LinkEvent::Request(request) => {
-                if let Err(error) = self.on_request(core, request, out) {
+                if let Err(error) = self.on_request(core, request, uplink, out) {
                     self.misbehaved(id, error, out);
                 }
             }
             LinkEvent::Packet(packet) => {
-                if let Err(error) = self.packet(core, id, packet, out) {
+                if let Err(error) = self.packet(core, id, packet, uplink, out) {
                     self.misbehaved(id, error, out);
                 }
             }
@@ -85,6 +93,7 @@ impl ObserverMaster {
         core: &Core,
         id: LinkId,
         packet: Packet,
+        uplink: &mut Uplink,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
@@ -111,7 +120,7 @@ impl ObserverMaster {
             }
             (Stage::UpToDate, Some(PacketKind::Request)) => {
                 let request = Forwarded::decode(id, packet).map_err(|(_, error)| error)?;
-                self.on_request(core, request, out)?;
+                self.on_request(core, request, uplink, out)?;
             }
             (Stage::UpToDate, _) => on_session_packet(id, packet, out),
             // The observer shows that it is still loading or saving the history.
@@ -217,10 +226,16 @@ impl ObserverMaster {
         &mut self,
         core: &Core,
         request: Forwarded,
+        uplink: &mut Uplink,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         if !self.links.accept_request(&request, core.now_ms)? {
             return Ok(());
+        }
+        let bytes = uplink.waiting_bytes();
+        if Uplink::capacity(core) < bytes {
+            let got = format!("request ({bytes} bytes of requests are already waiting)");
+            return Err(Misbehaved::Unexpected { phase: "congested", got });
         }
         if request.op == OpCode::Sync.code() {
             if MAX_SYNCS <= self.syncs.len() {
@@ -228,7 +243,11 @@ impl ObserverMaster {
             }
             self.syncs.push_back(SyncFor::Link(request.link));
         }
-        out.push(Output::to_leader(request.packet));
+        // An Apache ZooKeeper observer needs all its writes to be committed in their order.
+        match self.links.get(&request.link).is_some_and(|link| link.capabilities.ending_sessions) {
+            true => uplink.send(core, request.packet, out),
+            false => uplink.send_in_order(core, request.packet, out),
+        }
         Ok(())
     }
 

@@ -237,8 +237,8 @@ impl Zab {
             (Input::SnapshotUnrelated, Learning(learner)) => {
                 result = learner.keep_unrelated_history(core, out).map_err(|it| learner.lost(it));
             }
-            (Input::Forward(packet), Learning(learner)) => learner.forward(packet, out),
-            (Input::Sync(packet), Learning(learner)) => learner.local_sync(packet, out),
+            (Input::Forward(packet), Learning(learner)) => learner.forward(core, packet, out),
+            (Input::Sync(packet), Learning(learner)) => learner.local_sync(core, packet, out),
             (Input::PingReply { zxid, touches }, Learning(learner)) if learner.is_up_to_date() => {
                 out.push(Output::to_leader(Packet::with(PacketKind::Ping, zxid, touches)));
             }
@@ -327,7 +327,7 @@ impl Zab {
             }
             Role::Learning(learner) => {
                 if let Some(observers) = &mut learner.observers {
-                    observers.on_link(&self.core, link, event, out);
+                    observers.on_link(&self.core, link, event, &mut learner.uplink, out);
                 }
             }
             Role::Looking | Role::Stopping => {}

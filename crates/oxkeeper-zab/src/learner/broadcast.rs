@@ -9,7 +9,7 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use super::{Learner, ObserverMaster, Step};
 use crate::core::Core;
 use crate::links::SyncFor;
-use crate::{Effect, Misbehaved, Output, Proposal};
+use crate::{Effect, Misbehaved, Output, Proposal, is_receipt};
 
 impl Learner {
     /// Handles UPTODATE: begins to serve, and logs and commits what was queued until now.
@@ -74,18 +74,18 @@ impl Learner {
     }
 
     /// Sends a request to the leader, or drops it if this learner does not serve yet.
-    pub fn forward(&self, packet: Packet, out: &mut Vec<Output>) {
+    pub fn forward(&mut self, core: &Core, packet: Packet, out: &mut Vec<Output>) {
         if self.serving() {
-            out.push(Output::to_leader(packet));
+            self.uplink.send(core, packet, out);
         }
     }
 
     /// Forwards the sync of a local client.
-    pub fn local_sync(&mut self, packet: Packet, out: &mut Vec<Output>) {
+    pub fn local_sync(&mut self, core: &Core, packet: Packet, out: &mut Vec<Output>) {
         if let Some(observers) = &mut self.observers {
             observers.local_sync();
         }
-        self.forward(packet, out);
+        self.forward(core, packet, out);
     }
 
     fn log(&mut self, core: &mut Core, proposal: Proposal, out: &mut Vec<Output>) {
@@ -153,6 +153,7 @@ impl Learner {
                 out.push(Output::to_leader(Packet::bare(Ping, packet.zxid)));
             }
             Ping => out.push(Output::Replica(Effect::Pinged(packet.zxid))),
+            Revalidate if is_receipt(&packet) => self.uplink.on_receipt(core, out),
             Revalidate => {
                 out.push(Output::Replica(Effect::Revalidated(packet.data.unwrap_or_default())));
             }

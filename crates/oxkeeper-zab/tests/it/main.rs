@@ -25,4 +25,5 @@ mod rules;
 mod scenarios;
 mod slow_snapshots;
 mod syncs;
+mod uplink;
 mod wire;
