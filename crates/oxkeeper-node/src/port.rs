@@ -24,7 +24,7 @@ pub enum PortEvent {
     LeaderConnected,
     /// Packets from the leader, in order. A SNAP packet ends the batch, and the snapshot follows.
     FromLeader(Vec<Packet>),
-    /// More of the snapshot stream that follows a SNAP packet has arrived.
+    /// More of the snapshot stream after a SNAP packet, or of a large transaction, has arrived.
     SnapshotProgress,
     /// The whole snapshot stream has arrived, and its signature is correct.
     SnapshotReceived(Box<StateLoader>),

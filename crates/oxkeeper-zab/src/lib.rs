@@ -171,7 +171,7 @@ pub enum Input {
     LeaderClosed,
     /// A packet from the leader.
     FromLeader(Packet),
-    /// More of the snapshot after SNAP has arrived. This restarts the timeout for the leader.
+    /// More of a snapshot or a large transaction has arrived. This restarts the leader's timeouts.
     SnapshotProgress,
     /// The snapshot after SNAP is complete and has a valid signature. The driver holds the new tree
     /// ready for [`Effect::InstallSnapshot`].

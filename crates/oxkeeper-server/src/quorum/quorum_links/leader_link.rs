@@ -62,7 +62,7 @@ pub enum LeaderEvent<S> {
     },
     /// Packets, in order. SNAP is the last of its batch; its stream follows.
     Packets(Vec<Packet>),
-    /// The stream behind a SNAP packet is arriving.
+    /// The stream behind a SNAP packet, or a large transaction, is arriving.
     SnapshotProgress,
     /// The stream was read completely, its signature is right.
     SnapshotReceived(S),
@@ -298,6 +298,11 @@ async fn read<S: SnapshotSink + Send + 'static>(
         is_watched = is_watched || heartbeats.watch_if_supported(outbox, &packets);
         if !packets.is_empty() {
             events(LeaderEvent::Packets(packets));
+        } else if reader.is_receiving(PacketKind::Proposal)
+            || reader.is_receiving(PacketKind::Inform)
+        {
+            // As in Apache ZooKeeper, each part of a transaction restarts `syncLimit`.
+            events(LeaderEvent::SnapshotProgress);
         } else if is_watched {
             // Part of a packet has arrived. On a slow link, the whole may outlast the leader timeout.
             events(LeaderEvent::Packets(vec![Packet::bare(PacketKind::Heartbeat, Zxid::ZERO)]));

@@ -429,6 +429,11 @@ async fn read(
                 is_watched || listening.config.heartbeats.watch_if_supported(outbox, &packets);
             outbox.received(packets.len());
             (listening.events)(LearnerEvent::Packets { link, packets });
+        } else if reader.is_receiving(PacketKind::Request) {
+            // As in Apache ZooKeeper, each part of a request restarts `syncLimit`. An empty session
+            // report has that effect, and counts as a heartbeat too.
+            let packets = vec![Packet::bare(PacketKind::Ping, oxkeeper_zab::UNSOLICITED)];
+            (listening.events)(LearnerEvent::Packets { link, packets });
         } else if is_watched {
             // Part of a packet has arrived. On a slow link, the whole may outlast the leader timeout.
             let packets = vec![Packet::bare(PacketKind::Heartbeat, oxkeeper_proto::Zxid::ZERO)];

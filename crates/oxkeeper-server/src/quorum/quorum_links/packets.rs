@@ -67,6 +67,11 @@ impl PacketReader {
         Ok(packets)
     }
 
+    /// Whether the incomplete packet that [`Self::batch`] has left is of this kind.
+    pub(super) fn is_receiving(&self, kind: PacketKind) -> bool {
+        self.buf.starts_with(&(kind as i32).to_be_bytes())
+    }
+
     /// Names the two protocols that a peer with other settings would begin with.
     fn check_protocol(&self) -> Result<(), String> {
         let other = match &self.buf[..] {

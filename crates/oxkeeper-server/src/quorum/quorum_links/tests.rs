@@ -123,6 +123,7 @@ async fn zxids(inbox: &mut UnboundedReceiver<LeaderEvent<Counts>>, count: usize)
     while found.len() < count {
         match next(inbox).await {
             LeaderEvent::Packets(packets) => found.extend(packets.iter().map(|p| p.zxid.0)),
+            LeaderEvent::SnapshotProgress => {}
             other => panic!("{other:?}"),
         }
     }
@@ -459,4 +460,21 @@ async fn a_leader_whose_name_does_not_resolve_is_reached_where_it_was_met() {
     let (_link, mut learner) = link_to_any(vec![name], Some(IpAddr::from([127, 0, 0, 1])));
     let LeaderEvent::Connected { address } = next(&mut learner).await else { panic!() };
     assert_eq!(address.to_string(), "127.0.0.1:21320");
+}
+
+#[tokio::test]
+async fn part_of_a_large_packet_restarts_the_timeouts_on_both_sides() {
+    let half = |kind| Packet::with(kind, Zxid(1), vec![0; 2000]).to_bytes()[..1000].to_vec();
+    let (listener, mut leader) = listen(listener_config(21339)).await;
+    let (learner, mut events) = link(21339);
+    next(&mut events).await;
+    learner.send(introduction());
+    let id = connected(&mut leader).await;
+    next(&mut leader).await;
+    learner.send(half(PacketKind::Request));
+    let report = [Packet::bare(PacketKind::Ping, oxkeeper_zab::UNSOLICITED)];
+    let event = next(&mut leader).await;
+    assert!(matches!(event, LearnerEvent::Packets { packets, .. } if packets == report));
+    listener.send(id, half(PacketKind::Inform));
+    assert!(matches!(next(&mut events).await, LeaderEvent::SnapshotProgress));
 }
