@@ -58,7 +58,7 @@ pub struct QuorumConfig {
 pub struct ObserverConfig {
     /// `observerMasterPort`: where followers serve observers; an observer turns to them if it is set.
     pub master_port: Option<u16>,
-    /// `observerMaster.sizeLimit`: bytes that may wait for one observer of a follower.
+    /// `observerMaster.sizeLimit`: at least this many bytes may wait for a follower's observer.
     pub queue_limit: usize,
     /// `syncEnabled`: observers write a log and snapshots.
     pub sync_enabled: bool,

@@ -116,9 +116,9 @@ section! {
          An observer with this setting connects to a follower. Use the same port on all servers. \
          With 0, observers connect to the leader.";
     "observerMaster.sizeLimit" Property Number "33554432" "bytes" Used
-        "Limits the bytes that a follower queues for one observer on `observerMasterPort`. In \
-         Apache ZooKeeper, it limits the recent transactions that the follower keeps for \
-         observers instead.";
+        "Lets a follower queue at least this many bytes for one observer on `observerMasterPort`. \
+         It never lowers the limit that follows from the server's memory. In Apache ZooKeeper, it \
+         sizes the follower's cache of recent transactions.";
     "observer.reconnectDelayMs" Property Number "0" "ms" Used
         "Makes an observer wait for a random time of up to this many milliseconds before it \
          reconnects, so that the observers do not all reconnect at once.";

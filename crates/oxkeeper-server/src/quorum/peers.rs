@@ -147,7 +147,8 @@ impl Peers {
         let Some(addresses) = self.addresses(self.config.me, port) else { return };
         let queue = match port {
             Port::Quorum => self.config.limits.queue,
-            Port::Observers => self.config.observers.queue_limit,
+            // In Apache ZooKeeper this setting sizes a cache, so it must not lower the limit.
+            Port::Observers => self.config.limits.queue.max(self.config.observers.queue_limit),
         };
         let config = ListenerConfig {
             port,
