@@ -1,6 +1,6 @@
 //! Decides how many bytes of requests a learner may have on its link without a receipt.
 //!
-//! The window is what the link carries in one round trip plus an eighth of a tick. It thus keeps a
+//! The window is what the link carries in one round trip plus a quarter of a tick. It thus keeps a
 //! long link busy, while the queue in front of a narrow link stays short.
 
 use std::collections::VecDeque;
@@ -98,9 +98,10 @@ impl Window {
         let took_ms = core.now_ms.saturating_sub(sent_ms);
         // If even the smallest window is slow, the link is long, or the receipts wait behind other
         // members' writes. A small window helps in neither case.
-        let was_nearly_empty = unconfirmed <= min_bytes(core) + receipt_bytes(core);
+        let was_nearly_empty =
+            unconfirmed - bytes < min_bytes(core) && bytes <= 4 * min_bytes(core);
         self.base_ms = if was_nearly_empty { took_ms } else { self.base_ms.min(took_ms) };
-        let target_ms = self.base_ms + core.config.tick_ms.div_ceil(8);
+        let target_ms = self.base_ms + core.config.tick_ms.div_ceil(4);
         let carried = unconfirmed as u64;
         let fitting = (carried.saturating_mul(target_ms) / took_ms.max(1))
             .min(carried * MAX_GROWTH)

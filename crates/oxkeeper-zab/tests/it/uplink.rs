@@ -73,7 +73,7 @@ fn an_upload_fills_the_link_but_not_its_buffer() {
         for round_trip_ms in [0, 30, 200] {
             let (took_ms, waited_ms) = upload(&mut follower(), size, rate, round_trip_ms);
             let case = format!("{size} B, {rate} B/ms, {round_trip_ms} ms: {took_ms}, {waited_ms}");
-            assert!(took_ms < 22_000 && waited_ms < 800, "{case}");
+            assert!(took_ms < 22_000 && waited_ms < 1100, "{case}");
         }
     }
 }
@@ -82,9 +82,9 @@ fn an_upload_fills_the_link_but_not_its_buffer() {
 fn the_window_follows_a_link_that_changes() {
     let mut server = follower();
     upload(&mut server, 100_000, 40_000, 0);
-    assert!(upload(&mut server, 100_000, 2000, 0).1 < 1200);
+    assert!(upload(&mut server, 100_000, 2000, 0).1 < 1500);
     server.now += 2000;
-    assert!(upload(&mut server, 100_000, 250, 0).1 < 900);
+    assert!(upload(&mut server, 100_000, 250, 0).1 < 1400);
     let (took_ms, _) = upload(&mut server, 100_000, 2000, 600);
     assert!(took_ms < 28_000, "{took_ms}");
 }
