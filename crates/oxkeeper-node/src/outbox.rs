@@ -59,6 +59,8 @@ pub struct OutboxQueue<S> {
     /// Bytes of the buffers that are queued or being written.
     bytes: usize,
     limit: usize,
+    /// See [`OutboxQueue::doubled_while`].
+    has_spare_memory: fn() -> bool,
     /// True while a batch or snapshot is being written. Nothing else may use the socket then.
     is_writing: bool,
 }
@@ -66,7 +68,19 @@ pub struct OutboxQueue<S> {
 impl<S> OutboxQueue<S> {
     /// An empty queue in which at most `limit` bytes may wait.
     pub fn new(limit: usize) -> Self {
-        OutboxQueue { entries: VecDeque::new(), bytes: 0, limit, is_writing: false }
+        OutboxQueue {
+            entries: VecDeque::new(),
+            bytes: 0,
+            limit,
+            has_spare_memory: || false,
+            is_writing: false,
+        }
+    }
+
+    /// Lets the queue hold twice its limit while `has_spare_memory` returns true. That function is
+    /// called only for buffers beyond the limit.
+    pub fn doubled_while(self, has_spare_memory: fn() -> bool) -> Self {
+        OutboxQueue { has_spare_memory, ..self }
     }
 
     /// Whether a sender may write to the socket directly, without overtaking anything.
@@ -102,7 +116,8 @@ impl<S> OutboxQueue<S> {
     /// that a large `jute.maxbuffer` works.
     pub fn push(&mut self, buffer: Bytes) -> Result<(), Overflow> {
         let bytes = self.bytes + buffer.len();
-        if bytes > self.limit.max(buffer.len()) {
+        let may_grow = || bytes <= self.limit.saturating_mul(2) && (self.has_spare_memory)();
+        if bytes > self.limit.max(buffer.len()) && !may_grow() {
             return Err(Overflow { bytes });
         }
         self.bytes = bytes;
@@ -167,6 +182,13 @@ mod tests {
         assert!(!queue.is_idle());
         assert_eq!(queue.next_work(), None);
         assert!(queue.is_idle());
+    }
+
+    #[test]
+    fn spare_memory_doubles_the_limit() {
+        let mut queue = OutboxQueue::<()>::new(10).doubled_while(|| true);
+        assert_eq!(queue.push(buffer(10)).and(queue.push(buffer(10))), Ok(()));
+        assert_eq!(queue.push(buffer(1)), Err(Overflow { bytes: 21 }));
     }
 
     #[test]

@@ -193,6 +193,7 @@ impl Replica {
         let timeouts = [
             self.zab().and_then(Zab::next_timeout),
             self.next_maintenance_ms(),
+            self.leading.as_ref().and_then(|leading| leading.bursts.next_timeout()),
             self.local_sessions.next_deadline(),
             self.serving.next_timeout(),
             self.read_only_from_ms(),

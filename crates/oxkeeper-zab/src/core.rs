@@ -22,6 +22,8 @@ use crate::{Config, DiskRequest, Effect, History, LinkId, Membership, Output, Pr
 
 /// A member's report that it has no history is trusted for this many ticks.
 const EMPTY_REPORT_TICKS: u64 = 2;
+/// A leader whose followers commit without it outlasts a stall of its disk for this many ticks.
+const DEAD_DISK_TICKS: u64 = 30;
 
 /// A result from the disk; see the matching variants of [`crate::Input`].
 #[derive(Debug)]
@@ -69,6 +71,8 @@ pub struct Core {
     logged_newer: Option<(ServerId, Epoch)>,
     pub marks: Watermarks,
     pub unflushed: Unflushed,
+    /// See [`crate::Input::SpareMemory`].
+    pub has_spare_memory: bool,
     /// The time of the current input. The roles have no other clock.
     pub now_ms: u64,
     pub log: CommittedLog,
@@ -125,6 +129,7 @@ impl Hash for Core {
             truncating,
             disk_pending,
             config: _,
+            has_spare_memory: _,
             changed: _,
             refused_newer: _,
             logged_newer: _,
@@ -167,6 +172,7 @@ impl Core {
             logged_newer: None,
             marks: Watermarks::at(history.last_zxid),
             unflushed: Unflushed::default(),
+            has_spare_memory: false,
             now_ms,
             log: CommittedLog::default(),
             lost_tail: None,
@@ -466,12 +472,22 @@ impl Core {
         out.push(Output::Replica(Effect::InstallSnapshot(zxid)));
     }
 
-    /// The time by which the oldest unflushed append must be durable.
+    /// When a leader gives up waiting for its disk: after `syncLimit` if a proposal is not
+    /// committed meanwhile, and much later while the followers commit without this disk.
     pub fn disk_deadline_ms(&self) -> Option<u64> {
-        self.unflushed.oldest().map(|append| append.at_ms + self.ticks_ms(self.config.sync_limit))
+        let sync_limit = self.config.sync_limit;
+        let dead_ms =
+            self.unflushed.oldest()?.at_ms + self.ticks_ms(sync_limit.max(DEAD_DISK_TICKS));
+        let needed = self.unflushed.oldest_after(self.marks.applied());
+        Some(needed.map_or(dead_ms, |it| dead_ms.min(it.at_ms + self.ticks_ms(sync_limit))))
     }
 
-    /// Fails if the oldest unflushed append has waited for `syncLimit`.
+    /// The most bytes that may wait now for the disk, a commit or the end of a synchronization.
+    pub fn queue_capacity(&self) -> usize {
+        self.config.limits.queued_bytes.saturating_mul(if self.has_spare_memory { 2 } else { 1 })
+    }
+
+    /// Fails if [`Self::disk_deadline_ms`] has passed.
     pub fn check_disk_time(&self) -> Result<(), Lost> {
         match self.unflushed.oldest() {
             Some(append) if self.disk_deadline_ms() <= Some(self.now_ms) => {
@@ -484,11 +500,7 @@ impl Core {
     /// Fails if the unflushed appends exceed the queue limit.
     pub fn check_disk_bytes(&self) -> Result<(), Lost> {
         let bytes = self.unflushed.bytes();
-        if self.config.limits.queued_bytes < bytes {
-            Err(Lost::DiskTooSlow { bytes })
-        } else {
-            Ok(())
-        }
+        if self.queue_capacity() < bytes { Err(Lost::DiskTooSlow { bytes }) } else { Ok(()) }
     }
 
     /// Sends a disk request, and counts it as pending until [`Self::on_disk`] gets its answer. Do

@@ -182,6 +182,14 @@ impl Leader {
         self.acked.iter().map(|(server, acked)| (*server, lag(acked))).collect()
     }
 
+    /// See [`crate::Zab::logged_by_all`].
+    pub fn logged_by_all(&self, core: &Core) -> Zxid {
+        let followers = self.links.values().filter(|link| link.forwards() && !link.observer);
+        let voters = followers.filter_map(|it| it.server).filter(|id| core.members.is_voter(*id));
+        let logged = voters.map(|id| self.acked.get(&id).copied().unwrap_or_default());
+        logged.fold(core.marks.flushed(), Zxid::min)
+    }
+
     /// Consumes the leader, and returns the proposals that are appended but not committed.
     pub fn into_outstanding(self) -> ProposalQueue {
         self.outstanding

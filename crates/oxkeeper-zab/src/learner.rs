@@ -301,7 +301,7 @@ impl Learner {
             return Err(Lost::TooMuchQueued { leader: self.leader, bytes });
         }
         let bytes = self.queued_bytes();
-        if bytes <= core.config.limits.queued_bytes {
+        if bytes <= core.queue_capacity() {
             return Ok(());
         }
         if matches!(self.step, Step::Synchronizing { memory: false, .. }) {

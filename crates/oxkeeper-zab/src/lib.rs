@@ -257,6 +257,11 @@ pub enum Input {
         above: Epoch,
     },
 
+    // ---- from the driver
+    /// Whether the process has memory to spare. The queues for the disk and for a synchronization
+    /// may then hold twice [`Limits::queued_bytes`]. Report it while a queue is nearly full.
+    SpareMemory(bool),
+
     // ---- from the driver of a pod without data
     /// Sets [`Membership::may_found`].
     MayFound(bool),

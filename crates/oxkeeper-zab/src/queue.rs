@@ -101,6 +101,14 @@ impl Unflushed {
         }
     }
 
+    /// The oldest append with a zxid above `zxid`.
+    pub fn oldest_after(&self, zxid: Zxid) -> Option<&Append> {
+        match self.oldest()? {
+            oldest if zxid < oldest.zxid => Some(oldest),
+            _ => self.appends.get(self.appends.partition_point(|append| append.zxid <= zxid)),
+        }
+    }
+
     pub fn oldest(&self) -> Option<&Append> {
         self.appends.front()
     }

@@ -209,6 +209,7 @@ impl Zab {
                 core.members.may_found = may_found;
                 self.count_votes(out);
             }
+            (Input::SpareMemory(is_spare), _) => core.has_spare_memory = is_spare,
             (Input::SendVote(_), Role::Stopping) => {}
             (Input::SendVote(to), _) => {
                 self.election.send_vote(&self.core.members, to, (self.state(), self.vote), out);

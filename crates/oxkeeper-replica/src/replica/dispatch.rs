@@ -111,16 +111,18 @@ impl Replica {
         (self.queues_are_full() || leading.waits_for_close()) && self.proposes()
     }
 
-    /// Whether proposals must wait for the disk, the quorum or a slow follower.
+    /// Whether proposals must wait until earlier ones are committed, or a burst has passed.
     pub(super) fn queues_are_full(&self) -> bool {
-        self.leading.as_ref().is_some_and(|leading| self.sequencer.is_full(leading.lag.bytes()))
+        self.leading
+            .as_ref()
+            .is_some_and(|leading| self.sequencer.is_full() || leading.bursts.is_full())
     }
 
     /// Runs the work in the backlog, oldest first, until the server is congested again.
     pub(super) fn release_backlog(&mut self, now: Now, out: &mut Vec<Output>) {
         let Some(leading) = &mut self.leading else { return };
         if let Some(zab) = self.sequencer.zab() {
-            leading.lag.update(zab, now.mono_ms);
+            leading.bursts.update(zab, now.mono_ms);
         }
         leading.backlog.is_stalled = false;
         self.propose_repeated_deletes(now, out);

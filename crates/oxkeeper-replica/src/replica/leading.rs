@@ -4,9 +4,9 @@
 //! nothing in it needs a reset. [`super::proposals`] and [`super::maintenance`] drive it.
 
 pub mod backlog;
+mod bursts;
 pub mod closes;
 pub mod contacts;
-mod lag;
 mod reaper;
 
 use std::sync::atomic::Ordering;
@@ -21,9 +21,9 @@ use super::{EnsembleRules, ReplicaConfig};
 use crate::session::{Due, Owner, SessionTracker};
 use crate::shared::Shared;
 use backlog::Backlog;
+use bursts::Bursts;
 use closes::Closes;
 use contacts::Contacts;
-use lag::FollowerLag;
 use reaper::Reaper;
 
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(super) struct Leading {
     /// When the timeouts of the inherited sessions start, in ms.
     pub expiry_start_ms: u64,
     pub contacts: Contacts,
-    pub lag: FollowerLag,
+    pub bursts: Bursts,
     pub backlog: Backlog,
     pub closes: Closes,
     pub reaper: Reaper,
@@ -68,7 +68,7 @@ impl Leading {
             tracker,
             expiry_start_ms,
             contacts: Contacts::default(),
-            lag: FollowerLag::default(),
+            bursts: Bursts::new(zab, shared.settings.tick_ms),
             backlog: Backlog::default(),
             closes,
             reaper: Reaper::starting_at(now_ms + config.reap_interval_ms),

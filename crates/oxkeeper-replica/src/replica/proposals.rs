@@ -257,7 +257,7 @@ impl Replica {
                 let links = followers.map(|follower| follower.link);
                 self.statistics.ack_sample.begin(proposal.zxid, now.mono_ms, links);
                 let leading = self.leading.as_mut().expect("only a leader prepares proposals");
-                leading.lag.proposed(&proposal, zab.queue_limit(), now.mono_ms);
+                leading.bursts.proposed(&proposal, now.mono_ms);
                 self.shared.metrics.proposal_count.fetch_add(1, Ordering::Relaxed);
                 self.zab_input(now, oxkeeper_zab::Input::Propose(proposal), out);
             }

@@ -7,7 +7,7 @@ use oxkeeper_zab::{Proposal, Zab};
 
 use super::MAX_IDLE_CAPACITY;
 
-/// Requests wait while the proposals that lack a quorum or are not on disk exceed this many bytes.
+/// Requests wait while the proposals that are not committed exceed this many bytes.
 /// Even a slow disk can write this amount well within `syncLimit`.
 const MAX_PROPOSED_BYTES: usize = 32 << 20;
 
@@ -44,14 +44,12 @@ impl Sequencer {
         }
     }
 
-    /// Whether proposals must wait for the disk, the quorum or a follower that lags by `lag_bytes`.
-    pub fn is_full(&self, lag_bytes: usize) -> bool {
+    /// Whether proposals must wait for the quorum, or for the disk of a standalone server.
+    pub fn is_full(&self) -> bool {
         match self {
             Sequencer::Standalone(standalone) => MAX_PROPOSED_BYTES < standalone.bytes,
             Sequencer::Ensemble(zab) => {
-                let limit = zab.queue_limit();
-                let full = MAX_PROPOSED_BYTES.min(limit / 4) < zab.queued_bytes();
-                full || limit / 2 < lag_bytes
+                MAX_PROPOSED_BYTES.min(zab.queue_limit() / 4) < zab.uncommitted_bytes()
             }
         }
     }

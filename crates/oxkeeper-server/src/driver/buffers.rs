@@ -2,30 +2,21 @@
 //!
 //! `docs/sizing.md` lists the results. With 2 GiB or more, all buffers have their full size.
 
-use std::sync::LazyLock;
-
-use oxkeeper_host::control_group;
 use oxkeeper_replica::FlowLimits;
 use oxkeeper_zab::MAX_QUEUED_BYTES;
 
 use crate::config::ServerConfig;
+use crate::quorum::memory::MEMORY;
 
 /// A learner must be able to queue the 32 MiB that a leader with more memory leaves uncommitted.
 const MIN_QUEUED_BYTES: usize = 40 << 20;
-
-/// The memory limit of this process, or else the machine's memory. It is read once, so that the
-/// limits of all parts of a server fit together.
-static MEMORY: LazyLock<Option<u64>> = LazyLock::new(|| {
-    let limit = control_group::own_memory().map(|group| group.limit);
-    limit.into_iter().chain(oxkeeper_host::machine::total_memory()).min()
-});
 
 /// The maximum size of each buffer, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct BufferLimits {
     /// The memory for the data and all buffers together.
     pub memory: usize,
-    /// Each queue of proposals, and the packets that wait for one peer.
+    /// Each queue of proposals, and the packets that wait for one peer. Spare memory doubles it.
     pub queue: usize,
     /// The committed proposals that are cached for learners.
     pub cache: usize,

@@ -28,6 +28,7 @@ use crate::base::mailbox::{Mailbox, StandIn};
 use crate::driver::disk::DiskThread;
 use crate::driver::writers::Writers;
 use crate::quorum::election_links::ElectionLinks;
+use crate::quorum::memory::has_spare_memory;
 use crate::quorum::peers::{Peers, Port};
 
 /// Looks at a server, quickly.
@@ -259,6 +260,9 @@ impl Driver {
     fn step(&mut self, events: &mut Vec<Event>) -> bool {
         let now = self.clock.now();
         for event in events.drain(..) {
+            if matches!(event, Event::Node(oxkeeper_node::Event::Port { .. })) {
+                self.report_spare_memory(now);
+            }
             match event {
                 Event::Node(event) => self.node.handle(now, event),
                 Event::Disconnected(client, disconnect) => {
@@ -283,6 +287,15 @@ impl Driver {
         self.lightly_loaded.store(lightly_loaded, Ordering::Relaxed);
         let in_time = |by: Instant| Instant::now() < by;
         self.ends_by.is_none_or(|by| in_time(by) && self.node.replica().is_transferring())
+    }
+
+    /// Tells Zab whether a long queue of proposals may exceed its usual limit. Only packets from
+    /// peers can make a queue that long, and one step may handle very many of them.
+    fn report_spare_memory(&mut self, now: oxkeeper_replica::Now) {
+        if self.node.replica().zab().is_some_and(|zab| zab.queue_limit() / 2 < zab.queued_bytes()) {
+            let input = oxkeeper_zab::Input::SpareMemory(has_spare_memory());
+            self.node.handle(now, oxkeeper_node::Event::Input(Input::Zab(input)));
+        }
     }
 
     /// Runs a step that may replace the tree. The old tree's memory would stay in the heap of the

@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
+use super::memory::has_spare_memory;
 use crate::net::stream::WriteHalf;
 
 /// Produces the body of a snapshot (sessions, ACL table, nodes and their end), piece by piece.
@@ -82,7 +83,7 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Starts the writing task; must be called on the runtime.
     pub(crate) fn start(half: WriteHalf, limit: usize) -> Arc<Outbox> {
-        let queue = OutboxQueue::new(limit);
+        let queue = OutboxQueue::new(limit).doubled_while(has_spare_memory);
         let outbox = Arc::new(Outbox {
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),

@@ -106,6 +106,14 @@ impl Zab {
         }
     }
 
+    /// Leader: the last zxid that it and all voters that receive its proposals have logged.
+    pub fn logged_by_all(&self) -> Zxid {
+        match &self.role {
+            Role::Leading(leader) => leader.logged_by_all(&self.core),
+            _ => Zxid::ZERO,
+        }
+    }
+
     /// Counts the synchronizations of learners that are in progress.
     pub fn syncing(&self) -> SyncCounts {
         self.role.links().map(Links::syncing).unwrap_or_default()
@@ -220,12 +228,16 @@ impl Zab {
 
     /// The bytes in the fullest queue of unflushed, uncommitted or unsynchronized proposals.
     pub fn queued_bytes(&self) -> usize {
-        let of_role = match &self.role {
+        self.uncommitted_bytes().max(self.core.unflushed.bytes())
+    }
+
+    /// The bytes of the proposals that wait for a commit, or for the end of a synchronization.
+    pub fn uncommitted_bytes(&self) -> usize {
+        match &self.role {
             Role::Learning(learner) => learner.queued_bytes(),
             Role::Leading(leader) => leader.queued_bytes(),
             Role::Looking | Role::Stopping => 0,
-        };
-        of_role.max(self.core.unflushed.bytes())
+        }
     }
 
     /// `syncLimit` in milliseconds.
@@ -233,7 +245,7 @@ impl Zab {
         self.core.ticks_ms(self.core.config.sync_limit)
     }
 
-    /// The limit on [`Self::queued_bytes`]. Exceeding it ends the role.
+    /// The limit on [`Self::queued_bytes`] without [spare memory](crate::Input::SpareMemory).
     pub fn queue_limit(&self) -> usize {
         self.core.config.limits.queued_bytes
     }

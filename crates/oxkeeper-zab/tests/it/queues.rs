@@ -9,7 +9,7 @@ use crate::common;
 use crate::common::alone::{Alone, appended, closes, to_learner};
 use crate::common::{Settings, World, proposal};
 
-/// The followers form a quorum without the leader's disk, so its queue would grow for ever.
+/// Only one follower is connected, so nothing is committed without the leader's disk.
 #[test]
 fn a_leader_whose_disk_hangs_steps_down_after_sync_limit() {
     let mut server = Alone::serving();
@@ -37,6 +37,21 @@ fn a_leader_whose_disk_hangs_steps_down_after_sync_limit() {
     assert_eq!((*oldest, *ms), (Zxid::new(2, 2), 1_000));
     // The server must not vote before its disk has answered, because it would win again.
     assert_eq!(server.zab.next_timeout(), None);
+}
+
+#[test]
+fn a_leader_outlasts_a_stall_of_its_disk_while_its_followers_commit() {
+    let mut world = World::new(&Settings::default());
+    world.ids().into_iter().for_each(|id| world.start(id));
+    assert!(world.settle(10_000, World::all_serve));
+    let leader = world.leader().expect("a leader");
+    world.stalled.insert(leader);
+    for _ in 0..4 {
+        world.propose(leader);
+        world.pass(1_000);
+        assert_eq!(world.leader(), Some(leader));
+    }
+    assert_eq!(world.check.committed.len(), 4);
 }
 
 /// A disk that makes progress does not count as hanging.
@@ -108,6 +123,17 @@ fn a_learner_ends_its_role_when_its_disk_does_not_keep_up() {
         server.leader_says(PacketKind::Commit, Zxid::new(2, counter));
     }
     assert!(matches!(server.zab.last_loss(), Some(Lost::DiskTooSlow { .. })));
+}
+
+#[test]
+fn spare_memory_doubles_the_queue_for_the_disk() {
+    let mut server = serving_follower();
+    server.input(Input::SpareMemory(true));
+    for counter in 1..200 {
+        server.proposes(2, counter);
+        server.leader_says(PacketKind::Commit, Zxid::new(2, counter));
+    }
+    assert!(matches!(server.zab.last_loss(), Some(Lost::DiskTooSlow { bytes: 20_001..21_000 })));
 }
 
 #[test]

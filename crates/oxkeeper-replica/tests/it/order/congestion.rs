@@ -67,6 +67,30 @@ fn a_burst_goes_on_once_a_hanging_follower_is_given_up() {
     assert_burst_answered(&mut world);
 }
 
+/// The writes exceed the queue limit within `syncLimit`, but are too slow to count as a burst.
+#[test]
+fn a_slow_minority_delays_no_write_and_gets_back_in() {
+    for (fault, repair) in [("freeze", "thaw"), ("stall", "flow"), ("hold", "release")] {
+        // The disk of the leader is slow for a shorter time, which its queue can bridge.
+        let own_disk = (fault == "hold").then_some((3, 9));
+        for (member, writes) in [(2, 18), (4, 18)].into_iter().chain(own_disk) {
+            let mut world = with_client(SMALL_QUEUES, 1);
+            run(&mut world, &format!("{fault} {member}"));
+            for write in 0..writes {
+                run(&mut world, &format!("pass 50 | A: {FILL}"));
+                assert_eq!(
+                    heard(&mut world, "A"),
+                    [format!("{FILL} -> ok")],
+                    "{fault} {member}, {write}"
+                );
+            }
+            run(&mut world, &format!("A: set /a new | {repair} {member} | settle"));
+            run(&mut world, &format!("B connects {member} | B: get /a"));
+            assert_eq!(heard(&mut world, "B")[1..], ["get /a -> \"new\""]);
+        }
+    }
+}
+
 #[test]
 fn held_requests_survive_a_leadership_transfer() {
     for server in 1..=4 {
@@ -207,11 +231,11 @@ fn a_session_that_expires_while_its_close_waits_is_closed_once() {
     let mut world = with_client(SMALL_QUEUES, 1);
     run(&mut world, "B connects 1 300");
     let session = world.session_of("B");
-    run(&mut world, "hold 3 | A: fill /a 30000");
+    run(&mut world, "hold | A: fill /a 30000");
     assert!(world.replica(3).is_congested());
     run(&mut world, "B: close");
     world.vanish("B");
-    run(&mut world, "pass 800 | release 3 | pass 100");
+    run(&mut world, "pass 800 | release | pass 100");
     assert_no_role_ended(&world);
     let closes = |payload: &Bytes| {
         let Payload { header, txn, .. } = Payload::decode(payload).expect("a payload");

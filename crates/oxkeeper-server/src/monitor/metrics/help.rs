@@ -215,7 +215,7 @@ pub(super) const MEASURED: &[Section] = &[
     Section { title: "Memory, queues and file descriptors", note: "Each queue has a bound. `proposals` is the fullest queue of proposals that wait for the disk or a commit, `learner` is the output for the slowest learner, and `clients` is the output of clients that have left 1 MiB or more unread.", entries: &[
         entry("memory_bytes", Gauge, "bytes", "Memory used by the tree, the watches, the sessions or the client connections, in bytes.").label("`key`: `tree`, `watches`, `sessions`, `clients`").own(),
         entry("queue_bytes", Gauge, "bytes", "Bytes waiting in a bounded queue: proposals, packets for the slowest learner, or replies to slow clients.").label("`key`: `proposals`, `learner`, `clients`").own(),
-        entry("queue_limit_bytes", Gauge, "bytes", "Maximum number of bytes for the queue with the same label in queue_bytes.").label("`key`: `proposals`, `learner`, `clients`").own(),
+        entry("queue_limit_bytes", Gauge, "bytes", "Maximum number of bytes for the queue with the same label in queue_bytes. With spare memory, the queues for proposals and learners may hold twice as much.").label("`key`: `proposals`, `learner`, `clients`").own(),
         entry("open_file_descriptor_count", Gauge, "descriptors", "Number of file descriptors that the process has open."),
         entry("max_file_descriptor_count", Gauge, "descriptors", "Maximum number of file descriptors that the process may have open."),
     ] },

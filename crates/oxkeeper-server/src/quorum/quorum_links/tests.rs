@@ -465,8 +465,8 @@ async fn a_leader_whose_name_does_not_resolve_is_reached_where_it_was_met() {
 #[tokio::test]
 async fn part_of_a_large_packet_restarts_the_timeouts_on_both_sides() {
     let half = |kind| Packet::with(kind, Zxid(1), vec![0; 2000]).to_bytes()[..1000].to_vec();
-    let (listener, mut leader) = listen(listener_config(21339)).await;
-    let (learner, mut events) = link(21339);
+    let (listener, mut leader) = listen(listener_config(21371)).await;
+    let (learner, mut events) = link(21371);
     next(&mut events).await;
     learner.send(introduction());
     let id = connected(&mut leader).await;
