@@ -424,6 +424,12 @@ impl Client {
         self.inner.lock().out.is_charged()
     }
 
+    /// Whether the client has left so many notifications unread that
+    /// [`slow_readers`](crate::replica::slow_readers) limits its output.
+    pub fn is_slow_reader(&self) -> bool {
+        output::SLOW_READER_BYTES <= self.unread()
+    }
+
     /// Whether a part of a reply has been built, and the rest has not.
     pub fn is_in_long_reply(&self) -> bool {
         self.inner.lock().out.is_in_frame()

@@ -14,6 +14,7 @@
 //! | [`connection`] | runs the task of one connection |
 //! | [`diagnostics`] | authenticates the super user for a diagnostic query |
 //! | [`socket`] | writes a connection's output, from its task or from the replica task |
+//! | [`parked`] | holds the output of stalled clients, and stores equal replies once |
 //! | [`large_buffers`] | frees large output in steps |
 //! | [`liveness`] | keeps the session of a connection alive while it is held back |
 //! | [`close_reason`] | says why a connection ended |
@@ -25,6 +26,7 @@ pub mod diagnostics;
 pub mod large_buffers;
 pub mod listeners;
 pub mod liveness;
+pub mod parked;
 pub mod port;
 pub mod recorder;
 pub mod registry;

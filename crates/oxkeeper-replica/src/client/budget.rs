@@ -3,8 +3,8 @@
 //! Back-pressure bounds each connection's output, but always allows one reply of up to 64 MiB, and
 //! a client may open many connections (CVE-2026-100302). So any output of at least `LARGE_OUTPUT`
 //! bytes is *charged* to a server-wide budget until all of it is written to the socket. While the
-//! budget is exhausted, reads with large replies wait, and the driver closes charged connections
-//! whose clients do not read. Small replies never wait for the budget.
+//! budget is exhausted, reads with large replies wait. Small replies never do. The driver keeps
+//! stalled clients from exhausting the budget: it moves their output elsewhere, or closes them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -64,6 +64,11 @@ impl OutputBudget {
     /// Whether large replies must wait.
     pub fn is_exhausted(&self) -> bool {
         self.charged() >= self.limit
+    }
+
+    /// Whether so much is charged that stalled clients must release their share.
+    pub fn is_half_used(&self) -> bool {
+        self.charged() >= self.limit / 2
     }
 
     /// Raises `charge` to `bytes` and returns true. If the budget is exhausted, returns false

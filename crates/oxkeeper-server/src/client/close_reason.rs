@@ -44,6 +44,9 @@ pub enum CloseReason {
         /// The budget of all clients, in bytes.
         limit: usize,
     },
+    /// The client's output cannot be parked, or keeps that of other clients from being parked.
+    #[error("the client does not read its replies, and the memory for unread replies is used up")]
+    UnreadReplies,
     /// The client's certificate or one of its requests was refused. The text is only shown to
     /// operators.
     #[error("{0}")]

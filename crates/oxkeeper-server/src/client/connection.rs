@@ -1,5 +1,7 @@
 //! The task of one client connection: moves bytes between its socket and its [`Client`].
 
+mod full_socket;
+
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
@@ -12,12 +14,13 @@ use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::{Client, Input, Login, Progress};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::close_reason::CloseReason;
 use super::diagnostics;
 use super::large_buffers;
 use super::liveness::{self, CheckTimer};
+use super::parked::Reservation;
 use super::port::ClientPort;
 use super::socket::Socket;
 use crate::auth::identities::Exchange;
@@ -35,8 +38,7 @@ const LONG_WRITE: usize = 256 << 10;
 const MANY_INPUTS: usize = 16;
 /// A client that is being closed gets this long to read what is left for it.
 const CLOSE_GRACE: Duration = Duration::from_secs(2);
-/// While the server's budget for output is exhausted, a client with large output is closed when it
-/// has read nothing for this long.
+/// A client whose memory others need is closed when it has read nothing for this long.
 const STALL_LIMIT: Duration = Duration::from_secs(2);
 
 thread_local! {
@@ -72,16 +74,6 @@ fn end_of_input(read: io::Result<usize>) -> Option<CloseReason> {
     }
 }
 
-/// The state of a task whose socket is full.
-struct Blocked {
-    /// When the socket was found to be full.
-    since: Instant,
-    /// When the socket last took bytes.
-    progressed: Instant,
-    /// When the connection is dropped, once the server wants to close it.
-    deadline: Option<Instant>,
-}
-
 /// One connection's task.
 pub(super) struct Task<'a> {
     port: &'a ClientPort,
@@ -90,6 +82,8 @@ pub(super) struct Task<'a> {
     read_half: ReadHalf,
     /// Received, not yet consumed.
     input: Vec<u8>,
+    /// Lets `input` grow beyond its usual limit while the socket is full.
+    more_input: Option<Reservation>,
     /// Requests to the replica; empty between batches, kept for its memory.
     inputs: Vec<Input>,
     login: Exchange,
@@ -116,6 +110,7 @@ impl<'a> Task<'a> {
             socket,
             read_half,
             input: Vec::new(),
+            more_input: None,
             inputs: Vec::new(),
             login: Exchange::default(),
             greeted: false,
@@ -187,7 +182,7 @@ impl<'a> Task<'a> {
         self.greeted |= progress.consumed > 0;
         match progress.consumed == self.input.len() {
             // Most connections are idle most of the time.
-            true => self.input = Vec::new(),
+            true => (self.input, self.more_input) = (Vec::new(), None),
             false => drop(self.input.drain(..progress.consumed)),
         }
         if !self.inputs.is_empty() {
@@ -268,100 +263,10 @@ impl<'a> Task<'a> {
     fn write(&self) -> Result<(usize, bool), CloseReason> {
         let mut writer = self.socket.writer.lock();
         let written = writer.write(self.client)?;
-        if writer.output.is_empty() && writer.closing {
+        if writer.is_empty() && writer.closing {
             return Err(CloseReason::ClosedByServer);
         }
-        Ok((written, writer.output.is_empty()))
-    }
-
-    /// Writes the output that a full socket or a long write has left. No input is taken meanwhile, so a client that
-    /// does not read holds up only itself. Once the server wants to close it, it gets
-    /// [`CLOSE_GRACE`].
-    async fn write_slowly(&mut self) -> Result<(), CloseReason> {
-        let now = Instant::now();
-        let since = match self.client.is_in_long_reply() {
-            true => *self.long_reply_since.get_or_insert(now),
-            false => now,
-        };
-        let mut blocked = Blocked { since, progressed: now, deadline: None };
-        loop {
-            if blocked.deadline.is_none() && self.client.is_closing() {
-                blocked.deadline = Some(Instant::now() + CLOSE_GRACE);
-            }
-            let progressed = self.wait_for_socket(&blocked).await?;
-            if self.client.awaits_admission() {
-                self.take_input(self.port.clock.mono_us()).await?;
-            }
-            let (written, complete) = self.write()?;
-            if progressed || written > 0 {
-                blocked.progressed = Instant::now();
-                self.keep_alive();
-            }
-            if self.socket.take_turn_ended() || written > LONG_WRITE {
-                yield_now().await;
-            }
-            if complete {
-                return Ok(());
-            }
-            self.check_budget(&mut blocked)?;
-        }
-    }
-
-    /// Fails if other clients need the memory of this one's output or request, and it has stopped
-    /// reading or has been reading the same output for a whole session timeout.
-    fn check_budget(&self, blocked: &mut Blocked) -> Result<(), CloseReason> {
-        let budget = &self.port.shared.output_budget;
-        let delays_replies = budget.is_exhausted() && self.client.has_large_output();
-        if !delays_replies && !self.client.delays_long_requests() {
-            return Ok(());
-        }
-        if blocked.progressed.elapsed() >= STALL_LIMIT && self.probe()? {
-            blocked.progressed = Instant::now();
-        }
-        let too_slow = blocked.since.elapsed() >= liveness::timeout(self.client).max(STALL_LIMIT);
-        if !too_slow && blocked.progressed.elapsed() < STALL_LIMIT {
-            return Ok(());
-        }
-        Err(match delays_replies {
-            true => CloseReason::OutputBudget { limit: budget.limit() },
-            false => CloseReason::Refused(
-                "the client reads too slowly, and other clients wait for the memory of its long \
-                 multiRead"
-                    .to_owned(),
-            ),
-        })
-    }
-
-    /// Whether the full socket takes bytes again, which shows that the client reads.
-    fn probe(&self) -> Result<bool, CloseReason> {
-        self.socket.writer.lock().probe(self.client).map_err(CloseReason::Io)
-    }
-
-    /// Waits until the socket is writable, the task is woken or a check is due. Returns whether the
-    /// client is known to have read.
-    async fn wait_for_socket(&mut self, blocked: &Blocked) -> Result<bool, CloseReason> {
-        let late = async {
-            match blocked.deadline {
-                Some(deadline) => sleep_until(deadline).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            biased;
-            () = late => return Err(CloseReason::DoesNotRead),
-            ready = self.read_half.writable() => {
-                return ready.map(|()| true).map_err(CloseReason::Io);
-            }
-            () = self.checks.due(self.client) => {}
-            () = self.socket.notify.notified() => return Ok(false),
-        }
-        // The client's kernel reports reads in steps of up to hundreds of KiB, so a slow reader
-        // can look stuck for a while. Its pings bridge that time.
-        let read_recently = blocked.progressed.elapsed() < liveness::timeout(self.client);
-        if self.read_ahead().await && read_recently {
-            self.keep_alive();
-        }
-        self.probe()
+        Ok((written, writer.is_empty()))
     }
 
     /// Buffers the input that has arrived, without waiting. Returns whether there was any.

@@ -6,10 +6,10 @@
 //! | the task waits for | the client counts as alive if |
 //! |---|---|
 //! | the server | bytes have arrived, or a whole request waits to be taken |
-//! | the socket | the socket has taken bytes, or bytes have arrived and it took some recently |
+//! | the socket | the socket has taken bytes, or bytes have arrived |
 //!
-//! So the timeout of a dead client starts when the server has taken its last request, and a client
-//! that pings but never reads expires after twice its timeout.
+//! So the timeout of a dead client starts when the server has taken its last request. A client
+//! that pings but never reads expires after [`MAX_UNREAD_TIMEOUTS`].
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -26,6 +26,9 @@ const CHECK_PERIOD: (Duration, Duration) = (Duration::from_millis(10), Duration:
 const READ_AHEAD: usize = 64 << 10;
 /// A request of more bytes than this may need longer than a ping interval on a slow link.
 const LONG_REQUEST: usize = 4 << 10;
+/// A client that has read nothing for this many session timeouts is hung, even if it still pings.
+/// Client libraries give up a connection on which they have received nothing for one timeout.
+const MAX_UNREAD_TIMEOUTS: u32 = 10;
 
 /// The timer of a connection's checks. It keeps running across wake-ups, so that frequent wake-ups
 /// cannot postpone a check, and it is allocated only when a connection first waits.
@@ -48,6 +51,11 @@ impl CheckTimer {
 /// The client's session timeout.
 pub(super) fn timeout(client: &Client) -> Duration {
     Duration::from_millis(client.timeout_ms().max(0) as u64)
+}
+
+/// Whether arriving bytes are a heartbeat of a client that has read nothing for `unread_for`.
+pub(super) fn input_counts(client: &Client, unread_for: Duration) -> bool {
+    unread_for < timeout(client) * MAX_UNREAD_TIMEOUTS
 }
 
 /// Whether a waiting task must leave further input in the socket.

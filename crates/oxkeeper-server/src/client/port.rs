@@ -24,6 +24,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use super::close_reason::CloseReason;
 use super::connection::Task;
 use super::large_buffers;
+use super::parked::Pool;
 use super::registry::{LimitReached, Registry};
 use super::socket::{CloseOnDrop, Socket, Writer};
 use crate::auth::identities::Identities;
@@ -96,6 +97,8 @@ pub struct ClientPort {
     pub mailbox: Arc<Mailbox<Event>>,
     /// What monitoring asks for.
     pub entries: Entries,
+    /// The output of stalled clients.
+    pub parked: Arc<Pool>,
     pub(super) recorder: Arc<Recorder>,
     pub(super) clock: Clock,
     limits: RwLock<ClientConfig>,
@@ -124,12 +127,14 @@ impl ClientPort {
         mailbox: Arc<Mailbox<Event>>,
         clock: Clock,
         limits: ClientConfig,
+        parked: Arc<Pool>,
         (commands, identities): (Arc<dyn FourLetterCommands>, Identities),
     ) -> Arc<ClientPort> {
         Arc::new_cyclic(|me| ClientPort {
             shared,
             mailbox,
             entries: Entries::default(),
+            parked,
             recorder: Arc::default(),
             clock,
             limits: RwLock::new(limits),

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::large_buffers;
+use super::parked::{Cutter, Full, Pool, Queue};
 use crate::net::stream::WriteHalf;
 
 /// An output buffer with a larger capacity is freed as soon as it is empty, so that a burst on
@@ -54,10 +55,13 @@ impl Socket {
 pub struct Writer {
     /// Nothing before the start and after the end.
     pub half: Option<WriteHalf>,
+    /// Parked output, which precedes `output`.
+    parked: Option<Box<Queue>>,
     /// Taken from the client, on its way.
     pub output: Vec<u8>,
-    /// How much of it the socket has taken.
+    /// How many bytes of `output` are in the socket or parked.
     written: usize,
+    cutter: Cutter,
     /// Close once it is written.
     pub closing: bool,
 }
@@ -76,7 +80,7 @@ impl Connection for Socket {
         let Some(mut writer) = self.writer.try_lock() else { return Written::NotAll };
         // A slow client or a lost connection is for the task to deal with.
         match writer.write(client) {
-            Ok(_) if writer.output.is_empty() => Written::All,
+            Ok(_) if writer.is_empty() => Written::All,
             _ => Written::NotAll,
         }
     }
@@ -106,7 +110,7 @@ impl Writer {
         // What an earlier call has left goes first. Whoever left it was heard only once: what has come
         // since goes in the same call.
         let left = self.write_taken(client)?;
-        if !self.output.is_empty() {
+        if !self.is_empty() {
             return Ok(left);
         }
         self.closing |= client.take_output(&mut self.output);
@@ -119,44 +123,90 @@ impl Writer {
     pub fn probe(&mut self, client: &Client) -> io::Result<bool> {
         let half = self.half.as_ref().ok_or(io::ErrorKind::NotConnected)?;
         // The replica's thread may have written the rest meanwhile.
-        if self.output.is_empty() {
+        if self.is_empty() {
             return Ok(true);
         }
         let written = half.probe_write(self.next_part())?;
-        self.written += written.unwrap_or(0);
+        self.advance(written.unwrap_or(0));
         self.write_taken(client)?;
         Ok(written.is_some())
     }
 
+    /// Whether all output that was taken from the client is in the socket.
+    pub fn is_empty(&self) -> bool {
+        self.output.is_empty() && self.parked.is_none()
+    }
+
+    /// Parks the client's output, until none is left or `step` bytes have moved. Returns how many
+    /// bytes have moved.
+    pub fn park(&mut self, client: &Client, pool: &Arc<Pool>, step: usize) -> Result<usize, Full> {
+        let mut bytes = 0;
+        loop {
+            if self.written == self.output.len() {
+                self.release_output(client);
+                self.closing |= client.take_output(&mut self.output);
+            }
+            if self.output.is_empty() || step <= bytes {
+                return Ok(bytes);
+            }
+            let block = self.cutter.block(&self.output, self.written);
+            let buffered = self.half.as_ref().map_or(0, WriteHalf::max_buffered);
+            let parked = match &mut self.parked {
+                Some(parked) => parked,
+                none => none.insert(Box::new(Queue::new(pool, buffered)?)),
+            };
+            parked.push(pool, block)?;
+            self.written += block.len();
+            bytes += block.len();
+        }
+    }
+
+    /// See [`Queue::displaces_others`].
+    pub fn displaces_others(&self, pool: &Pool) -> bool {
+        self.parked.as_ref().is_some_and(|parked| parked.displaces_others(pool))
+    }
+
     fn next_part(&self) -> &[u8] {
-        let rest = &self.output[self.written..];
+        let parked = self.parked.as_ref().and_then(|parked| parked.front());
+        let rest = parked.unwrap_or(&self.output[self.written..]);
         &rest[..rest.len().min(MAX_WRITE)]
     }
 
+    /// Notes that the socket has taken `bytes`. Over TLS, that can be more than the last part.
+    fn advance(&mut self, bytes: usize) {
+        self.written += self.parked.as_mut().map_or(bytes, |parked| parked.advance(bytes));
+        self.parked.take_if(|parked| parked.front().is_none());
+    }
+
     fn write_taken(&mut self, client: &Client) -> io::Result<usize> {
-        let before = self.written;
-        while self.written < self.output.len() {
+        let mut bytes = 0;
+        while let part @ [_, ..] = self.next_part() {
             let Some(half) = &self.half else { return Err(io::ErrorKind::NotConnected.into()) };
-            if MAX_WRITE <= self.written - before {
-                return Ok(self.written - before);
+            if MAX_WRITE <= bytes {
+                return Ok(bytes);
             }
-            match half.try_write_packets(self.next_part()) {
+            match half.try_write_packets(part) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(n) => self.written += n,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    return Ok(self.written - before);
+                Ok(n) => {
+                    self.advance(n);
+                    bytes += n;
                 }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(bytes),
                 Err(error) => return Err(error),
             }
         }
-        let bytes = self.written - before;
-        self.written = 0;
+        self.release_output(client);
+        Ok(bytes)
+    }
+
+    /// Frees `output`, all of which is in the socket or parked.
+    fn release_output(&mut self, client: &Client) {
+        (self.written, self.cutter) = (0, Cutter::default());
         let was_taken = !self.output.is_empty();
         empty(&mut self.output);
         if was_taken {
             client.output_written();
         }
-        Ok(bytes)
     }
 }
 

@@ -35,6 +35,11 @@ impl BufferLimits {
         BufferLimits::within(memory.unwrap_or(usize::MAX), config.max_record())
     }
 
+    /// The maximum size of the parked output of all stalled clients, in bytes.
+    pub fn parked(&self) -> usize {
+        (self.memory / 4).min(512 << 20)
+    }
+
     /// Warns if a member with `tree` bytes of znodes could not receive a snapshot.
     pub fn warn_if_too_small_for(&self, tree: usize) {
         if self.memory < 2 * tree + self.diff {

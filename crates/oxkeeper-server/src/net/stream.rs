@@ -98,6 +98,14 @@ impl WriteHalf {
         }
     }
 
+    /// The most bytes that this half keeps in memory while the socket is full.
+    pub fn max_buffered(&self) -> usize {
+        match self {
+            WriteHalf::Plain(_) => 0,
+            WriteHalf::Tls(_) => tls::MOST_AT_ONCE,
+        }
+    }
+
     /// Writes what the socket takes at once. After `WouldBlock` the next call must begin with the same bytes.
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
@@ -166,11 +174,11 @@ impl ReadHalf {
         ReadHalf { source, put_back: Vec::new() }
     }
 
-    /// Waits until another attempt to write makes sense: for a reader that writes as well.
-    pub async fn writable(&self) -> io::Result<()> {
+    /// Polls whether another attempt to write makes sense, for a task that both reads and writes.
+    pub fn poll_writable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &self.source {
-            Source::Plain(half) => half.as_ref().writable().await,
-            Source::Tls(half) => half.socket().writable().await,
+            Source::Plain(half) => half.as_ref().poll_write_ready(context),
+            Source::Tls(half) => half.socket().poll_write_ready(context),
         }
     }
 }

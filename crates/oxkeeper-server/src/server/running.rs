@@ -17,6 +17,7 @@ use crate::auth::security::Transports;
 use crate::base::clock::Clock;
 use crate::base::mailbox::Mailbox;
 use crate::client::listeners::ClientListeners;
+use crate::client::parked::Pool;
 use crate::client::port::ClientPort;
 use crate::config::ServerConfig;
 use crate::driver::backup::{self, Hold};
@@ -224,7 +225,9 @@ impl Prepared {
         let config = inspector.config();
         let identities = Identities::new(&config.security, transports.client_trust.clone());
         let (limits, commands) = (config.clients.clone(), inspector.clone());
-        let port = ClientPort::new(shared, mailbox.clone(), clock, limits, (commands, identities));
+        let parked = Pool::new(BufferLimits::of(config).parked());
+        let port =
+            ClientPort::new(shared, mailbox.clone(), clock, limits, parked, (commands, identities));
         let listeners = |acceptor, address: &Option<HostPort>, sockets| {
             let (runtime, backlog) = (runtime.clone(), config.client_backlog);
             ClientListeners::new(

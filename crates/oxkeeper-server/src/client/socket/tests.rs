@@ -61,7 +61,7 @@ async fn what_came_while_the_socket_was_full_follows_what_was_left() {
     half.writable().await.unwrap();
     let client = client_with_output();
     let mut writer =
-        Writer { half: Some(half), output: b"the rest".to_vec(), written: 4, closing: false };
+        Writer { half: Some(half), output: b"the rest".to_vec(), written: 4, ..Writer::default() };
     client.close();
     writer.write(&client).unwrap();
     assert!(writer.output.is_empty());

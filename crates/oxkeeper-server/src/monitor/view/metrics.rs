@@ -104,12 +104,12 @@ impl View<'_> {
     fn memory(&self, metrics: &mut Vec<Metric>) {
         // Clients are locked while they are served, and want the state then: never one within the other.
         let clients = self.port.clients();
-        let client_memory = clients.iter().map(|client| client.memory()).sum();
+        let client_memory: usize = clients.iter().map(|client| client.memory()).sum();
         let unread = (slow_readers::unread(clients.iter()), slow_readers::limit(&self.port.shared));
         let watches = self.port.shared.watches.lock().memory();
         let state = self.port.shared.state.read();
         for (part, bytes) in [
-            ("clients", client_memory),
+            ("clients", client_memory + self.port.parked.memory()),
             ("sessions", state.session_memory()),
             ("tree", state.tree.memory()),
             ("watches", watches),

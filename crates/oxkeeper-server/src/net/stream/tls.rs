@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use super::packet_ends::PacketEnds;
 
 /// Most plaintext that is encrypted before the socket has taken it.
-const MOST_AT_ONCE: usize = 256 << 10;
+pub(super) const MOST_AT_ONCE: usize = 256 << 10;
 /// Maximum number of packets that are encrypted before the socket has taken them. rustls sends this
 /// many records with one system call, and adds up the lengths of all waiting records for each new one.
 const MAX_PACKETS_AT_ONCE: usize = 64;
