@@ -42,6 +42,7 @@ mod data;
 mod dependencies;
 mod http;
 mod invocation;
+mod ip_stack;
 mod keys;
 mod loaded;
 mod log_format;

@@ -18,6 +18,9 @@ section! {
     "secureClientPortAddress" File Host "0.0.0.0" "" Used
         "Sets the host name or address on which `secureClientPort` listens. By default the port \
          listens on all addresses.";
+    "java.net.preferIPv4Stack" Process Switch "false" "" Used
+        "If true, all ports of the server listen on IPv4 only. A port whose configured host has \
+         only IPv6 addresses is opened there with a warning, whereas Apache ZooKeeper fails.";
     "client.portUnification" Property Switch "false" "" Used
         "If true, `clientPort` accepts both TLS and plaintext connections. It needs \
          `ssl.keyStore.location`.";

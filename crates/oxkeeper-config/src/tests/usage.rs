@@ -15,9 +15,9 @@ use crate::catalog::{KEYS, Key, Kind, State};
 
 /// Everything that a configuration means, without the copies of its text that are kept for display.
 pub(super) fn fingerprint(config: ServerConfig) -> String {
-    let level = config.log_level();
+    let (level, ipv4) = (config.log_level(), config.prefers_ipv4_stack());
     format!(
-        "{level:?} {:?}",
+        "{level:?} {ipv4} {:?}",
         ServerConfig { text: String::new(), properties: BTreeMap::new(), ..config }
     )
 }

@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::client::port::ClientPort;
-use crate::net::listen::{self, Purpose};
+use crate::net::listen::{self, IpStack, Purpose};
 use crate::net::transport::Acceptor;
 
 /// Attempts to open the new address: the sockets of the old one may have the same port, and close in a moment.
@@ -24,6 +24,7 @@ pub struct ClientListeners {
     port: Arc<ClientPort>,
     acceptor: Acceptor,
     runtime: Handle,
+    stack: IpStack,
     backlog: i32,
     open: Mutex<Open>,
 }
@@ -42,12 +43,20 @@ impl ClientListeners {
     pub fn new(
         runtime: Handle,
         (port, acceptor): (Arc<ClientPort>, Acceptor),
+        stack: IpStack,
         backlog: i32,
         address: Option<HostPort>,
         waiting: Vec<TcpListener>,
     ) -> Arc<ClientListeners> {
         let open = Open { address, waiting, accepting: Vec::new(), closed: false };
-        Arc::new(ClientListeners { port, acceptor, runtime, backlog, open: Mutex::new(open) })
+        Arc::new(ClientListeners {
+            port,
+            acceptor,
+            runtime,
+            stack,
+            backlog,
+            open: Mutex::new(open),
+        })
     }
 
     /// Lets clients in.
@@ -86,8 +95,8 @@ impl ClientListeners {
             open.close();
             open.address = None;
         }
-        let listeners =
-            (1..).find_map(|attempt| match listen::bind(&address, self.backlog, Purpose::Client) {
+        let listeners = (1..).find_map(|attempt| {
+            match listen::bind(&address, self.stack, self.backlog, Purpose::Client) {
                 Err(error)
                     if attempt < ATTEMPTS && error.source.kind() == io::ErrorKind::AddrInUse =>
                 {
@@ -95,7 +104,8 @@ impl ClientListeners {
                     None
                 }
                 result => Some(result),
-            });
+            }
+        });
         match listeners.expect("the last attempt counts") {
             Ok(listeners) => {
                 open.close();

@@ -20,6 +20,7 @@ use super::voters_file::VotersFile;
 use crate::auth::peer_access::PeerAccess;
 use crate::base::random::random;
 use crate::config::{QuorumConfig, ServerConfig};
+use crate::net::listen::IpStack;
 use crate::quorum::election_links::ElectionConfig;
 use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::peers::PeerConfig;
@@ -29,12 +30,17 @@ use crate::quorum::quorum_links::LinkLimits;
 const SNAPSHOT_PACE: Duration = Duration::from_millis(2);
 
 /// Returns the settings of the election port.
-pub fn election_config(quorum: &QuorumConfig, access: PeerAccess) -> ElectionConfig {
+pub fn election_config(
+    config: &ServerConfig,
+    quorum: &QuorumConfig,
+    access: PeerAccess,
+) -> ElectionConfig {
     ElectionConfig {
         me: quorum.me,
         access,
         members: quorum.members.clone(),
         listen_on_all: quorum.listen_on_all,
+        ip_stack: IpStack::of(config),
         multi_address: quorum.multi_address,
         connect_timeout: Duration::from_millis(quorum.election_connect_ms),
         handshake_timeout: Duration::from_millis(quorum.election_handshake_ms),
@@ -229,6 +235,7 @@ pub fn peer_config(
         me: quorum.me,
         ensemble: quorum.members.committed().clone(),
         listen_on_all: quorum.listen_on_all,
+        ip_stack: IpStack::of(config),
         access,
         observers: quorum.observers,
         limits: LinkLimits { max_len: config.max_record(), queue: BufferLimits::of(config).queue },

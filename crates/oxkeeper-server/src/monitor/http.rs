@@ -29,7 +29,7 @@ use crate::driver::disk::JobQueue;
 use crate::monitor::admin_stats::AdminStats;
 use crate::monitor::metrics::{self, Scrape};
 use crate::monitor::view::Inspector;
-use crate::net::listen::{self, BindError, Purpose};
+use crate::net::listen::{self, BindError, IpStack, Purpose};
 use crate::net::transport::Acceptor;
 
 mod admin;
@@ -149,8 +149,8 @@ impl Http {
         let mut endpoints = Vec::new();
         if let Some(admin) = &config.admin {
             let (address, url) = (&admin.address, &admin.url);
-            let listeners =
-                listen::bind(address, BACKLOG, Purpose::Admin).map_err(HttpError::Admin)?;
+            let listeners = listen::bind(address, IpStack::of(config), BACKLOG, Purpose::Admin)
+                .map_err(HttpError::Admin)?;
             bound.admin = listen::local_addresses(&listeners);
             // Wait strategies of test containers match this line of Apache ZooKeeper.
             tracing::info!("Started AdminServer on address {address} and command URL {url}");
@@ -166,7 +166,8 @@ impl Http {
             for (scheme, address, acceptor) in ports {
                 let (Some(address), Some(acceptor)) = (address, acceptor) else { continue };
                 let listeners =
-                    listen::bind(address, BACKLOG, Purpose::Metrics).map_err(HttpError::Metrics)?;
+                    listen::bind(address, IpStack::of(config), BACKLOG, Purpose::Metrics)
+                        .map_err(HttpError::Metrics)?;
                 bound.metrics.extend(listen::local_addresses(&listeners));
                 tracing::info!("Serving Prometheus metrics at {scheme}://{address}/metrics");
                 let routes =

@@ -11,8 +11,10 @@ use tokio::net::TcpListener;
 use oxkeeper_host::port_owner::{self, PortOwner};
 use oxkeeper_names as names;
 
+mod ip_stack;
 mod opening;
 
+pub use ip_stack::IpStack;
 pub use opening::{Opening, RetryPolicy};
 
 /// Connections that may wait to be accepted, unless the configuration says otherwise: all clients of a lost server come
@@ -122,21 +124,29 @@ pub fn local_addresses(listeners: &[TcpListener]) -> Vec<SocketAddr> {
     listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect()
 }
 
-/// Listens on all addresses of this machine, IPv6 and IPv4 in one socket where possible.
-pub fn bind_wildcard(port: u16, backlog: i32, purpose: Purpose) -> Result<TcpListener, BindError> {
+/// Listens on all addresses of this machine, IPv6 and IPv4 in one socket if `stack` allows it.
+pub fn bind_wildcard(
+    port: u16,
+    stack: IpStack,
+    backlog: i32,
+    purpose: Purpose,
+) -> Result<TcpListener, BindError> {
     let wildcard = Some((Ipv4Addr::UNSPECIFIED, port).into());
-    open_wildcard(port, backlog).map_err(|source| {
+    open_wildcard(port, stack, backlog).map_err(|source| {
         failed(purpose, HostPort { host: "0.0.0.0".to_owned(), port }, None, wildcard, source)
     })
 }
 
-fn open_wildcard(port: u16, backlog: i32) -> io::Result<TcpListener> {
+fn open_wildcard(port: u16, stack: IpStack, backlog: i32) -> io::Result<TcpListener> {
     let v6 = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port);
     let v4 = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port);
-    open(v6, backlog).or_else(|error| match error.kind() {
+    if stack == IpStack::V4 {
+        return open(v4, stack, backlog);
+    }
+    open(v6, stack, backlog).or_else(|error| match error.kind() {
         io::ErrorKind::AddrInUse => Err(error),
         // No IPv6 here.
-        _ => open(v4, backlog),
+        _ => open(v4, stack, backlog),
     })
 }
 
@@ -145,19 +155,21 @@ fn open_wildcard(port: u16, backlog: i32) -> io::Result<TcpListener> {
 /// clients would find him there. Resolves names on the caller's thread.
 pub fn bind(
     address: &HostPort,
+    stack: IpStack,
     backlog: i32,
     purpose: Purpose,
 ) -> Result<Vec<TcpListener>, BindError> {
     if names::is_wildcard(&address.host) {
-        return Ok(vec![bind_wildcard(address.port, backlog, purpose)?]);
+        return Ok(vec![bind_wildcard(address.port, stack, backlog, purpose)?]);
     }
     let fail = |at, socket, source| failed(purpose, address.clone(), at, socket, source);
     let sockets = names::resolve_blocking(address).map_err(|error| fail(None, None, error))?;
+    let sockets = stack.select(sockets);
     let several = sockets.len() > 1;
     let (mut listeners, mut last) = (Vec::new(), None);
     for socket in sockets {
         let at = Some(socket.ip()).filter(|_| several);
-        match open(socket, backlog) {
+        match open(socket, stack, backlog) {
             Ok(listener) => listeners.push(listener),
             Err(error) if is_not_ours(&error) => last = Some((at, error)),
             Err(error) => return Err(fail(at, Some(socket), error)),
@@ -190,7 +202,7 @@ fn failed(
     BindError { purpose, address, at, source, owner }
 }
 
-fn open(address: SocketAddr, backlog: i32) -> io::Result<TcpListener> {
+fn open(address: SocketAddr, stack: IpStack, backlog: i32) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     // A restart must not wait for connections of the process before it to be forgotten.
     socket.set_reuse_address(true)?;
@@ -200,6 +212,12 @@ fn open(address: SocketAddr, backlog: i32) -> io::Result<TcpListener> {
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(if backlog > 0 { backlog } else { DEFAULT_BACKLOG })?;
+    if stack == IpStack::V4 && address.is_ipv6() {
+        tracing::warn!(
+            "Listening on {address} although java.net.preferIPv4Stack is true, because the \
+             configured host has no IPv4 address. Configure an IPv4 address, or remove the flag"
+        );
+    }
     TcpListener::from_std(socket.into())
 }
 
@@ -210,8 +228,8 @@ mod tests {
     #[tokio::test]
     async fn a_busy_port_is_named_with_its_owner() {
         let address = HostPort { host: "127.0.0.1".to_owned(), port: 21001 };
-        let _held = bind(&address, 8, Purpose::Election).unwrap();
-        let error = bind(&address, 8, Purpose::Election).unwrap_err();
+        let _held = bind(&address, IpStack::Dual, 8, Purpose::Election).unwrap();
+        let error = bind(&address, IpStack::Dual, 8, Purpose::Election).unwrap_err();
         assert_eq!(error.owner.as_ref().unwrap().pid, std::process::id());
         let text = error.to_string();
         assert!(text.contains("election port 127.0.0.1:21001"), "{text}");
@@ -221,11 +239,11 @@ mod tests {
     #[tokio::test]
     async fn an_address_of_another_machine_is_named() {
         let address = HostPort { host: "192.0.2.1".to_owned(), port: 21002 };
-        let text = bind(&address, 8, Purpose::Quorum).unwrap_err().to_string();
+        let text = bind(&address, IpStack::Dual, 8, Purpose::Quorum).unwrap_err().to_string();
         assert!(text.contains("not an address of this machine"), "{text}");
-        let text = bind(&address, 8, Purpose::SecureClient).unwrap_err().to_string();
+        let text = bind(&address, IpStack::Dual, 8, Purpose::SecureClient).unwrap_err().to_string();
         assert!(text.ends_with("Correct secureClientPortAddress"), "{text}");
-        let text = bind(&address, 8, Purpose::Client).unwrap_err().to_string();
+        let text = bind(&address, IpStack::Dual, 8, Purpose::Client).unwrap_err().to_string();
         assert_eq!(
             text,
             "cannot open the client port 192.0.2.1:21002: 192.0.2.1 is not an address of this \
@@ -235,7 +253,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_wildcard_takes_both_families() {
-        let _listener = bind_wildcard(21003, 8, Purpose::Client).unwrap();
+        let _listener = bind_wildcard(21003, IpStack::Dual, 8, Purpose::Client).unwrap();
         tokio::net::TcpStream::connect("127.0.0.1:21003").await.unwrap();
     }
 }

@@ -36,7 +36,7 @@ use tracing::{debug, error, info, warn};
 
 use crate::auth::peer_access::PeerAccess;
 use crate::net::descriptors::FileLimit;
-use crate::net::listen::{BindError, Opening, Purpose, RetryPolicy};
+use crate::net::listen::{BindError, IpStack, Opening, Purpose, RetryPolicy};
 use crate::net::stream::Stream;
 use crate::net::transport::{self, PendingHandshakes};
 use crate::quorum::election_log::ElectionLog;
@@ -75,6 +75,8 @@ pub struct ElectionConfig {
     pub members: Membership,
     /// Listen on all addresses of this machine instead of the configured one.
     pub listen_on_all: bool,
+    /// The IP versions to listen on.
+    pub ip_stack: IpStack,
     /// Announce all election addresses (`multiAddress.enabled`) instead of one.
     pub multi_address: bool,
     /// Limit of one attempt to connect (`cnxTimeout`), name resolution included.
@@ -696,7 +698,7 @@ fn election_addresses(members: &Membership, id: ServerId) -> Vec<HostPort> {
 /// Begins to open this server's port. With 0 `attempts`, it tries for ever.
 fn open(config: &ElectionConfig, addresses: &[HostPort], attempts: u32) -> Opening {
     let retry = RetryPolicy { attempts, pause: |_| BIND_PAUSE, told: true };
-    Opening::start(addresses, config.listen_on_all, Purpose::Election, retry)
+    Opening::start(addresses, config.listen_on_all, config.ip_stack, Purpose::Election, retry)
 }
 
 /// What this server says first on a connection that it has opened.

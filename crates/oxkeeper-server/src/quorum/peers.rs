@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 
 use crate::auth::peer_access::PeerAccess;
 use crate::config::ObserverConfig;
+use crate::net::listen::IpStack;
 use crate::quorum::election_links::Contact;
 use crate::quorum::election_log::ElectionLog;
 use crate::quorum::heartbeats::Heartbeats;
@@ -30,6 +31,8 @@ pub struct PeerConfig {
     pub ensemble: Arc<EnsembleConfig>,
     /// Listen on all addresses (`quorumListenOnAllIPs`).
     pub listen_on_all: bool,
+    /// The IP versions to listen on.
+    pub ip_stack: IpStack,
     /// How learners come in, and a leader is spoken to.
     pub access: PeerAccess,
     /// The observer master port, and what may wait there.
@@ -156,6 +159,7 @@ impl Peers {
             members: self.config.ensemble.clone(),
             addresses,
             listen_on_all: self.config.listen_on_all,
+            ip_stack: self.config.ip_stack,
             first_packet_timeout: self.config.init_limit,
             limits: LinkLimits { queue, ..self.config.limits },
             heartbeats: self.config.heartbeats.clone(),

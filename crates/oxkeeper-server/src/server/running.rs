@@ -29,7 +29,7 @@ use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
 use crate::driver::writers::Writers;
 use crate::monitor::http::{Http, HttpAddresses};
 use crate::monitor::view::Inspector;
-use crate::net::listen::{self, BindError, Purpose};
+use crate::net::listen::{self, BindError, IpStack, Purpose};
 use crate::quorum::election_links::{ElectionEvent, ElectionLinks};
 use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::peers::Peers;
@@ -131,9 +131,9 @@ impl Prepared {
         let transports = Transports::open(&config.security)?;
         let (http, http_addresses) = Http::start(config, &transports, &resources.lifecycle)?;
         // The ports come before the data, so that a busy port is reported without a long wait.
-        let backlog = config.client_backlog;
-        let plain = bind(&mut config.client, backlog, Purpose::Client)?;
-        let secure = bind(&mut config.secure_client, backlog, Purpose::SecureClient)?;
+        let (stack, backlog) = (IpStack::of(config), config.client_backlog);
+        let plain = bind(&mut config.client, stack, backlog, Purpose::Client)?;
+        let secure = bind(&mut config.secure_client, stack, backlog, Purpose::SecureClient)?;
         let clock = Clock::start();
         let stats = Arc::new(DiskStats::default());
         let timer = LoadTimer::new(stats.clone());
@@ -233,6 +233,7 @@ impl Prepared {
             ClientListeners::new(
                 runtime,
                 (port.clone(), acceptor),
+                IpStack::of(config),
                 backlog,
                 address.clone(),
                 sockets,
@@ -269,11 +270,12 @@ impl Prepared {
 /// Opens a client port if it is configured. Port 0 is replaced by the port that the system chose.
 fn bind(
     address: &mut Option<HostPort>,
+    stack: IpStack,
     backlog: i32,
     purpose: Purpose,
 ) -> Result<Vec<TcpListener>, BindError> {
     let Some(address) = address else { return Ok(Vec::new()) };
-    let listeners = listen::bind(address, backlog, purpose)?;
+    let listeners = listen::bind(address, stack, backlog, purpose)?;
     address.port =
         listen::local_addresses(&listeners).first().map_or(address.port, SocketAddr::port);
     Ok(listeners)
@@ -308,7 +310,7 @@ fn join_ensemble(
         };
         for_election.push(Event::input(Input::Zab(input)));
     };
-    let election_config = settings::election_config(quorum, transports.peers.clone());
+    let election_config = settings::election_config(config, quorum, transports.peers.clone());
     let election = runtime.block_on(ElectionLinks::start(election_config, election_events))?;
     let heartbeats = Heartbeats::start(quorum.failover.leader_timeout_ms, &resources.lifecycle)?;
     let peers = Peers::new(

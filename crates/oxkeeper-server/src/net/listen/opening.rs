@@ -22,7 +22,9 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::{BindError, DEFAULT_BACKLOG, Purpose, failed, is_not_ours, open, open_wildcard};
+use super::{
+    BindError, DEFAULT_BACKLOG, IpStack, Purpose, failed, is_not_ours, open, open_wildcard,
+};
 use oxkeeper_names as names;
 
 /// While another address is open, one that is not is tried again after this, then after twice that,
@@ -76,6 +78,7 @@ impl Opening {
     pub fn start(
         addresses: &[HostPort],
         on_all: bool,
+        stack: IpStack,
         purpose: Purpose,
         retry: RetryPolicy,
     ) -> Opening {
@@ -91,7 +94,7 @@ impl Opening {
         let (mut attempts, any_open) = (JoinSet::new(), Arc::new(AtomicBool::new(false)));
         let targets = places.iter().map(|_| Target::default()).collect();
         for (target, address) in places.into_iter().enumerate() {
-            let place = Place { address, purpose, bound: Vec::new() };
+            let place = Place { address, stack, purpose, bound: Vec::new() };
             let pause = retry.pause;
             attempts.spawn(keep_opening(target, place, pause, any_open.clone(), sender.clone()));
         }
@@ -169,6 +172,7 @@ impl Target {
 /// One address, and what of it is open.
 struct Place {
     address: HostPort,
+    stack: IpStack,
     purpose: Purpose,
     bound: Vec<SocketAddr>,
 }
@@ -217,7 +221,7 @@ impl Place {
     /// name may stand for as well, are no fault as long as one is ours.
     async fn open(&mut self) -> (Vec<TcpListener>, Option<BindError>) {
         if names::is_wildcard(&self.address.host) {
-            return match open_wildcard(self.address.port, DEFAULT_BACKLOG) {
+            return match open_wildcard(self.address.port, self.stack, DEFAULT_BACKLOG) {
                 Ok(listener) => (vec![listener], None),
                 Err(error) => {
                     let wildcard = Some((Ipv4Addr::UNSPECIFIED, self.address.port).into());
@@ -226,7 +230,7 @@ impl Place {
             };
         }
         let sockets = match names::resolve(&self.address).await {
-            Ok(sockets) => sockets,
+            Ok(sockets) => self.stack.select(sockets),
             // An outage of DNS does not affect a port that is open.
             Err(_) if !self.bound.is_empty() => return (Vec::new(), None),
             Err(error) => return (Vec::new(), Some(self.failed(None, None, error).await)),
@@ -237,7 +241,7 @@ impl Place {
             if self.bound.contains(&socket) {
                 continue;
             }
-            match open(socket, DEFAULT_BACKLOG) {
+            match open(socket, self.stack, DEFAULT_BACKLOG) {
                 Ok(listener) => {
                     self.bound.push(socket);
                     listeners.push(listener);

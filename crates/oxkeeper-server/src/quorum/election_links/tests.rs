@@ -21,6 +21,7 @@ fn config(me: ServerId, ensemble: EnsembleConfig) -> ElectionConfig {
         me,
         members: Membership::fixed(ensemble),
         listen_on_all: false,
+        ip_stack: IpStack::Dual,
         multi_address: false,
         connect_timeout: Duration::from_secs(5),
         handshake_timeout: Duration::from_millis(500),

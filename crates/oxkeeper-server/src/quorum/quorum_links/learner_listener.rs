@@ -21,7 +21,7 @@ use tracing::{info, warn};
 use super::packets::PacketReader;
 use super::{LinkId, LinkLimits, SnapshotSource};
 use crate::auth::peer_access::PeerAccess;
-use crate::net::listen::{BindError, Opening, Purpose, RetryPolicy};
+use crate::net::listen::{BindError, IpStack, Opening, Purpose, RetryPolicy};
 use crate::net::stream::WriteHalf;
 use crate::net::transport::{self, PendingHandshakes};
 use crate::quorum::heartbeats::Heartbeats;
@@ -50,6 +50,8 @@ pub struct ListenerConfig {
     pub addresses: Vec<HostPort>,
     /// Listen on all addresses of this machine instead (`quorumListenOnAllIPs`).
     pub listen_on_all: bool,
+    /// The IP versions to listen on.
+    pub ip_stack: IpStack,
     /// How long a connection may take to send its first packet (`initLimit` ticks).
     pub first_packet_timeout: Duration,
     /// Bounds of each connection.
@@ -264,7 +266,8 @@ async fn listen(listening: Arc<Listening>) {
             (Purpose::ObserverMaster, RetryPolicy { attempts: 0, pause, told: true })
         }
     };
-    let mut opening = Opening::start(&config.addresses, config.listen_on_all, name, retry);
+    let mut opening =
+        Opening::start(&config.addresses, config.listen_on_all, config.ip_stack, name, retry);
     let listeners = match opening.first().await {
         Ok(listeners) => listeners,
         Err(error) => return (listening.events)(LearnerEvent::ListenFailed(error)),

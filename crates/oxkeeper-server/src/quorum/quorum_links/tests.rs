@@ -17,6 +17,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
 use super::*;
+use crate::net::listen::IpStack;
 use crate::quorum::peers::Port;
 
 const LIMITS: LinkLimits = LinkLimits { max_len: 1 << 20, queue: 64 << 20 };
@@ -33,6 +34,7 @@ fn listener_config(port: u16) -> ListenerConfig {
         port: Port::Quorum,
         addresses: vec![at(port)],
         listen_on_all: false,
+        ip_stack: IpStack::Dual,
         first_packet_timeout: Duration::from_millis(500),
         limits: LIMITS,
         next_link: Arc::new(1.into()),
