@@ -8,7 +8,7 @@ use std::path::Path;
 
 use oxkeeper_config::properties::Property;
 
-use super::{COMMAND_LINE, Flag, Flags, Launcher, java, listed, property, settings};
+use super::{COMMAND_LINE, Flag, Flags, Launcher, java, listed, property, restrictions, settings};
 use crate::script_env::{self, Finding, ScriptEnv};
 
 /// Returns the options of a server with the command line `words`, in rising precedence, and what to
@@ -22,21 +22,14 @@ pub fn options(words: &[String], env: &ScriptEnv) -> Result<Flags, String> {
     // On the command line, a word that is not a flag is the path of a file.
     applied.iter().filter(|flag| flag.origin != COMMAND_LINE).try_for_each(Flag::check)?;
     let name = |flag: &'_ Flag| property::split(&flag.text).map(|(name, _)| name.to_owned());
-    let of_java: Vec<_> = applied
-        .iter()
-        .filter_map(name)
-        .filter(|name| property::is_of_java_security(name))
-        .collect();
-    let warning = (!of_java.is_empty()).then(|| {
-        Finding::warning(format!(
-            "not applied: {}. These flags configure Java's own security providers; use the ssl.* \
-             settings of the server instead",
-            listed(of_java.iter().map(String::as_str))
-        ))
+    let warnings = restrictions::ignored(&applied).map(|(subject, names)| {
+        let restrictions::Subject { name, remedy, .. } = subject;
+        Finding::warning(format!("not applied: {names}. These flags configure {name}; {remedy}"))
     });
+    let findings = warnings.collect();
     let is_for_server = |flag: &&Flag| flag.origin == COMMAND_LINE || name(flag).is_some();
     let arguments = applied.iter().filter(is_for_server).map(|flag| flag.text.clone()).collect();
-    Ok(Flags { arguments, applied, findings: warning.into_iter().collect(), ..Flags::default() })
+    Ok(Flags { arguments, applied, findings, ..Flags::default() })
 }
 
 /// Reports the settings that a start script would apply, from `env` and from the shell files beside

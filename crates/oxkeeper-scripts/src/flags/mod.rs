@@ -9,6 +9,7 @@ mod certain;
 pub mod direct;
 pub mod java;
 pub mod property;
+pub mod restrictions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

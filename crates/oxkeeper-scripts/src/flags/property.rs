@@ -9,9 +9,6 @@ const PROTECTION: [&str; 10] =
 /// Beginnings, after `zookeeper.`, of the properties that configure Java's logging and JMX.
 const OF_JAVA: [&str; 5] = ["log.", "root.logger", "console.threshold", "tracelog.", "jmx."];
 
-/// Beginnings of the properties that configure the TLS and security providers of Java itself.
-const OF_JAVA_SECURITY: [&str; 3] = ["javax.net.ssl.", "jdk.tls.", "java.security."];
-
 /// Java's default trust store, which the server uses between members if it has no other.
 const JVM_TRUST_STORE: [&str; 2] = ["javax.net.ssl.trustStore", "javax.net.ssl.trustStorePassword"];
 
@@ -50,14 +47,6 @@ pub fn is_setting(name: &str) -> bool {
                 || catalog::find(name).is_some_and(|found| found.place == Place::Process)
         }
     }
-}
-
-/// Does this property restrict Java's own TLS or security providers, which the server does not
-/// have?
-pub fn is_of_java_security(name: &str) -> bool {
-    OF_JAVA_SECURITY.iter().any(|begin| name.starts_with(begin))
-        && name != "java.security.egd"
-        && !is_setting(name)
 }
 
 /// Does this setting concern access control or encryption?

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use oxkeeper_admin::Finding;
 
-use crate::flags::{Flag, listed, property, settings};
+use crate::flags::{Flag, listed, restrictions, settings};
 
 pub const OF: &str = "JVM flags";
 
@@ -81,7 +81,7 @@ fn shown(word: &str) -> &str {
     }
 }
 
-/// Says where the settings among `flags` come from, and which flags of Java's security are lost.
+/// Says where the settings among `flags` come from, and which restrictions are lost.
 pub fn sources(flags: &[Flag]) -> Vec<Finding> {
     let mut by_origin: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (name, (flag, _)) in settings(flags) {
@@ -93,16 +93,15 @@ pub fn sources(flags: &[Flag]) -> Vec<Finding> {
             format!("`oxkeeper control` applies these flags from {origin}: {}", listed(names)),
         )
     });
-    applied.chain(of_java_security(flags)).collect()
+    applied.chain(lost_restrictions(flags)).collect()
 }
 
-/// Returns a warning if `flags` configure Java's own security providers.
-pub fn of_java_security(flags: &[Flag]) -> Option<Finding> {
-    let names = flags.iter().filter_map(|flag| Some(property::split(&flag.text)?.0));
-    let names = listed(names.filter(|name| property::is_of_java_security(name)));
-    let what =
-        format!("{names}: ignored, because these flags configure Java's own security providers");
-    (!names.is_empty()).then(|| Finding::warning(OF, what, "use the ssl.* settings instead"))
+/// Returns warnings that name each ignored flag which may restrict Apache ZooKeeper.
+pub fn lost_restrictions(flags: &[Flag]) -> impl Iterator<Item = Finding> {
+    restrictions::ignored(flags).map(|(subject, names)| {
+        let what = format!("{names}: ignored, because these flags configure {}", subject.name);
+        Finding::warning(OF, what, subject.remedy)
+    })
 }
 
 #[cfg(test)]

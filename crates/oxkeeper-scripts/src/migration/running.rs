@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use oxkeeper_admin::Finding;
 use oxkeeper_config::properties::Property;
 
-use super::flags::{OF, of_java_security};
+use super::flags::{OF, lost_restrictions};
 use crate::flags::{Flag, Flags, Launcher, java, listed, property, settings};
 use crate::script_env::ScriptEnv;
 use crate::start::files::is_same_file;
@@ -207,9 +207,10 @@ impl Jvm {
                 },
             );
         }
-        if of_java_security(scripted).is_none() {
-            findings.extend(of_java_security(options));
-        }
+        // The flags of the scripts have been reported already.
+        let mut unscripted = options.to_vec();
+        unscripted.retain(|option| scripted.iter().all(|flag| flag.text != option.text));
+        findings.extend(lost_restrictions(&unscripted));
         if findings.len() == before {
             findings
                 .push(Finding::ok(OF, format!("{jvm} has the settings that Oxkeeper would use")));
