@@ -35,6 +35,9 @@ impl Service {
     /// The unit is stopped first, because the drop-in file removes its `ExecStop=`. A unit that
     /// systemd generates from an init script has no other way to stop the JVM, and has no `User=`.
     ///
+    /// systemd can only reset all commands of a kind. The file therefore repeats the unit's hooks,
+    /// such as an `ExecStartPre=` that creates a directory, except those that run a start script.
+    ///
     /// The shell looks the program up, because the package and the tarball install it in different
     /// directories.
     pub fn replace(&self, member: &Member) -> Vec<String> {
@@ -50,10 +53,17 @@ impl Service {
             format!("# On {}:", member.host),
             format!("sudo systemctl stop {unit}"),
             format!("sudo mkdir -p {}", quote(&directory)),
+            format!(r"hooks=$(systemctl cat {unit} | sed -nE -e '/^\s*[#;]/d' \"),
+            r"  -e ':a; /\\$/{N; s/\n\s*[#;].*//; s/\\\n/ /; ba}' \".to_owned(),
+            r"  -e '/zkServer|bin\/zookeeper-server|init\.d\/zookeeper/d' \".to_owned(),
+            r"  -e '/^\s*Exec(Condition|StartPre|StartPost|StopPost)\s*=/p')".to_owned(),
             "printf '%s\\n' '[Service]' Type=simple PIDFile= SuccessExitStatus=143 ExecStart= \
              ExecStop= \\"
                 .to_owned(),
+            r#"  ExecReload= ExecCondition= ExecStartPre= ExecStartPost= ExecStopPost= "$hooks" \"#
+                .to_owned(),
             format!("  {exec_start} \\"),
+            r#"  "ExecReload=$(command -v oxkeeper) reload --pid \$MAINPID" \"#.to_owned(),
             format!("  | sudo tee {file}"),
             format!("if systemctl show -p SourcePath {unit} | grep -q init.d; then"),
             "  printf '%s\\n' User=zookeeper RemainAfterExit=no Restart=on-failure RestartSec=5 \\"
@@ -123,6 +133,25 @@ mod tests {
         let text = commands("zk@{id}", "/srv/zk{id}/zoo.cfg");
         assert!(text.contains("--config /srv/zk2 start-foreground\""), "{text}");
         assert!(text.ends_with("systemctl start zk@2"), "{text}");
+    }
+
+    #[test]
+    fn the_drop_in_resets_all_commands_and_keeps_hooks_that_run_no_start_script() {
+        let unit = "[Service]\nExecStartPre=/bin/mkdir \\\n# Why\n-p $DIR\n\
+                    ExecStartPost=/bin/sh \\\n /zk/bin/zkServer.sh status\n\
+                    ExecReload=/zk/bin/zkServer.sh restart\n\
+                    ExecStopPost=/kafka/bin/zookeeper-server-stop.sh\n";
+        let mocks = r#"systemctl() { [ $1 != cat ] || printf %s "$UNIT"; }
+                       sudo() { [ $1 != tee ] || cat; }"#;
+        let script = format!("{mocks}\n{}", commands("zk", "/zk/zoo.cfg"));
+        let mut shell = std::process::Command::new("sh");
+        let output = shell.args(["-ec", &script]).env("UNIT", unit).output().unwrap();
+        let file = String::from_utf8(output.stdout).unwrap();
+        for kind in ["Condition", "StartPre", "Start", "StartPost", "Reload", "Stop", "StopPost"] {
+            assert!(file.contains(&format!("\nExec{kind}=\n")), "{kind}: {file}");
+        }
+        assert!(file.contains("=\nExecStartPre=/bin/mkdir  -p $DIR\nExecStart="), "{file}");
+        assert!(file.ends_with(" reload --pid $MAINPID\n"), "{file}");
     }
 
     #[test]
