@@ -1,7 +1,6 @@
 //! Rules between settings that do not belong to the reader of a single topic.
 
-use oxkeeper_proto::ids::first_session_id;
-use oxkeeper_state::{OwnerKind, OwnerRules};
+use oxkeeper_state::OwnerRules;
 
 use super::catalog::{self, Kind, Place, State};
 use super::http::PROMETHEUS_PROVIDER;
@@ -116,19 +115,18 @@ fn active<'a>(settings: &'a Settings, key: &str) -> Option<&'a Setting> {
 }
 
 /// A session id begins with the server's id. With some ids, the owner field of an ephemeral znode
-/// would therefore mark another type of znode.
+/// would therefore mark another type of znode. Oxkeeper avoids that, but a rollback would not.
 fn check_server_id(settings: &Settings, config: &ServerConfig) {
     let (me, emulate_353_ttl) = (config.server_id(), config.rules.emulate_353_ttl);
     let rules = OwnerRules { extended_types: config.rules.extended_types, emulate_353_ttl };
-    if matches!(rules.kind(first_session_id(me, 1)), OwnerKind::Ephemeral(_)) {
+    if !rules.reserves_ids_of(me) {
         return;
     }
     let (key, max) =
         if emulate_353_ttl { ("emulate353TTLNodes", 127) } else { ("extendedTypesEnabled", 254) };
-    // Apache ZooKeeper refuses ids above 254. Here the server starts, because a member that cannot
-    // return after a restart or with a new disk could cost the ensemble its quorum.
-    settings.warn(Warning::error(format!(
-        "{key} cannot be used with the server id {me}, because the ephemeral znodes of its clients \
-         would outlive their sessions. Give this server an id from 1 to {max}"
+    settings.warn(Warning::warn(format!(
+        "Apache ZooKeeper does not support {key} with the server id {me}, because ephemeral \
+         znodes would outlive their sessions. Oxkeeper avoids that with other session ids. Before \
+         a rollback, give this server an id from 1 to {max}"
     )));
 }

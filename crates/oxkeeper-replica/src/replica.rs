@@ -150,6 +150,7 @@ impl Replica {
     fn new(shared: Arc<Shared>, config: ReplicaConfig, sequencer: Sequencer, now: Now) -> Replica {
         let settings = &shared.settings;
         let last_applied = shared.state.read().last_zxid();
+        let owners = shared.state.read().owner_rules();
         Replica {
             config,
             role_events: RoleEvents::new(now, settings.server, sequencer.zab()),
@@ -162,7 +163,7 @@ impl Replica {
             leader_reports_moves: false,
             in_flight: RequestQueues::default(),
             local_sessions: SessionTracker::new(settings.tick_ms),
-            next_session: oxkeeper_proto::ids::first_session_id(settings.server, now.wall_ms),
+            next_session: owners.first_session_id(settings.server, now.wall_ms),
             touches: Touches::default(),
             leases: Leases::default(),
             to_apply: Vec::new(),

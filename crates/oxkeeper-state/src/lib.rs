@@ -61,7 +61,7 @@ pub use acl_table::{AclId, AclTable, OPEN_ACL};
 pub use apply::{Change, Changes, Outcome};
 pub use database::StateDatabase;
 pub use load::StateLoader;
-pub use owner::{OwnerKind, OwnerRules};
+pub use owner::{OwnerKind, OwnerRules, are_of_one_server};
 pub use restore::RestoreRepairs;
 pub use state::{Options, State};
 pub use tree::{NewNode, NodeId, Tree};

@@ -2,6 +2,7 @@
 //!
 //! Source: `docs/spec/client-protocol.md` 7.4, `docs/spec/storage-formats.md` 6.2.
 
+use oxkeeper_proto::ids::{ServerId, first_session_id};
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::txn::CreateMode;
 use oxkeeper_proto::{SessionId, Stat};
@@ -12,6 +13,16 @@ pub const CONTAINER_OWNER: i64 = i64::MIN;
 pub const MAX_TTL_MS: i64 = (1 << 40) - 1;
 /// Top byte of the owner field of a TTL node.
 const EXTENDED: u64 = 0xff << 56;
+/// How far a server sets back the clock in its session ids if it cannot use its own top byte: a
+/// quarter of the clock's range, or 8.7 years.
+const BORROWED_CLOCK_OFFSET_MS: i64 = 1 << 38;
+
+/// Whether two session ids come from the same server, if they were made within four years.
+pub fn are_of_one_server(a: SessionId, b: SessionId) -> bool {
+    // The clock begins at bit 16, and wraps around below the top byte.
+    let distance_ms = (a.wrapping_sub(b) << 8 >> 24).abs();
+    a >> 56 == b >> 56 && distance_ms < BORROWED_CLOCK_OFFSET_MS / 2
+}
 
 /// What an owner field says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +73,22 @@ impl OwnerRules {
                 if low <= MAX_TTL_MS { OwnerKind::Ttl { ttl_ms: low } } else { OwnerKind::None }
             }
             session => OwnerKind::Ephemeral(session),
+        }
+    }
+
+    /// Whether session ids that begin with the id of `server` would be read as TTLs.
+    pub fn reserves_ids_of(self, server: ServerId) -> bool {
+        !matches!(self.kind(first_session_id(server, 1)), OwnerKind::Ephemeral(_))
+    }
+
+    /// The first session id of a `server` that starts at the wall time `now_ms`.
+    ///
+    /// If its top byte is reserved, the server borrows the complement, which is 0 for server 255.
+    /// A member may have that id, so the clock is set back to keep their sessions 2^54 ids apart.
+    pub fn first_session_id(self, server: ServerId, now_ms: i64) -> SessionId {
+        match self.reserves_ids_of(server) {
+            true => first_session_id(!server, now_ms.wrapping_sub(BORROWED_CLOCK_OFFSET_MS)),
+            false => first_session_id(server, now_ms),
         }
     }
 
@@ -117,6 +144,20 @@ mod tests {
             assert_eq!(rules.kind(rules.owner(mode, session)), OwnerKind::Ttl { ttl_ms });
         }
         assert_eq!(rules.owner(CreateMode::Ttl { ttl_ms: 5 }, 0), -72_057_594_037_927_931);
+    }
+
+    #[test]
+    fn the_sessions_of_every_server_can_own_ephemerals_and_are_far_from_all_others() {
+        for emulate_353_ttl in [false, true] {
+            let rules = OwnerRules { extended_types: true, emulate_353_ttl };
+            let first = |server, days: i64| rules.first_session_id(server, days * 86_400_000);
+            for server in 0..=255 {
+                let id = first(server, 20_000);
+                assert_eq!(rules.kind(id), OwnerKind::Ephemeral(id));
+                let near = (0..=255).filter(|other| are_of_one_server(id, first(*other, 21_000)));
+                assert!(near.eq([server]), "server {server}");
+            }
+        }
     }
 
     #[test]

@@ -201,6 +201,11 @@ impl State {
         self.digest
     }
 
+    /// How the owner fields of znodes are read.
+    pub fn owner_rules(&self) -> OwnerRules {
+        self.options.owners
+    }
+
     /// Whether the tree digest is kept.
     pub fn digests_enabled(&self) -> bool {
         self.options.digests

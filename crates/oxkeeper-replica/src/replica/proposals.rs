@@ -131,10 +131,10 @@ impl Replica {
         }
     }
 
-    /// Whether `session` could be a local session of another server. The top byte of a session id
-    /// identifies the server that created the session.
+    /// Whether `session` could be a local session of another server.
     fn may_be_local_elsewhere(&self, session: SessionId) -> bool {
-        self.makes_local_sessions() && (session >> 56) as u8 != self.shared.settings.server as u8
+        self.makes_local_sessions()
+            && !oxkeeper_state::are_of_one_server(session, self.next_session)
     }
 
     /// Proposes the error transaction for a forwarded write that did not fit into the backlog.
