@@ -1,15 +1,19 @@
 """Kills the leader under pipelined writes, and counts disconnects, wrong writes and the gaps in acknowledgements.
 
+Half of the kills are early: each hits a new ensemble in its first seconds. The others all hit one ensemble.
 Each member has its own writers, which resume their session on the same member at once after a disconnect.
 They rest while the killed server restarts. At the end, every member's tree is compared with the acknowledged writes.
 """
 
 import argparse
 import contextlib
+import operator
 import random
+import statistics
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from compat.availability.bench.failover import Failovers, audit_cells, disconnects
@@ -20,14 +24,27 @@ from compat.support import harness
 from compat.support.measure import bench
 from compat.support.oracle import Defects
 from compat.support.report import progress, table_by_kind
-from compat.support.writers import Writers
+from compat.support.writers import Writer, Writers
 
 #: The duration of the saturating load around each kill.
 BUSY_S = 1
+#: An early kill comes within this time after the first writes of a new ensemble.
+EARLY_S = 3
+
+
+@dataclass
+class Results:
+    """The results of all ensembles of one kind."""
+
+    failovers: Failovers = field(default_factory=Failovers)
+    gaps: list[Span] = field(default_factory=list)
+    writers: list[Writer] = field(default_factory=list)
+    defects: Defects = field(default_factory=Defects)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--rounds", type=int, default=100, help="number of kills")
+    parser.add_argument("--early", type=int, help="how many of the kills hit a new ensemble each (default: half)")
     parser.add_argument("--writers", type=int, default=1, help="writers on each member")
     parser.add_argument("--depth", type=int, default=8, help="most writes that each writer has in flight")
     parser.add_argument("--voters", type=int, default=3, help="number of voting members")
@@ -45,33 +62,61 @@ def saturated(servers: Sequence[harness.Server]) -> Iterator[None]:
         load.result()
 
 
-def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[str, object], Defects]:
+def kill_leaders(
+    args: argparse.Namespace, kind: str, directory: Path, delays_s: Sequence[float], results: Results
+) -> None:
+    """Starts a new ensemble, and kills its leader after each of `delays_s`."""
     group = production(kind, directory, members=args.voters + args.observers)
     for server in group[args.voters :]:
         server.role = "observer"
     group.start(LIMIT_S)
-    failovers = Failovers()
-    gaps = []
-    with machine_probes(directory) as machine, Writers.pinned(group.servers * args.writers, args.depth) as writers:
-        for number in range(1, args.rounds + 1):
+    failovers = results.failovers
+    with Writers.pinned(group.servers * args.writers, args.depth) as writers:
+        for delay_s in delays_s:
             leader = leader_of(group)
             survivors = writers.without(leader)
+            time.sleep(delay_s)
             with saturated(group.followers()) if args.busy else contextlib.nullcontext():
-                time.sleep(random.uniform(0.02, 0.1))
                 earlier, since = disconnects(survivors), time.monotonic()
                 leader.kill()
+                exit_ms = 1000 * (time.monotonic() - since)
                 writers.wait_for_progress(survivors)
                 failovers.add(survivors, since, earlier)
-            gaps.append(Span(since, since + failovers.gaps_ms[-1] / 1000))
-            progress(f"{kind}, kill {number}: {failovers.gaps_ms[-1]:.0f} ms, {failovers.disconnects} disconnects")
+            results.gaps.append(Span(since, since + failovers.gaps_ms[-1] / 1000))
+            progress(
+                f"{kind}, kill {len(results.gaps)} ({directory.name}, after {delay_s:.2f} s): "
+                f"{failovers.gaps_ms[-1]:.0f} ms, {failovers.disconnects} disconnects; "
+                f"the process was gone within {exit_ms:.0f} ms"
+            )
             writers.pause()
             leader.start().wait_serving(LIMIT_S)
             writers.resume()
-    for pause in pauses(gaps):
-        progress(f"{kind}: {machine.describe(pause)}")
-    defects = writers.defects(group)
+    results.writers += writers
+    results.defects = Defects(*map(operator.add, results.defects, writers.defects(group)))
     group.kill_all()
-    return failovers.cells() | audit_cells(writers, defects), defects
+    for server in group:
+        server.release_ports()
+        if results.defects == Defects():
+            server.wipe()
+
+
+def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[str, object], Defects]:
+    results = Results()
+    early = args.rounds // 2 if args.early is None else min(args.early, args.rounds)
+    directory.mkdir(parents=True, exist_ok=True)
+    with machine_probes(directory) as machine:
+        for number in range(1, early + 1):
+            # The square puts half of the kills into the first quarter of the time.
+            kill_leaders(args, kind, directory / f"early-{number}", [EARLY_S * random.random() ** 2], results)
+        if delays_s := [random.uniform(0.02, 0.1) for _ in range(args.rounds - early)]:
+            kill_leaders(args, kind, directory / "later", [EARLY_S, *delays_s[1:]], results)
+    for pause in pauses(results.gaps):
+        progress(f"{kind}: {machine.describe(pause)}")
+    cells = results.failovers.cells()
+    if gaps_ms := results.failovers.gaps_ms[:early]:
+        cells[f"gap in the {early} early kills, median"] = f"{statistics.median(gaps_ms):,.0f} ms"
+        cells[f"gap in the {early} early kills, longest"] = f"{max(gaps_ms):,.0f} ms"
+    return cells | audit_cells(results.writers, results.defects), results.defects
 
 
 def run(args: argparse.Namespace, directory: Path) -> None:
