@@ -292,9 +292,10 @@ impl Replica {
             self.count_hold_disconnects(usize::from(self.connections.current(session).is_some()));
             self.disconnect_session(session);
         }
-        if let Serving::Waiting { hold: Some(hold), .. } = &mut self.serving
-            && hold.requires_quorum(now.mono_ms)
-            && !self.zab().is_some_and(Zab::may_reach_quorum)
+        if matches!(self.serving, Serving::Waiting { .. })
+            && let reaches_quorum = self.zab().is_some_and(Zab::may_reach_quorum)
+            && let Serving::Waiting { hold: Some(hold), .. } = &mut self.serving
+            && hold.is_cut_off(now.mono_ms, reaches_quorum)
         {
             self.stop_serving(now);
         }

@@ -17,7 +17,7 @@ use super::connections::Connections;
 use super::work::ClientWork;
 use crate::shared::Service;
 
-/// During an election, a voter disconnects its clients if it cannot reach a quorum after this time.
+/// During an election, a voter disconnects its clients if it cannot reach a quorum for this long.
 const CONNECT_MS: u64 = 200;
 /// During an election, a client stays connected for at most its session timeout divided by this.
 const TIMEOUT_DIVISOR: u64 = 3;
@@ -90,9 +90,9 @@ impl Serving {
 /// has none.
 #[derive(Debug, Default)]
 pub(super) struct Hold {
-    /// The deadline for reaching a quorum (see [`CONNECT_MS`]), or `None` once it has passed.
+    /// The deadline for reaching a quorum (see [`CONNECT_MS`]), or `None` while one is reached.
     connected_by_ms: Option<u64>,
-    /// Whether that deadline has passed.
+    /// Whether the hold ends if no quorum can be reached.
     requires_quorum: bool,
     /// When to disconnect each session whose timeout is too short to wait out the election. Sorted
     /// with the latest deadline first.
@@ -107,7 +107,7 @@ impl Hold {
         });
         let mut short_sessions: Vec<_> = deadlines.filter(|(ms, _)| *ms < until_ms).collect();
         short_sessions.sort_unstable_by_key(|deadline| Reverse(*deadline));
-        Hold { connected_by_ms: Some(now_ms + CONNECT_MS), requires_quorum: false, short_sessions }
+        Hold { connected_by_ms: Some(now_ms + CONNECT_MS), requires_quorum: true, short_sessions }
     }
 
     fn next_timeout(&self) -> Option<u64> {
@@ -120,9 +120,11 @@ impl Hold {
         self.short_sessions.pop_if(|(ms, _)| *ms <= now_ms).map(|(_, session)| session)
     }
 
-    /// Whether the server has had enough time to connect to a quorum of voters.
-    pub fn requires_quorum(&mut self, now_ms: u64) -> bool {
-        self.requires_quorum |= self.connected_by_ms.take_if(|at_ms| *at_ms <= now_ms).is_some();
-        self.requires_quorum
+    /// Whether the server has been without connections to a quorum for too long. A short time does
+    /// not count, because a dead election connection is closed while it is being replaced.
+    pub fn is_cut_off(&mut self, now_ms: u64, reaches_quorum: bool) -> bool {
+        let deadline_ms = self.connected_by_ms.unwrap_or(now_ms + CONNECT_MS);
+        self.connected_by_ms = (self.requires_quorum && !reaches_quorum).then_some(deadline_ms);
+        self.connected_by_ms.is_some_and(|at_ms| at_ms <= now_ms)
     }
 }

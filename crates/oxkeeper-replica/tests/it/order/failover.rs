@@ -65,6 +65,13 @@ fn a_member_that_cannot_reach_a_quorum_disconnects_its_clients_soon() {
 }
 
 #[test]
+fn a_hold_outlasts_the_replacement_of_an_election_connection() {
+    let mut world = with_client(THREE, 1);
+    run(&mut world, "freeze 2 | crash 3 | pass 300 | isolate 1 | pass 100 | heal | pass 200");
+    assert_eq!(heard(&mut world, "A"), NOTHING);
+}
+
+#[test]
 fn a_hold_ends_at_sync_limit_and_at_a_third_of_the_session_timeout() {
     let mut world = with_client(THREE, 1);
     run(&mut world, "B connects 1 1500 | freeze 2 | crash 3 | pass 499");
