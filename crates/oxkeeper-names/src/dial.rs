@@ -9,7 +9,7 @@ use std::time::Duration;
 use oxkeeper_proto::ensemble::HostPort;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::resolve;
 
@@ -21,6 +21,12 @@ const AGAIN_AFTER: (Duration, Duration) = (Duration::from_millis(100), Duration:
 
 /// A name that has led to no connection for this long may be stale.
 const NAMES_FIRST: Duration = Duration::from_secs(1);
+/// A host that refuses a connection may be about to open its port. Its name counts as possibly stale
+/// only after this time.
+const REFUSED_FIRST: Duration = Duration::from_millis(100);
+/// While a server does not answer, another connection to it is begun this often. TCP itself repeats a
+/// lost SYN only after a second or more.
+const NEW_SYN_EVERY: Duration = Duration::from_millis(250);
 
 /// Connects to whichever of `addresses` answers first, within `limit`, and says which; names are resolved
 /// here. All of them are tried at once, and again as long as there is one of which nothing is known yet.
@@ -33,27 +39,80 @@ pub async fn connect_any(
     Race::new(addresses, Duration::ZERO, limit).run(connect).await
 }
 
-/// As [`connect_any`]; if that fails or takes long, the same ports are tried at `met_at`, where that machine was met.
-/// A DNS server may not know a container that has just come back, or tell where it was before.
+/// Connects to another server of the ensemble, like [`connect_any`], but recovers sooner from packet
+/// loss.
+///
+/// If the names fail or take long, their ports are also tried at `met_at`, where that server was last
+/// seen. A DNS server may not know a container that has just come back, or may give its old address.
+/// But `met_at` may belong to a proxy, so it never replaces an IP address or delays a name that works.
 pub async fn connect_known(
     addresses: &[HostPort],
     met_at: Option<IpAddr>,
     limit: Duration,
 ) -> io::Result<(usize, TcpStream)> {
-    let named = connect_any(addresses, limit);
-    let Some(met_at) = met_at else { return named.await };
-    let at_ip = |address: &HostPort| HostPort { host: met_at.to_string(), port: address.port };
-    let met: Vec<HostPort> = addresses.iter().map(at_ip).collect();
-    tokio::pin!(named);
-    tokio::select! {
-        done = &mut named => match done {
-            Ok(found) => Ok(found),
-            Err(error) => connect_any(&met, limit).await.map_err(|_| error),
+    let begun = Instant::now();
+    let is_name = |it: &HostPort| !it.host.contains(':') && it.host.parse::<IpAddr>().is_err();
+    let Some(met_at) = met_at.filter(|_| addresses.iter().any(is_name)) else {
+        return connect_server(addresses, limit).await;
+    };
+    let at_ip = |address: &HostPort| match is_name(address) {
+        true => HostPort { host: met_at.to_string(), port: address.port },
+        false => address.clone(),
+    };
+    let met: &[HostPort] = &addresses.iter().map(at_ip).collect::<Vec<_>>();
+    let met_after = |pause| async move {
+        sleep(pause).await;
+        connect_server(met, limit).await
+    };
+    let error = tokio::select! {
+        done = connect_server(addresses, limit) => match done {
+            Ok(found) => return Ok(found),
+            Err(error) => error,
         },
-        Ok(found) = async {
-            sleep(NAMES_FIRST).await;
-            connect_any(&met, limit).await
-        } => Ok(found),
+        Ok(found) = met_after(NAMES_FIRST) => return Ok(found),
+    };
+    let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
+    let named_again = async {
+        loop {
+            sleep(if is_refused { begun.elapsed() / 4 } else { AGAIN_AFTER.0 }).await;
+            if let Ok(found) = connect_server(addresses, limit).await {
+                return found;
+            }
+        }
+    };
+    let pause = if is_refused { REFUSED_FIRST } else { Duration::ZERO };
+    tokio::select! {
+        found = named_again => Ok(found),
+        done = met_after(pause) => done.map_err(|_| error),
+        () = sleep(NAMES_FIRST.min(limit.saturating_sub(begun.elapsed()))) => Err(error),
+    }
+}
+
+/// Like [`connect_any`], with [`connect_eagerly`] for each address.
+async fn connect_server(addresses: &[HostPort], limit: Duration) -> io::Result<(usize, TcpStream)> {
+    let connect = |address: HostPort| async move {
+        let sockets = resolve(&address).await?;
+        let race = Race::new(&sockets, NEXT_ADDRESS_AFTER, Duration::MAX);
+        Ok(race.run(connect_eagerly).await?.1)
+    };
+    Race::new(addresses, Duration::ZERO, limit).run(connect).await
+}
+
+/// Connects to one address, and begins again every [`NEW_SYN_EVERY`]. The first attempt goes on
+/// meanwhile, because the network may only be slow.
+async fn connect_eagerly(socket: SocketAddr) -> io::Result<TcpStream> {
+    let later = async {
+        sleep(NEW_SYN_EVERY).await;
+        loop {
+            if let Ok(done) = timeout(NEW_SYN_EVERY, connect_socket(socket)).await {
+                return done;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        done = connect_socket(socket) => done,
+        done = later => done,
     }
 }
 

@@ -325,3 +325,24 @@ async fn what_is_wrong_with_each_address_is_told() {
     assert!(error.contains("127.0.0.1:1: Connection refused"), "{error}");
     assert!(error.contains(&format!("127.0.0.1:{deaf}: no answer in 500ms")), "{error}");
 }
+
+#[tokio::test]
+async fn the_address_where_a_server_was_met_does_not_replace_a_configured_ip_address() {
+    let proxy = tokio::net::TcpListener::bind("127.0.0.6:0").await.unwrap();
+    let proxy = proxy.local_addr().unwrap();
+    let addresses = [at("127.0.0.5", proxy.port())];
+    assert!(connect_known(&addresses, Some(proxy.ip()), LIMIT).await.is_err());
+}
+
+#[tokio::test]
+async fn a_silent_proxy_does_not_delay_a_server_that_opens_its_port_late() {
+    let (_silent, _waiting, port) = silent("127.0.0.6");
+    let addresses = [at("localhost", port)];
+    let dial = connect_known(&addresses, Some([127, 0, 0, 6].into()), Duration::from_secs(5));
+    let open = async {
+        sleep(Duration::from_millis(150)).await;
+        tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap()
+    };
+    let (found, listener) = tokio::join!(dial, open);
+    assert_eq!(found.unwrap().1.peer_addr().unwrap(), listener.local_addr().unwrap());
+}
