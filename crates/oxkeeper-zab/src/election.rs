@@ -114,6 +114,8 @@ pub struct Election {
     settled_at_ms: Option<u64>,
     /// Peers with an election connection.
     links: BTreeSet<ServerId>,
+    /// Peers that have connected while this server had a role, and have sent nothing since.
+    unheard: BTreeSet<ServerId>,
     /// The last leader, if it has gone silent. Its connection looks open, but no vote will come.
     silent: Option<ServerId>,
     /// LOOKING notifications that arrived before this server was LOOKING, with their arrival times.
@@ -149,6 +151,7 @@ impl Election {
             broadcast_at_ms,
             settled_at_ms,
             links,
+            unheard,
             silent,
             early,
             askers,
@@ -158,7 +161,7 @@ impl Election {
             identity: _,
             foreign_answers: _,
         } = self;
-        (abstains, clock, links, early, askers, silent).hash(hasher);
+        (abstains, clock, links, unheard, early, askers, silent).hash(hasher);
         let timers = (wait_ms, resend_at_ms, settled_at_ms, broadcast_at_ms);
         looking.then_some((initial, proposal, received, outside, timers)).hash(hasher);
     }
@@ -172,7 +175,34 @@ impl Election {
             self.resend_at_ms = self.resend_at_ms.min(now_ms + QUIET_MS);
         } else {
             self.links.remove(&peer);
+            self.unheard.remove(&peer);
         }
+    }
+
+    /// Sends the current vote on a new connection, because earlier messages may have been lost with
+    /// the old one.
+    pub fn greet(
+        &mut self,
+        members: &Membership,
+        peer: ServerId,
+        (state, current): (ServerState, Vote),
+        out: &mut Vec<Output>,
+    ) {
+        let is_wanted = if state == ServerState::Looking {
+            members.is_voter(peer)
+        } else {
+            self.unheard.insert(peer);
+            members.contains(peer) && !self.abstains
+        };
+        if is_wanted && peer != self.me {
+            self.send_vote(members, peer, (state, current), out);
+        }
+    }
+
+    /// Notes a notification, and returns whether it is the first on a connection that was opened
+    /// during a role. It may then be the replay of a message of any age.
+    pub fn note_heard(&mut self, from: ServerId) -> bool {
+        self.unheard.remove(&from)
     }
 
     /// Whether `peer` has an election connection.
@@ -299,6 +329,30 @@ impl Election {
             }
         }
         elected
+    }
+
+    /// Forgets the evidence against earlier leaders, because a new role begins.
+    pub fn finish(&mut self) {
+        self.silent = None;
+        self.early.clear();
+    }
+
+    /// Whether the votes since the election of `elected` show that it will not lead. Either it is
+    /// gone, or a fast election has ended just before a better candidate connected.
+    pub fn is_superseded(&self, members: &Membership, elected: Vote) -> bool {
+        let has_moved_on = |id| {
+            self.early.get(&id).map(|(_, n)| Vote::of(n)).is_some_and(|vote| {
+                let is_better = vote.leader != elected.leader && vote.beats(&elected, members);
+                elected.round < vote.round || elected.round == vote.round && is_better
+            })
+        };
+        let remains = |id| id == self.me || self.is_connected(id) && !has_moved_on(id);
+        let may_lead = match elected.leader == self.me {
+            true => members.is_quorum_of_either(remains),
+            false => remains(elected.leader),
+        };
+        // A closed connection alone is no evidence, because it may be in the course of replacement.
+        self.fast && !may_lead && members.voters().any(has_moved_on)
     }
 
     /// When [`Self::on_timeout`] is due while LOOKING.
@@ -447,7 +501,11 @@ impl Election {
         match ServerState::from_code(n.state)? {
             ServerState::Looking => self.on_looking(at, from, vote, out),
             ServerState::Observing => None,
-            state => self.on_settled(members, from, Entry { vote, state }),
+            state => self.on_settled(members, from, Entry { vote, state }).or_else(|| {
+                // This may be the last vote for which a fast election was waiting.
+                let is_awaited = self.fast && self.settled_at_ms.is_some();
+                if is_awaited && vote == self.own_vote() { self.decide(at) } else { None }
+            }),
         }
     }
 

@@ -144,6 +144,8 @@ pub enum Lost {
     TooMuchQueued { leader: ServerId, bytes: usize },
     #[error("the connection to leader {0} was closed or could not be opened")]
     LeaderClosed(ServerId),
+    #[error("server {0} was elected, but other members have voted again since")]
+    Superseded(ServerId),
     #[error(
         "leader {leader} has been silent for {ms} ms, and a majority of the members has lost it. \
          Check that server and the network, or raise oxkeeper.leaderTimeout"

@@ -203,6 +203,9 @@ impl Zab {
                     self.forget_peer(peer);
                     // The election may have been waiting only for this peer's vote.
                     self.count_votes(out);
+                    self.leave_hopeless_role(out);
+                } else if !matches!(self.role, Role::Stopping) {
+                    self.election.greet(&self.core.members, peer, (self.state(), self.vote), out);
                 }
             }
             (Input::MayFound(may_found), _) => {
@@ -293,6 +296,7 @@ impl Zab {
     }
 
     fn on_notification(&mut self, from: ServerId, n: Notification, out: &mut Vec<Output>) {
+        let may_be_replayed = self.election.note_heard(from);
         if !self.admits(from, &n, out) {
             return;
         }
@@ -307,9 +311,25 @@ impl Zab {
             let elected = self.election.on_notification(at, from, &n, state, self.vote, out);
             self.elected(elected, out);
         }
-        self.note_suspicion(from, &n, out);
+        if !may_be_replayed {
+            self.note_suspicion(from, &n, out);
+        }
+        self.leave_hopeless_role(out);
         self.apply_members_change(out);
         self.note_serving(out);
+    }
+
+    /// Ends a role that is still waiting for its first contact, if later votes show that it waits in
+    /// vain. The others may need this server to elect a leader.
+    fn leave_hopeless_role(&mut self, out: &mut Vec<Output>) {
+        let is_waiting = match &self.role {
+            Role::Learning(learner) => learner.heard_ms().is_none(),
+            Role::Leading(leader) => leader.awaits_learners(),
+            Role::Looking | Role::Stopping => false,
+        };
+        if is_waiting && self.election.is_superseded(&self.core.members, self.vote) {
+            self.end_role(Lost::Superseded(self.vote.leader), out);
+        }
     }
 
     /// Ends the election, if one is running and the votes so far decide it.

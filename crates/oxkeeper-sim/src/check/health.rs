@@ -148,6 +148,7 @@ pub(super) fn name_of(lost: &Lost) -> &'static str {
         Lost::Restored => "restored",
         Lost::Recovering => "recovering",
         Lost::Overruled => "overruled",
+        Lost::Superseded(_) => "superseded",
         Lost::MembersChanged => "members changed",
         Lost::DiskHangs { .. } => "disk hangs",
         Lost::DiskTooSlow { .. } => DISK_TOO_SLOW,

@@ -111,6 +111,11 @@ impl Leader {
         }
     }
 
+    /// Whether no quorum has connected yet.
+    pub fn awaits_learners(&self) -> bool {
+        self.wait == Wait::Epoch
+    }
+
     /// Whether the epoch is chosen, but no quorum has acknowledged it yet.
     pub fn awaits_epoch_acks(&self) -> bool {
         matches!(self.wait, Wait::SavingAccepted | Wait::EpochAcks)

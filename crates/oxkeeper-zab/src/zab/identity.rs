@@ -231,8 +231,8 @@ impl Zab {
         self.publish_identity();
         if was_recovering {
             out.push(Output::Disk(DiskRequest::EndRecovery));
-            // Replace the last notification, which still announces the recovery and which the
-            // election port would repeat on each new connection.
+            // Replace the last notification, which still announces the recovery and which may be
+            // waiting for a connection.
             self.election.notify_voters(&self.core.members, (self.state(), self.vote), out);
         }
     }

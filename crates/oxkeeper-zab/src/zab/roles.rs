@@ -78,7 +78,7 @@ impl Zab {
         }
         self.elections += 1;
         self.vote = vote;
-        self.election.set_silent(None);
+        self.election.finish();
         let config = &self.core.config;
         tracing::info!(
             server = config.me,

@@ -6,6 +6,7 @@
 
 mod common;
 mod conformance;
+mod election_links;
 mod founding;
 mod garbage;
 mod handover;
