@@ -9,6 +9,7 @@
 //! | [`machine`] | reads the memory of the machine |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
 //! | [`process`] | reads the resident memory of a process |
+//! | `tcp` | limits TCP's backoff on Linux |
 //! | [`termination`] | tells Kubernetes why the process ends |
 //! | [`units`] | parses and formats durations, sizes and counts |
 //!
@@ -21,5 +22,7 @@ pub mod http;
 pub mod machine;
 pub mod port_owner;
 pub mod process;
+#[cfg(target_os = "linux")]
+pub mod tcp;
 pub mod termination;
 pub mod units;

@@ -12,6 +12,7 @@
 //! | [`peers`] | opens and closes the quorum connections of the current role |
 //! | [`quorum_links`] | connects a learner to its leader, and accepts learners |
 //! | [`outbox`] | writes the packets and snapshots that are queued for one peer |
+//! | [`sockets`] | sets the TCP options of both ports |
 
 pub mod election_links;
 pub mod election_log;
@@ -20,3 +21,4 @@ pub mod memory;
 pub mod outbox;
 pub mod peers;
 pub mod quorum_links;
+pub mod sockets;

@@ -23,6 +23,7 @@ use crate::net::stream::Stream;
 use crate::quorum::election_log;
 use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::outbox::Outbox;
+use crate::quorum::sockets;
 use oxkeeper_names as names;
 
 /// The pause between two attempts is a quarter of the time spent so far, within these bounds. A new
@@ -157,8 +158,7 @@ impl Drop for LeaderLink {
 async fn attempt(config: &LeaderLinkConfig, limit: Duration) -> io::Result<Stream> {
     let begun = Instant::now();
     let (address, socket) = names::connect_known(&config.addresses, config.met_at, limit).await?;
-    // A socket that refuses the option is about to fail anyway.
-    let _ = socket.set_nodelay(true);
+    sockets::tune(&socket, sockets::QUORUM_GIVE_UP);
     let host = &config.addresses[address].host;
     let left = limit.saturating_sub(begun.elapsed());
     let mut stream = config.access.secure(socket, host, left).await?;

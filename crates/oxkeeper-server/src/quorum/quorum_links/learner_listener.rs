@@ -27,6 +27,7 @@ use crate::net::transport::{self, PendingHandshakes};
 use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::outbox::{Outbox, Traffic};
 use crate::quorum::peers::Port;
+use crate::quorum::sockets;
 
 /// Connections that have not said who they are.
 const MAX_UNKNOWN: usize = 64;
@@ -388,6 +389,7 @@ async fn introduction(
     members: &EnsembleConfig,
     socket: TcpStream,
 ) -> Result<Introduced, String> {
+    sockets::tune(&socket, sockets::QUORUM_GIVE_UP);
     let enter = async {
         let from = socket.peer_addr()?;
         let mut stream = config.access.acceptor.enter(socket).await?;
