@@ -57,6 +57,8 @@ class _Faults:
     break_after: re.Pattern[bytes] | None = None
     #: The matches that have closed a connection. A retry of the same request passes.
     broken: set[bytes] = field(default_factory=set)
+    #: The open connections of the routes to these ports go silent for good. New connections work.
+    forget: frozenset[int] = frozenset()
 
     def breaks(self, block: bytes) -> bool:
         match = self.break_after.search(block) if self.break_after else None
@@ -73,6 +75,7 @@ class _Flow:
     direction: tuple[int, int]
     source: socket.socket
     sink: socket.socket
+    target: int
     rewrite: tuple[bytes, bytes] | None = None
     #: Blocks with the time at which each is due. An empty block is the end of the stream.
     queue: deque[tuple[float, bytes]] = field(default_factory=deque)
@@ -122,7 +125,10 @@ def _connect(route: Route, caller: socket.socket) -> list[_Flow]:
     for end in (caller, callee):
         end.setblocking(False)
         end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return [_Flow(route.ends, caller, callee, route.rewrite), _Flow(route.ends[::-1], callee, caller)]
+    return [
+        _Flow(route.ends, caller, callee, route.target, route.rewrite),
+        _Flow(route.ends[::-1], callee, caller, route.target),
+    ]
 
 
 def _relay(routes: Sequence[Route], delay_s: float, control: Connection, parents_end: Connection) -> None:
@@ -131,6 +137,7 @@ def _relay(routes: Sequence[Route], delay_s: float, control: Connection, parents
     flows: list[_Flow] = []
     callers: dict[socket.socket, tuple[Route, float]] = {}
     faults = _Faults()
+    forgotten: list[_Flow] = []
     while True:
         now = time.monotonic()
         listeners = {route.listener: route for route in routes if not {route.ends, route.ends[::-1]} & faults.cut}
@@ -164,6 +171,9 @@ def _relay(routes: Sequence[Route], delay_s: float, control: Connection, parents
                 faults = control.recv()
             except EOFError:
                 return
+            # The list keeps their sockets open.
+            forgotten += [flow for flow in flows if flow.target in faults.forget]
+            flows = [flow for flow in flows if flow.target not in faults.forget]
             control.send(None)
 
 
@@ -199,6 +209,10 @@ class Proxies:
     def break_after(self, pattern: re.Pattern[bytes]) -> None:
         """Until `restore`, closes a connection after it has delivered `pattern`, once for each distinct match."""
         self._apply(_Faults(break_after=pattern))
+
+    def forget(self, ports: Iterable[int]) -> None:
+        """Drops the open connections to `ports` without telling either end, as a firewall does."""
+        self._apply(_Faults(forget=frozenset(ports)))
 
     def cut_off(self, *servers: harness.Server) -> None:
         """Silences all links of `servers`, and restores all others. Their clients still reach them."""

@@ -71,6 +71,11 @@ impl Stream {
         (self.read, self.write)
     }
 
+    /// This end.
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.write.socket().local_addr()
+    }
+
     /// The other end.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         self.write.socket().peer_addr()

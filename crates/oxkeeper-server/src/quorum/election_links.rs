@@ -1,18 +1,17 @@
 //! The election port: one connection per pair of servers, always opened by the larger id.
 //!
 //! One task owns all peers ([`Actor`]); small tasks read, write, connect and shake hands, and report
-//! to it. A peer has one slot for the message to send: the newest wins, and it is sent again on each
-//! new connection. Nothing here blocks the caller.
+//! to it. Only the newest message for a peer waits, and it is sent on one connection only. The
+//! election sends its current vote on each new connection. Nothing here blocks the caller.
 //!
 //! A peer without connection is tried again quickly while a message waits for it, so that an
 //! ensemble that starts at once finds together at once. A peer whose id is larger is only knocked at:
 //! it calls back.
 //!
-//! A peer may vanish without a word (its machine is gone): connecting is limited by `cnxTimeout`, names
-//! included, an inbound introduction by `syncLimit` ticks, and so is the time that bytes may stay
-//! unacknowledged on a connection (TCP_USER_TIMEOUT); then it is down, and opened anew on the next
-//! message. Whether a peer that says nothing is alive is of no matter here: the election's own
-//! timeouts decide.
+//! A firewall or a proxy may drop a connection without telling either end. If an answer is late
+//! ([`liveness`]) although a new connection reaches the peer, the connection is replaced.
+//! Connecting is limited by `cnxTimeout`, names included. An inbound introduction is limited by
+//! `syncLimit`, and so is the time for which bytes may stay unacknowledged.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 5.
 
@@ -24,12 +23,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use oxkeeper_proto::ensemble::HostPort;
-use oxkeeper_proto::quorum::{InitialMessage, Notification};
+use oxkeeper_proto::failover::SUSPECTING;
+use oxkeeper_proto::quorum::{InitialMessage, Notification, ServerState};
 use oxkeeper_proto::{Encode, ServerId};
 use oxkeeper_zab::Membership;
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
@@ -43,18 +43,26 @@ use crate::quorum::election_log::ElectionLog;
 use oxkeeper_names as names;
 
 mod checks;
+mod contacts;
+mod frames;
 mod handshake;
 mod link;
+mod liveness;
 #[cfg(test)]
 mod tests;
 
 pub use checks::PeerChecks;
-use link::Link;
+pub use contacts::Contact;
+use contacts::{Contacts, Ends};
+use link::{Link, Setup};
+use liveness::MIN_TRUST;
 
 /// Pause between two attempts to open the election port.
 const BIND_PAUSE: Duration = Duration::from_secs(1);
 /// Longest pause between two attempts to reach a peer that a message waits for.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a connection that has ended without a frame, which is how a proxy refuses.
+const REFUSED_PAUSE: Duration = Duration::from_millis(100);
 /// A peer that cannot be reached is told of this often.
 const UNREACHABLE_TOLD_EVERY: Duration = Duration::from_secs(10);
 /// Inbound connections that have not said who they are.
@@ -134,17 +142,8 @@ impl ElectionError {
 
 type Events = Arc<dyn Fn(ElectionEvent) + Send + Sync>;
 
-/// What a member's last election connection has shown about it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Contact {
-    /// The address at the other end.
-    pub address: IpAddr,
-    /// Whether its last vote had no ensemble identity, like those of Apache ZooKeeper.
-    pub may_be_apache: bool,
-}
-
 /// The members that have had an election connection.
-type Met = Arc<Mutex<BTreeMap<ServerId, Contact>>>;
+type Met = Arc<Mutex<Contacts>>;
 
 /// The open election port. Closed by [`ElectionLinks::shutdown`] or when dropped.
 pub struct ElectionLinks {
@@ -183,8 +182,8 @@ impl ElectionLinks {
             noted.note(&event);
             if let ElectionEvent::Notified { from, notification } = &event {
                 received.received(*from, notification);
-                if let Some(contact) = contacts.lock().get_mut(from) {
-                    contact.may_be_apache = notification.identity.is_none();
+                if notification.state < SUSPECTING {
+                    contacts.lock().note_vote(*from, notification.identity.is_some());
                 }
             }
             forward(event);
@@ -212,16 +211,12 @@ impl ElectionLinks {
             (self.events)(ElectionEvent::Notified { from: to, notification });
             return;
         }
-        let payload = notification.to_bytes();
-        let mut frame = Vec::with_capacity(4 + payload.len());
-        oxkeeper_proto::jute::put_int(&mut frame, payload.len() as i32);
-        frame.extend_from_slice(&payload);
-        self.tell(Command::Send { to, frame: frame.into() });
+        self.tell(Command::Send { to, notification });
     }
 
     /// Describes the last election connection with `peer`, if it has had one.
     pub fn contact(&self, peer: ServerId) -> Option<Contact> {
-        self.met.lock().get(&peer).copied()
+        self.met.lock().get(peer)
     }
 
     /// Tries to connect to every member that has no connection.
@@ -260,7 +255,7 @@ impl Drop for ElectionLinks {
 enum Command {
     Send {
         to: ServerId,
-        frame: Bytes,
+        notification: Notification,
     },
     ConnectAll,
     Connect(ServerId, Option<HostPort>),
@@ -285,6 +280,11 @@ enum Command {
         link_id: u64,
         reason: String,
     },
+    /// A link is silent, although a new connection has reached the peer's address.
+    Dead {
+        peer: ServerId,
+        link_id: u64,
+    },
     Shutdown,
 }
 
@@ -303,10 +303,15 @@ struct Attempt {
 }
 
 /// Another server, as the actor sees it.
+#[derive(Default)]
 struct Peer {
-    /// The last frame for it. Each link's writer watches this.
-    slot: watch::Sender<Option<Bytes>>,
-    /// Since when a frame has been waiting for a connection.
+    /// The newest notification that waits for a connection.
+    unsent: Option<Notification>,
+    /// How long the next connection is safe from replacement, if the last one was found dead.
+    next_trust: Option<Duration>,
+    /// When the current [`REFUSED_PAUSE`] ends.
+    paused_until: Option<Instant>,
+    /// Since when a connection has been needed.
     waiting: Option<Instant>,
     /// Attempts that failed or only knocked since the last connection or new message.
     failures: u32,
@@ -321,21 +326,11 @@ struct Peer {
 }
 
 impl Peer {
-    fn new() -> Peer {
-        Peer {
-            slot: watch::Sender::new(None),
-            waiting: None,
-            failures: 0,
-            told: None,
-            announced: Vec::new(),
-            knocked_from: None,
-            link: None,
-            attempt: None,
-        }
+    /// Whether it has a connection that is meant to stay.
+    fn is_linked(&self) -> bool {
+        self.link.as_ref().is_some_and(|link| !link.is_being_replaced)
     }
-}
 
-impl Peer {
     /// Logs a failed attempt to connect, with a rate limit: while a member is down there are many.
     /// The line is Apache ZooKeeper's, because log alerts match it.
     fn tell_unreachable(&mut self, id: ServerId, configured: &[HostPort], error: &io::Error) {
@@ -429,7 +424,7 @@ impl Actor {
 
     fn handle(&mut self, command: Command) {
         match command {
-            Command::Send { to, frame } => self.send(to, frame),
+            Command::Send { to, notification } => self.send(to, notification),
             Command::ConnectAll => {
                 let members = self.members.last_seen().clone();
                 let me = self.config.me;
@@ -453,6 +448,7 @@ impl Actor {
             }
             Command::Attempted { peer, result } => self.attempted(peer, result),
             Command::Lost { peer, link_id, reason } => self.lost(peer, link_id, &reason),
+            Command::Dead { peer, link_id } => self.dead(peer, link_id),
             Command::Shutdown => unreachable!("handled by the loop"),
         }
     }
@@ -465,6 +461,7 @@ impl Actor {
                 peer.announced.clear();
             }
         }
+        self.peers.keys().for_each(|id| self.update_checks(*id));
         let me = self.config.me;
         let own: Vec<_> = match self.members.committed().servers.get(&me) {
             Some(spec) => spec.election_addresses().collect(),
@@ -487,21 +484,55 @@ impl Actor {
     }
 
     fn peer(&mut self, id: ServerId) -> &mut Peer {
-        self.peers.entry(id).or_insert_with(Peer::new)
+        self.peers.entry(id).or_default()
     }
 
-    fn send(&mut self, to: ServerId, frame: Bytes) {
+    /// The addresses at which a server is dialed: those that it has announced, and its configured ones.
+    fn addresses(&self, id: ServerId) -> Vec<HostPort> {
+        let mut addresses = self.peers.get(&id).map(|it| it.announced.clone()).unwrap_or_default();
+        for address in election_addresses(&self.members, id) {
+            if !names::is_wildcard(&address.host) && !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+        addresses
+    }
+
+    fn link(&self, id: ServerId) -> Option<&Link> {
+        self.peers.get(&id)?.link.as_ref()
+    }
+
+    /// Tells a connection where to check its peer. Only members are checked.
+    fn update_checks(&self, id: ServerId) {
+        if let Some(link) = self.link(id) {
+            let is_member = self.members.contains(id);
+            link.set_addresses(if is_member { self.addresses(id) } else { Vec::new() });
+        }
+    }
+
+    fn send(&mut self, to: ServerId, notification: Notification) {
+        if notification.state == ServerState::Looking as i32 {
+            // Observers are about to ask for the new leader, and those of Apache ZooKeeper would
+            // never notice a dead connection.
+            let observers = self.peers.keys().filter(|id| !self.members.is_voter(**id));
+            observers.filter_map(|id| self.link(*id)).for_each(Link::note_needed);
+        }
         let peer = self.peer(to);
-        let news = peer.slot.borrow().as_ref() != Some(&frame);
-        peer.slot.send_replace(Some(frame));
-        if peer.link.is_some() {
+        if let Some(link) = &peer.link {
+            link.send(&notification);
+        }
+        if peer.is_linked() {
             return;
         }
+        let news = peer.unsent.as_ref() != Some(&notification);
+        let is_vote = notification.state <= SUSPECTING;
+        peer.unsent = Some(notification);
         if news || peer.waiting.is_none() {
             peer.waiting = Some(Instant::now());
             peer.failures = 0;
         }
-        if news || peer.attempt.is_none() {
+        // Grants always differ, and each further knock would make the peer replace its call.
+        if (news && is_vote) || peer.attempt.is_none() {
             self.attempt_now(to);
         }
     }
@@ -510,10 +541,11 @@ impl Actor {
     fn attempt_now(&mut self, id: ServerId) {
         let peer = self.peer(id);
         let under_way = |attempt: &Attempt| attempt.begins <= Instant::now();
-        if peer.link.is_some() || peer.attempt.as_ref().is_some_and(under_way) {
+        if peer.is_linked() || peer.attempt.as_ref().is_some_and(under_way) {
             return;
         }
-        self.attempt_after(id, Duration::ZERO);
+        let pause = peer.paused_until.map(|until| until.saturating_duration_since(Instant::now()));
+        self.attempt_after(id, pause.unwrap_or_default());
     }
 
     fn attempt_after(&mut self, id: ServerId, pause: Duration) {
@@ -522,17 +554,13 @@ impl Actor {
         if let Some(old) = peer.attempt.take() {
             old.task.abort();
         }
-        let mut addresses = peer.announced.clone();
-        for address in election_addresses(&self.members, id) {
-            if !names::is_wildcard(&address.host) && !addresses.contains(&address) {
-                addresses.push(address);
-            }
-        }
+        let addresses = self.addresses(id);
         if addresses.is_empty() {
             debug!(
                 "Cannot connect to server {id}: it is not in the configuration and has announced \
                  no address"
             );
+            self.take_down(id, "it cannot be replaced without an address");
             self.forget_stranger(id);
             return;
         }
@@ -552,7 +580,7 @@ impl Actor {
         let configured = election_addresses(&self.members, id);
         let peer = self.peer(id);
         peer.attempt = None;
-        if peer.link.is_some() {
+        if peer.is_linked() {
             // It called us in the meantime.
             return;
         }
@@ -561,9 +589,11 @@ impl Actor {
             Ok(Outcome::Knocked) => true,
             Err(error) => {
                 peer.tell_unreachable(id, &configured, &error);
+                self.take_down(id, "the attempt to replace it has failed");
                 false
             }
         };
+        let peer = self.peer(id);
         peer.failures += 1;
         match peer.waiting {
             Some(since) => {
@@ -612,10 +642,43 @@ impl Actor {
             return self.install(peer, stream);
         }
         // A smaller id asks to be called; the old connection is stale.
+        self.peer(peer).knocked_from = self.note_connection(peer, &stream);
         drop(stream);
-        self.take_down(peer, "that server asked for a new connection");
-        self.peer(peer).knocked_from = Some(from.ip().to_canonical());
-        self.attempt_now(peer);
+        self.replace(peer);
+    }
+
+    /// Records the remote address of a connection, and returns it if `peer` may be dialed there.
+    fn note_connection(&self, peer: ServerId, stream: &Stream) -> Option<IpAddr> {
+        let local = stream.local_addr().ok()?.ip().to_canonical();
+        let remote = stream.peer_addr().ok()?.ip().to_canonical();
+        let ends = Ends { me: self.config.me, local, peer, remote };
+        self.met.lock().note_connection(&self.members, ends)
+    }
+
+    /// Opens a new connection. The old one is used meanwhile, in case it still works.
+    fn replace(&mut self, id: ServerId) {
+        let peer = self.peer(id);
+        peer.paused_until = None;
+        if let Some(link) = &mut peer.link {
+            link.is_being_replaced = true;
+        }
+        self.attempt_now(id);
+    }
+
+    /// Like [`Self::replace`], but keeps trying until there is a connection.
+    fn dial_again(&mut self, id: ServerId) {
+        self.peer(id).waiting = Some(Instant::now());
+        self.replace(id);
+    }
+
+    fn dead(&mut self, id: ServerId, link_id: u64) {
+        let Some(link) = self.link(id).filter(|link| link.id == link_id) else { return };
+        if link.is_being_replaced {
+            return self.take_down(id, "that server does not answer, and has not called back");
+        }
+        info!("Server {id} does not answer on its election connection, so it is dialed again");
+        self.peer(id).next_trust = Some(link.liveness().next_trust(Instant::now()));
+        self.dial_again(id);
     }
 
     fn admits(&self, peer: ServerId) -> bool {
@@ -629,17 +692,11 @@ impl Actor {
         self.take_down(id, "a newer connection has replaced it");
         self.next_id += 1;
         let link_id = self.next_id;
-        if self.members.contains(id)
-            && let Ok(address) = stream.peer_addr()
-        {
-            let address = address.ip().to_canonical();
-            let first = Contact { address, may_be_apache: false };
-            self.met.lock().entry(id).or_insert(first).address = address;
-        }
+        self.note_connection(id, &stream);
         info!("The election connection to server {id} is up");
         (self.events)(ElectionEvent::Link { peer: id, up: true });
         let (events, mailbox) = (self.events.clone(), self.mailbox.clone());
-        let peer = self.peers.entry(id).or_insert_with(Peer::new);
+        let peer = self.peers.entry(id).or_default();
         if let Some(attempt) = peer.attempt.take() {
             attempt.task.abort();
         }
@@ -647,12 +704,11 @@ impl Actor {
         peer.knocked_from = None;
         peer.failures = 0;
         peer.told = None;
-        let lost = move |reason| {
-            let _ = mailbox.send(Command::Lost { peer: id, link_id, reason });
-        };
-        let slot = peer.slot.subscribe();
-        let link = Link::start(&mut self.tasks, id, link_id, stream, slot, events, lost);
-        peer.link = Some(link);
+        let (unsent, trust) = (peer.unsent.take(), peer.next_trust.take().unwrap_or(MIN_TRUST));
+        let config = self.config.clone();
+        let setup = Setup { id: link_id, peer: id, config, events, mailbox, unsent, trust };
+        peer.link = Some(Link::start(&mut self.tasks, stream, setup));
+        self.update_checks(id);
     }
 
     /// Ends the connection to a peer, if there is one.
@@ -665,11 +721,15 @@ impl Actor {
     }
 
     fn lost(&mut self, id: ServerId, link_id: u64, reason: &str) {
-        let current = self.peers.get(&id).and_then(|peer| peer.link.as_ref());
-        if current.is_some_and(|link| link.id == link_id) {
-            self.take_down(id, reason);
-            self.forget_stranger(id);
+        let Some(link) = self.link(id).filter(|link| link.id == link_id) else { return };
+        let is_missed = !link.is_being_replaced && link.liveness().is_missed(Instant::now());
+        let is_refused = link.liveness().heard().is_none();
+        self.peer(id).paused_until = is_refused.then(|| Instant::now() + REFUSED_PAUSE);
+        self.take_down(id, reason);
+        if is_missed && self.members.contains(id) {
+            self.dial_again(id);
         }
+        self.forget_stranger(id);
     }
 
     /// Drops what is known of a server outside the configuration that has no connection.

@@ -126,7 +126,7 @@ impl Peers {
         let config = LeaderLinkConfig {
             addresses,
             access: self.config.access.clone(),
-            met_at: contact.map(|contact| contact.address),
+            met_at: contact.and_then(|contact| contact.address),
             refused_for,
             connect_timeout: self.config.connect_limit,
             limits: self.config.limits,

@@ -1,12 +1,9 @@
 //! Finds out, for monitoring, whether the peers with an election connection still respond.
 //!
-//! An election connection is silent between elections, and stays open if the peer's process is
-//! frozen. A check therefore opens another connection to the peer's election port, ends it without
-//! sending anything, and waits for the peer to close its side. Only a running process does that.
-//! Checks are made on request, and have no effect on elections.
+//! An election connection stays open if the peer's process is frozen, so the peer is tested with
+//! [`handshake::check`]. These checks are made on request, and have no effect on elections.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,11 +11,9 @@ use oxkeeper_names as names;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
 use parking_lot::{Condvar, Mutex};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Handle;
-use tokio::time::timeout;
 
-use super::{ElectionConfig, ElectionEvent};
+use super::{ElectionConfig, ElectionEvent, handshake};
 
 /// Callers wait this long for a check, and then get the previous result. The commands of `oxkeeper`
 /// ask `zabstate` to find an AdminServer at the default port, and give up after 700 ms.
@@ -114,22 +109,12 @@ impl PeerChecks {
     }
 
     async fn run(self: Arc<Self>, id: ServerId, addresses: Vec<HostPort>, begun: Instant) {
-        let responds = matches!(timeout(CHECK_LIMIT, self.connect(&addresses)).await, Ok(Ok(())));
+        let responds = handshake::check(&self.config, &addresses, CHECK_LIMIT).await.is_ok();
         // The election connection may have been replaced meanwhile.
         if let Some(peer) = self.peers.lock().get_mut(&id).filter(|it| it.checking == Some(begun)) {
             (peer.checking, peer.last) = (None, Some((Instant::now(), responds)));
         }
         self.finished.notify_all();
-    }
-
-    async fn connect(&self, addresses: &[HostPort]) -> io::Result<()> {
-        let (index, socket) = names::connect_known(addresses, None, CHECK_LIMIT).await?;
-        let access = &self.config.access;
-        let mut stream = access.secure(socket, &addresses[index].host, CHECK_LIMIT).await?;
-        stream.shutdown().await?;
-        // An error is an answer too: the peer closes a TLS connection without saying so first.
-        let _ = stream.read(&mut [0]).await;
-        Ok(())
     }
 }
 

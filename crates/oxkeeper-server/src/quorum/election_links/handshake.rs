@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
@@ -13,6 +14,7 @@ use tracing::{debug, warn};
 
 use super::{ElectionConfig, Outcome};
 use crate::net::stream::Stream;
+use crate::quorum::sockets;
 use oxkeeper_names as names;
 
 /// Longest initial message, in bytes.
@@ -50,6 +52,27 @@ pub(super) async fn call(
     }
     stream.shutdown().await?;
     Ok(Outcome::Knocked)
+}
+
+/// Opens a connection to a peer, ends it without sending anything, and waits until the peer closes
+/// its side. Only a running process does that, and its election connection is not affected.
+pub(super) async fn check(
+    config: &ElectionConfig,
+    addresses: &[HostPort],
+    limit: Duration,
+) -> io::Result<()> {
+    let check = async {
+        let (index, socket) = names::connect_known(addresses, None, limit).await?;
+        set_options(&socket, config);
+        let mut stream = config.access.secure(socket, &addresses[index].host, limit).await?;
+        stream.shutdown().await?;
+        match stream.read(&mut [0]).await {
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
+            // Another error is an answer too: the peer closes TLS without saying so first.
+            _ => Ok(()),
+        }
+    };
+    timeout(limit, check).await?
 }
 
 /// Reads the initial message. `None`: the connection was closed and, unless it is of no interest,
@@ -123,12 +146,6 @@ async fn read_message(stream: &mut Stream) -> Result<Option<InitialMessage>, Str
 }
 
 fn set_options(socket: &TcpStream, config: &ElectionConfig) {
-    // No option is needed for correctness; a socket that refuses them is about to fail anyway.
-    let _ = socket.set_nodelay(true);
-    let socket = socket2::SockRef::from(socket);
-    let _ = socket.set_keepalive(config.keepalive);
-    // A peer whose machine is gone acknowledges nothing, and TCP alone would try for a quarter of an
-    // hour.
-    #[cfg(target_os = "linux")]
-    let _ = socket.set_tcp_user_timeout(Some(config.handshake_timeout));
+    sockets::tune(socket, config.handshake_timeout);
+    let _ = socket2::SockRef::from(socket).set_keepalive(config.keepalive);
 }

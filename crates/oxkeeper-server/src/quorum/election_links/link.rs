@@ -1,20 +1,31 @@
-//! A kept election connection: a task that reads frames, a task that writes the newest message.
+//! The task of one election connection, which reads it, writes it and watches whether it works.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use oxkeeper_proto::ServerId;
-use oxkeeper_proto::quorum::{ELECTION_FRAME, Notification};
+use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_proto::failover::SUSPECTING;
+use oxkeeper_proto::quorum::{ELECTION_FRAME, Notification, ServerState};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
-use tokio::sync::watch;
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::warn;
 
-use super::{ElectionEvent, Events};
+use super::frames::{self, Frame};
+use super::liveness::{Due, Liveness};
+use super::{Command, ElectionConfig, ElectionEvent, Events, handshake};
 use crate::net::stream::{Stream, WriteHalf};
 
+/// A first notification that may be a replay waits this long for a newer one to replace it. A peer
+/// that has found a leader since then answers the vote that this server sends on a new connection.
+const REPLAY_WAIT: Duration = Duration::from_millis(100);
+/// After a check, a late answer gets as much time again as the check took, within these bounds.
+const GRACE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 /// A peer may send this much in [`WINDOW`]; then it is read no further until the window ends. Far
 /// above what an election needs, and a bound for what a broken peer can put into the mailbox.
 const WINDOW: Duration = Duration::from_millis(100);
@@ -23,80 +34,217 @@ const WINDOW_BYTES: usize = 1 << 20;
 /// Messages that do not decode, after which the connection is closed.
 const MAX_MALFORMED: usize = 16;
 
-/// The tasks of one connection.
+/// Everything that a connection needs besides its socket.
+pub(super) struct Setup {
+    pub(super) id: u64,
+    pub(super) peer: ServerId,
+    pub(super) config: Arc<ElectionConfig>,
+    pub(super) events: Events,
+    /// Receives [`Command::Lost`] and [`Command::Dead`].
+    pub(super) mailbox: mpsc::UnboundedSender<Command>,
+    /// The notification that has waited for this connection.
+    pub(super) unsent: Option<Notification>,
+    /// The connection is not reported as dead until it has this age.
+    pub(super) trust: Duration,
+}
+
+/// The frames that wait for the socket. A newer notification replaces an older one.
+#[derive(Default)]
+struct Outgoing {
+    notification: Bytes,
+    ping: bool,
+    pong: bool,
+}
+
+/// The state that a [`Link`] shares with its task.
+struct Shared {
+    setup: Setup,
+    outgoing: Mutex<Outgoing>,
+    has_outgoing: Notify,
+    liveness: watch::Sender<Liveness>,
+    addresses: Mutex<Vec<HostPort>>,
+}
+
+/// The handle of one connection.
 pub(super) struct Link {
     /// Tells this connection from earlier ones to the same peer.
     pub(super) id: u64,
-    reader: AbortHandle,
-    writer: AbortHandle,
+    /// Whether another connection is being opened. This one stays in use until that has ended.
+    pub(super) is_being_replaced: bool,
+    shared: Arc<Shared>,
+    task: AbortHandle,
 }
 
 impl Link {
-    /// Starts reading and writing; what the slot holds now is sent first. `lost` is called when
-    /// either direction ends.
-    pub(super) fn start(
-        tasks: &mut JoinSet<()>,
-        peer: ServerId,
-        id: u64,
-        stream: Stream,
-        slot: watch::Receiver<Option<Bytes>>,
-        events: Events,
-        lost: impl FnOnce(String) + Clone + Send + 'static,
-    ) -> Link {
-        let (mut reading, writing) = stream.into_split();
-        let reader_lost = lost.clone();
-        let reader = tasks.spawn(async move {
-            reader_lost(read(&mut reading, peer, &events).await);
+    /// Starts the connection's task.
+    pub(super) fn start(tasks: &mut JoinSet<()>, stream: Stream, setup: Setup) -> Link {
+        let Setup { id, peer, trust, .. } = setup;
+        let liveness = watch::Sender::new(Liveness::new(Instant::now(), trust));
+        let (outgoing, has_outgoing, addresses) = Default::default();
+        let shared = Arc::new(Shared { setup, outgoing, has_outgoing, liveness, addresses });
+        let link = shared.clone();
+        let task = tasks.spawn(async move {
+            let (mut reading, writing) = stream.into_split();
+            let reason = tokio::select! {
+                biased;
+                reason = link.read(&mut reading) => reason,
+                Err(error) = link.write(writing) => error.to_string(),
+                never = link.watch() => never,
+            };
+            let _ = link.setup.mailbox.send(Command::Lost { peer, link_id: id, reason });
         });
-        let writer = tasks.spawn(async move {
-            // It ends without error only with the actor, which then needs no word.
-            if let Err(error) = write(writing, slot).await {
-                lost(error.to_string());
-            }
+        Link { id, is_being_replaced: false, shared, task }
+    }
+
+    /// Sets where the peer is checked. Without addresses, the connection is never found dead.
+    pub(super) fn set_addresses(&self, addresses: Vec<HostPort>) {
+        *self.shared.addresses.lock() = addresses;
+    }
+
+    /// Sends a notification, in place of one that the socket has not taken yet.
+    pub(super) fn send(&self, notification: &Notification) {
+        let mut ping = false;
+        if [ServerState::Looking as i32, SUSPECTING].contains(&notification.state) {
+            self.shared.liveness.send_modify(|it| ping = it.asked(Instant::now()));
+        } else {
+            self.note_needed();
+        }
+        self.shared.queue(|outgoing| {
+            outgoing.notification = frames::marked(notification);
+            outgoing.ping |= ping;
         });
-        Link { id, reader, writer }
+    }
+
+    /// See [`Liveness::needed`].
+    pub(super) fn note_needed(&self) {
+        self.shared.liveness.send_modify(|it| it.needed(Instant::now()));
+    }
+
+    pub(super) fn liveness(&self) -> Liveness {
+        *self.shared.liveness.borrow()
     }
 
     /// Closes the connection.
     pub(super) fn close(&self) {
-        self.reader.abort();
-        self.writer.abort();
+        self.task.abort();
     }
 }
 
-async fn write(mut socket: WriteHalf, mut slot: watch::Receiver<Option<Bytes>>) -> io::Result<()> {
-    loop {
-        let frame = slot.borrow_and_update().clone();
-        if let Some(frame) = frame {
-            socket.write_all(&frame).await?;
+impl Shared {
+    fn queue(&self, change: impl FnOnce(&mut Outgoing)) {
+        change(&mut self.outgoing.lock());
+        self.has_outgoing.notify_one();
+    }
+
+    /// Writes frames until the socket fails.
+    async fn write(&self, mut socket: WriteHalf) -> io::Result<()> {
+        if let Some(unsent) = &self.setup.unsent {
+            socket.write_all(&frames::plain(unsent)).await?;
         }
-        if slot.changed().await.is_err() {
-            return Ok(());
+        loop {
+            self.has_outgoing.notified().await;
+            let Outgoing { notification, ping, pong } = std::mem::take(&mut *self.outgoing.lock());
+            let ping = if ping { frames::PING } else { &[] };
+            let pong = if pong { frames::PONG } else { &[] };
+            socket.write_all(&[&notification[..], ping, pong].concat()).await?;
         }
     }
-}
 
-/// Reads frames until the connection ends; returns why.
-async fn read(input: &mut (impl AsyncRead + Unpin), peer: ServerId, events: &Events) -> String {
-    let (mut frame, mut malformed) = (Vec::new(), 0);
-    let mut window = Window::new();
-    loop {
-        if let Err(reason) = read_frame(input, &mut frame).await {
-            return reason;
-        }
-        match Notification::decode(&frame) {
-            Ok(notification) => {
-                events(ElectionEvent::Notified { from: peer, notification });
+    /// Reads frames until the connection ends, and returns the reason.
+    async fn read(&self, input: &mut (impl AsyncRead + Unpin)) -> String {
+        let from = self.setup.peer;
+        let deliver =
+            |notification| (self.setup.events)(ElectionEvent::Notified { from, notification });
+        let (mut bytes, mut malformed, mut window) = (Vec::new(), 0, Window::new());
+        // The first notification, while it waits for `REPLAY_WAIT`.
+        let (mut held, mut is_first) = (None, true);
+        loop {
+            let read = {
+                let mut read = std::pin::pin!(read_frame(input, &mut bytes));
+                if held.is_some()
+                    && let Ok(read) = timeout(REPLAY_WAIT, &mut read).await
+                {
+                    read
+                } else {
+                    held.take().into_iter().for_each(deliver);
+                    read.await
+                }
+            };
+            if let Err(reason) = read {
+                return reason;
             }
-            Err(error) => {
-                malformed += 1;
-                warn!("Ignoring a malformed election notification from server {peer}: {error}");
-                if malformed >= MAX_MALFORMED {
-                    return "it sent too many malformed notifications".to_owned();
+            let frame = Frame::decode(&bytes);
+            let answers_pings = matches!(frame, Ok(Frame::Ping | Frame::Marked(_)));
+            self.liveness.send_modify(|it| it.received(Instant::now(), answers_pings));
+            match frame {
+                Ok(Frame::Ping) => self.queue(|outgoing| outgoing.pong = true),
+                Ok(Frame::Pong) => {}
+                Ok(Frame::Plain(notification)) if is_first => held = Some(notification),
+                Ok(Frame::Plain(notification) | Frame::Marked(notification)) => {
+                    held = None;
+                    deliver(notification);
+                }
+                Err(error) => {
+                    malformed += 1;
+                    warn!("Ignoring a malformed election notification from server {from}: {error}");
+                    if malformed >= MAX_MALFORMED {
+                        return "it sent too many malformed notifications".to_owned();
+                    }
                 }
             }
+            if is_first && answers_pings {
+                // This server may have no notification by which the peer could learn of pings.
+                self.queue(|outgoing| outgoing.ping = true);
+            }
+            is_first = false;
+            window.count(bytes.len()).await;
         }
-        window.count(frame.len()).await;
+    }
+
+    /// Sends pings, and reports the connection whenever it is found dead.
+    async fn watch(&self) -> ! {
+        let mut changes = self.liveness.subscribe();
+        loop {
+            let liveness = *changes.borrow_and_update();
+            let Some((at, due)) = liveness.next() else {
+                let _ = changes.changed().await;
+                continue;
+            };
+            tokio::select! {
+                biased;
+                _ = changes.changed() => continue,
+                () = sleep_until(at) => {}
+            }
+            match due {
+                Due::Ping => self.queue(|outgoing| outgoing.ping = true),
+                Due::Check => {
+                    // A check is not cancelled by an answer, because the peer would log the
+                    // unfinished TLS handshake.
+                    let is_overtaken = self.is_overtaken().await;
+                    if self.liveness.borrow().heard() != liveness.heard() {
+                        continue;
+                    }
+                    if is_overtaken {
+                        let Setup { peer, id: link_id, .. } = self.setup;
+                        let _ = self.setup.mailbox.send(Command::Dead { peer, link_id });
+                    }
+                }
+            }
+            self.liveness.send_modify(|it| it.wait(Instant::now()));
+        }
+    }
+
+    /// Returns true once a new connection has been answered or refused, and [`GRACE`] has passed.
+    /// A slow network or a paused peer delays that at least as much as an answer on this connection.
+    async fn is_overtaken(&self) -> bool {
+        let (config, addresses) = (&self.setup.config, self.addresses.lock().clone());
+        let begun = Instant::now();
+        let result = handshake::check(config, &addresses, config.connect_timeout).await;
+        if result.is_err_and(|error| error.kind() != io::ErrorKind::ConnectionRefused) {
+            return false;
+        }
+        sleep(begun.elapsed().clamp(GRACE.0, GRACE.1)).await;
+        true
     }
 }
 

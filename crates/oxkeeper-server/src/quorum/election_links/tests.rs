@@ -77,6 +77,13 @@ async fn read_introduction(stream: &mut TcpStream) -> InitialMessage {
     InitialMessage::decode(&buf[..n]).unwrap().unwrap().0
 }
 
+async fn read_vote(stream: &mut TcpStream) -> Notification {
+    let len = timeout(Duration::from_secs(5), stream.read_u32()).await.unwrap().unwrap();
+    let mut frame = vec![0; len as usize];
+    stream.read_exact(&mut frame).await.unwrap();
+    Notification::decode(&frame).unwrap()
+}
+
 async fn ends(stream: &mut TcpStream) -> bool {
     let mut buf = [0; 64];
     matches!(timeout(Duration::from_secs(5), stream.read(&mut buf)).await, Ok(Ok(0)) | Ok(Err(_)))
@@ -170,19 +177,19 @@ async fn who_knocks_is_called_where_it_is_while_its_name_does_not_resolve() {
 }
 
 #[tokio::test]
-async fn the_last_message_is_sent_again_on_a_new_connection_and_older_ones_are_not() {
+async fn only_the_newest_message_waits_and_it_is_not_repeated_on_a_later_connection() {
     let (links, mut inbox) = start(config(1, ensemble(21160, 2))).await;
     for round in 1..=50 {
         links.send(2, vote(round));
     }
-    for _ in 0..2 {
+    for round in [50, 51] {
         let mut peer = TcpStream::connect("127.0.0.1:21161").await.unwrap();
         peer.write_all(&introduction(2, "127.0.0.1:21162")).await.unwrap();
         assert_eq!(link_event(&mut inbox).await, (2, true));
-        let len = timeout(Duration::from_secs(5), peer.read_u32()).await.unwrap().unwrap();
-        let mut frame = vec![0; len as usize];
-        peer.read_exact(&mut frame).await.unwrap();
-        assert_eq!(Notification::decode(&frame).unwrap(), vote(50));
+        if round == 51 {
+            links.send(2, vote(round));
+        }
+        assert_eq!(read_vote(&mut peer).await, vote(round));
         drop(peer);
         assert_eq!(link_event(&mut inbox).await, (2, false));
     }
@@ -203,7 +210,7 @@ async fn a_connection_with_an_oversized_frame_is_closed_and_others_live() {
         assert!(ends(&mut bad).await);
     }
     links.send(3, vote(9));
-    assert_eq!(good.read_u32().await.unwrap() as usize, vote(9).to_bytes().len());
+    assert_eq!(read_vote(&mut good).await, vote(9));
 }
 
 #[tokio::test]
@@ -250,7 +257,7 @@ async fn a_stranger_is_heard_and_answered_and_forgotten() {
     stranger.write_all(&introduction(9, "127.0.0.1:21219")).await.unwrap();
     assert_eq!(link_event(&mut inbox).await, (9, true));
     links.send(9, vote(4));
-    assert_eq!(stranger.read_u32().await.unwrap() as usize, vote(4).to_bytes().len());
+    assert_eq!(read_vote(&mut stranger).await, vote(4));
     // Only members are followed, and strangers may be many.
     assert_eq!(links.contact(9), None);
     drop(stranger);
@@ -324,4 +331,60 @@ async fn a_server_none_of_whose_addresses_can_be_opened_does_not_start() {
     assert_eq!(error.exit_code(), 14);
     let text = error.to_string();
     assert!(text.contains(&format!("cannot open the election port 127.0.0.1:{busy}")), "{text}");
+}
+
+async fn accepted(port: &TcpListener) -> TcpStream {
+    timeout(Duration::from_secs(10), port.accept()).await.unwrap().unwrap().0
+}
+
+/// Starts server 2, and returns it with the port and the connection of server 1, which the test plays.
+async fn linked() -> (ElectionLinks, Inbox, TcpListener, TcpStream) {
+    let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (one, two) = (port.local_addr().unwrap().port(), free_port());
+    let text = format!("server.1=127.0.0.1:1:{one}\nserver.2=127.0.0.1:2:{two}");
+    let (links, mut inbox) = start(config(2, EnsembleConfig::parse(&text).unwrap())).await;
+    links.connect_all();
+    let mut stream = accepted(&port).await;
+    read_introduction(&mut stream).await;
+    assert_eq!(link_event(&mut inbox).await, (1, true));
+    (links, inbox, port, stream)
+}
+
+#[tokio::test]
+async fn a_connection_is_replaced_if_a_vote_or_a_suspicion_is_unanswered_but_a_check_is() {
+    for state in [ServerState::Looking as i32, SUSPECTING] {
+        let (links, _inbox, port, mut dead) = linked().await;
+        links.send(1, Notification { state, ..vote(1) });
+        assert!(ends(&mut accepted(&port).await).await, "a check sends nothing");
+        assert_eq!(read_introduction(&mut accepted(&port).await).await.server, 2);
+        assert_eq!(read_vote(&mut dead).await.state, state);
+        assert!(ends(&mut dead).await, "a peer that has sent no mark gets no ping");
+    }
+}
+
+#[tokio::test]
+async fn an_idle_connection_is_replaced_if_pings_are_unanswered() {
+    let (_links, _inbox, port, mut dead) = linked().await;
+    dead.write_all(&frames::marked(&vote(1))).await.unwrap();
+    drop(accepted(&port).await);
+    assert_eq!(read_introduction(&mut accepted(&port).await).await.server, 2);
+}
+
+#[tokio::test]
+async fn the_connection_to_a_slow_peer_stays() {
+    let (links, mut inbox, port, mut slow) = linked().await;
+    links.send(1, vote(1));
+    let check = accepted(&port).await;
+    sleep(Duration::from_secs(1)).await;
+    drop(check);
+    slow.write_all(&frames::plain(&vote(2))).await.unwrap();
+    assert!(matches!(next(&mut inbox).await, ElectionEvent::Notified { .. }));
+    assert!(timeout(Duration::from_secs(1), inbox.recv()).await.is_err());
+}
+
+#[tokio::test]
+async fn a_replayed_vote_gives_way_to_the_one_that_follows_it() {
+    let (_links, mut inbox, _port, mut peer) = linked().await;
+    peer.write_all(&[1, 2, 3].map(|round| frames::plain(&vote(round))).concat()).await.unwrap();
+    assert_eq!([notified(&mut inbox).await, notified(&mut inbox).await], [(1, 2), (1, 3)]);
 }
