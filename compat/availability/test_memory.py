@@ -98,6 +98,17 @@ def test_no_member_is_killed_while_a_follower_misses_writes(limited, fault, mega
     assert_caught_up(group, version)
 
 
+def test_a_follower_keeps_its_clients_while_its_disk_is_80_megabytes_behind(limited):
+    group, disk = limited
+    with connect(group[0]) as client:
+        disk.stall()
+        write([group[2]], 80, 100_000)
+        disk.restore()
+        for _ in range(100):
+            client.call(*wire.set_data("/state")).ok()
+    assert memory_limit.peak_mebibytes(group[0]) < 150
+
+
 def test_no_member_is_killed_when_it_replays_large_transactions(limited):
     group, _ = limited
     version = write([group[2]], 300, 1_000_000)

@@ -18,6 +18,10 @@ use crate::loading::{LoadSettings, Milestone, load_state};
 use crate::old_proposals::OldProposals;
 use crate::snapshot::{Purpose, SnapshotJob, SnapshotSettings, SnapshotStep};
 
+/// Appends share an fsync up to about this many bytes. The log copies a batch, so a long queue would
+/// otherwise take its memory twice, and none of it would be acknowledged before its end.
+const MAX_BATCH_BYTES: usize = 16 << 20;
+
 /// An operation for the disk queue. Operations are executed in order.
 #[derive(Debug)]
 pub enum Op<D: Disk> {
@@ -199,23 +203,27 @@ impl<D: Disk> Store<D> {
         ops: impl IntoIterator<Item = Op<D>>,
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
-        let mut appended = false;
+        let mut appended_bytes = 0;
         for op in ops {
             match op {
                 Op::Request(DiskRequest::Append(proposal)) => {
                     self.log.append(proposal.zxid, &proposal.payload)?;
                     self.roll.appended(proposal.payload.len());
-                    appended = true;
+                    appended_bytes += proposal.queued_bytes();
+                    if MAX_BATCH_BYTES <= appended_bytes {
+                        appended_bytes = 0;
+                        self.sync(done)?;
+                    }
                 }
                 op => {
-                    if std::mem::take(&mut appended) {
+                    if std::mem::take(&mut appended_bytes) > 0 {
                         self.sync(done)?;
                     }
                     self.execute_one(op, done)?;
                 }
             }
         }
-        if appended {
+        if appended_bytes > 0 {
             self.sync(done)?;
         }
         self.roll_if_due(done)
