@@ -8,8 +8,8 @@
 
 mod window;
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
@@ -70,13 +70,21 @@ fn wire_bytes(packet: &Packet) -> usize {
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Uplink {
     window: Window,
-    /// Empty unless the window is full.
-    waiting: VecDeque<Packet>,
+    /// The packets by their turn and their serial number. Empty unless the window is full.
+    ///
+    /// A packet's turn is that of its session's previous packet plus the size of that packet, so
+    /// the sessions share the link equally (start-time fair queueing).
+    waiting: BTreeMap<(u64, u64), Packet>,
+    serial: u64,
+    /// The turn that a session gets if it has no waiting packet.
+    turn: u64,
+    /// The latest turn of any packet that no sync may overtake.
+    sync_turn: u64,
     waiting_bytes: usize,
     /// The number of waiting packets that no sync may overtake.
     sync_blockers: usize,
-    /// The number of waiting packets of each session that has any.
-    sessions: BTreeMap<Option<SessionId>, usize>,
+    /// The number of waiting packets of each session that has any, and its next turn.
+    sessions: BTreeMap<Option<SessionId>, (usize, u64)>,
     /// The bytes that have overtaken the waiting requests since the last receipt.
     overtaking_bytes: usize,
 }
@@ -93,18 +101,31 @@ impl Uplink {
             self.overtaking_bytes += wire_bytes(&packet);
             out.push(Output::to_leader(packet));
         } else {
-            self.send_in_order(core, packet, out);
+            self.send_from_turn(core, packet, self.turn, out);
         }
     }
 
     /// Sends or queues a packet, which overtakes no other.
     pub fn send_in_order(&mut self, core: &Core, packet: Packet, out: &mut Vec<Output>) {
+        let last_turn = self.waiting.last_key_value().map_or(0, |((turn, _), _)| *turn);
+        self.send_from_turn(core, packet, last_turn.max(self.turn), out);
+    }
+
+    /// Sends a packet if the window allows it. Otherwise queues it for `turn` or a later one.
+    fn send_from_turn(&mut self, core: &Core, packet: Packet, turn: u64, out: &mut Vec<Output>) {
         let bytes = wire_bytes(&packet);
         if self.window.is_full(core) {
+            let (count, next_turn) = self.sessions.entry(session_of(&packet)).or_default();
+            let turn = turn.max(*next_turn).max(if is_sync(&packet) { self.sync_turn } else { 0 });
+            (*count, *next_turn) = (*count + 1, turn + bytes as u64);
+            if blocks_syncs(&packet) {
+                self.sync_blockers += 1;
+                self.sync_turn = self.sync_turn.max(turn);
+            }
             self.waiting_bytes += bytes;
-            self.sync_blockers += usize::from(blocks_syncs(&packet));
-            *self.sessions.entry(session_of(&packet)).or_default() += 1;
-            return self.waiting.push_back(packet);
+            self.serial += 1;
+            self.waiting.insert((turn, self.serial), packet);
+            return;
         }
         if self.window.restart_if_idle(core, bytes) {
             out.push(receipt_request());
@@ -117,15 +138,17 @@ impl Uplink {
         self.window.on_receipt(core);
         self.overtaking_bytes = 0;
         while !self.window.is_full(core)
-            && let Some(packet) = self.waiting.pop_front()
+            && let Some(((turn, _), packet)) = self.waiting.pop_first()
         {
             let bytes = wire_bytes(&packet);
+            // The turn always advances, or sessions with one request at a time could starve others.
+            self.turn = turn.max(self.turn + bytes.div_ceil(self.sessions.len()) as u64);
             self.waiting_bytes -= bytes;
             self.sync_blockers -= usize::from(blocks_syncs(&packet));
-            if let Entry::Occupied(mut count) = self.sessions.entry(session_of(&packet)) {
-                *count.get_mut() -= 1;
-                if *count.get() == 0 {
-                    count.remove();
+            if let Entry::Occupied(mut session) = self.sessions.entry(session_of(&packet)) {
+                session.get_mut().0 -= 1;
+                if session.get().0 == 0 {
+                    session.remove();
                 }
             }
             self.transmit(core, packet, bytes, out);

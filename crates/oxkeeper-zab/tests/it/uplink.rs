@@ -117,3 +117,14 @@ fn a_leader_sends_a_receipt_without_involving_its_sessions() {
     let out = Alone::serving().learner_says(1, revalidate(0));
     assert_eq!((out.len(), to_learner(&out, 1)), (1, vec![(PacketKind::Revalidate, Zxid(-1))]));
 }
+
+#[test]
+fn uploads_of_different_sessions_take_turns() {
+    let mut server = follower();
+    let write = |session| request(session, OpCode::SetData, 100_000);
+    for session in [6, 7, 7, 7, 8, 8, 8] {
+        server.input(Input::Forward(write(session)));
+    }
+    let later = (0..9).flat_map(|_| sent(server.input(refusal(&revalidate(0)))));
+    assert!(later.filter(|packet| *packet != revalidate(0)).eq([7, 8, 7, 8, 7, 8].map(write)));
+}
