@@ -106,7 +106,7 @@ def test_a_follower_keeps_its_clients_while_its_disk_is_80_megabytes_behind(limi
         disk.restore()
         for _ in range(100):
             client.call(*wire.set_data("/state")).ok()
-    assert memory_limit.peak_mebibytes(group[0]) < 150
+    assert memory_limit.peak_mebibytes(group[0]) < LIMIT_MIB * 2 // 3, "the log has copied its whole queue"
 
 
 def test_no_member_is_killed_when_it_replays_large_transactions(limited):
