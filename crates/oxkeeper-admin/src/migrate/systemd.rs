@@ -55,7 +55,7 @@ impl Service {
             format!("sudo mkdir -p {}", quote(&directory)),
             format!(r"hooks=$(systemctl cat {unit} | sed -nE -e '/^\s*[#;]/d' \"),
             r"  -e ':a; /\\$/{N; s/\n\s*[#;].*//; s/\\\n/ /; ba}' \".to_owned(),
-            r"  -e '/zkServer|bin\/zookeeper-server|init\.d\/zookeeper/d' \".to_owned(),
+            r"  -e '/zkServer|-server-(start|stop)|init\.d\/(zk|zoo)/d' \".to_owned(),
             r"  -e '/^\s*Exec(Condition|StartPre|StartPost|StopPost)\s*=/p')".to_owned(),
             "printf '%s\\n' '[Service]' Type=simple PIDFile= SuccessExitStatus=143 ExecStart= \
              ExecStop= \\"
