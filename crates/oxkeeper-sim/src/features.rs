@@ -59,6 +59,12 @@ pub enum Feature {
     Recipes,
     /// As `Uploads`, with clones, clock jumps, and emptied, slow, full and write-once stores.
     BackupFaults,
+    /// Pauses, packet loss and bulk traffic on narrow links, with clients that only keep a session.
+    GreyFaults,
+    /// As `GreyFaults`, with `initLimit=30000`.
+    LongInitLimit,
+    /// As `GreyFaults`, with a rolling restart that changes `maxSessionTimeout`.
+    ChangedTimeouts,
 }
 
 impl Feature {
@@ -86,6 +92,9 @@ impl Feature {
         (Feature::WideXids, "wide-xids", 30),
         (Feature::Recipes, "recipes", 20),
         (Feature::BackupFaults, "backup-faults", 15),
+        (Feature::GreyFaults, "grey-faults", 12),
+        (Feature::LongInitLimit, "long-init-limit", 7),
+        (Feature::ChangedTimeouts, "changed-timeouts", 7),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -116,6 +125,7 @@ impl Feature {
             | Feature::ReadOnly
             | Feature::ElectionHold
             | Feature::KeeperMixed
+            | Feature::LongInitLimit
             | Feature::LeaderTimeout => !shape.is_standalone(),
             Feature::InMemoryObservers | Feature::ObserverMasters => shape.may_have_observers(),
             Feature::Recover => !shape.is_standalone() && shape.joiners.is_none(),
@@ -162,6 +172,7 @@ impl Features {
         let mut used = BTreeSet::new();
         let mut failover_dice = Dice::new(seed.rotate_left(17) ^ STREAM);
         let mut keeper_dice = Dice::new(seed.rotate_left(45) ^ STREAM);
+        let mut grey_dice = Dice::new(seed.rotate_left(53) ^ STREAM);
         for (feature, _, percent) in Feature::ALL {
             // Few runs are standalone, and a standalone server restores in its own way.
             let favored = *feature == Feature::Restores && shape.is_standalone();
@@ -174,6 +185,9 @@ impl Features {
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),
                 Feature::Keeper | Feature::KeeperMixed | Feature::WideXids => {
                     keeper_dice.below(100)
+                }
+                Feature::GreyFaults | Feature::LongInitLimit | Feature::ChangedTimeouts => {
+                    if wishes.no_grey_faults { 100 } else { grey_dice.below(100) }
                 }
                 _ => dice.below(100),
             };
@@ -191,6 +205,9 @@ impl Features {
         }
         if used.contains(&Feature::BackupFaults) {
             used.insert(Feature::Uploads);
+        }
+        if used.contains(&Feature::LongInitLimit) || used.contains(&Feature::ChangedTimeouts) {
+            used.insert(Feature::GreyFaults);
         }
         // Locks need ephemeral znodes.
         let local =

@@ -19,6 +19,7 @@
 //! | `clock` | clocks that drift, stand and jump |
 //! | `plan` | what the seed decides before the run begins |
 //! | `faults` | what goes wrong: processes, network, disks |
+//! | `grey` | members, links and clients that are slow but not dead |
 //! | `backup` | backups and restores |
 //! | `uploads` | continuous backup to a store with faults |
 //! | `scaling` | installations that grow, and then lose volumes |
@@ -42,6 +43,7 @@ mod disk;
 mod election_port;
 mod faults;
 pub mod features;
+mod grey;
 mod members;
 mod net;
 mod overheard;

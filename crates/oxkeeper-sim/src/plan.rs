@@ -10,6 +10,8 @@ use crate::disk::DiskPlan;
 use crate::disk::heritage::Heritage;
 use crate::faults::{Strike, schedule};
 use crate::features::{Feature, Features};
+use crate::grey;
+use crate::grey::plan::{BystanderPlan, TimeoutChange};
 use crate::recipes::plan::{ApplicationPlan, add_applications};
 use crate::server::{MAX_TIMEOUT_MS, MIN_TIMEOUT_MS};
 use crate::shape::Shape;
@@ -17,7 +19,7 @@ use crate::uploads;
 
 /// What an election takes, in µs.
 const ELECTION: u64 = 1_000_000;
-/// Ticks.
+/// The usual `initLimit`, in ticks.
 pub const INIT_LIMIT: u64 = 10;
 /// Ticks.
 pub const SYNC_LIMIT: u64 = 5;
@@ -35,6 +37,8 @@ pub struct Wishes {
     pub features: BTreeSet<Feature>,
     /// The leader's disk hangs after the other faults if the run allows it, whatever the seed says.
     pub last_hang: bool,
+    /// The seed draws no grey faults, which would replace most of its other faults.
+    pub no_grey_faults: bool,
 }
 
 /// Settings of a run that the seed chose.
@@ -60,8 +64,14 @@ pub struct Plan {
     pub heritage: Option<Heritage>,
     /// `minSessionTimeout`.
     pub min_session_ms: i32,
-    /// `maxSessionTimeout`.
+    /// The highest `maxSessionTimeout` of the run.
     pub max_session_ms: i32,
+    /// The change of `maxSessionTimeout`, if the run has one.
+    pub timeout_change: Option<TimeoutChange>,
+    /// The `initLimit` of the servers, in ticks.
+    pub init_limit: u64,
+    /// The bystanders. Their clients come after those of the applications.
+    pub bystanders: Vec<BystanderPlan>,
     /// The factor by which the run and the intervals between its faults are longer than usual.
     pub time_scale: u64,
     /// The factor by which the pauses between random requests are longer than usual.
@@ -83,7 +93,29 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// initLimit in µs.
+    /// `tickTime` in µs.
+    pub fn tick_us(&self) -> u64 {
+        self.tick_ms * 1000
+    }
+
+    /// The `maxSessionTimeout` of a server that starts at the time `now`.
+    pub fn max_session_ms_at(&self, now: u64) -> i32 {
+        match self.timeout_change {
+            Some(change) if now < change.at => change.before_ms,
+            Some(change) => change.after_ms,
+            None => self.max_session_ms,
+        }
+    }
+
+    /// The µs of service within which the session of a dead client ends. A silent learner extends
+    /// the timeout by two thirds, and a slow clock makes the whole time longer by a ninth.
+    pub fn expiry_within_us(&self, timeout_ms: u64) -> u64 {
+        let delay = self.sync_limit_us().max(timeout_ms * 1000 * 2 / 3);
+        (timeout_ms * 1000 + delay + 2 * self.tick_us()) * 10 / 9
+    }
+
+    /// The usual `initLimit` in µs. Faults and time limits use it even if the servers have a longer
+    /// one.
     pub fn init_limit_us(&self) -> u64 {
         INIT_LIMIT * self.tick_ms * 1000
     }
@@ -159,6 +191,9 @@ impl Plan {
             heritage: None,
             min_session_ms: MIN_TIMEOUT_MS,
             max_session_ms: MAX_TIMEOUT_MS,
+            timeout_change: None,
+            init_limit: INIT_LIMIT,
+            bystanders: Vec::new(),
             time_scale: 1,
             pause_scale: 1,
             applications: Vec::new(),
@@ -176,6 +211,9 @@ impl Plan {
         }
         if plan.features.has(Feature::BackupFaults) {
             uploads::faults::adjust_plan(seed, &mut plan);
+        }
+        if plan.features.has(Feature::GreyFaults) {
+            grey::plan::adjust_plan(seed, &mut plan);
         }
         if plan.shape.joiners.is_some() {
             // The operator. A disk that breaks its promises while others go is one fault too many.
@@ -195,6 +233,9 @@ impl Plan {
         plan.strikes = schedule::draw(seed, &mut dice, &plan);
         if plan.features.has(Feature::BackupFaults) {
             uploads::faults::add_strikes(seed, &mut plan);
+        }
+        if plan.features.has(Feature::GreyFaults) {
+            grey::plan::add_strikes(seed, &mut plan);
         }
         plan
     }

@@ -24,7 +24,7 @@ use crate::disk::{Aims, DiskPlan, FuseDisk, Phase, Trust};
 use crate::members::MemberFiles;
 use crate::net::ConnId;
 use crate::overheard;
-use crate::plan::{INIT_LIMIT, SYNC_LIMIT};
+use crate::plan::SYNC_LIMIT;
 use crate::quorum_port::{Listener, QuorumPort};
 use crate::store::Queue;
 use crate::violation::{Rule, Violation};
@@ -324,7 +324,7 @@ impl World<'_> {
             me: server as i64 + 1,
             members,
             tick_ms: self.plan.tick_ms,
-            init_limit: INIT_LIMIT,
+            init_limit: self.plan.init_limit,
             sync_limit: SYNC_LIMIT,
             commit_log_count: self.plan.commit_log_count,
             force_snapshot_sync: self.plan.shape.force_snapshot_sync,
@@ -342,7 +342,7 @@ impl World<'_> {
             server: server as i64 + 1,
             tick_ms: self.plan.tick_ms,
             min_session_timeout_ms: self.plan.min_session_ms,
-            max_session_timeout_ms: self.plan.max_session_ms,
+            max_session_timeout_ms: self.plan.max_session_ms_at(self.now),
             auth: AuthSettings {
                 super_digest: Some(Id::new("digest", OPERATOR.1)),
                 ..AuthSettings::default()
@@ -372,6 +372,7 @@ impl World<'_> {
     /// Ends a process.
     pub fn crash(&mut self, server: usize, death: Death) {
         self.summary.crashes += 1;
+        self.excuse_outage();
         self.faults.disturbed = self.now;
         self.note(|| format!("s{} ends: {death:?}", server + 1));
         let Some(conns) = self.end_process(server) else {

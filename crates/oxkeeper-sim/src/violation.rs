@@ -73,6 +73,12 @@ pub enum Rule {
     Ephemerals,
     /// A session expires when its client was silent for its timeout, and not before; its id is its own.
     Sessions,
+    /// A session does not expire while its client is at a member that reaches the leader.
+    LiveSession,
+    /// A dead client's session ends within a bound that does not depend on `initLimit`.
+    DeadSession,
+    /// A slow minority or a stalled client does not delay the writes of a healthy client.
+    Minority,
     /// No server answers a session that has expired elsewhere.
     Lease,
     /// After a silent leader, no inherited session expires earlier than in Apache ZooKeeper.

@@ -91,6 +91,8 @@ pub enum Event {
         from: usize,
         to: usize,
     },
+    /// TCP has sent all packets again that a loss has dropped.
+    LossEnds,
     Calm,
     SlowDiskEnds {
         server: usize,
@@ -212,6 +214,7 @@ impl<'t> World<'t> {
     pub fn new(seed: u64, wishes: &Wishes, trace: &'t mut Trace) -> World<'t> {
         let plan = Plan::of(seed, wishes);
         let servers = plan.servers();
+        let first_bystander = plan.clients + plan.applications.len();
         let aims = Aims::default();
         World {
             now: 0,
@@ -226,6 +229,9 @@ impl<'t> World<'t> {
                 .map(|index| SimClient::new(index, servers + index, &plan))
                 .chain(plan.applications.iter().zip(plan.clients..).map(|(application, index)| {
                     SimClient::for_application(index, servers + index, &plan, *application)
+                }))
+                .chain(plan.bystanders.iter().zip(first_bystander..).map(|(bystander, index)| {
+                    SimClient::for_bystander(index, servers + index, &plan, *bystander)
                 }))
                 .collect(),
             checks: Checks::new(&plan),
@@ -352,7 +358,10 @@ impl<'t> World<'t> {
             Event::Stream { conn } => self.stream_step(conn),
             Event::ClientTask { conn } => return self.client_task(conn),
             Event::Aimed { client, action } => self.act_aimed(client, action),
-            Event::Strike { number } => self.strike(number),
+            Event::Strike { number } => {
+                self.strike(number);
+                return self.check_grey();
+            }
             Event::Upload { server } => self.upload(server, false),
             Event::Recover => self.recover(),
             Event::Scale => return self.scale(),
@@ -362,7 +371,11 @@ impl<'t> World<'t> {
                 self.heal(cut);
             }
             Event::Unacknowledged { conn, end, since } => self.unacknowledged(conn, end, since),
-            Event::Again { fault } => self.strike_again(fault),
+            Event::Again { fault } => {
+                self.strike_again(fault);
+                return self.check_grey();
+            }
+            Event::LossEnds => self.net.lines.end_losses(self.now),
             Event::Widened { from, to } => {
                 self.faults.disturbed = self.now;
                 self.net.lines.set_far(from, to, 0);

@@ -202,7 +202,11 @@ impl World<'_> {
                 header.time_ms
             )));
         }
+        checks.lives.last_expiry = None;
         checks.session_proposed(server, now.mono_ms, &proposal.payload)?;
+        if let Some(session) = checks.lives.last_expiry {
+            self.check_not_live(server, session)?;
+        }
         self.note(|| {
             let (zxid, session) = (tell::zxid(proposal.zxid), header.client_id);
             let (xid, kind) = (header.cxid, OpCode::from_code(header.kind));

@@ -19,6 +19,7 @@ impl World<'_> {
     /// a quorum. Who is down or cut off from all others does not disturb.
     fn is_calm(&self) -> bool {
         self.net.slow == 0
+            && self.faults.stalled_reader.1 <= self.now
             && !self.awaits_operator()
             && self.can_agree(|id| {
                 let server = (id - 1) as usize;
@@ -34,7 +35,7 @@ impl World<'_> {
         self.servers[server].is_up()
     }
 
-    fn is_fit(&self, server: usize) -> bool {
+    pub(super) fn is_fit(&self, server: usize) -> bool {
         let Server { disk_slow, hangs_until, trust, paused_until, frozen_until, .. } =
             &self.servers[server];
         *disk_slow == 1
@@ -62,10 +63,12 @@ impl World<'_> {
         self.after(LOOK, Event::Calm);
         let now = self.now;
         self.faults.served.resize(self.servers.len(), now);
+        self.run_watchdog();
         let calm = self.is_calm();
         if !calm {
             self.faults.disturbed = now;
         }
+        self.check_grey()?;
         self.check_answered()?;
         self.follow_contact();
         self.check_lease_disconnects()?;
@@ -130,6 +133,11 @@ pub(super) const TOO_MUCH_QUEUED: &str = "too much queued";
 /// Why a learner leaves a silent leader before `syncLimit`.
 pub(super) const LEADER_GIVEN_UP: &str = "leader given up by a majority";
 
+/// The ends of roles that a short pause of the leader can cause.
+pub(super) const AFTER_A_PAUSE: [&str; 3] = [LEADER_GIVEN_UP, NO_QUORUM, LEADER_CLOSED];
+
+const NO_QUORUM: &str = "no quorum";
+const LEADER_CLOSED: &str = "leader closed";
 const DISK_TOO_SLOW: &str = "disk too slow";
 const QUORUM_TOO_SLOW: &str = "quorum too slow";
 
@@ -140,7 +148,7 @@ const FULL_QUEUES: [&str; 3] = [DISK_TOO_SLOW, QUORUM_TOO_SLOW, TOO_MUCH_QUEUED]
 pub(super) fn name_of(lost: &Lost) -> &'static str {
     match lost {
         Lost::NoQuorumInTime { .. } => "no quorum in time",
-        Lost::NoQuorum => "no quorum",
+        Lost::NoQuorum => NO_QUORUM,
         Lost::PromisedNewer { .. } => "newer epoch promised",
         Lost::ZxidsUsedUp => ZXIDS_USED_UP,
         Lost::HandedOver(_) => "handed over",
@@ -154,7 +162,7 @@ pub(super) fn name_of(lost: &Lost) -> &'static str {
         Lost::DiskTooSlow { .. } => DISK_TOO_SLOW,
         Lost::QuorumTooSlow { .. } => QUORUM_TOO_SLOW,
         Lost::TooMuchQueued { .. } => TOO_MUCH_QUEUED,
-        Lost::LeaderClosed(_) => "leader closed",
+        Lost::LeaderClosed(_) => LEADER_CLOSED,
         Lost::Leader { error: Misbehaved::Silent(_), .. } => "leader silent",
         Lost::LeaderSilent { .. } => LEADER_GIVEN_UP,
         Lost::Leader { .. } => "leader refused",

@@ -13,7 +13,7 @@ use crate::violation::{Rule, Violation};
 use crate::world::World;
 
 /// The time that a few messages in a row may take on a healthy network, in µs.
-const NETWORK_SLACK: u64 = 250_000;
+pub(super) const NETWORK_SLACK: u64 = 250_000;
 
 /// The observations of the whole ensemble. Times are true times in µs.
 #[derive(Debug, Default)]
@@ -137,7 +137,7 @@ impl World<'_> {
     }
 
     /// Whether all servers run, serve in one epoch, and reach each other without delay.
-    fn are_servers_in_contact(&self) -> bool {
+    pub(super) fn are_servers_in_contact(&self) -> bool {
         let mut epochs = self.servers.iter().map(|server| {
             let runs = server.paused_until.max(server.frozen_until) <= self.now;
             let process = server.process.as_ref().filter(|it| runs && it.seen.serving)?;

@@ -32,7 +32,10 @@ struct Life {
     inherited_ms: u64,
     /// Until then its client may have been locked out, because the leader heard no quorum.
     locked_out_ms: u64,
+    /// The shortest timeout that the leader may use.
     timeout_ms: u64,
+    /// The longest timeout that the leader may use.
+    longest_ms: u64,
     closing: bool,
     /// It is being closed in steps, and its closeSession is still to come.
     in_steps: bool,
@@ -87,6 +90,12 @@ pub struct Lives {
     followed_ms: BTreeMap<usize, u64>,
     /// Sessions whose end was proposed, or may be waiting to be proposed.
     pub ending: BTreeSet<i64>,
+    /// The session whose expiry was proposed last.
+    pub last_expiry: Option<i64>,
+    /// The sessions of which a leader may have heard since the rule about dead clients last looked.
+    pub newly_touched: BTreeSet<i64>,
+    /// The shortest and the longest timeout with which each session was resumed, in ms.
+    renegotiated: BTreeMap<i64, (u64, u64)>,
     /// Leaders that held proposals back after their last step.
     congested: BTreeSet<usize>,
     /// For each leader, the milliseconds in a row in which it ran and had an overdue session.
@@ -109,7 +118,8 @@ impl Lives {
         let mut lives = BTreeMap::new();
         for (session, timeout_ms) in sessions {
             let in_steps = timeout_ms == 0;
-            let life = Life::new(now_ms, timeout_ms);
+            let mut life = Life::new(now_ms, timeout_ms);
+            life.allow(self.renegotiated.get(&session));
             lives.insert(session, Life { closing: in_steps, in_steps, ..life });
             self.ending.extend(in_steps.then_some(session));
         }
@@ -136,7 +146,7 @@ impl Lives {
             return;
         }
         for (_, life) in self.leaders.get_mut(&server).into_iter().flatten() {
-            let was_alive = since_ms <= life.perhaps_ms + life.timeout_ms * 2 / 3 + tick_ms;
+            let was_alive = since_ms <= life.perhaps_ms + life.longest_ms * 2 / 3 + tick_ms;
             if was_alive && life.timeout_ms / 2 <= gap_ms + tick_ms / 2 {
                 life.locked_out_ms = now_ms;
             }
@@ -150,7 +160,7 @@ impl Lives {
 
     /// The last probe of any learner that fell silent before the client's next ping was overdue.
     fn last_probe_before_silence(&self, server: usize, life: &Life, tick_ms: u64) -> u64 {
-        let overdue_ms = life.perhaps_ms + life.timeout_ms * 2 / 3 + tick_ms;
+        let overdue_ms = life.perhaps_ms + life.longest_ms * 2 / 3 + tick_ms;
         let links = self.probes.get(&server).into_iter().flat_map(BTreeMap::values);
         let silences = links.filter_map(|times| {
             let is_last = |at: &usize| {
@@ -186,8 +196,27 @@ impl Lives {
     /// A leader proposes a new session.
     pub fn created(&mut self, server: usize, now_ms: u64, session: i64, timeout_ms: i32) {
         if let Some(lives) = self.leaders.get_mut(&server) {
-            lives.insert(session, Life::new(now_ms, timeout_ms));
+            let mut life = Life::new(now_ms, timeout_ms);
+            life.allow(self.renegotiated.get(&session));
+            lives.insert(session, life);
         }
+    }
+
+    /// A client asks a server that grants `timeout_ms` to resume its session. A leader may or may
+    /// not learn of that; [`Rule::LiveSession`] says when it must.
+    pub fn renegotiates(&mut self, session: i64, timeout_ms: i32) {
+        let ms = timeout_ms as u64;
+        let range = self.renegotiated.entry(session).or_insert((ms, ms));
+        *range = (range.0.min(ms), range.1.max(ms));
+        for life in self.leaders.values_mut().filter_map(|lives| lives.get_mut(&session)) {
+            life.allow(Some(range));
+        }
+    }
+
+    /// The sessions whose end a leader has not proposed, each with its longest timeout in ms.
+    pub fn open_sessions(&self, server: usize) -> impl Iterator<Item = (i64, u64)> {
+        let lives = self.leaders.get(&server).into_iter().flatten();
+        lives.filter(|(_, life)| !life.closing).map(|(session, life)| (*session, life.longest_ms))
     }
 
     /// A leader learns that a session's client was heard.
@@ -199,6 +228,7 @@ impl Lives {
         let lives = self.leaders.get_mut(&server);
         if let Some(life) = lives.and_then(|lives| lives.get_mut(&session)) {
             life.perhaps_ms = life.perhaps_ms.max(now_ms);
+            self.newly_touched.insert(session);
             if for_sure {
                 life.known_ms = life.known_ms.max(now_ms);
             }
@@ -362,6 +392,7 @@ impl Lives {
                 .broken(format!("s{} lets {session:#x} expire a second time", server + 1)));
         }
         life.closing = true;
+        self.last_expiry = own_account.then_some(session);
         Ok(())
     }
 
@@ -422,7 +453,7 @@ impl Lives {
     pub fn none_is_late(&self, server: usize, now_ms: u64, tick_ms: u64) -> Result<(), Violation> {
         let Some(lives) = self.leaders.get(&server) else { return Ok(()) };
         for (session, life) in lives {
-            let is_late = |from_ms| from_ms + life.timeout_ms + 2 * tick_ms + SLACK_MS < now_ms;
+            let is_late = |from_ms| from_ms + life.longest_ms + 2 * tick_ms + SLACK_MS < now_ms;
             if !life.closing
                 && is_late(life.perhaps_ms.max(life.locked_out_ms))
                 && is_late(self.last_probe_before_silence(server, life, tick_ms))
@@ -440,6 +471,14 @@ impl Lives {
 }
 
 impl Life {
+    /// Widens the range of timeouts that the leader may use.
+    fn allow(&mut self, range_ms: Option<&(u64, u64)>) {
+        if let Some((shortest_ms, longest_ms)) = range_ms {
+            self.timeout_ms = self.timeout_ms.min(*shortest_ms);
+            self.longest_ms = self.longest_ms.max(*longest_ms);
+        }
+    }
+
     fn new(now_ms: u64, timeout_ms: i32) -> Life {
         let timeout_ms = timeout_ms.max(0) as u64;
         Life {
@@ -448,6 +487,7 @@ impl Life {
             locked_out_ms: 0,
             perhaps_ms: now_ms,
             timeout_ms,
+            longest_ms: timeout_ms,
             closing: false,
             in_steps: false,
             overdue: false,

@@ -10,6 +10,7 @@ pub mod diagnostics;
 pub mod ending;
 mod exact;
 mod follow;
+mod grey;
 mod health;
 pub mod history;
 pub mod image;
@@ -62,6 +63,8 @@ pub struct Checks {
     recipes_checked_at: usize,
     /// The observations for the rules about leases.
     leases: leases::LeaseChecks,
+    /// The observations for the rules about slow members and clients.
+    grey: grey::GreyChecks,
     /// Tree digest by zxid.
     digests: BTreeMap<i64, Digest>,
     /// Where the history of an epoch begins: last zxid of its leader.
@@ -211,6 +214,7 @@ impl World<'_> {
             self.follow_up_to_date(server, link, master);
         } else if packet.known_kind() == Some(PacketKind::NewLeader) {
             self.follow_new_leader(server, link);
+            self.stall_join(link);
         }
         if self.servers[server].foreign {
             return Ok(());
@@ -350,6 +354,9 @@ impl World<'_> {
             self.summary.count_loss(lost);
             if lost == health::LEADER_GIVEN_UP {
                 process.lease.left_silent_leader(self.plan.sync_limit_us());
+            }
+            if !health::AFTER_A_PAUSE.contains(&lost) {
+                self.excuse_outage();
             }
             // A leader waits only for voters, so a burst may overrun the queues of other learners.
             if before.serving && self.checks.members.newest().is_voter(server as ServerId + 1) {

@@ -50,7 +50,7 @@ impl SimClient {
     pub fn for_application(index: usize, node: usize, plan: &Plan, it: ApplicationPlan) -> Self {
         let mut client = SimClient::new(index, node, plan);
         (client.ben, client.uses_keeper, client.xid_base) = (false, false, None);
-        client.timeout_ms = it.timeout_ms;
+        (client.timeout_ms, client.granted_ms) = (it.timeout_ms, it.timeout_ms);
         client.xids = match it.library {
             Library::Curator => Xids::PerSession,
             Library::Kazoo => Xids::PerConnection { first: 1 },
@@ -80,9 +80,9 @@ impl SimClient {
         matches!(app.recipe.step, Step::Hold(_)).then_some((&app.recipe, link))
     }
 
-    /// The session timeout that the client asks for, in µs.
+    /// The session timeout that the client was last granted, in µs.
     pub fn timeout_us(&self) -> u64 {
-        self.timeout_ms as u64 * 1000
+        self.granted_ms as u64 * 1000
     }
 
     fn app(&mut self) -> &mut Application {

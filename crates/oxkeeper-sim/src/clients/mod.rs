@@ -1,6 +1,7 @@
 //! Clients: they connect, pipeline requests, check replies, move, come back, fall silent, or go for good.
 
 pub mod aimed;
+mod bystander;
 pub mod keeper;
 pub mod library;
 pub mod ops;
@@ -18,6 +19,7 @@ use oxkeeper_proto::client::{ConnectRequest, put_frame};
 
 use crate::check::writes::Asked;
 use crate::clients::aimed::Aimed;
+use crate::clients::bystander::Bystander;
 use crate::clients::keeper::Offer;
 use crate::clients::library::Application;
 use crate::clients::ops::{BEN, OPERATOR, Op};
@@ -39,7 +41,8 @@ const PIPELINED: usize = 30;
 #[derive(Debug)]
 pub struct SimClient {
     index: usize,
-    node: usize,
+    /// Its number in the network.
+    pub node: usize,
     /// Its choices.
     pub dice: Dice,
     /// Its session.
@@ -50,7 +53,10 @@ pub struct SimClient {
     /// In µs.
     mood_ends: u64,
     counter: u64,
+    /// The session timeout that it asks for.
     timeout_ms: i32,
+    /// The session timeout that it was last granted.
+    granted_ms: i32,
     /// Does it prove to be the one whom lists name?
     ben: bool,
     /// Does it change the members, and nothing else?
@@ -72,6 +78,8 @@ pub struct SimClient {
     xid_base: Option<i64>,
     /// The application that it runs instead of random requests.
     pub application: Option<Application>,
+    /// Its state as a bystander, which sends no random requests either.
+    pub bystander: Option<Bystander>,
 }
 
 impl SimClient {
@@ -89,7 +97,9 @@ impl SimClient {
         let limited = plan.features.has(Feature::SizeLimits) && !plan.shape.large_values;
         let uses_keeper = plan.features.has(Feature::Keeper) && !operates && !dice.one_in(4);
         let has_wide_xids = plan.features.has(Feature::WideXids) && !dice.one_in(3);
+        let timeout_ms = plan.min_session_ms.max(400) + 700 * index as i32;
         SimClient {
+            bystander: None,
             application: None,
             uses_keeper,
             xid_base: has_wide_xids.then(|| dice.pick(&wide_xids::BASES)),
@@ -105,7 +115,8 @@ impl SimClient {
             mood: Mood::Busy,
             mood_ends: 0,
             counter: 0,
-            timeout_ms: plan.min_session_ms.max(400) + 700 * index as i32,
+            timeout_ms,
+            granted_ms: timeout_ms,
             ben,
             operates,
             large: index == 0 && plan.shape.large_values,
@@ -113,7 +124,8 @@ impl SimClient {
         }
     }
 
-    fn link(&self, purpose: Purpose) -> Option<&Link> {
+    /// Its connection with this purpose.
+    pub fn link(&self, purpose: Purpose) -> Option<&Link> {
         self.links.iter().find(|link| link.purpose == purpose)
     }
 
@@ -147,6 +159,10 @@ impl World<'_> {
             }
             return Ok(());
         }
+        if self.clients[client].bystander.is_some() {
+            self.bystander_step(client);
+            return Ok(());
+        }
         let since = self.now.saturating_sub(PATIENCE);
         let patient = self.clients[client].patient;
         let dead: Vec<_> = self.clients[client]
@@ -166,7 +182,7 @@ impl World<'_> {
         let now = self.now;
         let me = &mut self.clients[client];
         if me.mood_ends <= now {
-            let (mood, us) = Mood::draw(&mut me.dice, me.timeout_ms);
+            let (mood, us) = Mood::draw(&mut me.dice, me.granted_ms);
             let scale = if mood == Mood::Silent { 1 } else { self.plan.time_scale };
             (me.mood, me.mood_ends) = (mood, now + us * scale);
         }
@@ -180,7 +196,7 @@ impl World<'_> {
         let stuck = |link: &Link| link.is_dead(now.saturating_sub(PATIENCE / 4));
         if me.patient && me.link(Purpose::Work).is_some_and(stuck) {
             self.request(client, conn, vec![Op::Ping]);
-            return self.clients[client].timeout_ms as u64 * 1000 / 4;
+            return self.clients[client].timeout_us() / 4;
         }
         if me.operates {
             return self.operate(client, conn) * self.plan.time_scale;
@@ -197,7 +213,7 @@ impl World<'_> {
             }
             Mood::Idle => {
                 self.request(client, conn, vec![Op::Ping]);
-                self.clients[client].timeout_ms as u64 * 1000 / 4
+                self.clients[client].timeout_us() / 4
             }
             Mood::Silent => me.mood_ends - now,
             Mood::Flood => {
@@ -274,6 +290,12 @@ impl World<'_> {
         let xid_base = me.xid_base.filter(|_| self.plan.features.has_extensions(server));
         (link.server, link.xid_base) = (server, xid_base);
         link.needs_writes = read_only == Some(false);
+        let longest_ms =
+            self.servers[server].process.as_ref()?.shared.settings.max_session_timeout_ms;
+        link.timeout_ms = me.timeout_ms.clamp(self.plan.min_session_ms, longest_ms);
+        if purpose != Purpose::Intrude {
+            self.checks.clients.lives.renegotiates(session, link.timeout_ms);
+        }
         me.links.push(link);
         let mut password = me.session.password;
         if purpose == Purpose::Intrude {
@@ -376,6 +398,7 @@ impl World<'_> {
                 let asked = Asked { op: op.clone(), xid, ben, acked_before };
                 self.checks.clients.writes.sent(session.id, conn, asked)
             });
+            link.sent_at = now;
             link.sent.push_back(Sent { xid, op, at: now, write });
         }
         if let Some(base) = link.xid_base {

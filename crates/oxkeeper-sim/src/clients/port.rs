@@ -163,7 +163,8 @@ impl World<'_> {
         let progress =
             client.on_input(&process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
         let mut taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
-        let closing = client.take_output(&mut output);
+        let (stalled, reads_at) = self.faults.stalled_reader;
+        let closing = (stalled != id || reads_at <= self.now) && client.take_output(&mut output);
         if keep_partial_frame(&mut accepted.partial_reply, &mut output) {
             self.summary.count_event("Keeper reply sent in parts");
         }

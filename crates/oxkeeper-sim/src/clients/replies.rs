@@ -136,12 +136,9 @@ impl World<'_> {
     fn connected(&mut self, client: usize, conn: ConnId, frame: &[u8]) -> Result<(), Violation> {
         let response = ConnectResponse::from_bytes(frame).map_err(unreadable)?;
         let me = &mut self.clients[client];
-        let (old, wanted) = (
-            me.session.id,
-            me.timeout_ms.clamp(self.plan.min_session_ms, self.plan.max_session_ms),
-        );
+        let old = me.session.id;
         let Some(link) = me.link_of(conn) else { return Ok(()) };
-        let (purpose, shown) = (link.purpose, link.last_zxid);
+        let (purpose, shown, wanted) = (link.purpose, link.last_zxid, link.timeout_ms);
         if response.timeout_ms <= 0 {
             return self.refused(client, conn, purpose, shown);
         }
@@ -152,11 +149,14 @@ impl World<'_> {
             return Err(Rule::Sessions
                 .broken(format!("a timeout of {} ms, not of {wanted} ms", response.timeout_ms)));
         }
-        link.established = true;
+        (link.established, link.sent_at) = (true, self.now);
         self.checks.clients.writes.established(conn);
         link.read_only = response.read_only == Some(true);
         if link.read_only {
             self.summary.count_event("read-only connection");
+        }
+        if std::mem::replace(&mut me.granted_ms, wanted) != wanted && old != 0 {
+            self.summary.count_event("session timeout renegotiated");
         }
         let server = self.conns.get(&conn).map_or(0, |conn| conn.nodes[1]);
         let global = self.checks.clients.lives.global.contains(&response.session);

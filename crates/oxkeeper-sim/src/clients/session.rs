@@ -60,6 +60,10 @@ pub struct Link {
     pub has_read: bool,
     /// Last sign of life of the server, in µs.
     pub heard: u64,
+    /// When the client last sent a request, or got the answer to its handshake, in µs.
+    pub sent_at: u64,
+    /// The session timeout that the server must grant.
+    pub timeout_ms: i32,
     pub input: Vec<u8>,
     /// Not answered yet.
     pub sent: VecDeque<Sent>,
@@ -97,6 +101,8 @@ impl Link {
             begun: false,
             has_read: false,
             heard: now,
+            sent_at: now,
+            timeout_ms: 0,
             input: Vec::new(),
             sent: VecDeque::new(),
             last_zxid,

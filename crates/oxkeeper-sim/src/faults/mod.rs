@@ -17,6 +17,7 @@ pub use recipes::RecipeFault;
 use std::collections::BTreeSet;
 
 use crate::backup::BackupAction;
+use crate::grey::faults::GreyFault;
 use crate::net::ConnId;
 use crate::server::Server;
 use crate::uploads::faults::UploadFault;
@@ -33,6 +34,7 @@ pub enum Fault {
     Backup(BackupAction),
     Upload(UploadFault),
     Recipe(RecipeFault),
+    Grey(GreyFault),
     LoseMajority,
 }
 
@@ -47,6 +49,7 @@ impl Fault {
             Fault::Upload(fault) => fault.kind(),
             Fault::Backup(action) => action.kind(),
             Fault::Recipe(fault) => fault.kind(),
+            Fault::Grey(fault) => fault.kind(),
             Fault::LoseMajority => "loss of a majority of disks",
         }
     }
@@ -75,6 +78,12 @@ pub struct FaultState {
     pub isolate_after_snap: Option<u64>,
     /// The next write of an application will be delayed for this many µs.
     pub interrupt_write: Option<u64>,
+    /// The link of the next learner that synchronizes will stall for this many µs.
+    pub stall_join: Option<u64>,
+    /// The connection whose client reads nothing, and the time at which it reads again.
+    pub stalled_reader: (ConnId, u64),
+    /// How often the run was extended because the watchdog restarted a member.
+    pub watchdog_extensions: u64,
     /// When a client was last sent to a server whose tree is not exact.
     pub visited: u64,
     /// Whether any wall clock has jumped.
@@ -123,6 +132,7 @@ impl World<'_> {
 
     fn perform_fault(&mut self, fault: Fault) {
         self.faults.disturbed = self.now;
+        self.excuse_outage();
         match fault {
             Fault::Process(fault) => self.strike_process(fault),
             Fault::Network(fault) => self.strike_network(fault),
@@ -134,6 +144,7 @@ impl World<'_> {
             Fault::Upload(fault) => self.strike_upload(fault),
             Fault::Backup(action) => self.strike_backup(action),
             Fault::Recipe(fault) => self.strike_recipe(fault),
+            Fault::Grey(fault) => self.strike_grey(fault),
             Fault::LoseMajority => self.lose_majority(),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::net::{ConnId, Kind};
+use crate::net::{ConnId, Kind, Loss, pair};
 use crate::world::{Event, World};
 
 /// Nothing gets from one node to another, on one port or all.
@@ -32,6 +32,8 @@ pub struct Lines {
     far: BTreeMap<(usize, usize), u64>,
     /// Bytes a second.
     narrow: BTreeMap<(usize, usize), u64>,
+    /// The losses from which TCP has not recovered yet, each with its pair of servers.
+    losses: Vec<((usize, usize), Loss)>,
 }
 
 impl Lines {
@@ -45,6 +47,29 @@ impl Lines {
         let ours = |from: usize, to: usize| (from, to) == (a, b) || (from, to) == (b, a);
         !self.cuts.keys().any(|(from, to, _)| ours(*from, *to))
             && !self.far.keys().chain(self.narrow.keys()).any(|(from, to)| ours(*from, *to))
+            && self.losses(a, b).next().is_none()
+    }
+
+    /// Whether latency or packet loss delays the messages between two nodes.
+    pub fn is_delayed(&self, a: usize, b: usize) -> bool {
+        self.far.contains_key(&(a, b))
+            || self.far.contains_key(&(b, a))
+            || self.losses(a, b).next().is_some()
+    }
+
+    /// The losses between two nodes.
+    pub(super) fn losses(&self, a: usize, b: usize) -> impl Iterator<Item = Loss> {
+        self.losses.iter().filter(move |(nodes, _)| *nodes == pair(a, b)).map(|(_, loss)| *loss)
+    }
+
+    /// Adds a loss in both directions between two nodes.
+    pub(super) fn add_loss(&mut self, a: usize, b: usize, loss: Loss) {
+        self.losses.push((pair(a, b), loss));
+    }
+
+    /// Forgets the losses from which TCP has recovered.
+    pub fn end_losses(&mut self, now: u64) {
+        self.losses.retain(|(_, loss)| now < loss.recovered_at());
     }
 
     /// What a message of this size costs: µs of delay, and µs during which the line is busy.

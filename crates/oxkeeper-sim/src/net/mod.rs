@@ -4,6 +4,7 @@
 //! between servers holds only so many bytes; see `outbox` for what happens to the rest.
 
 mod cuts;
+mod loss;
 mod outbox;
 
 use std::collections::VecDeque;
@@ -12,11 +13,15 @@ use oxkeeper_node::RoleId;
 use oxkeeper_proto::quorum::Notification;
 
 pub use cuts::{Cut, Lines};
+pub use loss::Loss;
 pub use outbox::{Outbox, TELL};
 
 use crate::quorum_port::Reader;
 use crate::violation::Violation;
 use crate::world::{Event, World};
+
+/// The longest time that a message spends in the sockets of a healthy or narrow line, in µs.
+const LONGEST_USUAL_DELAY: u64 = 120_000;
 
 /// Names a connection; never reused in a run. Also the link id of a learner at its leader, and the id
 /// of a client's connection.
@@ -90,6 +95,20 @@ pub struct Conn {
     pub pipes: [Pipe; 2],
     /// What each end has read and not yet understood, on the quorum port.
     pub readers: [Reader; 2],
+}
+
+impl Conn {
+    /// Whether both ends are open, and no fault holds back a message that is on its way.
+    pub fn is_flowing(&self, now: u64) -> bool {
+        self.open == [true; 2]
+            && !self.broken
+            && self.pipes.iter().all(|pipe| pipe.last_at <= now + LONGEST_USUAL_DELAY)
+    }
+
+    /// Whether both ends are open, and bytes wait for room in a socket.
+    pub fn has_backlog(&self) -> bool {
+        self.open == [true; 2] && self.pipes.iter().any(|pipe| !pipe.outbox.is_empty())
+    }
 }
 
 /// Who reaches whom, how fast.
@@ -171,7 +190,10 @@ impl World<'_> {
         let (from, to) = (conn.nodes[1 - end], conn.nodes[end]);
         let pipe = &mut conn.pipes[end];
         let (extra, us) = self.net.lines.cost(from, to, message.size());
-        let at = pipe.last_at.max(now + delay + extra) + us;
+        let mut at = pipe.last_at.max(now + delay + extra) + us;
+        for loss in self.net.lines.losses(from, to) {
+            at = loss.passes_at(at, &mut self.dice);
+        }
         pipe.last_at = at;
         if extra + us > 0 {
             self.net.delayed_until = self.net.delayed_until.max(at);

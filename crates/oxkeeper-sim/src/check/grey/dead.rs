@@ -1,0 +1,86 @@
+//! The session of a dead client ends within a bound that does not depend on `initLimit`.
+//!
+//! Time counts while a healthy leader has a healthy quorum. The count begins when the session has
+//! no connection left and its last sign of life has reached the leader. An outage begins it again,
+//! unless its only cause is a pause of the leader that Apache ZooKeeper would have sat out.
+
+use std::collections::BTreeMap;
+
+use oxkeeper_proto::Epoch;
+
+use crate::check::grey::contact::{Contact, View};
+use crate::check::leases::NETWORK_SLACK;
+use crate::clients::session::Purpose;
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// The observations for this rule. Times are in µs.
+#[derive(Debug, Default)]
+pub(super) struct DeadSessions {
+    /// For each session without a client, the value of `served` and the epoch when its count began.
+    since: BTreeMap<i64, (u64, Epoch)>,
+    /// The time for which the ensemble has had a healthy leader and quorum.
+    served: u64,
+    sampled_at: u64,
+    /// The epoch of the last such leader.
+    epoch: Epoch,
+    /// Until then, an outage is the result of a short pause of the leader.
+    short_pause_until: u64,
+}
+
+impl World<'_> {
+    /// Notes that the leader is about to pause for `us`.
+    pub fn follow_leader_pause(&mut self, us: u64) {
+        let sync_limit = self.plan.sync_limit_us();
+        let is_short = us <= sync_limit * 3 / 5
+            && self.view_contact().members.iter().all(|it| *it == Contact::Healthy)
+            && self.are_servers_in_contact();
+        self.checks.grey.dead.short_pause_until = if is_short { self.now + sync_limit } else { 0 };
+    }
+
+    /// Notes an event after which Apache ZooKeeper might hold an election too.
+    pub fn excuse_outage(&mut self) {
+        self.checks.grey.dead.short_pause_until = 0;
+    }
+
+    pub(super) fn check_dead_sessions(&mut self, view: &View) -> Result<(), Violation> {
+        let works = self.has_working_leader(view)
+            && self.is_quorum(|server| view.members[server] == Contact::Healthy);
+        let leader = view.leader.filter(|_| works);
+        let dead = &mut self.checks.grey.dead;
+        let elapsed = self.now - std::mem::replace(&mut dead.sampled_at, self.now);
+        let is_outage = leader.is_none_or(|(_, epoch)| epoch != dead.epoch);
+        if is_outage && dead.short_pause_until <= self.now {
+            dead.since.clear();
+        }
+        let Some((leader, epoch)) = leader else { return Ok(()) };
+        (dead.epoch, dead.served) = (epoch, dead.served + elapsed);
+        let (served, earlier) = (dead.served, std::mem::take(&mut dead.since));
+        let touched = std::mem::take(&mut self.checks.clients.lives.newly_touched);
+        for (session, timeout_ms) in self.checks.clients.lives.open_sessions(leader) {
+            if touched.contains(&session) || self.has_connection(session) {
+                continue;
+            }
+            let (since, first_epoch) = earlier.get(&session).copied().unwrap_or((served, epoch));
+            self.checks.grey.dead.since.insert(session, (since, first_epoch));
+            if served - since > self.plan.expiry_within_us(timeout_ms) + NETWORK_SLACK {
+                return Err(Rule::DeadSession.broken(format!(
+                    "{session:#x} has outlived its client by {} ms of service and {} elections; its \
+                     timeout is {timeout_ms} ms, tickTime {} and initLimit {}",
+                    (served - since) / 1000,
+                    epoch - first_epoch,
+                    self.plan.tick_ms,
+                    self.plan.init_limit
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a client or a server still has a connection for the session.
+    fn has_connection(&self, session: i64) -> bool {
+        let processes = self.servers.iter().filter_map(|server| server.process.as_ref());
+        self.clients.iter().any(|it| it.session.id == session && it.link(Purpose::Work).is_some())
+            || processes.flat_map(|it| it.clients.values()).any(|it| it.client.session() == session)
+    }
+}

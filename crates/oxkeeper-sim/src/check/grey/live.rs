@@ -1,0 +1,123 @@
+//! A live session never expires.
+//!
+//! A session is live while its client pings by the timeout that it was last granted, waits in a
+//! handshake, or keeps dialing, at a member that is in contact with the leader. A narrow link is
+//! contact, however much data waits for it.
+
+use std::collections::BTreeMap;
+
+use crate::check::grey::contact::{Contact, View};
+use crate::check::leases::NETWORK_SLACK;
+use crate::clients::SimClient;
+use crate::clients::session::Purpose;
+use crate::net::Kind;
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// The number of requests that may be ahead of a session report on a narrow link.
+const REQUESTS_AHEAD: u64 = 3;
+
+/// The live sessions, by the index of their client.
+#[derive(Debug, Default)]
+pub(super) struct LiveSessions(BTreeMap<usize, Live>);
+
+#[derive(Clone, Copy, Debug)]
+struct Live {
+    path: Path,
+    since: u64,
+    /// Whether the leader has had the time to learn that the client is there.
+    is_known: bool,
+}
+
+/// The way from a client to the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Path {
+    session: i64,
+    member: usize,
+    leader: usize,
+}
+
+impl World<'_> {
+    /// Notes which sessions are live, and since when.
+    pub(super) fn follow_live_sessions(&mut self, view: &View) {
+        for (index, client) in self.clients.iter().enumerate() {
+            let Some((path, delay)) = self.live_path(client, view) else {
+                self.checks.grey.live.0.remove(&index);
+                continue;
+            };
+            // A congested leader proposes an expiry some time after it has decided on it.
+            let now_ms = self.clocks(path.leader).mono_ms;
+            let is_late = self.checks.clients.lives.is_overdue(path.leader, now_ms, path.session);
+            let new = Live { path, since: self.now, is_known: false };
+            let live = self.checks.grey.live.0.entry(index).or_insert(new);
+            if live.path != path {
+                *live = new;
+            }
+            live.is_known |= live.since + delay <= self.now && !is_late;
+        }
+    }
+
+    /// The path of a live session, and the µs that a sign of life may take on it.
+    fn live_path(&self, client: &SimClient, view: &View) -> Option<(Path, u64)> {
+        let (session, (leader, _)) = (client.session.id, view.leader?);
+        let member = self.attended_member(client).filter(|_| session != 0)?;
+        let transfer = match view.members[member] {
+            Contact::None => return None,
+            Contact::Slow(rate) => {
+                REQUESTS_AHEAD * self.checks.longest_request as u64 * 1_000_000 / rate
+            }
+            Contact::Healthy => 0,
+        };
+        // An observer and its master may each keep a report for a third of a tick.
+        let delay = self.plan.tick_us() * 2 / 3 + NETWORK_SLACK + transfer;
+        let is_live = delay < client.timeout_us() / 2 + NETWORK_SLACK / 2
+            && self.accepts_clients(member)
+            && !self.is_blocked(client.node, member, Kind::Client);
+        is_live.then_some((Path { session, member, leader }, delay))
+    }
+
+    /// The member to which a client shows that it is alive.
+    fn attended_member(&self, client: &SimClient) -> Option<usize> {
+        let link = client.link(Purpose::Work);
+        if let Some(link) = link {
+            let conn = self.conns.get(&link.conn)?;
+            if !self.servers[link.server].is_running(conn.incarnations[1]) || link.read_only {
+                return None;
+            }
+            if link.established {
+                let is_punctual = self.now <= link.sent_at + client.timeout_us() / 3;
+                return is_punctual.then_some(link.server);
+            }
+        }
+        let dialed = client.bystander.as_ref().filter(|_| self.now < self.plan.work_end);
+        let member = link.map(|link| link.server).or(dialed.map(|it| it.member))?;
+        // A member must refuse a client that has seen more than it has.
+        let applied = self.servers[member].process.as_ref()?.shared.state.read().last_zxid();
+        (client.session.seen <= applied.0).then_some(member)
+    }
+
+    /// Checks a session whose expiry `leader` has just proposed.
+    pub fn check_not_live(&self, leader: usize, session: i64) -> Result<(), Violation> {
+        for (index, Live { path, since, is_known }) in &self.checks.grey.live.0 {
+            if !is_known || (path.session, path.leader) != (session, leader) {
+                continue;
+            }
+            let client = &self.clients[*index];
+            let state = match client.link(Purpose::Work) {
+                Some(link) if link.established => "is connected to",
+                Some(_) => "waits in a handshake at",
+                None => "keeps dialing",
+            };
+            return Err(Rule::LiveSession.broken(format!(
+                "s{} lets {session:#x} expire while client {index} {state} s{}; it has been live \
+                 there for {} ms, was granted {} ms, and began with {} ms",
+                leader + 1,
+                path.member + 1,
+                (self.now - since) / 1000,
+                client.timeout_us() / 1000,
+                self.checks.clients.model.sessions.get(&session).map_or(0, |it| it.timeout_ms)
+            )));
+        }
+        Ok(())
+    }
+}

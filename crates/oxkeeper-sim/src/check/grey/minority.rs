@@ -1,0 +1,57 @@
+//! A slow minority or a stalled client does not delay the writes of a healthy client.
+
+use crate::check::grey::contact::{Contact, View};
+use crate::clients::session::Purpose;
+use crate::grey::plan::Activity;
+use crate::net::Kind;
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// The time that a small write may take among the traffic of the other clients, in µs.
+const WRITE_WITHIN: u64 = 1_500_000;
+
+impl World<'_> {
+    /// Checks that no small write has waited too long while its member, the leader and a quorum
+    /// were healthy.
+    pub(super) fn check_healthy_writes(&mut self, view: &View) -> Result<(), Violation> {
+        for client in self.bystanders(Activity::SmallWrites) {
+            self.follow_health(view, self.clients[client].node);
+            let link = self.clients[client].link(Purpose::Work).filter(|link| link.established);
+            let Some((link, oldest)) = link.and_then(|link| Some((link, link.sent.front()?)))
+            else {
+                continue;
+            };
+            let is_long_ago = |at: u64| at + WRITE_WITHIN < self.now;
+            let was_healthy = |server: usize| is_long_ago(self.checks.grey.unhealthy_at[server]);
+            if is_long_ago(oldest.at)
+                && was_healthy(link.server)
+                && self.conns.get(&link.conn).is_some_and(|conn| conn.open[1])
+                && self.is_quorum(was_healthy)
+            {
+                return Err(Rule::Minority.broken(format!(
+                    "{} of client {client} has waited for {} ms at s{}, although a quorum is \
+                     healthy: {:?}",
+                    oldest.op.name(),
+                    (self.now - oldest.at) / 1000,
+                    link.server + 1,
+                    view.members
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes which servers are not healthy, as the client at `node` sees them.
+    fn follow_health(&mut self, view: &View, node: usize) {
+        self.checks.grey.unhealthy_at.resize(self.servers.len(), self.now);
+        let works = self.net.slow == 0
+            && self.has_working_leader(view)
+            && self.is_quorum(|server| view.members[server] == Contact::Healthy);
+        for (server, contact) in view.members.iter().enumerate() {
+            if !works || *contact != Contact::Healthy || self.is_blocked(node, server, Kind::Client)
+            {
+                self.checks.grey.unhealthy_at[server] = self.now;
+            }
+        }
+    }
+}

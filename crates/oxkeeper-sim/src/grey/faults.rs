@@ -1,0 +1,173 @@
+//! Pauses, packet loss, narrow links with bulk traffic, and clients that stall or die.
+
+use crate::dice::Dice;
+use crate::faults::{Fault, NetworkFault, ProcessFault, leader_of};
+use crate::grey::plan::Activity;
+use crate::net::{ConnId, Loss};
+use crate::plan::Plan;
+use crate::world::{Event, World};
+
+/// A narrow link carries this many bulk values in a tick.
+const VALUES_PER_TICK: u64 = 10;
+
+/// One grey fault. Durations are in µs.
+#[derive(Clone, Copy, Debug)]
+#[allow(missing_docs)]
+pub enum GreyFault {
+    /// A client dies, and the leader of the moment pauses, once or repeatedly.
+    PauseLeader { us: u64, times: u64, every: u64 },
+    /// A learner freezes, or its disk hangs, while a client of the leader writes in bulk.
+    StallLearner { us: u64, only_disk: bool },
+    /// The leader or a learner loses this share of its packets to and from the other servers.
+    LosePackets { at_leader: bool, percent: u64, us: u64 },
+    /// A learner's links are narrow, and bulk writes fill them for this many ticks. An upload
+    /// comes from a client of that learner, and other writes come from a client of the leader.
+    FillLink { is_upload: bool, ticks: u64 },
+    /// A learner restarts, and its link stalls while it synchronizes. Later the leader is stopped.
+    StallJoin { us: u64 },
+    /// A client asks for large values and does not read the replies.
+    StallReader { us: u64 },
+    /// An idle client dies, and another one starts in its place.
+    KillClient,
+    /// An idle client loses its connection, and resumes its session on the same member.
+    Reconnect,
+}
+
+impl GreyFault {
+    /// Draws one.
+    pub fn draw(dice: &mut Dice, plan: &Plan) -> GreyFault {
+        let (tick, sync_limit) = (plan.tick_us(), plan.sync_limit_us());
+        let us = dice.between(tick / 4, sync_limit * 6 / 5);
+        match dice.below(14) {
+            0 => GreyFault::PauseLeader { us, times: 1, every: 0 },
+            1 | 2 => GreyFault::PauseLeader {
+                us: dice.between(1_100_000, 2_500_000).min(sync_limit * 3 / 5),
+                times: dice.between(3, 6),
+                every: dice.between(sync_limit, sync_limit * 3 / 2),
+            },
+            3 | 4 => GreyFault::StallLearner { us, only_disk: dice.one_in(3) },
+            5..8 => GreyFault::LosePackets {
+                at_leader: dice.one_in(2),
+                percent: dice.pick(&[20, 50, 100, 100]),
+                us: us / 2,
+            },
+            8..11 => GreyFault::FillLink { is_upload: dice.one_in(2), ticks: dice.between(2, 10) },
+            11 => GreyFault::StallJoin { us },
+            12 => GreyFault::StallReader { us },
+            _ => GreyFault::KillClient,
+        }
+    }
+
+    /// The name in the summary.
+    pub fn kind(self) -> &'static str {
+        match self {
+            GreyFault::PauseLeader { times: 1, .. } => "paused leader",
+            GreyFault::PauseLeader { .. } => "repeatedly paused leaders",
+            GreyFault::StallLearner { .. } => "stalled learner under bulk writes",
+            GreyFault::LosePackets { .. } => "packet loss",
+            GreyFault::FillLink { is_upload: true, .. } => "bulk upload on a narrow link",
+            GreyFault::FillLink { .. } => "bulk download on a narrow link",
+            GreyFault::StallJoin { .. } => "stalled synchronization",
+            GreyFault::StallReader { .. } => "client that does not read",
+            GreyFault::KillClient => "killed client",
+            GreyFault::Reconnect => "reconnect to the same member",
+        }
+    }
+}
+
+impl World<'_> {
+    /// Performs a grey fault, if there is a leader.
+    pub fn strike_grey(&mut self, fault: GreyFault) {
+        let Some(leader) = leader_of(&self.servers) else { return };
+        let servers = self.servers.len();
+        let learner = (leader + 1 + self.dice.below(servers as u64 - 1) as usize) % servers;
+        let left = self.plan.faults_end.saturating_sub(self.now);
+        match fault {
+            GreyFault::PauseLeader { us, times, every } => {
+                self.strike_grey(GreyFault::KillClient);
+                self.follow_leader_pause(us);
+                self.strike_process(ProcessFault::Freeze { server: leader, us, stands: false });
+                if times > 1 {
+                    self.grey_after(every, GreyFault::PauseLeader { us, times: times - 1, every });
+                }
+            }
+            GreyFault::StallLearner { us, only_disk } => {
+                let freeze = ProcessFault::Freeze { server: learner, us, stands: false };
+                match only_disk {
+                    true => self.hang_disk(learner, us, false),
+                    false => self.strike_process(freeze),
+                }
+                let bytes = self.draw_bulk_bytes();
+                self.write_in_bulk(leader, 30, bytes);
+            }
+            GreyFault::LosePackets { at_leader, percent, us } => {
+                let server = if at_leader { leader } else { learner };
+                let loss = Loss::new(self.now, us, percent);
+                if loss.recovered_at() < self.plan.faults_end {
+                    self.lose_packets(server, loss);
+                }
+            }
+            GreyFault::FillLink { is_upload, ticks } => {
+                self.fill_link(learner, if is_upload { learner } else { leader }, ticks);
+            }
+            GreyFault::StallJoin { us } => {
+                self.faults.stall_join = Some(us);
+                self.stop_gracefully(learner);
+            }
+            GreyFault::StallReader { us } => self.stall_reader(us.min(left)),
+            GreyFault::KillClient => {
+                let client = self.pick_bystander(Activity::Idle);
+                self.forget_session(client);
+            }
+            GreyFault::Reconnect => {
+                let client = self.pick_bystander(Activity::Idle);
+                self.hang_up_all(client);
+            }
+        }
+    }
+
+    fn grey_after(&mut self, us: u64, fault: GreyFault) {
+        self.after(us, Event::Again { fault: Fault::Grey(fault) });
+    }
+
+    /// Draws a size for bulk values that fits into the run's transactions and queues.
+    fn draw_bulk_bytes(&mut self) -> usize {
+        let shape = &self.plan.shape;
+        let most = (shape.limits.queued_bytes / 8).min(shape.outbox / 64);
+        self.dice.pick(&[2_000, 2_000, 17_000]).min(most).min(self.plan.features.max_txn_bytes / 2)
+    }
+
+    /// Narrows the links of `learner`, sends the idle clients there, and lets a client of `source`
+    /// write as much as these links carry in `ticks`.
+    fn fill_link(&mut self, learner: usize, source: usize, ticks: u64) {
+        let (tick, bytes) = (self.plan.tick_us(), self.draw_bulk_bytes());
+        let rate = (bytes as u64 + 200) * VALUES_PER_TICK * 1_000_000 / tick;
+        let is_symmetric = self.dice.one_in(2);
+        for other in (0..self.servers.len()).filter(|other| *other != learner) {
+            for (from, to) in [(learner, other), (other, learner)] {
+                if is_symmetric || (from == learner) == (source == learner) {
+                    self.net.lines.set_rate(from, to, rate);
+                    self.after((ticks + 3) * tick, Event::Widened { from, to });
+                }
+            }
+        }
+        for client in self.bystanders(Activity::Idle) {
+            self.move_bystander(client, learner);
+        }
+        self.write_in_bulk(source, ticks * VALUES_PER_TICK, bytes);
+        let delay = self.dice.between(tick / 2, 2 * tick);
+        self.grey_after(delay, GreyFault::Reconnect);
+    }
+
+    /// Stalls a link on which a leader is about to send NEWLEADER, if a fault waits for that.
+    pub fn stall_join(&mut self, link: ConnId) {
+        let Some(us) = self.faults.stall_join.take() else { return };
+        let Some([to, from]) = self.conns.get(&link).map(|conn| conn.nodes) else { return };
+        if self.now + us < self.plan.faults_end {
+            self.strike_network(NetworkFault::OneWay { from, to, us });
+            let delay = us + self.plan.tick_us();
+            self.after(delay, Event::Again { fault: Fault::Process(ProcessFault::StopLeader) });
+            self.grey_after(delay + self.plan.tick_us(), GreyFault::KillClient);
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Keeps the rules about liveness in force when `initLimit` is longer than the whole run.
+//!
+//! A member whose peer vanishes during a synchronization may wait for `initLimit`, as in Apache
+//! ZooKeeper. A watchdog ends exactly this wait after the usual `initLimit`. It leaves a member
+//! alone that serves, votes or transfers data, so all other delays still break the usual limits.
+
+use oxkeeper_proto::quorum::ServerState;
+
+use crate::features::Feature;
+use crate::net::Conn;
+use crate::server::Death;
+use crate::world::World;
+
+/// The number of restarts after the last fault for which the run gets more time.
+const MAX_EXTENSIONS: u64 = 3;
+
+impl World<'_> {
+    /// Restarts each member that has waited in a synchronization for the usual `initLimit`.
+    pub fn run_watchdog(&mut self) {
+        if !self.plan.features.has(Feature::LongInitLimit) {
+            return;
+        }
+        for server in 0..self.servers.len() {
+            if !self.waits_for_init_limit(server) {
+                continue;
+            }
+            self.summary.count_event("wait for a long initLimit ended by a restart");
+            self.crash(server, Death::Stop);
+            if self.plan.faults_end < self.now && self.faults.watchdog_extensions < MAX_EXTENSIONS {
+                self.faults.watchdog_extensions += 1;
+                self.plan.give_up += self.plan.leader_within_us();
+            }
+        }
+    }
+
+    fn waits_for_init_limit(&self, server: usize) -> bool {
+        let me = &self.servers[server];
+        let Some(process) = &me.process else { return false };
+        let transfers = |conn: &Conn| conn.nodes.contains(&server) && conn.has_backlog();
+        process.seen.state != ServerState::Looking
+            && !process.seen.serving
+            && process.changed_at.max(me.frozen_until) + self.plan.init_limit_us() < self.now
+            && !self.conns.values().any(transfers)
+    }
+}
