@@ -8,13 +8,13 @@ use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateReply, RevalidateRequ
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{Decode, Epoch, OpCode, Reader, Zxid};
 use oxkeeper_replica::Input;
-use oxkeeper_zab::{Proposal, Zab};
+use oxkeeper_zab::{DEADLINES, Proposal, Zab};
 
 use crate::check::leases::is_probe;
 use crate::check::output::{frames, op_of};
 use crate::check::tree;
 use crate::net::ConnId;
-use crate::plan::{INIT_LIMIT, SYNC_LIMIT};
+use crate::plan::SYNC_LIMIT;
 use crate::server::{Mail, Seen};
 use crate::tell;
 use crate::violation::{Rule, Violation};
@@ -51,9 +51,11 @@ impl World<'_> {
                 let earliest_ms =
                     now_ms + process.lease.apache_elects_at.saturating_sub(self.now) / 1000;
                 let planned_ms = process.replica().zab().map_or(0, Zab::expiry_start_ms);
-                let latest_ms =
-                    planned_ms.min(now_ms + (INIT_LIMIT + SYNC_LIMIT) * self.plan.tick_ms);
+                let latest_ms = planned_ms.min(now_ms + (SYNC_LIMIT + 1) * self.plan.tick_ms);
                 checks.lives.delay_inherited(server, earliest_ms, latest_ms);
+                if process.replica().zab().is_some_and(Zab::passes_on_deadlines) {
+                    checks.lives.continue_timeouts((server, now_ms), (server, now_ms));
+                }
                 if now_ms < earliest_ms {
                     self.summary.count_event("expiry delayed after a silent leader");
                 }
@@ -112,6 +114,9 @@ impl World<'_> {
         if let Some(zab) = replica.zab() {
             let followed_ms = zab.quorum_followed_ms(None).unwrap_or(0);
             checks.lives.quorum_followed(server, now_ms, followed_ms, self.plan.tick_ms);
+        }
+        for accepted in process.clients.values().filter(|it| it.client.heard_ms() == now_ms) {
+            checks.lives.answered(server, now_ms, accepted.client.session());
         }
         let has_parked = replica.has_parked_requests();
         checks.lives.congestion(server, now_ms, replica.is_congested() || has_parked);
@@ -254,6 +259,7 @@ impl World<'_> {
         let lives = &mut self.checks.clients.lives;
         process.lease.leader_heard_before_step = process.lease.leader_heard_at;
         let mut pings = 0;
+        let mut former = None;
         for mail in mails {
             match mail {
                 Mail::Port { event: PortEvent::FromLeader(packets), .. } => {
@@ -279,6 +285,9 @@ impl World<'_> {
                     for packet in packets {
                         match packet.known_kind() {
                             _ if is_report(packet) => lives.report_arrives(*link, server, now_ms),
+                            _ if packet.kind == DEADLINES => {
+                                former = self.conns.get(link).map(|conn| conn.nodes[0]);
+                            }
                             _ if is_probe(packet) => lives.probe_arrives(*link, server, now_ms),
                             Some(PacketKind::Revalidate) => {
                                 if let Some(session) = session_of(packet) {
@@ -299,6 +308,10 @@ impl World<'_> {
                 }
                 _ => {}
             }
+        }
+        if let Some(former) = former.map(|former| (former, self.clocks(former).mono_ms)) {
+            self.summary.count_event("session deadlines passed on");
+            self.checks.clients.lives.continue_timeouts((server, now_ms), former);
         }
     }
 

@@ -6,6 +6,7 @@
 //! session, and by each answer of a learner to a ping, which speaks of all that the learner has heard
 //! since its last one. To a new leader all sessions are as if just heard, or are heard later
 //! after a silent leader. A session may also get its timeout from the last probe of a silent learner.
+//! A former leader that returns in time passes on what it knew, and the timeouts continue from there.
 //! Source: `docs/spec/client-protocol.md` 2.9.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -26,6 +27,8 @@ const MAX_EXPIRY_STEPS: usize = 64;
 struct Life {
     /// The leader knows since then, for sure.
     known_ms: u64,
+    /// As `known_ms`, but 0 if the leader has only inherited the session.
+    told_ms: u64,
     /// It may have been told as late as this.
     perhaps_ms: u64,
     /// Apache ZooKeeper would not have started the timeout of this inherited session earlier.
@@ -77,6 +80,8 @@ struct Report {
 pub struct Lives {
     /// By server that leads: sessions.
     leaders: BTreeMap<usize, BTreeMap<i64, Life>>,
+    /// The same for each former leader, as of the end of its role.
+    former: BTreeMap<usize, BTreeMap<i64, Life>>,
     heard: BTreeMap<ConnId, Heard>,
     /// Sessions that a learner has asked its leader about, or for: once the answer is there, their clients count as heard, also of a connection that is let go before the next report.
     asked: BTreeMap<(usize, u64), Vec<Asked>>,
@@ -120,7 +125,7 @@ impl Lives {
             let in_steps = timeout_ms == 0;
             let mut life = Life::new(now_ms, timeout_ms);
             life.allow(self.renegotiated.get(&session));
-            lives.insert(session, Life { closing: in_steps, in_steps, ..life });
+            lives.insert(session, Life { closing: in_steps, in_steps, told_ms: 0, ..life });
             self.ending.extend(in_steps.then_some(session));
         }
         self.leaders.insert(server, lives);
@@ -178,7 +183,31 @@ impl Lives {
 
     /// It does not lead any more.
     pub fn leads_no_more(&mut self, server: usize) {
-        self.leaders.remove(&server);
+        self.former.extend(self.leaders.remove_entry(&server));
+    }
+
+    /// A leader gets the deadlines of a former one. Each comes with the time on its own clock.
+    pub fn continue_timeouts(
+        &mut self,
+        (server, now_ms): (usize, u64),
+        (former, former_ms): (usize, u64),
+    ) {
+        let (Some(lives), Some(earlier)) =
+            (self.leaders.get_mut(&server), self.former.get(&former))
+        else {
+            return;
+        };
+        let convert = |ms: u64| (now_ms + ms).saturating_sub(former_ms + SLACK_MS);
+        for (session, life) in lives {
+            let Some(earlier) = earlier.get(session) else { continue };
+            life.known_ms = life.known_ms.min(convert(earlier.known_ms)).max(life.told_ms);
+            life.inherited_ms = life.inherited_ms.min(convert(earlier.inherited_ms));
+        }
+    }
+
+    /// A leader has answered a handshake, which may count as a sign of life.
+    pub fn answered(&mut self, server: usize, now_ms: u64, session: i64) {
+        self.touch(server, now_ms, session, false);
     }
 
     /// A server's role has ended. It may tell its next leader what it has not reported yet, but
@@ -231,6 +260,7 @@ impl Lives {
             self.newly_touched.insert(session);
             if for_sure {
                 life.known_ms = life.known_ms.max(now_ms);
+                life.told_ms = life.known_ms;
             }
         }
     }
@@ -278,21 +308,25 @@ impl Lives {
         connected: impl Iterator<Item = (i64, u64)>,
     ) {
         let last = self.reported.insert((server, incarnation), now_ms).unwrap_or(0);
-        let recent = connected.filter(|(_, heard_ms)| last <= heard_ms + REPORTED_TWICE_MS);
+        // The first report to a leader may repeat or omit what the learner heard before.
+        let first = !self.reports.contains_key(&link);
+        // A connection without a session waits for its handshake, and is reported meanwhile.
+        let mut has_handshake = false;
+        let connected = connected.inspect(|(session, _)| has_handshake |= *session == 0);
+        let recent =
+            connected.filter(|(_, heard_ms)| first || last <= heard_ms + REPORTED_TWICE_MS);
         let repeated = recent.map(|(session, _)| session).collect();
         let mut report = Report { news: Vec::new(), repeated };
         if let Some(asked) = self.asked.get_mut(&(server, incarnation)) {
             report.repeated.extend(asked.iter().map(|asked| asked.session));
             asked.retain_mut(|asked| {
-                asked.reports += 1;
+                asked.reports += u32::from(!has_handshake);
                 if asked.reports <= ANSWERED_AFTER {
                     asked.until_ms = now_ms + REPORTED_TWICE_MS;
                 }
                 now_ms <= asked.until_ms
             });
         }
-        // With its first word to a leader it need not tell what it heard before it followed him.
-        let first = !self.reports.contains_key(&link);
         for heard in self.heard.values_mut() {
             if (heard.server, heard.incarnation) != (server, incarnation) {
                 continue;
@@ -483,6 +517,7 @@ impl Life {
         let timeout_ms = timeout_ms.max(0) as u64;
         Life {
             known_ms: now_ms,
+            told_ms: now_ms,
             inherited_ms: 0,
             locked_out_ms: 0,
             perhaps_ms: now_ms,
@@ -516,6 +551,17 @@ mod tests {
         assert!(lives.none_is_late(LEADER, 2_300, 100).is_err());
         assert_eq!(lives.ends(LEADER, 1_900, 7, true).unwrap_err().rule, Rule::ExpiryDelay);
         assert!(lives.ends(LEADER, 1_901, 7, true).is_ok());
+    }
+
+    #[test]
+    fn a_timeout_continues_where_the_former_leader_has_left_it() {
+        let mut lives = led();
+        lives.leads_no_more(LEADER);
+        lives.leads(FOLLOWER, 5_200, [(7, 400)].into_iter());
+        assert!(lives.ends(FOLLOWER, 5_401, 7, true).is_err());
+        lives.continue_timeouts((FOLLOWER, 5_300), (LEADER, 1_300));
+        assert!(lives.ends(FOLLOWER, 5_390, 7, true).is_err());
+        assert!(lives.ends(FOLLOWER, 5_401, 7, true).is_ok());
     }
 
     #[test]
