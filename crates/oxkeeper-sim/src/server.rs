@@ -60,6 +60,8 @@ pub struct Process {
     pub installs: bool,
     /// Whether it held its clients through an election after its last step.
     pub holds_clients: bool,
+    /// While its disk hangs and its proposals wait: the last committed zxid, and since when, in ms.
+    pub uncommitted_since: Option<(Zxid, u64)>,
     /// The observations for the rules about leases.
     pub lease: ProcessLease,
     /// The diagnostic commands that an operator runs.
@@ -301,6 +303,7 @@ impl World<'_> {
             changed_at: self.now,
             installs: false,
             holds_clients: false,
+            uncommitted_since: None,
             lease: ProcessLease::default(),
             diagnostics: Diagnostics::new(self.now),
             queue,

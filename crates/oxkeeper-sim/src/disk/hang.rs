@@ -1,5 +1,5 @@
-//! Disks that do nothing. A leader whose log stands still gives up after `syncLimit`; the others go on
-//! without it.
+//! Disks that do nothing. A leader whose log stands still gives up after `syncLimit` if its
+//! proposals wait, and later if its followers commit them. The others then go on without it.
 
 use oxkeeper_replica::replica::Restored;
 
@@ -12,6 +12,9 @@ use crate::world::{Due, Event, World};
 
 /// How long the others may take to go on without a leader whose disk hangs, in µs.
 const BOUND: u64 = 20_000_000;
+
+/// A leader whose followers commit without it outlasts a hang of its disk for this many ticks.
+const DEAD_DISK_TICKS: u64 = 30;
 
 impl World<'_> {
     /// The disk does nothing for so long. `killed`: and nothing after that, until the process is ended.
@@ -46,14 +49,20 @@ impl World<'_> {
     }
 
     /// A leader that has run, and whose log has stood still too long, leads no more.
-    pub fn check_hang(&self, server: usize) -> Result<(), Violation> {
-        let me = &self.servers[server];
-        let Some(process) = &me.process else { return Ok(()) };
-        let hangs = me.hangs_until > self.now && !self.runs_standalone(server);
+    pub fn check_hang(&mut self, server: usize) -> Result<(), Violation> {
+        let hangs = self.servers[server].hangs_until > self.now && !self.runs_standalone(server);
+        let (now, longest) = (self.clocks(server).mono_ms, self.longest_append());
+        let Some(process) = &mut self.servers[server].process else { return Ok(()) };
         let stuck = process.queue.append_since().filter(|_| hangs);
-        let now = self.clocks(server).mono_ms;
+        let waits = stuck.is_some() && process.replica().outstanding_proposals() > 0;
+        process.uncommitted_since = waits.then(|| {
+            let applied = process.shared.state.read().last_zxid();
+            process.uncommitted_since.filter(|(zxid, _)| *zxid == applied).unwrap_or((applied, now))
+        });
+        let blocks_writes = process.uncommitted_since.is_some_and(|(_, ms)| ms + longest < now);
+        let dead_ms = longest + DEAD_DISK_TICKS * self.plan.tick_ms;
         match stuck {
-            Some(since) if process.seen.leads() && since + self.longest_append() < now => {
+            Some(since) if process.seen.leads() && (blocks_writes || since + dead_ms < now) => {
                 Err(Rule::Liveness.broken(format!(
                     "s{} still leads although its log has stood still for {} ms",
                     server + 1,
@@ -105,7 +114,8 @@ impl World<'_> {
             self.others_suffice(hung) && !self.has_quorum_without(&[hung, *narrow])
         });
         let transfer_us = needed.map_or(0, |(_, us)| us);
-        let deadline = self.plan.faults_end + restore_us + transfer_us + bound_us;
+        let dead_us = DEAD_DISK_TICKS * self.plan.tick_us();
+        let deadline = self.plan.faults_end + dead_us + restore_us + transfer_us + bound_us;
         if has_work && !go_on && self.now < deadline {
             self.plan.give_up = self.plan.give_up.max(self.now + bound_us);
             // Between two leaders, perhaps.
@@ -113,7 +123,11 @@ impl World<'_> {
             return Ok(());
         }
         // A reconfiguration that was on its way when the hang began may need this server's weight.
-        if has_work && !go_on && self.others_suffice(hung) {
+        if has_work
+            && !go_on
+            && self.others_suffice(hung)
+            && !(restores && INIT_LIMIT < self.plan.init_limit)
+        {
             return Err(Rule::Liveness.broken(format!(
                 "the disk of s{} hangs, and the others do not go on; {leader:?} leads: {}",
                 hung + 1,
