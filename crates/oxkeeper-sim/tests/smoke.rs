@@ -3,6 +3,11 @@
 use oxkeeper_sim::features::Feature;
 use oxkeeper_sim::{Wishes, run_seed};
 
+/// For a seed that was chosen for its faults, which grey faults would replace.
+fn without_grey_faults() -> Wishes {
+    Wishes { no_grey_faults: true, ..Wishes::default() }
+}
+
 #[test]
 fn twenty_seeds_break_no_rule() {
     let mut all = oxkeeper_sim::Summary::default();
@@ -29,6 +34,23 @@ fn applications_take_locks_and_items_through_faults() {
     }
     for event in ["lock or leadership acquired", "queue item taken", "lease ended"] {
         assert!(all.events.contains_key(event), "no run had the event: {event}");
+    }
+}
+
+#[test]
+fn grey_faults_end_no_live_session_and_keep_no_dead_one() {
+    let features = [Feature::LongInitLimit, Feature::ChangedTimeouts].into();
+    let wishes = Wishes { features, ..Wishes::default() };
+    let mut all = oxkeeper_sim::Summary::default();
+    for seed in 1_000..1_015 {
+        all +=
+            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
+    }
+    for event in ["session timeout renegotiated", "session deadlines passed on"] {
+        assert!(all.events.contains_key(event), "no run had the event: {event}");
+    }
+    for fault in ["packet loss", "bulk upload on a narrow link", "stalled synchronization"] {
+        assert!(all.faults.contains_key(fault), "no run had the fault: {fault}");
     }
 }
 
@@ -72,14 +94,14 @@ fn a_backup_stays_restorable_through_clones_and_faults_of_its_store() {
 
 #[test]
 fn a_backup_may_be_unrestorable_while_its_large_first_snapshot_is_uploaded() {
-    let run = run_seed(547, &Wishes::default(), false).map_err(|it| it.violation).unwrap();
+    let run = run_seed(547, &without_grey_faults(), false).map_err(|it| it.violation).unwrap();
     assert!(run.events.contains_key("further backup timeline"));
 }
 
 #[test]
 fn a_quorum_forms_over_a_narrow_line_while_the_old_leaders_disk_hangs() {
     let features = [Feature::BackupFaults].into();
-    let wishes = Wishes { features, last_hang: true, ..Wishes::default() };
+    let wishes = Wishes { features, last_hang: true, ..without_grey_faults() };
     let run = run_seed(16_011_417, &wishes, false).map_err(|it| it.violation).unwrap();
     assert!(run.faults.contains_key("narrow line to the end"));
     assert!(run.disks.contains_key("last hang"));
@@ -88,13 +110,13 @@ fn a_quorum_forms_over_a_narrow_line_while_the_old_leaders_disk_hangs() {
 #[test]
 fn a_store_that_was_slow_or_gone_causes_no_needless_timeline() {
     for seed in [679, 724] {
-        let failure = run_seed(seed, &Wishes::default(), false).err();
+        let failure = run_seed(seed, &without_grey_faults(), false).err();
         assert_eq!(failure.map(|it| it.violation.to_string()), None, "seed {seed}");
     }
 }
 
 #[test]
 fn a_server_that_leads_after_a_refused_truncation_publishes_snapshots() {
-    let failure = run_seed(66_011_600, &Wishes::default(), false).err();
+    let failure = run_seed(66_011_600, &without_grey_faults(), false).err();
     assert_eq!(failure.map(|it| it.violation.to_string()), None);
 }

@@ -212,6 +212,7 @@ impl World<'_> {
         if let Some(session) = checks.lives.last_expiry {
             self.check_not_live(server, session)?;
         }
+        self.follow_proposed_bytes(proposal.queued_bytes());
         self.note(|| {
             let (zxid, session) = (tell::zxid(proposal.zxid), header.client_id);
             let (xid, kind) = (header.cxid, OpCode::from_code(header.kind));

@@ -1,4 +1,4 @@
-//! The rules that tell a slow member or client from a dead one. They apply in every run.
+//! The rules that tell a slow member or client from a dead one.
 //!
 //! The rules use true time and the faults that are in force, and none of the servers' own timers.
 //! The ensemble is sampled periodically and after each fault.
@@ -16,8 +16,7 @@ use crate::world::World;
 pub struct GreyChecks {
     live: live::LiveSessions,
     dead: dead::DeadSessions,
-    /// For each server, when it was last not a healthy member under a healthy leader, in µs.
-    unhealthy_at: Vec<u64>,
+    writes: minority::HealthyWrites,
 }
 
 impl World<'_> {

@@ -201,6 +201,8 @@ impl Lives {
         for (session, life) in lives {
             let Some(earlier) = earlier.get(session) else { continue };
             life.known_ms = life.known_ms.min(convert(earlier.known_ms)).max(life.told_ms);
+            // The former leader may have extended the timeout up to its return.
+            life.locked_out_ms = life.locked_out_ms.max(now_ms).max(convert(earlier.perhaps_ms));
             life.inherited_ms = life.inherited_ms.min(convert(earlier.inherited_ms));
         }
     }

@@ -134,7 +134,7 @@ impl World<'_> {
     fn draw_bulk_bytes(&mut self) -> usize {
         let shape = &self.plan.shape;
         let most = (shape.limits.queued_bytes / 8).min(shape.outbox / 64);
-        self.dice.pick(&[2_000, 2_000, 17_000]).min(most).min(self.plan.features.max_txn_bytes / 2)
+        self.dice.pick(&[2_000, 17_000]).min(most).min(self.plan.features.max_txn_bytes / 2)
     }
 
     /// Narrows the links of `learner`, sends the idle clients there, and lets a client of `source`

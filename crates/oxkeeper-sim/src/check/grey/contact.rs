@@ -10,7 +10,8 @@ use crate::world::World;
 pub(super) enum Contact {
     /// It does not run or serve, or its packets are lost or delayed.
     None,
-    /// Its bytes flow, but a disk is slow or a link carries only this many bytes a second.
+    /// Its bytes flow, but a disk is slow or a link is narrow. The number is the bytes per second
+    /// toward the leader, or `u64::MAX` without a limit.
     Slow(u64),
     /// No fault affects it.
     Healthy,
@@ -61,7 +62,8 @@ impl World<'_> {
         {
             return Contact::None;
         }
-        let rates = lines.rate(server, next).into_iter().chain(lines.rate(next, server));
+        let down = lines.rate(next, server).map(|_| u64::MAX);
+        let rates = lines.rate(server, next).into_iter().chain(down);
         rates.map(Contact::Slow).fold(own.min(self.contact(next, leader, epoch)), Contact::min)
     }
 

@@ -14,8 +14,9 @@ use crate::net::Kind;
 use crate::violation::{Rule, Violation};
 use crate::world::World;
 
-/// The number of requests that may be ahead of a session report on a narrow link.
-const REQUESTS_AHEAD: u64 = 3;
+/// This many bytes and two more requests may be ahead of a session report on a narrow link. With
+/// small queues it is a sixteenth of a queue. Source: `docs/spec/quorum-protocol.md` 13.1.
+const BYTES_AHEAD: usize = 64 << 10;
 
 /// The live sessions, by the index of their client.
 #[derive(Debug, Default)]
@@ -64,7 +65,8 @@ impl World<'_> {
         let transfer = match view.members[member] {
             Contact::None => return None,
             Contact::Slow(rate) => {
-                REQUESTS_AHEAD * self.checks.longest_request as u64 * 1_000_000 / rate
+                let window = BYTES_AHEAD.min(self.plan.shape.limits.queued_bytes / 16);
+                (window + 2 * self.checks.longest_request) as u64 * 1_000_000 / rate
             }
             Contact::Healthy => 0,
         };

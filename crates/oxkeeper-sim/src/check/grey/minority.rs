@@ -10,7 +10,28 @@ use crate::world::World;
 /// The time that a small write may take among the traffic of the other clients, in µs.
 const WRITE_WITHIN: u64 = 1_500_000;
 
+/// The observations for this rule. Times are in µs.
+#[derive(Debug, Default)]
+pub(super) struct HealthyWrites {
+    /// For each server, when it was last not a healthy member under a healthy leader.
+    unhealthy_at: Vec<u64>,
+    /// When the leaders last completed half a queue of proposals.
+    flooded_at: u64,
+    /// The bytes that they have proposed since.
+    proposed_bytes: usize,
+}
+
 impl World<'_> {
+    /// Counts a proposal. A write may wait behind a flood for as long as that flood advances by half
+    /// a queue in the time limit. Only runs with tiny queues reach this rate.
+    pub fn follow_proposed_bytes(&mut self, bytes: usize) {
+        let writes = &mut self.checks.grey.writes;
+        writes.proposed_bytes += bytes;
+        if self.plan.shape.limits.queued_bytes / 2 <= writes.proposed_bytes {
+            (writes.flooded_at, writes.proposed_bytes) = (self.now, 0);
+        }
+    }
+
     /// Checks that no small write has waited too long while its member, the leader and a quorum
     /// were healthy.
     pub(super) fn check_healthy_writes(&mut self, view: &View) -> Result<(), Violation> {
@@ -22,8 +43,9 @@ impl World<'_> {
                 continue;
             };
             let is_long_ago = |at: u64| at + WRITE_WITHIN < self.now;
-            let was_healthy = |server: usize| is_long_ago(self.checks.grey.unhealthy_at[server]);
-            if is_long_ago(oldest.at)
+            let was_healthy =
+                |server: usize| is_long_ago(self.checks.grey.writes.unhealthy_at[server]);
+            if is_long_ago(oldest.at.max(self.checks.grey.writes.flooded_at))
                 && was_healthy(link.server)
                 && self.conns.get(&link.conn).is_some_and(|conn| conn.open[1])
                 && self.is_quorum(was_healthy)
@@ -43,14 +65,14 @@ impl World<'_> {
 
     /// Notes which servers are not healthy, as the client at `node` sees them.
     fn follow_health(&mut self, view: &View, node: usize) {
-        self.checks.grey.unhealthy_at.resize(self.servers.len(), self.now);
+        self.checks.grey.writes.unhealthy_at.resize(self.servers.len(), self.now);
         let works = self.net.slow == 0
             && self.has_working_leader(view)
             && self.is_quorum(|server| view.members[server] == Contact::Healthy);
         for (server, contact) in view.members.iter().enumerate() {
             if !works || *contact != Contact::Healthy || self.is_blocked(node, server, Kind::Client)
             {
-                self.checks.grey.unhealthy_at[server] = self.now;
+                self.checks.grey.writes.unhealthy_at[server] = self.now;
             }
         }
     }
