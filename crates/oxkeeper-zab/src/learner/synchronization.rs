@@ -62,9 +62,12 @@ impl Learner {
         }
     }
 
-    /// Whether the history still goes beyond the zxid of the leader's TRUNC.
-    pub(super) fn has_untruncated_tail(&self, core: &Core) -> bool {
-        matches!(self.step, Step::Truncating { zxid, .. } if zxid < core.marks.applied())
+    /// Whether the history still goes beyond the zxid of the leader's TRUNC, or ends before it
+    /// because the log is damaged.
+    pub(super) fn has_failed_to_truncate(&self, core: &Core) -> bool {
+        let Step::Truncating { zxid, .. } = self.step else { return false };
+        let last = core.marks.applied();
+        zxid < last || (last < zxid && core.lost_tail.is_some())
     }
 
     /// Handles the buffered packets, now that the log is truncated. Unless the tree was reloaded,
