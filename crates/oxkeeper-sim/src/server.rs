@@ -56,6 +56,8 @@ pub struct Process {
     pub seen: Seen,
     /// When `seen` last changed, in µs.
     pub changed_at: u64,
+    /// When the watchdog last saw data waiting on one of its links, in µs.
+    pub transferred_at: u64,
     /// The current step has asked the disk to save a tree that replaces the history.
     pub installs: bool,
     /// Whether it held its clients through an election after its last step.
@@ -301,6 +303,7 @@ impl World<'_> {
             wake_at: None,
             stopping: false,
             changed_at: self.now,
+            transferred_at: 0,
             installs: false,
             holds_clients: false,
             uncommitted_since: None,

@@ -7,7 +7,6 @@
 use oxkeeper_proto::quorum::ServerState;
 
 use crate::features::Feature;
-use crate::net::Conn;
 use crate::server::Death;
 use crate::world::World;
 
@@ -33,13 +32,13 @@ impl World<'_> {
         }
     }
 
-    fn waits_for_init_limit(&self, server: usize) -> bool {
-        let me = &self.servers[server];
-        let Some(process) = &me.process else { return false };
-        let transfers = |conn: &Conn| conn.nodes.contains(&server) && conn.has_backlog();
-        process.seen.state != ServerState::Looking
-            && !process.seen.serving
-            && process.changed_at.max(me.frozen_until) + self.plan.init_limit_us() < self.now
-            && !self.conns.values().any(transfers)
+    fn waits_for_init_limit(&mut self, server: usize) -> bool {
+        let me = &mut self.servers[server];
+        let Some(process) = me.process.as_mut().filter(|it| !it.seen.serving) else { return false };
+        if self.conns.values().any(|conn| conn.nodes.contains(&server) && conn.has_backlog()) {
+            process.transferred_at = self.now;
+        }
+        let since = process.changed_at.max(process.transferred_at).max(me.frozen_until);
+        process.seen.state != ServerState::Looking && since + self.plan.init_limit_us() < self.now
     }
 }
