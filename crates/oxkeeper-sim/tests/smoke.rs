@@ -8,6 +8,16 @@ fn without_grey_faults() -> Wishes {
     Wishes { no_grey_faults: true, ..Wishes::default() }
 }
 
+/// Runs a seed with one fault after another left out, until a run has the wanted situation. Any
+/// change of the protocol changes the course of a seed, but not its settings.
+fn vary_until(seed: u64, wishes: &Wishes, is_wanted: impl Fn(&oxkeeper_sim::Summary) -> bool) {
+    let found = (0..20).any(|fault| {
+        let wishes = Wishes { without: [fault].into(), ..wishes.clone() };
+        is_wanted(&run_seed(seed, &wishes, false).map_err(|it| (fault, it.violation)).unwrap())
+    });
+    assert!(found, "no variation of seed {seed} has the situation");
+}
+
 #[test]
 fn twenty_seeds_break_no_rule() {
     let mut all = oxkeeper_sim::Summary::default();
@@ -94,17 +104,18 @@ fn a_backup_stays_restorable_through_clones_and_faults_of_its_store() {
 
 #[test]
 fn a_backup_may_be_unrestorable_while_its_large_first_snapshot_is_uploaded() {
-    let run = run_seed(547, &without_grey_faults(), false).map_err(|it| it.violation).unwrap();
-    assert!(run.events.contains_key("further backup timeline"));
+    vary_until(547, &without_grey_faults(), |run| {
+        run.events.contains_key("further backup timeline")
+    });
 }
 
 #[test]
 fn a_quorum_forms_over_a_narrow_line_while_the_old_leaders_disk_hangs() {
     let features = [Feature::BackupFaults].into();
     let wishes = Wishes { features, last_hang: true, ..without_grey_faults() };
-    let run = run_seed(16_011_417, &wishes, false).map_err(|it| it.violation).unwrap();
-    assert!(run.faults.contains_key("narrow line to the end"));
-    assert!(run.disks.contains_key("last hang"));
+    vary_until(16_011_417, &wishes, |run| {
+        run.faults.contains_key("narrow line to the end") && run.disks.contains_key("last hang")
+    });
 }
 
 #[test]
