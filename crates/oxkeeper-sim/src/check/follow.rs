@@ -41,6 +41,7 @@ impl World<'_> {
         }
         if !seen.leads() {
             checks.epochs.remove(&server);
+            checks.lives.doubt_last_step(server, now_ms);
             checks.lives.leads_no_more(server);
             return Ok(());
         }

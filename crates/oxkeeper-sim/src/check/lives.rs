@@ -27,6 +27,8 @@ const MAX_EXPIRY_STEPS: usize = 64;
 struct Life {
     /// The leader knows since then, for sure.
     known_ms: u64,
+    /// The previous value of `known_ms`.
+    known_before_ms: u64,
     /// As `known_ms`, but 0 if the leader has only inherited the session.
     told_ms: u64,
     /// It may have been told as late as this.
@@ -181,6 +183,15 @@ impl Lives {
         self.leaders.contains_key(&server)
     }
 
+    /// A leader's role has ended in the step at `now_ms`, perhaps before it read that step's reports.
+    pub fn doubt_last_step(&mut self, server: usize, now_ms: u64) {
+        for (_, life) in self.leaders.get_mut(&server).into_iter().flatten() {
+            if life.known_ms == now_ms {
+                life.known_ms = life.known_before_ms;
+            }
+        }
+    }
+
     /// It does not lead any more.
     pub fn leads_no_more(&mut self, server: usize) {
         self.former.extend(self.leaders.remove_entry(&server));
@@ -261,6 +272,9 @@ impl Lives {
             life.perhaps_ms = life.perhaps_ms.max(now_ms);
             self.newly_touched.insert(session);
             if for_sure {
+                if life.known_ms < now_ms {
+                    life.known_before_ms = life.known_ms;
+                }
                 life.known_ms = life.known_ms.max(now_ms);
                 life.told_ms = life.known_ms;
             }
@@ -520,6 +534,7 @@ impl Life {
         Life {
             known_ms: now_ms,
             told_ms: now_ms,
+            known_before_ms: now_ms,
             inherited_ms: 0,
             locked_out_ms: 0,
             perhaps_ms: now_ms,
