@@ -104,9 +104,9 @@ fn a_backup_stays_restorable_through_clones_and_faults_of_its_store() {
 
 #[test]
 fn a_backup_may_be_unrestorable_while_its_large_first_snapshot_is_uploaded() {
-    vary_until(547, &without_grey_faults(), |run| {
-        run.events.contains_key("further backup timeline")
-    });
+    // A restore begins a further timeline.
+    let wishes = Wishes { features: [Feature::Restores].into(), ..without_grey_faults() };
+    vary_until(547, &wishes, |run| run.events.contains_key("further backup timeline"));
 }
 
 #[test]
