@@ -7,6 +7,7 @@
 //! | [`heap`] | tunes the allocator |
 //! | `http` | sends one HTTP GET; needs the feature `http` |
 //! | [`machine`] | reads the memory of the machine |
+//! | [`memory`] | tells whether this process has memory to spare |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
 //! | [`process`] | reads the resident memory of a process |
 //! | `tcp` | limits TCP's backoff on Linux |
@@ -20,6 +21,7 @@ pub mod heap;
 #[cfg(feature = "http")]
 pub mod http;
 pub mod machine;
+pub mod memory;
 pub mod port_owner;
 pub mod process;
 #[cfg(target_os = "linux")]

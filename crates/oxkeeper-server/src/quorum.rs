@@ -8,7 +8,6 @@
 //! | [`election_links`] | keeps one connection to each peer on the election port |
 //! | [`election_log`] | logs elections in Apache ZooKeeper's words |
 //! | [`heartbeats`] | sends heartbeats while the replica task is busy |
-//! | [`memory`] | tells whether the queues for a slow member may grow |
 //! | [`peers`] | opens and closes the quorum connections of the current role |
 //! | [`quorum_links`] | connects a learner to its leader, and accepts learners |
 //! | [`outbox`] | writes the packets and snapshots that are queued for one peer |
@@ -17,7 +16,6 @@
 pub mod election_links;
 pub mod election_log;
 pub mod heartbeats;
-pub mod memory;
 pub mod outbox;
 pub mod peers;
 pub mod quorum_links;

@@ -2,11 +2,11 @@
 //!
 //! `docs/sizing.md` lists the results. With 2 GiB or more, all buffers have their full size.
 
+use oxkeeper_host::memory::MEMORY;
 use oxkeeper_replica::FlowLimits;
 use oxkeeper_zab::MAX_QUEUED_BYTES;
 
 use crate::config::ServerConfig;
-use crate::quorum::memory::MEMORY;
 
 /// A learner must be able to queue the 32 MiB that a leader with more memory leaves uncommitted.
 const MIN_QUEUED_BYTES: usize = 40 << 20;

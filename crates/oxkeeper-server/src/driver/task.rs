@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use oxkeeper_host::memory::has_spare_memory;
 use oxkeeper_node::node::LIGHT_LOAD;
 use oxkeeper_node::{Node, PortEvent, RoleId, TreeStream};
 use oxkeeper_proto::ServerId;
@@ -28,7 +29,6 @@ use crate::base::mailbox::{Mailbox, StandIn};
 use crate::driver::disk::DiskThread;
 use crate::driver::writers::Writers;
 use crate::quorum::election_links::ElectionLinks;
-use crate::quorum::memory::has_spare_memory;
 use crate::quorum::peers::{Peers, Port};
 
 /// Looks at a server, quickly.

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
+use oxkeeper_host::memory::has_spare_memory;
 use oxkeeper_node::outbox::{OutboxQueue, PROGRESS_INTERVAL_MS, Work};
 use oxkeeper_node::{StreamStep, TreeStream};
 use oxkeeper_proto::jute::put_string;
@@ -22,7 +23,6 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
-use super::memory::has_spare_memory;
 use crate::net::stream::WriteHalf;
 
 /// Produces the body of a snapshot (sessions, ACL table, nodes and their end), piece by piece.

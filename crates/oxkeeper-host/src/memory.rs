@@ -1,10 +1,9 @@
-//! Tells whether the queues for a slow member or disk may grow beyond their usual size.
+//! Reads how much memory this process may use, and whether much of it is still free.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use oxkeeper_host::{control_group, machine, process};
-use parking_lot::Mutex;
+use crate::{control_group, machine, process};
 
 /// A measurement of the memory in use is reused for this long.
 const MEASUREMENT_LIFETIME: Duration = Duration::from_millis(5);
@@ -24,7 +23,7 @@ pub fn has_spare_memory() -> bool {
         let usage = process::resident_bytes("self").zip(*MEMORY);
         (Instant::now(), usage.is_some_and(|(used, limit)| used < limit / 3 * 2))
     };
-    let mut last = LAST.lock();
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
     last.take_if(|(at, _)| MEASUREMENT_LIFETIME <= at.elapsed());
     last.get_or_insert_with(measure).1
 }
