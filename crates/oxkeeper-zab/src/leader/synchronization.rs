@@ -53,6 +53,7 @@ impl Leader {
             "the history is settled by a quorum of ACKEPOCHs"
         );
         self.links.disregard_unrelated_history(core, id, &self.identity);
+        self.match_idle_epochs(core, id);
         if !self.links.send_history(core, id, logged, out) {
             return;
         }
@@ -78,6 +79,19 @@ impl Leader {
         out.push(Output::to_learner(id, packet));
         if forwards && changing {
             self.send_outstanding(core, id, out);
+        }
+    }
+
+    /// Spares a learner that holds clients a SNAP if only epochs without transactions separate it
+    /// from this leader. A leader's last zxid is then the start of its epoch, which is in no log.
+    fn match_idle_epochs(&mut self, core: &Core, id: LinkId) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        let (theirs, ours) = (link.last_zxid, self.summary);
+        let has_led_idly = theirs.counter() == 0 && i64::from(theirs.epoch()) <= ours.epoch;
+        let is_same = theirs == ours.last || has_led_idly && ours.last < theirs;
+        let is_idle = self.committed <= Zxid::new(self.epoch, 0);
+        if link.capabilities.holds_clients && Zxid::ZERO < theirs && is_same && is_idle {
+            link.last_zxid = core.marks.applied();
         }
     }
 

@@ -81,3 +81,15 @@ fn after_a_needless_election_the_next_leader_may_pause_for_longer() {
         assert_eq!(world.replica(1).zab().unwrap().epoch(), epoch, "{timeout_ms}");
     }
 }
+
+#[test]
+fn a_replaced_leader_keeps_its_clients_after_epochs_without_a_write() {
+    let mut world = start(THREE);
+    run(&mut world, "A connects 1 | B connects 2 | C connects 3");
+    for _ in 0..5 {
+        let leader = world.replica(1).leader().unwrap();
+        run(&mut world, &format!("freeze {leader} | pass 850 | thaw {leader} | pass 1200"));
+    }
+    assert_eq!(world.replica(1).zab().unwrap().epoch(), 6);
+    assert_eq!(["A", "B", "C"].map(|client| heard(&mut world, client).len()), [1; 3]);
+}
