@@ -43,8 +43,8 @@ pub struct Zab {
     next_vote: Option<Vote>,
     /// After stepping down, this server does not vote until this time, so that another one leads.
     abstain_until_ms: Option<u64>,
-    /// In which epoch, and until when in ms, this former leader may pass on its session deadlines.
-    passes_on_deadlines: Option<(Epoch, u64)>,
+    /// The epoch that this server led last, and when Apache ZooKeeper would have ended it, in ms.
+    last_leadership: Option<(Epoch, u64)>,
     last_sync: Option<SyncKind>,
     /// Why the last role ended.
     last_loss: Option<Lost>,
@@ -76,7 +76,7 @@ impl Hash for Zab {
             next_vote,
             abstain_until_ms,
             masters_tried,
-            passes_on_deadlines: _,
+            last_leadership: _,
             last_sync: _,
             last_loss: _,
             ended_roles: _,
@@ -129,7 +129,7 @@ impl Zab {
             vote,
             next_vote: None,
             abstain_until_ms: None,
-            passes_on_deadlines: None,
+            last_leadership: None,
             last_sync: None,
             last_loss: None,
             ended_roles: 0,

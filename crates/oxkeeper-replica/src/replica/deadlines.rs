@@ -5,8 +5,10 @@
 //! its replacement therefore tells its successor when each session would have expired.
 //! Source: `docs/spec/failover.md` 6.
 
+mod message;
+
 use oxkeeper_proto::quorum::Packet;
-use oxkeeper_proto::{Encode, Reader, Zxid};
+use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_zab::{DEADLINES, Zab};
 
 use super::leading::Leading;
@@ -14,9 +16,9 @@ use super::leading::contacts::Contacts;
 use super::work::ClientWork;
 use super::{Now, Output, Replica, Sequencer};
 use crate::session::{Due, SessionTracker};
-
-/// The encoded size of a session's id, timeout, silence and remaining time.
-const ENTRY_BYTES: usize = 20;
+use crate::shared::ClientPortSettings;
+pub(super) use message::Deadlines;
+use message::ENTRY_BYTES;
 
 /// A former leader's knowledge of the sessions, which it keeps until it serves again.
 #[derive(Debug)]
@@ -26,26 +28,37 @@ pub(super) struct FormerLeading {
     expiry_start_ms: u64,
 }
 
-fn put_duration(data: &mut Vec<u8>, ms: u64) {
-    i32::try_from(ms).unwrap_or(i32::MAX).encode(data);
-}
-
-fn read_duration(reader: &mut Reader<'_>) -> Option<u64> {
-    reader.int().ok()?.try_into().ok()
-}
-
-/// Reads a session and its remaining time.
-fn read_entry(reader: &mut Reader<'_>, now_ms: u64) -> Option<(Due, u64)> {
-    let (session, timeout_ms) = (reader.long().ok()?, read_duration(reader)?);
-    let touched_ms = now_ms.saturating_sub(read_duration(reader)?);
-    Some((Due { session, owner: None, timeout_ms, touched_ms }, read_duration(reader)?))
-}
-
 impl Leading {
     /// Ends the leadership. Also returns the waiting requests of local clients.
     pub fn end(self) -> (FormerLeading, impl Iterator<Item = ClientWork>) {
         let Leading { tracker, contacts, expiry_start_ms, backlog, .. } = self;
         (FormerLeading { tracker, contacts, expiry_start_ms }, backlog.into_client_work())
+    }
+
+    /// Continues the timeouts where the previous leader has left them, once its members serve again.
+    /// Until then, a live client may have no server through which it could reach this leader.
+    fn continue_timeouts(&mut self, now_ms: u64, settings: &ClientPortSettings) {
+        let serves =
+            |id: &ServerId| *id == settings.server || self.contacts.probed.contains_key(id);
+        if !self.passed_deadlines.first().is_some_and(|it| it.members.iter().all(serves)) {
+            return;
+        }
+        // Reports and handshakes that have waited for this leader may still be on their way.
+        let earliest_ms = now_ms + settings.tick_ms / 4;
+        let waited_until_ms = now_ms.min(self.expiry_start_ms);
+        for passed in std::mem::take(&mut self.passed_deadlines) {
+            let mut outage = Contacts::default();
+            outage.record_gap(passed.confirmed_ms, waited_until_ms.max(passed.now_ms), settings);
+            for (due, deadline_ms) in passed.sessions {
+                let start_ms = outage.timeout_start_ms(&due, settings.tick_ms);
+                let extended_ms = start_ms.map_or(0, |ms| ms + due.timeout_ms + 1);
+                self.tracker.continue_timeout(due, deadline_ms.max(extended_ms).max(earliest_ms));
+            }
+            if earliest_ms < self.expiry_start_ms && passed.expiry_start_ms <= now_ms {
+                tracing::info!("Session expiry is no longer delayed: the previous leader is back");
+                self.expiry_start_ms = now_ms;
+            }
+        }
     }
 }
 
@@ -58,59 +71,75 @@ impl Replica {
     /// If this server led the previous epoch, gives its deadlines to the present leader. Call it
     /// when a role begins to serve, before the lease is renewed.
     pub(super) fn pass_on_deadlines(&mut self, now: Now, out: &mut Vec<Output>) {
-        let applies = self.zab().is_some_and(Zab::passes_on_deadlines);
-        let Some(mut former) = self.former_leading.take().filter(|_| applies) else { return };
-        let (settings, now_ms) = (&self.shared.settings, now.mono_ms);
+        let epochs = self.zab().and_then(Zab::epochs_since_leadership);
+        let (Some(mut former), Some(epochs)) = (self.former_leading.take(), epochs) else { return };
+        if epochs != 1 {
+            // The deadlines lack the heartbeats that the leaders in between have received.
+            return self.send_deadlines(now, Vec::new(), out);
+        }
         for (session, client) in self.connections.sessions() {
             former.tracker.touch(session, None, client.heard_ms());
         }
-        former.contacts.end(self.shared.lease.confirmed_ms(), now_ms, settings);
-        let start_ms = |due: Due| former.contacts.timeout_start_ms(&due, settings.tick_ms);
-        let mut deadlines = former.tracker.deadlines(start_ms).collect::<Vec<_>>().into_iter();
-        let per_packet = (settings.limits.max_buffer / ENTRY_BYTES).max(2) - 1;
-        for _ in 0..deadlines.len().div_ceil(per_packet).max(1) {
-            let mut data = Vec::new();
-            put_duration(&mut data, former.expiry_start_ms.saturating_sub(now_ms));
-            for (due, deadline_ms) in deadlines.by_ref().take(per_packet) {
-                due.session.encode(&mut data);
-                put_duration(&mut data, due.timeout_ms);
-                put_duration(&mut data, now_ms.saturating_sub(due.touched_ms));
-                put_duration(&mut data, deadline_ms.saturating_sub(now_ms));
-            }
-            if self.is_leader() {
-                self.on_deadlines(now, &data);
-            } else {
-                let packet = Packet {
-                    kind: DEADLINES,
-                    zxid: Zxid::ZERO,
-                    data: Some(data.into()),
-                    auth: None,
-                };
-                self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
-            }
+        // Reporting older heartbeats again would give them a later time.
+        self.touches.restart(self.times.unavailable_since_ms);
+        let FormerLeading { tracker, mut contacts, expiry_start_ms } = former;
+        let (settings, confirmed_ms) = (&self.shared.settings, self.shared.lease.confirmed_ms());
+        contacts.end(confirmed_ms, settings.tick_ms);
+        let members: Vec<_> = contacts.probed.keys().copied().collect();
+        let start_ms = |due: Due| contacts.timeout_start_ms(&due, settings.tick_ms);
+        let mut all = tracker.deadlines(start_ms).collect::<Vec<_>>().into_iter();
+        let per_packet = (settings.limits.max_buffer / 2).div_ceil(ENTRY_BYTES).max(1);
+        for _ in 0..all.len().div_ceil(per_packet).max(1) {
+            let (members, sessions) = (members.clone(), all.by_ref().take(per_packet).collect());
+            let part =
+                Deadlines { now_ms: now.mono_ms, expiry_start_ms, confirmed_ms, members, sessions };
+            self.send_deadlines(now, part.to_bytes(), out);
         }
     }
 
-    /// Leader: continues the timeouts of the sessions where the previous leader has left them.
+    fn send_deadlines(&mut self, now: Now, data: Vec<u8>, out: &mut Vec<Output>) {
+        if self.is_leader() {
+            return self.on_deadlines(now, &data);
+        }
+        let packet =
+            Packet { kind: DEADLINES, zxid: Zxid::ZERO, data: Some(data.into()), auth: None };
+        self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
+    }
+
+    /// Leader: handles a DEADLINES packet, which also shows that an earlier leader is alive.
     pub(super) fn on_deadlines(&mut self, now: Now, data: &[u8]) {
         let (Some(leading), Sequencer::Ensemble(zab)) = (&mut self.leading, &mut self.sequencer)
         else {
             return;
         };
-        let (mut reader, now_ms) = (Reader::new(data), now.mono_ms);
-        let Some(delay_ms) = read_duration(&mut reader) else { return };
-        // Reports and handshakes that have waited for this leader may still be on their way.
-        let min_ms = self.shared.settings.tick_ms / 4;
-        while let Some((due, remaining_ms)) = read_entry(&mut reader, now_ms) {
-            leading.tracker.continue_timeout(due, now_ms + remaining_ms.max(min_ms));
-        }
-        if now_ms + delay_ms + min_ms < leading.expiry_start_ms {
-            tracing::info!("The previous leader is back, so its silence no longer delays expiry");
-            leading.expiry_start_ms = now_ms + delay_ms;
+        let follows_silence = now.mono_ms < leading.expiry_start_ms;
+        if follows_silence && data.is_empty() {
+            // Leaders are replaced faster than they return, which restarts all timeouts each time.
+            zab.raise_leader_timeout(zab.sync_limit_ms().try_into().unwrap_or(u32::MAX));
+        } else if follows_silence && leading.passed_deadlines.is_empty() {
             // A silent leader must still be replaced well within the shortest lease.
             let state = self.shared.state.read();
-            let timeouts = state.sessions().map(|(_, timeout_ms)| timeout_ms.unsigned_abs());
-            zab.raise_leader_timeout(timeouts.min().map_or(u32::MAX, |ms| ms / 3));
+            let limits = state.sessions().map(|(_, timeout_ms)| timeout_ms.unsigned_abs() / 3);
+            let doubled_ms = zab.failover().leader_timeout_ms.saturating_mul(2);
+            zab.raise_leader_timeout(limits.fold(doubled_ms, u32::min));
+        }
+        // A faulty peer must not fill the memory. A dropped packet leaves restarted timeouts.
+        let sizes = leading.passed_deadlines.iter().map(|it| 1 + it.sessions.len());
+        let has_capacity = sizes.sum::<usize>() <= 2 * leading.tracker.len();
+        if let Some(mut passed) = Deadlines::of(data, now.mono_ms).filter(|_| has_capacity) {
+            let members = zab.members().committed().servers.keys().copied();
+            passed.members = members.filter(|id| passed.members.contains(id)).collect();
+            leading.passed_deadlines.push(passed);
+            leading.continue_timeouts(now.mono_ms, &self.shared.settings);
+        }
+    }
+
+    /// Leader: records that a probe of `server` has arrived, so it serves and reports its clients.
+    pub(super) fn note_member_serves(&mut self, now: Now, server: ServerId) {
+        let is_member = self.zab().is_some_and(|zab| zab.members().contains(server));
+        if let Some(leading) = self.leading.as_mut().filter(|_| is_member) {
+            leading.contacts.probed.insert(server, now.mono_ms);
+            leading.continue_timeouts(now.mono_ms, &self.shared.settings);
         }
     }
 }

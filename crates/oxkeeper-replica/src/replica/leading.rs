@@ -16,6 +16,7 @@ use oxkeeper_state::prepare::{Members, Prepare, Prepared, SessionCheck, WriteReq
 use oxkeeper_zab::{LinkId, Proposal, Zab};
 
 use super::connections::Connections;
+use super::deadlines::Deadlines;
 use super::work::{ClientWork, Work};
 use super::{EnsembleRules, ReplicaConfig};
 use crate::session::{Due, Owner, SessionTracker};
@@ -34,6 +35,8 @@ pub(super) struct Leading {
     pub tracker: SessionTracker,
     /// When the timeouts of the inherited sessions start, in ms.
     pub expiry_start_ms: u64,
+    /// The previous leader's deadlines, until its members have joined this leader.
+    pub passed_deadlines: Vec<Deadlines>,
     pub contacts: Contacts,
     pub bursts: Bursts,
     pub backlog: Backlog,
@@ -67,6 +70,7 @@ impl Leading {
             prepare: Prepare::new(&state, config.prepare.clone()),
             tracker,
             expiry_start_ms,
+            passed_deadlines: Vec::new(),
             contacts: Contacts::default(),
             bursts: Bursts::new(zab, shared.settings.tick_ms),
             backlog: Backlog::default(),

@@ -169,6 +169,9 @@ impl Replica {
                 leading.contacts.record_grant(link, now.mono_ms, &self.shared.settings);
             }
         }
+        if let Some(probe) = probe {
+            self.note_member_serves(now, probe.server);
+        }
         let reply = revalidate_packet(probe_reply(age_ms));
         self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, reply), out);
     }

@@ -54,7 +54,7 @@ impl World<'_> {
                 let planned_ms = process.replica().zab().map_or(0, Zab::expiry_start_ms);
                 let latest_ms = planned_ms.min(now_ms + (SYNC_LIMIT + 1) * self.plan.tick_ms);
                 checks.lives.delay_inherited(server, earliest_ms, latest_ms);
-                if process.replica().zab().is_some_and(Zab::passes_on_deadlines) {
+                if process.replica().zab().and_then(Zab::epochs_since_leadership) == Some(1) {
                     checks.lives.continue_timeouts((server, now_ms), (server, now_ms));
                 }
                 if now_ms < earliest_ms {
@@ -287,7 +287,9 @@ impl World<'_> {
                     for packet in packets {
                         match packet.known_kind() {
                             _ if is_report(packet) => lives.report_arrives(*link, server, now_ms),
-                            _ if packet.kind == DEADLINES => {
+                            _ if packet.kind == DEADLINES
+                                && packet.data.as_ref().is_some_and(|it| !it.is_empty()) =>
+                            {
                                 former = self.conns.get(link).map(|conn| conn.nodes[0]);
                             }
                             _ if is_probe(packet) => lives.probe_arrives(*link, server, now_ms),

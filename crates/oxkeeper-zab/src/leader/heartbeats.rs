@@ -52,16 +52,16 @@ impl Leader {
     }
 
     /// See [`crate::Zab::raise_leader_timeout`].
-    pub fn raise_timeout(&mut self, core: &Core, max_ms: u32) {
-        let configured_ms = core.config.failover.leader_timeout_ms;
-        let timeout_ms = configured_ms.saturating_mul(2).min(max_ms);
-        if configured_ms < timeout_ms {
+    pub fn raise_timeout(&mut self, core: &Core, timeout_ms: u32) {
+        let present_ms = self.heartbeat(core).timeout_ms;
+        if 0 < present_ms && present_ms < timeout_ms {
             tracing::info!(
-                "The previous leader was only slow. For {} minutes, this leader is replaced after \
-                 a silence of {timeout_ms} ms instead of {configured_ms} ms (oxkeeper.leaderTimeout)",
+                "An earlier leader was only slow. For {} minutes, this leader is replaced after \
+                 a silence of {timeout_ms} ms instead of {present_ms} ms (oxkeeper.leaderTimeout)",
                 RAISED_FOR_MS / 60_000
             );
             self.heartbeats.raised = Some((timeout_ms, core.now_ms + RAISED_FOR_MS));
+            self.heartbeats.next_ms = Some(core.now_ms);
         }
     }
 

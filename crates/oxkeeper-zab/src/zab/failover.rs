@@ -2,9 +2,9 @@
 //!
 //! Source: `docs/spec/failover.md`.
 
-use oxkeeper_proto::ServerId;
 use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::quorum::{Notification, ServerState};
+use oxkeeper_proto::{Epoch, ServerId};
 
 use super::{Role, Zab};
 use crate::election::Vote;
@@ -36,14 +36,12 @@ impl Zab {
         leader.quorum_followed_ms(&self.core, asking)
     }
 
-    /// Whether the session deadlines that this server had as the leader still apply to the role that
-    /// has just begun to serve. Otherwise the new leader restarts all timeouts, as Apache ZooKeeper
-    /// does after an election.
-    pub fn passes_on_deadlines(&self) -> bool {
-        let core = &self.core;
-        let applies = |(epoch, until_ms)| epoch == core.current && core.now_ms < until_ms;
-        // Apache ZooKeeper would log a warning for the packet.
-        core.leader.reads_capabilities && self.passes_on_deadlines.is_some_and(applies)
+    /// How many epochs ago this server led, if Apache ZooKeeper would not have replaced it yet, and
+    /// the present leader is an Oxkeeper server.
+    pub fn epochs_since_leadership(&self) -> Option<Epoch> {
+        let (core, (epoch, until_ms)) = (&self.core, self.last_leadership?);
+        let applies = core.leader.reads_capabilities && core.now_ms < until_ms;
+        core.current.checked_sub(epoch).filter(|_| applies)
     }
 
     /// Notes whether the role that ends is a leadership that Apache ZooKeeper would have continued.
@@ -57,16 +55,15 @@ impl Zab {
                 Lost::HandedOver(_) => leader.has_quick_failover(core).then_some(core.now_ms),
                 _ => None,
             };
-            self.passes_on_deadlines =
-                followed_ms.map(|ms| (core.current + 1, core.apache_elects_ms(ms)));
+            self.last_leadership = followed_ms.map(|ms| (core.current, core.apache_elects_ms(ms)));
         }
     }
 
-    /// Leader: doubles the leader timeout for a while, but not beyond `max_ms`. Call it if the
-    /// previous leader turns out to be alive, because the cause of its silence may return.
-    pub fn raise_leader_timeout(&mut self, max_ms: u32) {
+    /// Leader: announces this leader timeout for a while, if it is longer than the present one. Call
+    /// it if an earlier leader turns out to be alive, because the cause of its silence may return.
+    pub fn raise_leader_timeout(&mut self, timeout_ms: u32) {
         if let Role::Leading(leader) = &mut self.role {
-            leader.raise_timeout(&self.core, max_ms);
+            leader.raise_timeout(&self.core, timeout_ms);
         }
     }
 

@@ -156,6 +156,10 @@ impl Zab {
         }
         self.note_end_of_leadership(&lost);
         self.schedule_election();
+        if hold.is_some_and(|hold| hold.follows_silence) {
+            // An observer's configured delay must not make a needless election cost its clients.
+            self.election_at_ms = self.election_at_ms.min(self.core.now_ms + MAX_BACKOFF_MS);
+        }
         let EndedRole { pending, transferee } = self.close_role(&lost, out);
         tracing::info!(
             server = self.core.config.me,

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use oxkeeper_proto::ServerId;
 use oxkeeper_zab::LinkId;
 
 use crate::session::{Due, Owner};
@@ -16,6 +17,8 @@ pub struct Contacts {
     /// When the last lease renewal request (probe) arrived on each link, in ms. A closed link stays
     /// for a while, because its learner may not have noticed the close.
     granted: BTreeMap<LinkId, u64>,
+    /// When the last probe of each member arrived, directly or through an observer master, in ms.
+    pub probed: BTreeMap<ServerId, u64>,
     /// The recent periods in which no quorum answered, as their start and end, in ms.
     quorum_gaps: BTreeMap<u64, u64>,
 }
@@ -38,12 +41,13 @@ impl Contacts {
     }
 
     /// Closes the record of a former leader, which no quorum has answered since `confirmed_ms`.
-    pub fn end(&mut self, confirmed_ms: u64, now_ms: u64, settings: &ClientPortSettings) {
+    pub fn end(&mut self, confirmed_ms: u64, tick_ms: u64) {
         // Probes that the leader has read after its silence renewed no lease. It went silent within
         // one ping interval.
-        let silent_ms = confirmed_ms.saturating_add(settings.tick_ms / 4);
+        let silent_ms = confirmed_ms.saturating_add(tick_ms / 4);
         self.granted.values_mut().for_each(|at_ms| *at_ms = silent_ms.min(*at_ms));
-        self.record_gap(confirmed_ms, now_ms, settings);
+        // A member that was silent before then is not affected by the election.
+        self.probed.retain(|_, at_ms| confirmed_ms <= *at_ms + tick_ms);
     }
 
     /// Drops the lease renewals and quorum gaps that can no longer delay a session's expiry.

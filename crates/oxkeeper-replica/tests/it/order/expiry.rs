@@ -63,3 +63,26 @@ fn leaders_that_stay_alive_do_not_restart_the_timeout_of_a_dead_client() {
         }
     }
 }
+
+#[test]
+fn the_expiry_delay_lasts_while_a_member_is_still_joining_the_next_leader() {
+    let mut world = start("ensemble 3 failover observers 1");
+    run(&mut world, "A connects 4 1500 | hold 4 | freeze 3 | pass 550 | thaw 3 | pass 1500");
+    run(&mut world, "release 4 | pass 300 | A resumes 4 1500");
+    assert_eq!(heard(&mut world, "A").last().unwrap(), "the same session, timeout 1500 ms");
+}
+
+#[test]
+fn leaders_that_pause_one_after_the_other_do_not_keep_a_dead_session() {
+    let mut world = start(THREE);
+    run(&mut world, "A connects 1 600 | A vanishes");
+    let mut paused = 3;
+    for _ in 0..10 {
+        run(&mut world, &format!("freeze {paused} | pass 520"));
+        let leader = world.replica(paused % 3 + 1).leader().unwrap_or(paused);
+        run(&mut world, &format!("freeze {leader} | thaw {paused}"));
+        paused = leader;
+    }
+    run(&mut world, "thaw | settle");
+    assert!(!has_session(&world, 1, "A"));
+}
