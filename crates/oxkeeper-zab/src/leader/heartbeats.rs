@@ -78,11 +78,9 @@ impl Leader {
         self.heartbeat(core).timeout_ms > 0
     }
 
-    /// When a quorum last followed, if that is so long ago that it may have replaced this leader.
-    pub fn silent_since_ms(&self, core: &Core) -> Option<u64> {
-        let timeout_ms = u64::from(core.config.failover.leader_timeout_ms);
-        let followed_ms = self.heartbeats.followed_ms.filter(|_| self.has_quick_failover(core))?;
-        (followed_ms + timeout_ms <= core.now_ms).then_some(followed_ms)
+    /// When a quorum last followed, if it may have replaced this leader since.
+    pub fn last_followed_ms(&self, core: &Core) -> Option<u64> {
+        self.heartbeats.followed_ms.filter(|_| self.has_quick_failover(core))
     }
 
     /// Begins to send heartbeats to a learner that has introduced itself, so that it notices if

@@ -44,14 +44,14 @@ impl Zab {
         core.current.checked_sub(epoch).filter(|_| applies)
     }
 
-    /// Notes whether the role that ends is a leadership that Apache ZooKeeper would have continued.
+    /// Notes whether the role that ends is a leadership that Apache ZooKeeper might have continued.
     pub(super) fn note_end_of_leadership(&mut self, lost: &Lost) {
         let core = &self.core;
         if let Role::Leading(leader) = &self.role
             && leader.serving()
         {
             let followed_ms = match lost {
-                Lost::NoQuorum => leader.silent_since_ms(core),
+                Lost::NoQuorum => leader.last_followed_ms(core),
                 Lost::HandedOver(_) => leader.has_quick_failover(core).then_some(core.now_ms),
                 _ => None,
             };
@@ -198,7 +198,9 @@ impl Zab {
                 | Lost::Leader { error: Misbehaved::Silent(_), .. },
             ) => (learner.deadline_ms(), learner.silence.is_too_long()),
             (Role::Leading(leader), Lost::NoQuorum) => {
-                (leader.silent_since_ms(core)? + sync_limit_ms, true)
+                let followed_ms = leader.last_followed_ms(core)?;
+                let timeout_ms = u64::from(core.config.failover.leader_timeout_ms);
+                (followed_ms + sync_limit_ms, followed_ms + timeout_ms <= core.now_ms)
             }
             (Role::Leading(_), Lost::ZxidsUsedUp | Lost::PromisedNewer { .. }) => {
                 (core.now_ms + sync_limit_ms, false)

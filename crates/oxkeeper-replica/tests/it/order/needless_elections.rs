@@ -93,3 +93,12 @@ fn a_replaced_leader_keeps_its_clients_after_epochs_without_a_write() {
     assert_eq!(world.replica(1).zab().unwrap().epoch(), 6);
     assert_eq!(["A", "B", "C"].map(|client| heard(&mut world, client).len()), [1; 3]);
 }
+
+#[test]
+fn a_leader_that_still_heard_its_followers_keeps_its_clients_too() {
+    let mut world = with_client(THREE, 3);
+    // Probes arrive, and are answered on the election port.
+    run(&mut world, "stall 1 2 | A: set /a new | pass 350 | flow | settle");
+    assert_eq!(world.replica(3).zab().unwrap().epoch(), 2);
+    assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"]);
+}
