@@ -36,6 +36,14 @@ pub struct Due {
     pub touched_ms: u64,
 }
 
+impl Due {
+    /// Until when the client may be alive without a further heartbeat. Clients ping after a third of
+    /// the timeout, and give up a connection after two thirds.
+    pub fn alive_until_ms(&self) -> u64 {
+        self.touched_ms + self.timeout_ms * 2 / 3
+    }
+}
+
 #[derive(Debug)]
 struct Session {
     timeout_ms: u64,

@@ -48,10 +48,17 @@ impl Leading {
         let waited_until_ms = now_ms.min(self.expiry_start_ms);
         for passed in std::mem::take(&mut self.passed_deadlines) {
             let mut outage = Contacts::default();
-            outage.record_gap(passed.confirmed_ms, waited_until_ms.max(passed.now_ms), settings);
+            let end_ms = waited_until_ms.max(passed.now_ms);
+            outage.record_gap(passed.confirmed_ms, end_ms, settings);
             for (due, deadline_ms) in passed.sessions {
-                let start_ms = outage.timeout_start_ms(&due, settings.tick_ms);
-                let extended_ms = start_ms.map_or(0, |ms| ms + due.timeout_ms + 1);
+                let extended_ms = match outage.timeout_start_ms(&due, settings.tick_ms) {
+                    Some(start_ms) => start_ms + due.timeout_ms + 1,
+                    // If its member could not keep the client, it needs time to reconnect.
+                    None if passed.confirmed_ms < due.alive_until_ms() => {
+                        end_ms + due.timeout_ms / 3
+                    }
+                    None => 0,
+                };
                 self.tracker.continue_timeout(due, deadline_ms.max(extended_ms).max(earliest_ms));
             }
             if earliest_ms < self.expiry_start_ms && passed.expiry_start_ms <= now_ms {

@@ -42,12 +42,11 @@ impl Contacts {
 
     /// Closes the record of a former leader, which no quorum has answered since `confirmed_ms`.
     pub fn end(&mut self, confirmed_ms: u64, tick_ms: u64) {
-        // Probes that the leader has read after its silence renewed no lease. It went silent within
-        // one ping interval.
-        let silent_ms = confirmed_ms.saturating_add(tick_ms / 4);
-        self.granted.values_mut().for_each(|at_ms| *at_ms = silent_ms.min(*at_ms));
-        // A member that was silent before then is not affected by the election.
-        self.probed.retain(|_, at_ms| confirmed_ms <= *at_ms + tick_ms);
+        // The next leader waits for the members that were in contact until then, so only the clients
+        // of the others need more time.
+        let was_in_contact = |at_ms: u64| confirmed_ms <= at_ms + tick_ms;
+        self.probed.retain(|_, at_ms| was_in_contact(*at_ms));
+        self.granted.retain(|_, at_ms| !was_in_contact(*at_ms));
     }
 
     /// Drops the lease renewals and quorum gaps that can no longer delay a session's expiry.
@@ -61,8 +60,7 @@ impl Contacts {
     /// Returns a later start for the session's timeout, if its server may have lost its lease and
     /// disconnected the live client. With `None`, the timeout counts from the last heartbeat.
     pub fn timeout_start_ms(&self, due: &Due, tick_ms: u64) -> Option<u64> {
-        // Clients ping after a third of the timeout, and give up a connection after two thirds.
-        let alive_until_ms = due.touched_ms + due.timeout_ms * 2 / 3;
+        let alive_until_ms = due.alive_until_ms();
         // The client of a silent learner needs time to move. If the owner is unknown, the client
         // may be connected to any learner.
         let grants = match due.owner {

@@ -51,14 +51,13 @@ fn leaders_that_stay_alive_do_not_restart_the_timeout_of_a_dead_client() {
         for member in 1..=3 {
             let mut world = start(THREE);
             run(&mut world, &format!("A connects {member} 3000 | A vanishes"));
-            for second in 0..5 {
+            for second in 0..4 {
                 assert!(second > 2 || has_session(&world, 1, "A"), "{change}, {member}");
                 let leader = world.replica(1).leader().unwrap();
                 let (from, to) = (leader.to_string(), (leader % 3 + 1).to_string());
                 run(&mut world, &change.replace('X', &from).replace('Y', &to));
             }
             assert!(world.replica(1).zab().unwrap().epoch() > 4, "{change}, {member}");
-            run(&mut world, "pass 300");
             assert!(!has_session(&world, 1, "A"), "{change}, {member}");
         }
     }
