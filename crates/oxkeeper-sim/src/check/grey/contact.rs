@@ -1,6 +1,7 @@
 //! Finds out how well each member reaches the leader at this moment.
 
 use oxkeeper_proto::Epoch;
+use oxkeeper_proto::quorum::ServerState;
 
 use crate::net::Kind;
 use crate::world::World;
@@ -78,6 +79,15 @@ impl World<'_> {
 
     /// Whether the servers for which `has` is true can commit without the others.
     pub(super) fn is_quorum(&self, has: impl Fn(usize) -> bool) -> bool {
-        if self.runs_standalone(0) { has(0) } else { self.can_agree(|id| has(id as usize - 1)) }
+        // An observer sends no ACKs, even if a pending reconfig needs it as a voter.
+        let acknowledges = |server: usize| {
+            let process = self.servers[server].process.as_ref();
+            has(server) && process.is_some_and(|it| it.seen.state != ServerState::Observing)
+        };
+        if self.runs_standalone(0) {
+            has(0)
+        } else {
+            self.can_agree(|id| acknowledges(id as usize - 1))
+        }
     }
 }
