@@ -13,7 +13,11 @@ fn without_grey_faults() -> Wishes {
 fn vary_until(seed: u64, wishes: &Wishes, is_wanted: impl Fn(&oxkeeper_sim::Summary) -> bool) {
     let found = (0..20).any(|fault| {
         let wishes = Wishes { without: [fault].into(), ..wishes.clone() };
-        is_wanted(&run_seed(seed, &wishes, false).map_err(|it| (fault, it.violation)).unwrap())
+        is_wanted(
+            &run_seed(seed, &wishes, false)
+                .map_err(|it| (fault, it.violation))
+                .expect("no rule is broken"),
+        )
     });
     assert!(found, "no variation of seed {seed} has the situation");
 }
