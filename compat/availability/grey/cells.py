@@ -38,9 +38,22 @@ class AcceptedLoss:
     reason: str
 
 
+_LEASE = AcceptedLoss(("disconnects",), "The lease ends, so that no lock can be held twice.")
+_TIME_TO_RECONNECT = AcceptedLoss(("lock delay",), "A live client would have needed that time to reconnect.")
+
 #: The cells that may be worse, by name. Either Apache ZooKeeper's behaviour is unsafe there, or the loss is the price
 #: of a larger gain that a setting can give up. docs/limits.md must name each of them.
-ACCEPTED_LOSSES: dict[str, AcceptedLoss] = {}
+ACCEPTED_LOSSES: dict[str, AcceptedLoss] = {
+    "pause-3s/behind-master/defaults": _LEASE,
+    "pause-3s/mixed-leader/defaults": _LEASE,
+    "pause-3s-x3/leader/initLimit=30000": AcceptedLoss(
+        ("disconnects", "lock delay"), "Each pause hits another leader, whose clients get time to reconnect."
+    ),
+    "pause-8s/leader/defaults": _TIME_TO_RECONNECT,
+    "loss-0.8s-x3/leader/tickTime=500": _TIME_TO_RECONNECT,
+    "loss-5s/observer/defaults": AcceptedLoss(("lock delay",), "A delayed heartbeat counts from its arrival."),
+    "disk-8s/follower/tickTime=500": _TIME_TO_RECONNECT,
+}
 
 LEADER = Victim("leader", scene.LEADER)
 FOLLOWER = Victim("follower", scene.FOLLOWER)
