@@ -322,7 +322,8 @@ impl Leader {
             LinkEvent::Streamed { bytes, ended } => self.links.streamed(core, link, bytes, ended),
             LinkEvent::Closed => {
                 self.note_quorum_contact(core);
-                self.links.remove(&link);
+                self.heartbeats.closed_read_ms =
+                    self.links.remove(&link).and_then(|it| it.read_ms());
                 self.forget_syncs(link);
                 self.check_quorum(core)?;
             }

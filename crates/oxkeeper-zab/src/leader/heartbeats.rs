@@ -27,6 +27,8 @@ pub(super) struct Heartbeats {
     members_without: BTreeSet<ServerId>,
     /// The latest [`Leader::quorum_followed_ms`], which is kept when links close.
     followed_ms: Option<u64>,
+    /// The [`Link::read_ms`] of the link that was last closed by its learner.
+    pub closed_read_ms: Option<u64>,
     /// A timeout that replaces `oxkeeper.leaderTimeout`, and until when it does, in ms.
     raised: Option<(u32, u64)>,
 }
@@ -78,9 +80,13 @@ impl Leader {
         self.heartbeat(core).timeout_ms > 0
     }
 
-    /// When a quorum last followed, if it may have replaced this leader since.
+    /// When a quorum last followed, if it may have left because it took this leader for silent.
     pub fn last_followed_ms(&self, core: &Core) -> Option<u64> {
-        self.heartbeats.followed_ms.filter(|_| self.has_quick_failover(core))
+        let followed_ms = self.heartbeats.followed_ms.filter(|_| self.has_quick_failover(core))?;
+        // Grants on the election port prove that a learner follows, but do not end its silence.
+        let heard_ms = followed_ms.min(self.heartbeats.closed_read_ms.unwrap_or(u64::MAX));
+        let timeout_ms = u64::from(core.config.failover.leader_timeout_ms);
+        (heard_ms + timeout_ms <= core.now_ms).then_some(followed_ms)
     }
 
     /// Begins to send heartbeats to a learner that has introduced itself, so that it notices if

@@ -116,8 +116,10 @@ struct Proof {
     pings: VecDeque<Ping>,
     /// When UPTODATE was sent, in ms.
     up_to_date_ms: u64,
-    /// See [`Link::followed_ms`].
+    /// See [`Link::read_ms`].
     followed_ms: Option<u64>,
+    /// See [`Link::echoed`].
+    echoed_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Hash)]
@@ -246,6 +248,11 @@ impl Link {
 
     /// The latest time at which the learner is known to have followed this leader, in ms.
     pub fn followed_ms(&self) -> Option<u64> {
+        self.proof.followed_ms.max(self.proof.echoed_ms)
+    }
+
+    /// When the newest packet that the learner is known to have read on this link was sent, in ms.
+    pub fn read_ms(&self) -> Option<u64> {
         self.proof.followed_ms
     }
 
@@ -270,7 +277,7 @@ impl Link {
 
     /// Records that the learner has echoed the timestamp `sent_ms`, and so still followed then.
     pub fn echoed(&mut self, sent_ms: u64) {
-        self.proof.followed_ms = self.proof.followed_ms.max(Some(sent_ms));
+        self.proof.echoed_ms = self.proof.echoed_ms.max(Some(sent_ms));
     }
 
     /// Records the ACK of UPTODATE. All later answers belong to pings sent after UPTODATE.

@@ -199,8 +199,8 @@ impl Zab {
             ) => (learner.deadline_ms(), learner.silence.is_too_long()),
             (Role::Leading(leader), Lost::NoQuorum) => {
                 let followed_ms = leader.last_followed_ms(core)?;
-                let timeout_ms = u64::from(core.config.failover.leader_timeout_ms);
-                (followed_ms + sync_limit_ms, followed_ms + timeout_ms <= core.now_ms)
+                // With a long tick, the pause between two pings can pass for a silence.
+                (followed_ms + sync_limit_ms, followed_ms + core.config.tick_ms / 2 <= core.now_ms)
             }
             (Role::Leading(_), Lost::ZxidsUsedUp | Lost::PromisedNewer { .. }) => {
                 (core.now_ms + sync_limit_ms, false)
