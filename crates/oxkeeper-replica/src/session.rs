@@ -144,7 +144,7 @@ impl SessionTracker {
     }
 
     /// Replaces the deadline of [`Self::inherit`] with one of the previous leader's
-    /// [deadlines](Self::deadlines). Heartbeats that have arrived meanwhile still count.
+    /// [deadlines](Self::deadlines), if that is earlier. Newer heartbeats still count.
     pub fn continue_timeout(&mut self, previous: Due, mut deadline_ms: u64) {
         let Some(session) = self.sessions.get_mut(&previous.session) else { return };
         if session.is_inherited {
@@ -153,7 +153,12 @@ impl SessionTracker {
             deadline_ms =
                 deadline_ms.max(deadline(session.touched_ms, session.timeout_ms, self.tick_ms));
         }
-        session.reschedule(previous.session, deadline_ms, &mut self.buckets);
+        // A previous leader whose clock stood still reports deadlines that are too late.
+        session.reschedule(
+            previous.session,
+            deadline_ms.min(session.deadline_ms),
+            &mut self.buckets,
+        );
     }
 
     /// Number of live sessions.
@@ -372,6 +377,17 @@ mod tests {
         assert!(tracker.expired(6000, usize::MAX, |_| Some(2500), |_| 0).is_empty());
         assert_eq!(tracker.next_deadline(), Some(8000));
         assert_eq!(tracker.expired(8000, usize::MAX, |_| Some(2500), |_| 0), [1]);
+    }
+
+    #[test]
+    fn the_previous_leader_can_advance_a_deadline_but_not_postpone_it() {
+        let mut tracker = SessionTracker::new(1000);
+        tracker.inherit([(1, 5000)].into_iter(), 0, 0);
+        let previous = Due { session: 1, owner: None, timeout_ms: 5000, touched_ms: 0 };
+        for (passed_ms, expected_ms) in [(9000, 6000), (2500, 2500)] {
+            tracker.continue_timeout(previous, passed_ms);
+            assert_eq!(tracker.next_deadline(), Some(expected_ms));
+        }
     }
 
     #[test]
