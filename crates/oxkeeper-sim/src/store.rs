@@ -310,7 +310,10 @@ impl World<'_> {
                 let shared = self.shared(server);
                 let zxid = shared.map_or(Zxid::ZERO, |shared| shared.state.read().last_zxid());
                 // Apache ZooKeeper would keep the files of another ensemble only by mistake.
-                if self.plan.disk.apache && self.disaster.is_none() {
+                if self.servers[server].trust.harm.is_some() {
+                    // Damaged files must not come back after the disk counts as whole again.
+                    self.servers[server].attic = Attic::default();
+                } else if self.plan.disk.apache && self.disaster.is_none() {
                     let disk = &self.servers[server].disk.mem;
                     self.servers[server].attic = Attic::of(disk, durable, zxid);
                 }
