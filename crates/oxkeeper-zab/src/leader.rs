@@ -86,7 +86,7 @@ pub struct Leader {
     epoch_acks: BTreeSet<ServerId>,
     new_leader_acks: BTreeSet<ServerId>,
     pub links: Links,
-    /// The link over which each member last began to serve. It may be closed.
+    /// The link over which each learner last began to serve. It may be closed.
     last_links: BTreeMap<ServerId, LinkId>,
     proposed: Zxid,
     committed: Zxid,

@@ -174,9 +174,12 @@ impl Leader {
         out: &mut Vec<Output>,
     ) -> Option<Zxid> {
         let link = self.links.get(&new)?;
-        let server = link.server.filter(|server| core.members.contains(*server))?;
-        let old =
-            self.last_links.insert(server, new).filter(|_| link.capabilities.holds_clients)?;
+        let server = link.server?;
+        // A connected server that is no member may become one without a new link.
+        self.last_links
+            .retain(|id, last| core.members.contains(*id) || self.links.get(last).is_some());
+        let continues = link.capabilities.holds_clients && core.members.contains(server);
+        let old = self.last_links.insert(server, new).filter(|_| continues)?;
         out.push(Output::Replica(Effect::Rejoined { old, new }));
         Some(self.proposed)
     }

@@ -102,3 +102,14 @@ fn a_leader_that_still_heard_its_followers_keeps_its_clients_too() {
     assert_eq!(world.replica(3).zab().unwrap().epoch(), 2);
     assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"]);
 }
+
+#[test]
+fn a_member_that_was_added_over_its_old_link_keeps_its_clients() {
+    let mut world = start("ensemble 3 reconfig failover");
+    run(&mut world, "B connects 3 | B: remove 1 | isolate 1 | heal | settle | A connects 1");
+    run(&mut world, "B: add 1 | settle");
+    assert_eq!(heard(&mut world, "B").last().unwrap(), "add 1 -> ok");
+    heard(&mut world, "A");
+    run(&mut world, "isolate 1 | heal | settle | A: create /c once");
+    assert_eq!(heard(&mut world, "A"), ["create /c once -> ok"]);
+}
