@@ -144,21 +144,21 @@ impl SessionTracker {
     }
 
     /// Replaces the deadline of [`Self::inherit`] with one of the previous leader's
-    /// [deadlines](Self::deadlines), if that is earlier. Newer heartbeats still count.
+    /// [deadlines](Self::deadlines), unless that is later than a restart of the timeout. Newer
+    /// heartbeats still count.
     pub fn continue_timeout(&mut self, previous: Due, mut deadline_ms: u64) {
         let Some(session) = self.sessions.get_mut(&previous.session) else { return };
+        // A previous leader whose clock stood still reports deadlines that are too late.
+        let mut latest_ms = session.deadline_ms;
         if session.is_inherited {
+            // The log has only the first timeout, which a reconnect may have raised.
+            latest_ms += previous.timeout_ms.saturating_sub(session.timeout_ms);
             (session.touched_ms, session.timeout_ms) = (previous.touched_ms, previous.timeout_ms);
         } else {
             deadline_ms =
                 deadline_ms.max(deadline(session.touched_ms, session.timeout_ms, self.tick_ms));
         }
-        // A previous leader whose clock stood still reports deadlines that are too late.
-        session.reschedule(
-            previous.session,
-            deadline_ms.min(session.deadline_ms),
-            &mut self.buckets,
-        );
+        session.reschedule(previous.session, deadline_ms.min(latest_ms), &mut self.buckets);
     }
 
     /// Number of live sessions.

@@ -85,3 +85,15 @@ fn leaders_that_pause_one_after_the_other_do_not_keep_a_dead_session() {
     run(&mut world, "thaw | settle");
     assert!(!has_session(&world, 1, "A"));
 }
+
+#[test]
+fn a_raised_timeout_of_a_disconnected_client_continues_under_the_next_leader() {
+    for member in 1..=3 {
+        let mut world = start(THREE);
+        run(&mut world, &format!("A connects 3 1200 | A resumes {member} 9000 | A vanishes"));
+        run(&mut world, "pass 3000 | handover 3 2 | pass 5900");
+        assert!(has_session(&world, 2, "A"), "{member}");
+        run(&mut world, "pass 500");
+        assert!(!has_session(&world, 2, "A"), "{member}");
+    }
+}
