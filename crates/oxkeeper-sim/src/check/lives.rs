@@ -271,7 +271,8 @@ impl Lives {
         if let Some(life) = lives.and_then(|lives| lives.get_mut(&session)) {
             life.perhaps_ms = life.perhaps_ms.max(now_ms);
             self.newly_touched.insert(session);
-            if for_sure {
+            // A client that returns after its session has rightly expired cannot revive it.
+            if for_sure && !life.closing {
                 if life.known_ms < now_ms {
                     life.known_before_ms = life.known_ms;
                 }
@@ -579,6 +580,21 @@ mod tests {
         lives.continue_timeouts((FOLLOWER, 5_300), (LEADER, 1_300));
         assert!(lives.ends(FOLLOWER, 5_390, 7, true).is_err());
         assert!(lives.ends(FOLLOWER, 5_401, 7, true).is_ok());
+    }
+
+    #[test]
+    fn a_handshake_after_the_expiry_does_not_bind_the_next_leader() {
+        for has_expired in [false, true] {
+            let mut lives = led();
+            if has_expired {
+                lives.ends(LEADER, 1_401, 7, true).unwrap();
+            }
+            lives.touched(LEADER, 1_450, 7);
+            lives.leads_no_more(LEADER);
+            lives.leads(FOLLOWER, 1_500, [(7, 400)].into_iter());
+            lives.continue_timeouts((FOLLOWER, 1_550), (LEADER, 1_550));
+            assert_eq!(lives.ends(FOLLOWER, 1_600, 7, true).is_ok(), has_expired);
+        }
     }
 
     #[test]
