@@ -3,6 +3,7 @@
 //! A backup must equal the model at one zxid. A restore enters the committed history as one step
 //! that replaces the whole tree; see [`crate::check::image`].
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use oxkeeper_node::Op;
@@ -79,6 +80,19 @@ pub struct Backups {
     taken: Vec<Backup>,
     /// The trees that were sent to a server for a restore, each with its digest.
     uploaded: Vec<(u64, Rc<Image>)>,
+    /// The zxid of the backup that each server restores. It tells backups with equal trees apart.
+    requested: BTreeMap<usize, Zxid>,
+}
+
+impl Backups {
+    /// Notes a request for a restore, unless the server must ignore it because of its `progress`.
+    pub fn follow_request(&mut self, server: usize, progress: Restored, mail: &Mail) {
+        if let Mail::Input(Input::Restore(state)) = mail
+            && !matches!(progress, Restored::Waiting | Restored::Saving)
+        {
+            self.requested.insert(server, state.last_zxid());
+        }
+    }
 }
 
 /// How far the backups of one process have come. Each field names the state that was exact when the
@@ -204,8 +218,10 @@ impl World<'_> {
         }
         let state = process.shared.state.read();
         let (zxid, digest) = (state.last_zxid(), tree::digest(&state));
-        let Some((_, image)) = self.backups.uploaded.iter().rfind(|(known, _)| *known == digest)
-        else {
+        let requested = self.backups.requested.get(&server);
+        let mut uploaded =
+            self.backups.uploaded.iter().filter(|(_, it)| Some(&it.zxid) == requested);
+        let Some((_, image)) = uploaded.rfind(|(known, _)| *known == digest) else {
             return Err(Rule::Restore
                 .broken(format!("s{} restores a tree at {zxid} that is no backup", server + 1)));
         };

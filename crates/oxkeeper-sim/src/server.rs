@@ -485,6 +485,7 @@ impl World<'_> {
         self.follow_mail(server, &mailbox);
         for mail in mailbox {
             self.tell(|world| world.tell_mail(server, &mail));
+            self.backups.follow_request(server, node.replica().restored(), &mail);
             node.handle(clocks, mail);
         }
         let mut surroundings = Surroundings { world: self, server, violation: None };
