@@ -5,7 +5,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use oxkeeper_data::keeper::{LaterWrites, convert};
+use oxkeeper_data_files::keeper::{LaterWrites, convert};
 use oxkeeper_fuzz::{Pieces, reload};
 
 const MAX_MEMORY: u64 = 4 << 20;

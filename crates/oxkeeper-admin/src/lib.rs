@@ -66,8 +66,8 @@ pub mod text;
 
 pub use finding::{Finding, Level};
 pub use oxkeeper_config::report;
-pub use oxkeeper_data::operation::{Error, ErrorKind};
-pub use oxkeeper_trees::tasks::join_all;
+pub use oxkeeper_data_files::operation::{Error, ErrorKind};
+pub use oxkeeper_live_tree::tasks::join_all;
 
 /// Returns this machine's Unix time in milliseconds.
 pub fn now_ms() -> i64 {

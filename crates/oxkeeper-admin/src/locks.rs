@@ -9,7 +9,7 @@ mod names;
 use std::time::Duration;
 
 use oxkeeper_client::{Client, Error, ErrorCode, Stat};
-use oxkeeper_trees::path::{join, parent};
+use oxkeeper_live_tree::path::{join, parent};
 use serde::Serialize;
 use tokio::time::timeout;
 

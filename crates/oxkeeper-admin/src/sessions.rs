@@ -6,7 +6,7 @@ mod watches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use oxkeeper_trees::path::contains;
+use oxkeeper_live_tree::path::contains;
 use serde::{Serialize, Serializer};
 
 pub use self::ended::{Ended, EndedSession};

@@ -1,10 +1,10 @@
 //! Asks a server for the sizes of a subtree. The server ignores ACLs, so this needs the super user.
-//! [`oxkeeper_trees::paced::sizes`] gives the same result with an ordinary session.
+//! [`oxkeeper_live_tree::paced::sizes`] gives the same result with an ordinary session.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
-pub use oxkeeper_trees::paced::{ChildSize, Sizes};
+pub use oxkeeper_live_tree::paced::{ChildSize, Sizes};
 use serde::{Deserialize, Serialize};
 
 use crate::ensemble::{Inspector, OwnCommand, QueryError, Server, Unreachable, followers_first};

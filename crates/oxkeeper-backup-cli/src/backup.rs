@@ -9,10 +9,10 @@ mod store_args;
 
 use clap::Args;
 use oxkeeper_backup::{Catalog, Point, Store, Until};
-use oxkeeper_cli::point_in_time::{Time, TimeOrZxid, parse_zxid, with_local_time};
-use oxkeeper_cli::{Activity, Failure, errln};
+use oxkeeper_cli_common::point_in_time::{Time, TimeOrZxid, parse_zxid, with_local_time};
+use oxkeeper_cli_common::{Activity, Failure, errln};
 use oxkeeper_config::BackupSettings;
-use oxkeeper_data::point_in_time::{self, ReadOptions, Source, TreeAt};
+use oxkeeper_data_files::point_in_time::{self, ReadOptions, Source, TreeAt};
 use oxkeeper_proto::Zxid;
 
 pub(crate) use self::errors::state_at;

@@ -3,8 +3,8 @@
 pub use oxkeeper_backup::select::ACTIVE_MS;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Until};
-use oxkeeper_cli::time::iso;
-use oxkeeper_cli::{Failure, Table, terminal};
+use oxkeeper_cli_common::time::iso;
+use oxkeeper_cli_common::{Failure, Table, terminal};
 use oxkeeper_host::units::{count, duration};
 use serde::{Serialize, Serializer};
 

@@ -1,5 +1,5 @@
 //! `oxkeeper backup history`: lists every change of one znode with
-//! [`oxkeeper_data::znode_history`], or those of a subtree.
+//! [`oxkeeper_data_files::znode_history`], or those of a subtree.
 
 mod recursive;
 mod show;
@@ -8,12 +8,12 @@ mod tests;
 
 use clap::Args;
 use oxkeeper_backup::{Catalog, Error, Until};
-use oxkeeper_cli::point_in_time::TimeOrZxid;
-use oxkeeper_cli::time::iso;
-use oxkeeper_cli::{Activity, Failure, Out, OutputArgs, Verdict, errln};
-use oxkeeper_data::backup_query::{self, Query, Selection};
-use oxkeeper_data::progress::{NoProgress, Progress};
-use oxkeeper_data::znode_history::{self, Event};
+use oxkeeper_cli_common::point_in_time::TimeOrZxid;
+use oxkeeper_cli_common::time::iso;
+use oxkeeper_cli_common::{Activity, Failure, Out, OutputArgs, Verdict, errln};
+use oxkeeper_data_files::backup_query::{self, Query, Selection};
+use oxkeeper_data_files::progress::{NoProgress, Progress};
+use oxkeeper_data_files::znode_history::{self, Event};
 use oxkeeper_host::units::count;
 
 use self::recursive::RecursiveArgs;

@@ -1,7 +1,7 @@
 //! `backup restore --into`: puts a subtree of the backup back into a running ensemble.
 //!
 //! It uses only the client protocol, so it works with Apache ZooKeeper too.
-//! [`oxkeeper_trees::restore`] compares and writes. Here, `source` reads the backup, `interrupt`
+//! [`oxkeeper_live_tree::restore`] compares and writes. Here, `source` reads the backup, `interrupt`
 //! catches signals, and the other modules talk to the user.
 
 mod args;
@@ -24,17 +24,17 @@ use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_admin::join_all;
 use oxkeeper_backup::restore::restored_later;
 use oxkeeper_backup::{Catalog, Point};
-use oxkeeper_cli::{Activity, Failure, Format, block_on, errln};
+use oxkeeper_cli_common::{Activity, Failure, Format, block_on, errln};
 use oxkeeper_client::{Access, ConnectString, Error, perms};
+use oxkeeper_live_tree::acl::of_anyone;
+use oxkeeper_live_tree::restore::Event;
+use oxkeeper_live_tree::restore::apply::{Interrupt, Job};
+use oxkeeper_live_tree::restore::diff::{self, Action, Diff, Options, Reason};
+use oxkeeper_live_tree::restore::live::{self, LiveTree};
+use oxkeeper_live_tree::restore::saved::Subtree;
+use oxkeeper_live_tree::restore::session::Session;
+use oxkeeper_live_tree::restore::spool::{self, Spool};
 use oxkeeper_proto::Zxid;
-use oxkeeper_trees::acl::of_anyone;
-use oxkeeper_trees::restore::Event;
-use oxkeeper_trees::restore::apply::{Interrupt, Job};
-use oxkeeper_trees::restore::diff::{self, Action, Diff, Options, Reason};
-use oxkeeper_trees::restore::live::{self, LiveTree};
-use oxkeeper_trees::restore::saved::Subtree;
-use oxkeeper_trees::restore::session::Session;
-use oxkeeper_trees::restore::spool::{self, Spool};
 
 pub use self::args::IntoArgs;
 use self::dialog::Dialog;

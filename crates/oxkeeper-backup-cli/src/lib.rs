@@ -35,7 +35,7 @@ mod timeline;
 mod verify;
 
 use clap::Subcommand;
-use oxkeeper_cli::{Failure, Verdict};
+use oxkeeper_cli_common::{Failure, Verdict};
 
 /// The result of a subcommand. [`Verdict::Wrong`] is a bad finding that it has already printed.
 pub type Outcome = Result<Verdict, Failure>;

@@ -1,9 +1,13 @@
 //! `backup list`: shows the timelines of a backup, and the points that can be restored.
 
 use clap::Args;
-use oxkeeper_cli::time::iso;
-use oxkeeper_cli::{Activity, OutputArgs, Table, Verdict, errln, out, outln, output, terminal};
-use oxkeeper_data::backup_summary::{Chain, Gap, Range, Summary, Timeline, Unreadable, summarize};
+use oxkeeper_cli_common::time::iso;
+use oxkeeper_cli_common::{
+    Activity, OutputArgs, Table, Verdict, errln, out, outln, output, terminal,
+};
+use oxkeeper_data_files::backup_summary::{
+    Chain, Gap, Range, Summary, Timeline, Unreadable, summarize,
+};
 use oxkeeper_files::escape;
 use oxkeeper_host::units::{exact_duration, size};
 use serde::Serialize;

@@ -9,7 +9,7 @@ use oxkeeper_backup::age::{self, Ages};
 use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::verify::{self, Chain};
 use oxkeeper_backup::{Catalog, Manifest};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, Table, Verdict, errln, out, output};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Table, Verdict, errln, out, output};
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_host::units::{count, exact_duration, size};
 use serde::Serialize;

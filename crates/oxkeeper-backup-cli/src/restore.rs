@@ -17,12 +17,14 @@ use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
 use oxkeeper_backup::{Catalog, Manifest, Point, Store};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers, signals};
+use oxkeeper_cli_common::{
+    Activity, Failure, OutputArgs, Verdict, errln, out, output, servers, signals,
+};
 use oxkeeper_config::BackupSettings;
 use oxkeeper_config::members_file::MembersFile;
 use oxkeeper_config::report::HexZxid;
-use oxkeeper_data::new_directory::{Obstacle, Staging, Target};
-use oxkeeper_data::{operation, progress};
+use oxkeeper_data_files::new_directory::{Obstacle, Staging, Target};
+use oxkeeper_data_files::{operation, progress};
 use oxkeeper_host::units::grouped;
 use oxkeeper_proto::{Epoch, Zxid};
 

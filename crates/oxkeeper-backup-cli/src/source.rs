@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use oxkeeper_backup::select::Refusal;
-use oxkeeper_cli::point_in_time::{TimeOrZxid, with_local_time};
-use oxkeeper_cli::time::iso;
-use oxkeeper_cli::{Activity, Failure, Verdict, errln};
-use oxkeeper_data::files::Kind;
-use oxkeeper_data::point_in_time::{
+use oxkeeper_cli_common::point_in_time::{TimeOrZxid, with_local_time};
+use oxkeeper_cli_common::time::iso;
+use oxkeeper_cli_common::{Activity, Failure, Verdict, errln};
+use oxkeeper_data_files::files::Kind;
+use oxkeeper_data_files::point_in_time::{
     self, Files, Position, ReadError, ReadOptions, Source, TreeAt, Until,
 };
-use oxkeeper_data::snapshot::{Damage, Input};
+use oxkeeper_data_files::snapshot::{Damage, Input};
 use oxkeeper_host::units::count;
 
 use crate::backup::{StoreArgs, describe, state_at};

@@ -3,7 +3,7 @@
 use oxkeeper_backup::origin::{self, Site};
 use oxkeeper_backup::select::{ACTIVE_MS, may_be_clone};
 use oxkeeper_backup::{Catalog, Manifest, upload};
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_storage::RealDisk;
 
 use crate::backup::Backup;

@@ -9,8 +9,8 @@ use clap::Args;
 use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::verify::{self, Chain, Checked, Method};
 use oxkeeper_backup::{Catalog, Error, Manifest, catalog};
-use oxkeeper_cli::{Activity, OutputArgs, Verdict, errln, out, output};
-use oxkeeper_data::progress;
+use oxkeeper_cli_common::{Activity, OutputArgs, Verdict, errln, out, output};
+use oxkeeper_data_files::progress;
 
 use self::report::{ChainResult, Report, Status};
 use crate::backup::{Backup, StoreArgs};

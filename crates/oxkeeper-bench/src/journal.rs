@@ -9,7 +9,7 @@ use std::io::{self, BufRead, Write};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, output};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, output};
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode, Event, Reply, Settings};
 use oxkeeper_host::units::parse_timeout;
 use serde_json::{Value, json};
@@ -87,7 +87,7 @@ struct JournalTarget {
 
 /// Runs `journal write` or `journal check`.
 pub fn run(args: JournalArgs) -> Result<(), Failure> {
-    let runtime = oxkeeper_cli::single_threaded_runtime()?;
+    let runtime = oxkeeper_cli_common::single_threaded_runtime()?;
     match args.task {
         Task::Write(args) => runtime.block_on(write_until_signal(&args)),
         Task::Check(target) => {

@@ -34,7 +34,7 @@ impl Parameters {
     /// it here, so that they cannot disagree about the znode.
     pub fn path(&self) -> Result<&str, Problem> {
         let text = Some(self.get("path")).filter(|text| !text.is_empty()).unwrap_or("/");
-        let text = oxkeeper_trees::path::without_trailing_slash(text);
+        let text = oxkeeper_live_tree::path::without_trailing_slash(text);
         if text.len() > Self::MAX_PATH_BYTES {
             let limit = Self::MAX_PATH_BYTES;
             return Err(Problem::bad_request(format!("The path is longer than {limit} bytes.")));

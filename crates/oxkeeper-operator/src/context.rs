@@ -3,7 +3,7 @@
 use chrono::{SecondsFormat, Utc};
 use kube::Client;
 pub use kube::runtime::events::EventType;
-use oxkeeper_kube::model::Seconds;
+use oxkeeper_operator_core::model::Seconds;
 use serde_json::{Value, json};
 
 use crate::metrics::Metrics;

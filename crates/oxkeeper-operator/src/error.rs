@@ -1,7 +1,7 @@
 //! The errors of the operator. Their texts are whole sentences, because conditions show them.
 
 use hyper::StatusCode;
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 
 /// The result of a step of the operator.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

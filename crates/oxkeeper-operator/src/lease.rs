@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use chrono::{SecondsFormat, Utc};
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 

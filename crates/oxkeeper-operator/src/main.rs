@@ -1,4 +1,4 @@
-//! The Kubernetes operator. It does the I/O for the decisions of `oxkeeper-kube`.
+//! The Kubernetes operator. It does the I/O for the decisions of `oxkeeper-operator-core`.
 //!
 //! | module | job |
 //! |---|---|
@@ -26,7 +26,7 @@ mod znode;
 use std::process::ExitCode;
 
 use clap::Parser;
-use oxkeeper_cli::{Failure, errln, outln, single_threaded_runtime};
+use oxkeeper_cli_common::{Failure, errln, outln, single_threaded_runtime};
 
 /// The Kubernetes operator for Oxkeeper ensembles
 #[derive(Parser)]
@@ -56,7 +56,7 @@ fn main() -> ExitCode {
 }
 
 fn print_crds() -> Result<(), Failure> {
-    for definition in oxkeeper_kube::api::crds() {
+    for definition in oxkeeper_operator_core::api::crds() {
         let yaml = serde_saphyr::to_string(&definition)
             .map_err(|error| Failure::new(format!("cannot write YAML: {error}")))?;
         outln!("---\n{}", yaml.trim_end());

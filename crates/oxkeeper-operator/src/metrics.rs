@@ -7,8 +7,8 @@ use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 
-use oxkeeper_kube::api::{ClusterStatus, Condition};
-use oxkeeper_kube::model::Seconds;
+use oxkeeper_operator_core::api::{ClusterStatus, Condition};
+use oxkeeper_operator_core::model::Seconds;
 use parking_lot::Mutex;
 
 use crate::cluster::Key;

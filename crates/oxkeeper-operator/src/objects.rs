@@ -11,14 +11,14 @@ use kube::api::{
 };
 use kube::core::{Request, request};
 use kube::{Api, Client, Resource};
-use oxkeeper_kube::model::Identity;
+use oxkeeper_operator_core::model::Identity;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
 
 /// The operator's name as a field manager, and in the label `app.kubernetes.io/managed-by`.
-pub const MANAGER: &str = oxkeeper_kube::render::OPERATOR;
+pub const MANAGER: &str = oxkeeper_operator_core::render::OPERATOR;
 /// The timeout of one request to the API server.
 pub const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::sync::LazyLock;
 
 use oxkeeper_client::Access;
-use oxkeeper_kube::api::Cluster;
-use oxkeeper_kube::render::Names;
+use oxkeeper_operator_core::api::Cluster;
+use oxkeeper_operator_core::render::Names;
 use oxkeeper_security::tls::{ClientTrust, Scope, TlsError, TlsSettings};
 use serde_json::Value;
 

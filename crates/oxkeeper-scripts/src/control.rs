@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{Failure, errln, out, outln};
+use oxkeeper_cli_common::{Failure, errln, out, outln};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_config::properties::{self, Property};
 use rustix::io::Errno;

@@ -4,7 +4,7 @@
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
-use oxkeeper_cli::{Failure, ServersArgs};
+use oxkeeper_cli_common::{Failure, ServersArgs};
 use oxkeeper_client::{Access, HostPort};
 
 use crate::{own_access, script};

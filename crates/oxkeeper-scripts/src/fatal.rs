@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use oxkeeper_cli::errln;
+use oxkeeper_cli_common::errln;
 pub use oxkeeper_host::termination::report;
 
 /// Prints `text` to stderr, writes it to the termination log, and returns the exit code.

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use clap::Args;
-use oxkeeper_cli::{Failure, out};
+use oxkeeper_cli_common::{Failure, out};
 
 use crate::environment;
 use crate::start::files;

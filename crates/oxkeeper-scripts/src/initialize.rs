@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use oxkeeper_cli::{errln, out, outln};
+use oxkeeper_cli_common::{errln, out, outln};
 use oxkeeper_storage::RealDisk;
 
 use crate::purge::configured;

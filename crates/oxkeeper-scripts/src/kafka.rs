@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
-use oxkeeper_cli::outln;
+use oxkeeper_cli_common::outln;
 
 use crate::fatal::fatal;
 use crate::flags::{Flags, Launcher};

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::process::ExitCode;
 
-use oxkeeper_cli::{Failure, errln, output};
+use oxkeeper_cli_common::{Failure, errln, output};
 
 use crate::{control, gen_config, initialize, kafka, metrics, purge, ready, start, toolkit, zkcli};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, errln, outln, output};
 use oxkeeper_client::Access;
 use oxkeeper_host::units::parse_timeout;
 use serde_json::{Map, Number, Value, json};

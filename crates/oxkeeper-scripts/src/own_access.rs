@@ -1,6 +1,6 @@
 //! Connects to the local server over TLS, with the stores that its configuration names.
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_client::{Access, Scope, StoreKind, TlsSettings};
 use oxkeeper_config::properties::Property;
 

@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
 use clap::Args;
-use oxkeeper_cli::output;
-use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln};
+use oxkeeper_cli_common::output;
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, errln, outln};
 use oxkeeper_config::properties;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_storage::purge::MIN_RETAIN;
@@ -264,9 +264,11 @@ fn purge(request: &Request, verify: bool) -> Result<Removed, String> {
         .map_err(|error| error.to_string())?;
     check_directories(&disk)?;
     let purged = match verify {
-        true => {
-            oxkeeper_storage::purge_verified(&disk, request.keep, oxkeeper_data::MAX_RECORD_BYTES)
-        }
+        true => oxkeeper_storage::purge_verified(
+            &disk,
+            request.keep,
+            oxkeeper_data_files::MAX_RECORD_BYTES,
+        ),
         false => oxkeeper_storage::purge(&disk, request.keep),
     };
     let purged = purged.map_err(|error| error.to_string())?;

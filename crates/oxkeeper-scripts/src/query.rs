@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{panic, thread};
 
 use oxkeeper_admin::four_letter::{self, Refusal};
-use oxkeeper_cli::{Activity, Failure};
+use oxkeeper_cli_common::{Activity, Failure};
 use oxkeeper_client::{Access, HostPort};
 
 /// A TLS record with an empty ClientHello, to which a TLS server replies with an alert. A plaintext

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, errln, outln, output};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_host::http::StatusCode;
 use oxkeeper_host::units::parse_timeout;

@@ -7,7 +7,7 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use oxkeeper_cli::{context, errln, out, outln};
+use oxkeeper_cli_common::{context, errln, out, outln};
 use oxkeeper_client::{Access, AccessError, LoginError};
 use oxkeeper_config::properties;
 use oxkeeper_shell::{Settings, plain};

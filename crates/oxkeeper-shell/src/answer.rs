@@ -1,7 +1,7 @@
 //! What a command has found or done, before anybody puts it into words.
 
 use oxkeeper_client::{Acl, Event, Id, Stat, WatchKind};
-use oxkeeper_trees::bulk::Subtree;
+use oxkeeper_live_tree::bulk::Subtree;
 use serde_json::Value;
 
 use crate::command::Parsed;

@@ -3,7 +3,7 @@
 //! One table and one parser serve both shells. Options may stand anywhere and be written together; `--` ends them.
 //! Source: `docs/spec/operations.md` 5.4, and the recorded lines of `compat/zkcli`.
 
-use oxkeeper_trees::path;
+use oxkeeper_live_tree::path;
 
 use crate::Dialect;
 

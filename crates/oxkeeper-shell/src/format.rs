@@ -4,7 +4,9 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chrono::DateTime;
 use oxkeeper_client::{Acl, EventKind, Stat, State};
-pub use oxkeeper_trees::acl::{entry_text as acl_entry, letters, parse_entry as parse_acl_entry};
+pub use oxkeeper_live_tree::acl::{
+    entry_text as acl_entry, letters, parse_entry as parse_acl_entry,
+};
 use serde_json::Value;
 
 use crate::fail::{Done, Fail};

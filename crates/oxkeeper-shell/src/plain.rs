@@ -18,7 +18,7 @@ use std::io::{self, IsTerminal};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use oxkeeper_cli::{Failure, errln, outln};
+use oxkeeper_cli_common::{Failure, errln, outln};
 use reedline::ExternalPrinter;
 use tokio::runtime::{Builder, Runtime};
 

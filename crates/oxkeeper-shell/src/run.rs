@@ -14,9 +14,9 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use oxkeeper_client::{
     ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Reply, Stat, WatchKind,
 };
+use oxkeeper_live_tree::path::{join, parent};
+use oxkeeper_live_tree::request::is_lost;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_trees::path::{join, parent};
-use oxkeeper_trees::request::is_lost;
 
 pub use self::quota::Track;
 use crate::Dialect;

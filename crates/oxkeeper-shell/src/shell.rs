@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use oxkeeper_client::{Client, ErrorCode};
-use oxkeeper_trees::path::{self, parent};
+use oxkeeper_live_tree::path::{self, parent};
 use serde_json::json;
 
 use crate::answer::{Answer, Presenter};

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use oxkeeper_client::{Client, ErrorCode, Event, Stat, State, WatchKind};
 use oxkeeper_files::escape;
-use oxkeeper_trees::bulk::Subtree;
+use oxkeeper_live_tree::bulk::Subtree;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 

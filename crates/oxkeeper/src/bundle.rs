@@ -15,7 +15,9 @@ use oxkeeper_admin::ensemble::{Inspector, METRICS, Server};
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_admin::status::Overview;
 use oxkeeper_admin::{join_all, local_process};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, errln, out, outln, output};
+use oxkeeper_cli_common::{
+    Activity, AskArgs, Failure, OutputArgs, block_on, errln, out, outln, output,
+};
 use oxkeeper_client::Target;
 use oxkeeper_config::properties::{self, Property};
 use oxkeeper_config::{Invocation, ServerConfig};

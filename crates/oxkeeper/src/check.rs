@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::Args;
 use oxkeeper_admin::check::{backup, data, disk, host, network, settings};
 use oxkeeper_admin::{Finding, Level};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, block_on, out, output, terminal};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, out, output, terminal};
 use oxkeeper_config::ServerConfig;
 use oxkeeper_host::units::{parse_timeout, plain_count};
 use oxkeeper_scripts::{environment, migration};

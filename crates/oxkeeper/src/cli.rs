@@ -14,7 +14,7 @@ use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use oxkeeper_bench::{journal, load};
-use oxkeeper_cli::{Failure, Verdict, errln, help, output, terminal};
+use oxkeeper_cli_common::{Failure, Verdict, errln, help, output, terminal};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{

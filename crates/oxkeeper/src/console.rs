@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use oxkeeper_backup_cli::backup::OptionalStoreArgs;
-use oxkeeper_cli::time::iso;
-use oxkeeper_cli::{AskArgs, Failure, OutputArgs, block_on, errln, outln, output};
+use oxkeeper_cli_common::time::iso;
+use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, block_on, errln, outln, output};
 use oxkeeper_console::{Console, Error, Notice, Options, Role, SignIn, Tls, user_line};
 use oxkeeper_scripts::environment;
 use oxkeeper_security::secret::Secret;
@@ -106,7 +106,7 @@ pub fn run(args: &ConsoleArgs) -> Result<(), Failure> {
         return print_user(name, *role, *output);
     }
     let (stop, mut stopped) = tokio::sync::mpsc::unbounded_channel();
-    oxkeeper_cli::signals::handle(move |_| _ = stop.send(()));
+    oxkeeper_cli_common::signals::handle(move |_| _ = stop.send(()));
     block_on(async {
         let console = bind(args).await?;
         let link = console.sign_in_link();
@@ -149,7 +149,7 @@ fn options(args: &ConsoleArgs) -> Result<Options, Failure> {
         }
         Notice::Log(line) => log(line),
     };
-    let top = |path: &String| oxkeeper_trees::path::without_trailing_slash(path).to_owned();
+    let top = |path: &String| oxkeeper_live_tree::path::without_trailing_slash(path).to_owned();
     Ok(Options {
         listen: with_ipv6(args.listen),
         url: args.url.clone(),

@@ -1,8 +1,8 @@
-//! `oxkeeper context`: edits the file of named ensembles ([`oxkeeper_cli::context`]).
+//! `oxkeeper context`: edits the file of named ensembles ([`oxkeeper_cli_common::context`]).
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::context::ContextFile;
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, Table, errln, out, output, servers};
+use oxkeeper_cli_common::context::ContextFile;
+use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, Table, errln, out, output, servers};
 use serde_json::json;
 
 const AFTER_HELP: &str = "\

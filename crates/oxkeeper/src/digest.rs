@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal};
 
 use clap::Args;
-use oxkeeper_cli::{Failure, OutputArgs, errln, outln, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, errln, outln, output};
 use serde_json::json;
 
 const AFTER_HELP: &str = "\

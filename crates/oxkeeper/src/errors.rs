@@ -1,8 +1,8 @@
 //! `oxkeeper errors`: explains an error code of a client or an exit code of a server.
 
 use clap::Args;
-use oxkeeper_cli::error_codes::{ERRORS, EXITS, Entry};
-use oxkeeper_cli::{Failure, OutputArgs, output, terminal};
+use oxkeeper_cli_common::error_codes::{ERRORS, EXITS, Entry};
+use oxkeeper_cli_common::{Failure, OutputArgs, output, terminal};
 use serde_json::{Value, json};
 
 const AFTER_HELP: &str = "\

@@ -8,7 +8,7 @@ use clap::Args;
 use oxkeeper_admin::ensemble::{Ensemble, Inspector, Server};
 use oxkeeper_admin::events::{Event, History};
 use oxkeeper_admin::now_ms;
-use oxkeeper_cli::{
+use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal, time,
 };
 use oxkeeper_files::escape;

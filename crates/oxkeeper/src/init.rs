@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use clap::Args;
 use oxkeeper_admin::check::settings;
 use oxkeeper_admin::{Finding, Level};
-use oxkeeper_cli::{Failure, OutputArgs, errln, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, errln, output};
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::ServerId;
 use serde_json::json;

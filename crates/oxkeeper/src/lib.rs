@@ -9,13 +9,13 @@
 //! | `oxkeeper-admin` | `status`, `top`, `events`, `sessions`, `watches`, `locks`, `sizes` |
 //! | `oxkeeper-admin` | `members`, `check`, `migrate`, `recover` |
 //! | `oxkeeper-console` | `console` |
-//! | `oxkeeper-data` | `log`, `snapshot` |
+//! | `oxkeeper-data-files` | `log`, `snapshot` |
 //! | `oxkeeper-shell` | `shell` |
 //! | `oxkeeper-backup-cli` | `backup` |
 //! | `oxkeeper-bench` | `bench`, `journal` |
 //! | `oxkeeper-scripts` | `start`, `control`, `ready`, and the names of Apache ZooKeeper's scripts |
 //!
-//! The last three bring their own flags. `oxkeeper-cli` has the flags and the output that all share.
+//! The last three bring their own flags. `oxkeeper-cli-common` has the flags and the output that all share.
 //!
 //! This library is internal to the program, and its API may change in any release.
 

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use oxkeeper_admin::answers::{SessionId, session_id};
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::peers::Peers;
-use oxkeeper_cli::{Failure, OutputArgs, output, terminal};
+use oxkeeper_cli_common::{Failure, OutputArgs, output, terminal};
 use oxkeeper_client::{Client, ConnectString, Error, ErrorCode, Settings};
 use oxkeeper_files::escape;
-use oxkeeper_trees::path::without_trailing_slash;
+use oxkeeper_live_tree::path::without_trailing_slash;
 use tokio::time::timeout;
 
 use crate::status::{NOT_SERVING, require_serving};

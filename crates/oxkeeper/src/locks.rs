@@ -8,12 +8,14 @@ use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_admin::locks::{self, Contender, Discovered, Found, Queue, Recipe};
 use oxkeeper_admin::now_ms;
 use oxkeeper_admin::sessions::{Clients, Selection};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal};
+use oxkeeper_cli_common::{
+    Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal,
+};
 use oxkeeper_files::escape;
 use oxkeeper_host::units::{duration, plain_count};
+use oxkeeper_live_tree::paced::Limits;
+use oxkeeper_live_tree::path::{contains, graft};
 use oxkeeper_scripts::environment;
-use oxkeeper_trees::paced::Limits;
-use oxkeeper_trees::path::{contains, graft};
 
 use crate::listing;
 

@@ -1,13 +1,13 @@
-//! `oxkeeper log`: dumps, verifies and repairs transaction logs with [`oxkeeper_data::log`].
+//! `oxkeeper log`: dumps, verifies and repairs transaction logs with [`oxkeeper_data_files::log`].
 
 mod set_aside;
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Failure, Out, OutputArgs, ProgressBar, Verdict, errln, outln, output};
-use oxkeeper_data::files::{self, Kind};
-use oxkeeper_data::log::{self, DumpOptions, RepairOptions, Repaired};
+use oxkeeper_cli_common::{Failure, Out, OutputArgs, ProgressBar, Verdict, errln, outln, output};
+use oxkeeper_data_files::files::{self, Kind};
+use oxkeeper_data_files::log::{self, DumpOptions, RepairOptions, Repaired};
 use serde::Serialize;
 use serde_json::json;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use oxkeeper_admin::health::Availability;
 use oxkeeper_admin::membership::{self, Handover, Membership, Scaled, View};
-use oxkeeper_cli::{
+use oxkeeper_cli_common::{
     Activity, Failure, OutputArgs, ServersArgs, Table, out, outln, output, terminal,
 };
 use oxkeeper_host::units::parse_timeout;

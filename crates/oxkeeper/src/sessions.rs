@@ -9,10 +9,10 @@ use std::process::ExitCode;
 use clap::Args;
 use oxkeeper_admin::answers::SessionId;
 use oxkeeper_admin::sessions::{Clients, Selection, Session, host};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};
+use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};
 use oxkeeper_host::units::{duration, plain_count, short_size};
+use oxkeeper_live_tree::path::contains;
 use oxkeeper_scripts::environment;
-use oxkeeper_trees::path::contains;
 
 pub use self::watches::{WatchesArgs, watches};
 use crate::listing;

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Failure, OutputArgs, output, terminal};
+use oxkeeper_cli_common::{Failure, OutputArgs, output, terminal};
 use oxkeeper_config::catalog::{self, KEYS, Key, Kind, Place, SECTIONS, State};
 use serde_json::{Value, json};
 

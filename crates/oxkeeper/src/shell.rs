@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgAction, Args, Command};
-use oxkeeper_cli::{OutputArgs, ServersArgs, context};
+use oxkeeper_cli_common::{OutputArgs, ServersArgs, context};
 use oxkeeper_host::units::parse_timeout;
 use oxkeeper_shell::{Settings, plain};
 
@@ -68,7 +68,7 @@ pub fn run(args: ShellArgs) -> ExitCode {
     options.stop_on_error = args.stop_on_error;
     options.yes = args.yes;
     let settings = args.servers.chosen().and_then(|(name, servers)| {
-        oxkeeper_cli::servers::parse(&servers.connect)?;
+        oxkeeper_cli_common::servers::parse(&servers.connect)?;
         let access = servers.access()?;
         Ok(Settings { name, access, ..Settings::new(servers.connect) })
     });

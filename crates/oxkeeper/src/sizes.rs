@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::sizes::{self, ChildSize, Sizes};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal};
+use oxkeeper_cli_common::{
+    Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal,
+};
 use oxkeeper_files::escape;
 use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
+use oxkeeper_live_tree::paced::{self, Limits};
+use oxkeeper_live_tree::path::{graft, join};
 use oxkeeper_scripts::environment;
-use oxkeeper_trees::paced::{self, Limits};
-use oxkeeper_trees::path::{graft, join};
 
 use crate::listing;
 

@@ -1,14 +1,16 @@
-//! `oxkeeper snapshot`: examines and compares snapshots with [`oxkeeper_data::snapshot`].
+//! `oxkeeper snapshot`: examines and compares snapshots with [`oxkeeper_data_files::snapshot`].
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use oxkeeper_backup_cli::source::{Request, SourceArgs};
-use oxkeeper_cli::point_in_time::TimeOrZxid;
-use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, outln, terminal};
-use oxkeeper_data::compare::Change;
-use oxkeeper_data::files::{self, Kind};
-use oxkeeper_data::snapshot::{self, Difference};
+use oxkeeper_cli_common::point_in_time::TimeOrZxid;
+use oxkeeper_cli_common::{
+    Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, outln, terminal,
+};
+use oxkeeper_data_files::compare::Change;
+use oxkeeper_data_files::files::{self, Kind};
+use oxkeeper_data_files::snapshot::{self, Difference};
 use oxkeeper_host::units::{count, grouped};
 
 use crate::log::print_json_line;

@@ -10,7 +10,7 @@ use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::health::{self, Health};
 use oxkeeper_admin::report::SetAside;
 use oxkeeper_admin::status::{Overview, Row, Status};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, output, terminal};
+use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, short_size, size};
 
 const AFTER_HELP: &str = "\
@@ -213,7 +213,7 @@ impl std::fmt::Display for Table<'_> {
             ">FSYNC", ">MEMORY", "VERSION",
         ];
         let rows = status.servers.iter().chain(&status.non_members).map(cells);
-        let table = oxkeeper_cli::Table::new(&header, rows);
+        let table = oxkeeper_cli_common::Table::new(&header, rows);
         let table = table.hosts("ADDRESS").render(f.width());
         writeln!(f, "{table}")?;
         writeln!(f, "{}", health.summary)?;

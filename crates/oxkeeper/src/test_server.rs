@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_cli::{Failure, OutputArgs, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, output};
 use oxkeeper_testkit::{Error, TestServer};
 use rustix::fs::{FileType, fstat};
 use rustix::process::getppid;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::activity::{ClientRate, Counts, Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
-use oxkeeper_cli::{Activity, AskArgs, Failure, Table, block_on, output, terminal};
+use oxkeeper_cli_common::{Activity, AskArgs, Failure, Table, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
 use oxkeeper_scripts::environment;
 

@@ -1,7 +1,7 @@
 //! `oxkeeper version`: the version of the program, and the releases that it is compatible with.
 
 use clap::Args;
-use oxkeeper_cli::{OutputArgs, output};
+use oxkeeper_cli_common::{OutputArgs, output};
 use serde_json::json;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -9,9 +9,9 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use oxkeeper_config::ServerConfig;
-use oxkeeper_data::files::{self, Kind};
-use oxkeeper_data::log;
-use oxkeeper_data::progress::NoProgress;
+use oxkeeper_data_files::files::{self, Kind};
+use oxkeeper_data_files::log;
+use oxkeeper_data_files::progress::NoProgress;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
 

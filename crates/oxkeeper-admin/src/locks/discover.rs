@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use oxkeeper_client::{Client, Error};
-use oxkeeper_trees::paced::{Limits, Znode, walk};
-use oxkeeper_trees::path::parent;
+use oxkeeper_live_tree::paced::{Limits, Znode, walk};
+use oxkeeper_live_tree::path::parent;
 use serde::Serialize;
 use tokio::time::timeout;
 

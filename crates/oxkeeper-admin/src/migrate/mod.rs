@@ -10,7 +10,7 @@
 //! | [`survey`] | finds what the copy of a live tree will cost, and what it cannot keep |
 //! | [`memory`] | the memory that the conversion of a Keeper snapshot may use |
 //!
-//! Nothing here writes znodes. [`oxkeeper_trees`] compares and copies trees.
+//! Nothing here writes znodes. [`oxkeeper_live_tree`] compares and copies trees.
 
 pub mod expectation;
 pub mod memory;

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use oxkeeper_client::{Client, Error};
 use oxkeeper_host::units::{count, grouped};
-use oxkeeper_trees::compare::{self, Depth, Hasher, Side};
-use oxkeeper_trees::keeper::Quirks;
+use oxkeeper_live_tree::compare::{self, Depth, Hasher, Side};
+use oxkeeper_live_tree::keeper::Quirks;
 
 /// Maximum number of writes that only raise versions, unless the user chooses the versions to keep.
 /// Each takes its path and about 20 bytes in the target's log.

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_client::{Client, ConnectString, Settings};
 use oxkeeper_host::units::plain_count;
+use oxkeeper_live_tree::compare::{self, Compared, Depth, Hasher, Side};
 use oxkeeper_proto::Zxid;
-use oxkeeper_trees::compare::{self, Compared, Depth, Hasher, Side};
 use serde::{Deserialize, Serialize};
 
 use super::readiness::{unknown_members, unread_membership, why_none_serves};

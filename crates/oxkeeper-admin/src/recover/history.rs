@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use oxkeeper_config::ServerConfig;
-use oxkeeper_data::directory::History;
+use oxkeeper_data_files::directory::History;
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, OwnerRules};
 use oxkeeper_storage::{LoadOptions, OnLostTail, ReadOnlyDisk, StorageError, names};
@@ -49,7 +49,7 @@ pub fn load(
         autocreate: false,
         skip_lone_checks: config.storage.skip_lone_checks,
         // The server may get a higher `jute.maxbuffer` from flags that this command cannot see.
-        record_limit: config.max_record().max(oxkeeper_data::MAX_RECORD_BYTES),
+        record_limit: config.max_record().max(oxkeeper_data_files::MAX_RECORD_BYTES),
         recent: 0,
         on_lost_tail: match config.storage.accept_lost_tail {
             true => OnLostTail::Accept,

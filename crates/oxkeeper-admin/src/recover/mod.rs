@@ -18,7 +18,7 @@ mod verdict;
 use std::os::unix::fs::MetadataExt;
 
 use oxkeeper_config::{QuorumConfig, ServerConfig};
-pub use oxkeeper_data::directory::History;
+pub use oxkeeper_data_files::directory::History;
 use oxkeeper_proto::Epoch;
 use oxkeeper_proto::ensemble::Role;
 use oxkeeper_storage::identity;

@@ -2,8 +2,8 @@
 
 use oxkeeper_backup::select::{Bound, Refusal};
 use oxkeeper_backup::{Catalog, Error, Manifest, Until};
-use oxkeeper_cli::Failure;
-use oxkeeper_cli::time::iso;
+use oxkeeper_cli_common::Failure;
+use oxkeeper_cli_common::time::iso;
 
 use super::Backup;
 

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use oxkeeper_backup_store::Opener;
-use oxkeeper_cli::{Failure, errln};
+use oxkeeper_cli_common::{Failure, errln};
 
 use super::StoreArgs;
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::BoolishValueParser;
 use oxkeeper_backup_store::{OpenError, Remote};
-use oxkeeper_cli::{Failure, errln};
+use oxkeeper_cli_common::{Failure, errln};
 use oxkeeper_config::{BackupSettings, BackupStoreConfig};
 
 use super::Backup;

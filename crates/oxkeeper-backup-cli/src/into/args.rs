@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::PathBuf;
 
 use clap::Args;
-use oxkeeper_cli::context::{self, Context};
-use oxkeeper_cli::{AccessArgs, Failure, servers};
+use oxkeeper_cli_common::context::{self, Context};
+use oxkeeper_cli_common::{AccessArgs, Failure, servers};
 use oxkeeper_client::{Access, ConnectString};
 use oxkeeper_files::escape;
 use oxkeeper_state::path;

@@ -3,13 +3,13 @@
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
-use oxkeeper_cli::{Failure, Format, output};
+use oxkeeper_cli_common::{Failure, Format, output};
 use oxkeeper_files::escape::field;
 use oxkeeper_host::units::{count, plain_count};
-use oxkeeper_trees::restore::apply::Applied;
-use oxkeeper_trees::restore::diff::Diff;
-use oxkeeper_trees::restore::plan::Plan;
-use oxkeeper_trees::restore::problem::Problem;
+use oxkeeper_live_tree::restore::apply::Applied;
+use oxkeeper_live_tree::restore::diff::Diff;
+use oxkeeper_live_tree::restore::plan::Plan;
+use oxkeeper_live_tree::restore::problem::Problem;
 use signal_hook::low_level::signal_name;
 
 use super::report::{Report, Status};

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use oxkeeper_cli::errln;
-use oxkeeper_cli::signals;
-use oxkeeper_trees::restore::apply::Interrupt;
+use oxkeeper_cli_common::errln;
+use oxkeeper_cli_common::signals;
+use oxkeeper_live_tree::restore::apply::Interrupt;
 use signal_hook::consts::SIGINT;
 use tokio::sync::watch;
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use oxkeeper_cli::output;
+use oxkeeper_cli_common::output;
 use oxkeeper_files::escape;
 use serde::{Serialize, Serializer};
 

@@ -1,15 +1,15 @@
 //! The difference and the result of a restore, as `-o json` prints them.
 
-use oxkeeper_cli::errln;
+use oxkeeper_cli_common::errln;
 use oxkeeper_client::Acl;
-use oxkeeper_data::text;
+use oxkeeper_data_files::text;
 use oxkeeper_files::escape::field;
+use oxkeeper_live_tree::restore::diff::{Action, Diff, Reason};
+use oxkeeper_live_tree::restore::plan::{MAX_BATCH_BYTES, Plan, counter_step_bytes};
+use oxkeeper_live_tree::restore::problem::Problem;
+use oxkeeper_live_tree::restore::saved::Subtree;
+use oxkeeper_live_tree::restore::value::{MAX_SHOWN_BYTES, Value};
 use oxkeeper_state::{OwnerKind, acl};
-use oxkeeper_trees::restore::diff::{Action, Diff, Reason};
-use oxkeeper_trees::restore::plan::{MAX_BATCH_BYTES, Plan, counter_step_bytes};
-use oxkeeper_trees::restore::problem::Problem;
-use oxkeeper_trees::restore::saved::Subtree;
-use oxkeeper_trees::restore::value::{MAX_SHOWN_BYTES, Value};
 use serde::Serialize;
 
 use super::list::List;

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use oxkeeper_backup::{Catalog, Until};
-use oxkeeper_cli::{Failure, Format};
+use oxkeeper_cli_common::{Failure, Format};
 use oxkeeper_client::{ANY_VERSION, Acl, Client, CreateMode, Operation, Settings, perms};
+use oxkeeper_live_tree::restore::apply::Interrupt;
+use oxkeeper_live_tree::restore::temporary;
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::OwnerKind;
 use oxkeeper_testkit::TestServer;
-use oxkeeper_trees::restore::apply::Interrupt;
-use oxkeeper_trees::restore::temporary;
 use pollster::FutureExt;
 use signal_hook::consts::SIGTERM;
 use tempfile::TempDir;

@@ -2,7 +2,7 @@
 
 use oxkeeper_files::escape::field;
 use oxkeeper_host::units::{count, grouped, size};
-use oxkeeper_trees::restore::diff::Reason;
+use oxkeeper_live_tree::restore::diff::Reason;
 
 use super::list::List;
 use super::report::{COUNTER_RATE, Changed, Counter, Created, Data, Kinds, Left, Report};

@@ -1,12 +1,12 @@
 //! Tests of the text that describes a restore.
 
 use oxkeeper_client::{Stat, perms};
+use oxkeeper_live_tree::restore::diff::{Diff, Options};
+use oxkeeper_live_tree::restore::live::LiveTree;
+use oxkeeper_live_tree::restore::paths::ROOT;
+use oxkeeper_live_tree::restore::plan::{Plan, Rights};
+use oxkeeper_live_tree::restore::saved::Subtree;
 use oxkeeper_state::{State, Tree};
-use oxkeeper_trees::restore::diff::{Diff, Options};
-use oxkeeper_trees::restore::live::LiveTree;
-use oxkeeper_trees::restore::paths::ROOT;
-use oxkeeper_trees::restore::plan::{Plan, Rights};
-use oxkeeper_trees::restore::saved::Subtree;
 
 use super::report::Report;
 use super::text;

@@ -5,8 +5,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_cli::{Failure, errln};
-use oxkeeper_data::files::directory_of;
+use oxkeeper_cli_common::{Failure, errln};
+use oxkeeper_data_files::files::directory_of;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::{Compression, names};
 use rustix::fs::{CWD, RenameFlags, renameat_with};

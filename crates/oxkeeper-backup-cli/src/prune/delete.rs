@@ -4,7 +4,7 @@ use std::io::{self, BufRead, IsTerminal, Read};
 
 use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::{Catalog, Manifest, retention, verify};
-use oxkeeper_cli::{Activity, Failure, Verdict, errln, out, outln, output};
+use oxkeeper_cli_common::{Activity, Failure, Verdict, errln, out, outln, output};
 use oxkeeper_host::units::{count, size};
 use serde_json::json;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_admin::join_all;
-use oxkeeper_cli::{Failure, block_on};
+use oxkeeper_cli_common::{Failure, block_on};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_config::report::{self, Report};
 use tokio::net::TcpStream;

@@ -39,7 +39,7 @@ pub fn start(size: usize) -> io::Result<SocketAddr> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     thread::spawn(move || {
         if let Err(error) = LocalSet::new().block_on(&runtime, accept(listener, size)) {
-            oxkeeper_cli::errln!("error: the dummy server at {address} has failed: {error}");
+            oxkeeper_cli_common::errln!("error: the dummy server at {address} has failed: {error}");
         }
     });
     Ok(address)

@@ -10,7 +10,7 @@ mod library;
 use std::io;
 use std::time::{Duration, Instant};
 
-use oxkeeper_cli::{Failure, output};
+use oxkeeper_cli_common::{Failure, output};
 use oxkeeper_client::keeper::Feature;
 use serde::Serialize;
 use tokio::time::timeout;

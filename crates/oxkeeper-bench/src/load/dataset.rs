@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_cli::{Activity, Failure};
+use oxkeeper_cli_common::{Activity, Failure};
 use oxkeeper_client::{OpenError, Wire, bad_reply, reply};
 use oxkeeper_proto::{Decode, ErrorCode};
 

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::admin_server::{AdminAddress, DEFAULT_PORT};
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers};
+use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers};
 use oxkeeper_client::{Access, Hello, Target};
 use oxkeeper_host::units::{parse_size, parse_timeout};
 use serde_json::json;
@@ -313,7 +313,7 @@ impl Plan {
 /// Runs the command and prints its result.
 pub fn run(args: BenchArgs) -> Result<(), Failure> {
     raise_file_limit();
-    let runtime = oxkeeper_cli::single_threaded_runtime()?;
+    let runtime = oxkeeper_cli_common::single_threaded_runtime()?;
     let progress = Progress::new(args.progress, args.output);
     match &args.recorded.record {
         Some(file) => runtime.block_on(record(&args, file, progress)),

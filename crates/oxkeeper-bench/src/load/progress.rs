@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use oxkeeper_cli::{Activity, OutputArgs, errln};
+use oxkeeper_cli_common::{Activity, OutputArgs, errln};
 
 use super::thread::Control;
 

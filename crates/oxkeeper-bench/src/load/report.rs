@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use hdrhistogram::Histogram;
-use oxkeeper_cli::{Table, terminal};
+use oxkeeper_cli_common::{Table, terminal};
 use serde::Serialize;
 
 use super::measure::{Kind, Results};

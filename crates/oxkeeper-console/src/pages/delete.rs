@@ -2,8 +2,8 @@
 
 use hyper::StatusCode;
 use oxkeeper_client::{Client, Error, ErrorCode, Stat};
-use oxkeeper_trees::bulk::Bulk;
-use oxkeeper_trees::path::parent;
+use oxkeeper_live_tree::bulk::Bulk;
+use oxkeeper_live_tree::path::parent;
 
 use super::data::shell;
 use super::write::{Basis, WRITE_LIMIT, conflict, done, finish, form_page};

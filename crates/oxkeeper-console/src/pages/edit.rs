@@ -3,8 +3,8 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use oxkeeper_client::{Acl, CreateMode, Error, ErrorCode};
-use oxkeeper_trees::acl::hides_digest;
-use oxkeeper_trees::path::parent;
+use oxkeeper_live_tree::acl::hides_digest;
+use oxkeeper_live_tree::path::parent;
 
 use super::edit_acl::{acl_field, acl_text, parse_acl};
 use super::write::{Basis, WRITE_LIMIT, conflict, data_difference, done, finish, form_page};

@@ -75,7 +75,7 @@ fn paths(panel: Panel, hot: &HotPaths, rates: &Rates) -> Panel {
     for HotPath { path, counts, share, clients, .. } in hot.paths.iter().filter(is_certain) {
         // A path with `*` stands for many siblings, so it links to their parent.
         let parent =
-            path.find('*').map_or(&path[..], |at| oxkeeper_trees::path::parent(&path[..=at]));
+            path.find('*').map_or(&path[..], |at| oxkeeper_live_tree::path::parent(&path[..=at]));
         let name = Span::code(path.as_str());
         let name =
             if parent.starts_with('/') { name.to(href("data", &[("path", parent)])) } else { name };

@@ -7,7 +7,7 @@ use oxkeeper_admin::answers::session_id;
 use oxkeeper_admin::join_all;
 use oxkeeper_admin::locks::{Contender, Discovered, Queue, Recipe, discover_by_walk};
 use oxkeeper_client::{Client, Error};
-use oxkeeper_trees::paced::Limits;
+use oxkeeper_live_tree::paced::Limits;
 
 use super::data::path_form;
 use super::lists;
@@ -155,7 +155,8 @@ async fn queue(request: &Request, path: &str) -> Outcome {
         } else {
             Span::badge(Tone::Neutral, "waits")
         };
-        let znode = href("data", &[("path", &oxkeeper_trees::path::join(path, &contender.name))]);
+        let znode =
+            href("data", &[("path", &oxkeeper_live_tree::path::join(path, &contender.name))]);
         let session = |id: &String| {
             if request.is_admin() { Span::session(id) } else { Span::code(id.as_str()) }
         };

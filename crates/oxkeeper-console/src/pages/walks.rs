@@ -5,8 +5,8 @@
 use std::cmp::Reverse;
 
 use oxkeeper_admin::sizes;
-use oxkeeper_trees::paced::{self, Limits, Search, Sizes};
-use oxkeeper_trees::path::join;
+use oxkeeper_live_tree::paced::{self, Limits, Search, Sizes};
+use oxkeeper_live_tree::path::join;
 
 use super::data::{frame, shell};
 use super::paging::PAGE_ROWS;

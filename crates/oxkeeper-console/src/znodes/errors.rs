@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use oxkeeper_client::{Error, ErrorCode};
-use oxkeeper_trees::path::parent;
+use oxkeeper_live_tree::path::parent;
 
 use crate::request::{Problem, Request};
 use crate::view::href;

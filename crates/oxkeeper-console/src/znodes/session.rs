@@ -88,7 +88,7 @@ impl Session {
     /// Whether `acl` gives `permission` to this session on servers with the default settings.
     /// Returns `None` if that cannot be told.
     pub fn is_granted(&self, acl: &[Acl], permission: i32) -> Option<bool> {
-        if acl.iter().any(oxkeeper_trees::acl::hides_digest) {
+        if acl.iter().any(oxkeeper_live_tree::acl::hides_digest) {
             return None;
         }
         let (settings, mut ids) = (AuthSettings::default(), self.identities.clone()?);

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use kube::Client;
-use oxkeeper_cli::{Failure, OutputArgs, outln, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, outln, output};
 use serde_json::{Map, Value};
 
 use self::installation::Installation;

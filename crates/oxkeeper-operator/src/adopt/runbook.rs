@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_admin::text::quote;
-use oxkeeper_cli::{Failure, terminal};
-use oxkeeper_kube::model::Record;
-use oxkeeper_kube::render;
+use oxkeeper_cli_common::{Failure, terminal};
+use oxkeeper_operator_core::model::Record;
+use oxkeeper_operator_core::render;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -1,8 +1,8 @@
 //! Takes a StatefulSet and its objects from their previous owner, without restarting a pod.
 
-use oxkeeper_kube::api::Cluster;
-use oxkeeper_kube::model::{Identity, Seconds};
-use oxkeeper_kube::{read, render};
+use oxkeeper_operator_core::api::Cluster;
+use oxkeeper_operator_core::model::{Identity, Seconds};
+use oxkeeper_operator_core::{read, render};
 use serde_json::{Value, json};
 
 use super::installation::{ACCOUNT, BUDGET, Installation, SERVICE, named};

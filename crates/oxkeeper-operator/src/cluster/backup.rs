@@ -2,9 +2,9 @@
 
 use oxkeeper_admin::backup::Backup;
 use oxkeeper_admin::ensemble::Ensemble;
-use oxkeeper_kube::api::BackupStatus;
-use oxkeeper_kube::model::{Check, Seconds, timestamp};
-use oxkeeper_kube::render::Names;
+use oxkeeper_operator_core::api::BackupStatus;
+use oxkeeper_operator_core::model::{Check, Seconds, timestamp};
+use oxkeeper_operator_core::render::Names;
 use serde_json::Value;
 
 use super::observe::Pass;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use oxkeeper_kube::api::{Phase, TlsMode};
-use oxkeeper_kube::model::{ACTION_LIMIT, Identity, OBSERVATION_LIMIT, Ordinal};
+use oxkeeper_operator_core::api::{Phase, TlsMode};
+use oxkeeper_operator_core::model::{ACTION_LIMIT, Identity, OBSERVATION_LIMIT, Ordinal};
 use serde_json::Value;
 use tokio::time::sleep;
 

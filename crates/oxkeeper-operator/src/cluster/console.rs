@@ -6,8 +6,8 @@
 use std::collections::HashSet;
 use std::time::Instant;
 
-use oxkeeper_kube::model::{Check, Shape};
-use oxkeeper_kube::render;
+use oxkeeper_operator_core::model::{Check, Shape};
+use oxkeeper_operator_core::render;
 use tokio::time::timeout;
 
 use super::observe::Pass;

@@ -3,8 +3,10 @@
 use std::time::{Duration, Instant};
 
 use hyper::StatusCode;
-use oxkeeper_kube::model::{Action, Check, Failures, Identity, OBSERVATION_LIMIT, Plan, Record};
-use oxkeeper_kube::{quantity, render};
+use oxkeeper_operator_core::model::{
+    Action, Check, Failures, Identity, OBSERVATION_LIMIT, Plan, Record,
+};
+use oxkeeper_operator_core::{quantity, render};
 use serde_json::{Value, json};
 
 use super::observe::Pass;

@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
-use oxkeeper_kube::api::{Cluster, ClusterStatus};
-use oxkeeper_kube::model::{Observation, Seconds};
-use oxkeeper_kube::read;
-use oxkeeper_kube::render::Names;
+use oxkeeper_operator_core::api::{Cluster, ClusterStatus};
+use oxkeeper_operator_core::model::{Observation, Seconds};
+use oxkeeper_operator_core::read;
+use oxkeeper_operator_core::render::Names;
 use serde_json::Value;
 
 use super::members::{self, Member};

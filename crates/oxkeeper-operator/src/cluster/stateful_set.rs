@@ -5,9 +5,9 @@
 
 use hyper::StatusCode;
 use kube::api::{DeleteParams, PropagationPolicy};
-use oxkeeper_kube::api::Cluster;
-use oxkeeper_kube::model::{Difference, Identity, Shape, StatefulSet};
-use oxkeeper_kube::{read, render};
+use oxkeeper_operator_core::api::Cluster;
+use oxkeeper_operator_core::model::{Difference, Identity, Shape, StatefulSet};
+use oxkeeper_operator_core::{read, render};
 use serde_json::Value;
 
 use super::supporting::ensure_not_orphaned;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use hyper::StatusCode;
-use oxkeeper_kube::api::Cluster;
-use oxkeeper_kube::model::{Check, Shape};
-use oxkeeper_kube::render::{self, Names};
+use oxkeeper_operator_core::api::Cluster;
+use oxkeeper_operator_core::model::{Check, Shape};
+use oxkeeper_operator_core::render::{self, Names};
 use serde_json::{Value, json};
 
 use super::observe::Pass;

@@ -1,8 +1,8 @@
 //! Reads the tasks of a cluster, and writes their statuses.
 
-use oxkeeper_kube::api::{Phase, TaskStatus};
-use oxkeeper_kube::model::{Identity, Task};
-use oxkeeper_kube::read;
+use oxkeeper_operator_core::api::{Phase, TaskStatus};
+use oxkeeper_operator_core::model::{Identity, Task};
+use oxkeeper_operator_core::read;
 use serde::Deserialize;
 use serde_json::Value;
 

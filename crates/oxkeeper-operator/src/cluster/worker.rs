@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
-use oxkeeper_kube::api::{Cluster, ClusterStatus, Condition};
-use oxkeeper_kube::model::{
+use oxkeeper_operator_core::api::{Cluster, ClusterStatus, Condition};
+use oxkeeper_operator_core::model::{
     Check, Goal, OBSERVATION_LIMIT, Observation, Record, Seconds, timestamp,
 };
-use oxkeeper_kube::{plan, read};
+use oxkeeper_operator_core::{plan, read};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::sync::{Semaphore, mpsc};

@@ -16,8 +16,8 @@ use kube::api::DynamicObject;
 use kube::runtime::controller::{self, Action, Controller};
 use kube::runtime::reflector::Store;
 use kube::runtime::watcher;
-use oxkeeper_kube::api::{Cluster, ClusterStatus, ZnodeSpec, ZnodeStatus};
-use oxkeeper_kube::model::Check;
+use oxkeeper_operator_core::api::{Cluster, ClusterStatus, ZnodeSpec, ZnodeStatus};
+use oxkeeper_operator_core::model::Check;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Sets a quota, which the servers read from znodes below `/zookeeper/quota`.
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode};
-use oxkeeper_kube::api::Quota;
-use oxkeeper_kube::model::Check;
+use oxkeeper_operator_core::api::Quota;
+use oxkeeper_operator_core::model::Check;
 use oxkeeper_shell::Track;
 use oxkeeper_state::quota::{LIMITS_NODE, QUOTA_ROOT, limits_path, stats_path};
 

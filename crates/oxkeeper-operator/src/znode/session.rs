@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_client::{Access, Client, Error, Login, Settings};
-use oxkeeper_kube::api::{Cluster, ClusterStatus, TlsMode};
-use oxkeeper_kube::model::Check;
-use oxkeeper_kube::render::{Names, PASSWORD_KEY};
+use oxkeeper_operator_core::api::{Cluster, ClusterStatus, TlsMode};
+use oxkeeper_operator_core::model::Check;
+use oxkeeper_operator_core::render::{Names, PASSWORD_KEY};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 

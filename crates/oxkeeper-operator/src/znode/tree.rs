@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode};
-use oxkeeper_kube::api::ZnodeSpec;
-use oxkeeper_kube::model::Check;
+use oxkeeper_operator_core::api::ZnodeSpec;
+use oxkeeper_operator_core::model::Check;
 use oxkeeper_state::path;
 
 use super::session;

@@ -14,7 +14,7 @@ pub mod restrictions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use oxkeeper_cli::errln;
+use oxkeeper_cli_common::errln;
 
 use crate::script_env::{self, Finding, ScriptEnv};
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{fs, io};
 
-use oxkeeper_cli::{errln, output};
+use oxkeeper_cli_common::{errln, output};
 use oxkeeper_config::properties::{self, Property};
 use oxkeeper_security::secret::is_secret;
 use rustix::fs::{Access, Mode, access};

@@ -179,7 +179,7 @@ fn voters_in_snapshot(data_dir: &Path) -> Option<usize> {
     snapshot_files(&disk).ok()?.iter().find_map(|(_, name)| {
         let mut voters = Voters(None);
         // Damage is reported when the server loads the data.
-        read_snapshot(&disk, name, &mut voters, oxkeeper_data::MAX_RECORD_BYTES).ok()?;
+        read_snapshot(&disk, name, &mut voters, oxkeeper_data_files::MAX_RECORD_BYTES).ok()?;
         voters.0
     })
 }

@@ -19,7 +19,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-use oxkeeper_cli::{errln, outln, output};
+use oxkeeper_cli_common::{errln, outln, output};
 
 use self::files::{Kept, KeptMembers, Member};
 use self::identity::Host;

@@ -5,9 +5,9 @@ use std::io::{self, BufRead};
 use std::path::Path;
 use std::time::Instant;
 
-use oxkeeper_cli::{Out, errln};
-use oxkeeper_data::java::compare;
-use oxkeeper_data::snapshot::tree::{Id, Sum, Tree};
+use oxkeeper_cli_common::{Out, errln};
+use oxkeeper_data_files::java::compare;
+use oxkeeper_data_files::snapshot::tree::{Id, Sum, Tree};
 
 use super::options::{Known, parse};
 use super::{End, load};

@@ -10,9 +10,9 @@ mod txn_log;
 use std::path::Path;
 use std::process::ExitCode;
 
-use oxkeeper_cli::{Failure, Out, ProgressBar, errln};
-use oxkeeper_data::snapshot::Damage;
-use oxkeeper_data::snapshot::tree::Tree;
+use oxkeeper_cli_common::{Failure, Out, ProgressBar, errln};
+use oxkeeper_data_files::snapshot::Damage;
+use oxkeeper_data_files::snapshot::tree::Tree;
 
 /// How a tool ends early: a text for standard error, and the exit code.
 #[derive(Debug, PartialEq, Eq)]
@@ -34,8 +34,8 @@ impl From<Failure> for End {
     }
 }
 
-impl From<oxkeeper_data::Error> for End {
-    fn from(error: oxkeeper_data::Error) -> End {
+impl From<oxkeeper_data_files::Error> for End {
+    fn from(error: oxkeeper_data_files::Error) -> End {
         Failure::from(error).into()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use oxkeeper_cli::Out;
+use oxkeeper_cli_common::Out;
 
 use super::{End, load};
 

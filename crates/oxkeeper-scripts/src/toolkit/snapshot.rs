@@ -5,10 +5,10 @@ use std::path::{Path, absolute};
 
 use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use oxkeeper_cli::Out;
-use oxkeeper_data::files::Kind;
-use oxkeeper_data::java::{long_hash, sort_as_hash_set};
-use oxkeeper_data::snapshot::tree::Tree;
+use oxkeeper_cli_common::Out;
+use oxkeeper_data_files::files::Kind;
+use oxkeeper_data_files::java::{long_hash, sort_as_hash_set};
+use oxkeeper_data_files::snapshot::tree::Tree;
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_shell::date;
 
@@ -104,5 +104,5 @@ fn print_stat(stat: &StatPersisted, out: &mut Out) {
 
 /// Prints the JSON document that `ncdu -f` browses.
 pub fn print_json(tree: &Tree, out: &mut Out) {
-    oxkeeper_data::snapshot::ncdu(tree, "/", &mut |text| out.text(text));
+    oxkeeper_data_files::snapshot::ncdu(tree, "/", &mut |text| out.text(text));
 }

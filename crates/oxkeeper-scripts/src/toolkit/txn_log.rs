@@ -7,10 +7,10 @@ use std::fs::File;
 use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-use oxkeeper_cli::{Out, ProgressBar, errln, outln, output, time};
+use oxkeeper_cli_common::{Out, ProgressBar, errln, outln, output, time};
 use oxkeeper_config::decode_long;
-use oxkeeper_data::java::op_name;
-use oxkeeper_data::progress::TrackedFile;
+use oxkeeper_data_files::java::op_name;
+use oxkeeper_data_files::progress::TrackedFile;
 use oxkeeper_proto::jute::{Reader, decode_utf8};
 use oxkeeper_proto::txn::{CreateMode, Payload, Txn};
 use oxkeeper_proto::{Acl, DecodeError, Zxid};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_client::{Acl, Client, Error};
-use oxkeeper_data::compare::{Fingerprinter, differences};
-use oxkeeper_trees::acl::sorted;
-use oxkeeper_trees::bulk::known;
-use oxkeeper_trees::path::{chroot, graft, strip};
+use oxkeeper_data_files::compare::{Fingerprinter, differences};
+use oxkeeper_live_tree::acl::sorted;
+use oxkeeper_live_tree::bulk::known;
+use oxkeeper_live_tree::path::{chroot, graft, strip};
 use serde_json::{Value, json};
 
 use super::short;

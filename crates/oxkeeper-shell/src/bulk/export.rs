@@ -6,11 +6,11 @@ use std::path::Path;
 use oxkeeper_client::{Acl, Stat};
 use oxkeeper_files::{Access, Output};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_trees::acl::{hides_digest, or_open};
-use oxkeeper_trees::bulk::import::Znode;
-use oxkeeper_trees::bulk::{Prefetch, known};
-use oxkeeper_trees::keeper::is_ephemeral;
-use oxkeeper_trees::path::contains;
+use oxkeeper_live_tree::acl::{hides_digest, or_open};
+use oxkeeper_live_tree::bulk::import::Znode;
+use oxkeeper_live_tree::bulk::{Prefetch, known};
+use oxkeeper_live_tree::keeper::is_ephemeral;
+use oxkeeper_live_tree::path::contains;
 
 use super::file::Writer;
 use super::{Tally, note_ephemerals};

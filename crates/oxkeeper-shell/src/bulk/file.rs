@@ -26,12 +26,12 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use oxkeeper_client::Acl;
-use oxkeeper_data::snapshot::{EXPORT_VERSION, ExportedZnode, ZnodeKind};
+use oxkeeper_data_files::snapshot::{EXPORT_VERSION, ExportedZnode, ZnodeKind};
 use oxkeeper_files::text;
+use oxkeeper_live_tree::bulk::import::Znode;
+use oxkeeper_live_tree::path::is_system;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
 use oxkeeper_proto::{DecodeError, Reader};
-use oxkeeper_trees::bulk::import::Znode;
-use oxkeeper_trees::path::is_system;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -8,8 +8,8 @@ use std::io;
 
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_trees::bulk::import::{Placed, Znode, compare, create, overwrite};
-use oxkeeper_trees::path::{graft, without_trailing_slash};
+use oxkeeper_live_tree::bulk::import::{Placed, Znode, compare, create, overwrite};
+use oxkeeper_live_tree::path::{graft, without_trailing_slash};
 use serde_json::json;
 
 use super::file::{Contents, read};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_client::Stat;
-use oxkeeper_trees::bulk::known;
-use oxkeeper_trees::paced::{contains, fits};
-use oxkeeper_trees::path::{join, strip};
+use oxkeeper_live_tree::bulk::known;
+use oxkeeper_live_tree::paced::{contains, fits};
+use oxkeeper_live_tree::path::{join, strip};
 use serde_json::json;
 
 use crate::answer::Answer;

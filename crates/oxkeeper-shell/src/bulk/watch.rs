@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use oxkeeper_client::{Error, ErrorCode, Event, EventKind, Stat, State};
-use oxkeeper_trees::bulk::known;
+use oxkeeper_live_tree::bulk::known;
 use serde_json::json;
 
 use super::short;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use oxkeeper_client::Client;
 use oxkeeper_files::escape;
-use oxkeeper_trees::path;
+use oxkeeper_live_tree::path;
 use reedline::{Completer, CompletionResult, Span, Suggestion};
 use tokio::runtime::Handle;
 

@@ -1,9 +1,9 @@
 //! The error messages of the plain shell: what happened, and what to do about it.
 
-use oxkeeper_cli::{Failure, servers};
+use oxkeeper_cli_common::{Failure, servers};
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_files::escape;
-use oxkeeper_trees::path::parent;
+use oxkeeper_live_tree::path::parent;
 
 use crate::command::{self, Misuse, Spec};
 use crate::fail::Fail;

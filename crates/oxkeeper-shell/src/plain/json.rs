@@ -1,7 +1,7 @@
 //! The JSON form of results, watch events and errors. Scripts depend on the keys.
 
-use oxkeeper_cli::Failure;
-use oxkeeper_cli::time::iso;
+use oxkeeper_cli_common::Failure;
+use oxkeeper_cli_common::time::iso;
 use oxkeeper_client::{Error, EventKind, Stat};
 use oxkeeper_files::escape;
 use serde_json::{Value, json};

@@ -9,7 +9,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chrono::Utc;
 use nu_ansi_term::Color;
-use oxkeeper_cli::{Activity, Table, errln, terminal};
+use oxkeeper_cli_common::{Activity, Table, errln, terminal};
 use oxkeeper_client::{Event, Stat, State};
 use oxkeeper_files::escape;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Quotas: limits and usage as the server stores them below `/zookeeper/quota`.
 
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, ErrorCode};
-use oxkeeper_trees::path::{join, parent};
+use oxkeeper_live_tree::path::{join, parent};
 
 use super::Run;
 use crate::Dialect;

@@ -1,8 +1,8 @@
-//! Connects the commands on whole subtrees to [`oxkeeper_trees::bulk`].
+//! Connects the commands on whole subtrees to [`oxkeeper_live_tree::bulk`].
 
 use oxkeeper_client::{Error, Stat};
-use oxkeeper_trees::bulk::{Bulk, Sizes};
-use oxkeeper_trees::path;
+use oxkeeper_live_tree::bulk::{Bulk, Sizes};
+use oxkeeper_live_tree::path;
 
 use super::Run;
 use crate::Dialect;

@@ -17,7 +17,7 @@ use clap::Args;
 use oxkeeper_backup_cli::Outcome;
 use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_backup_store::Service;
-use oxkeeper_cli::{AccessArgs, Failure, OutputArgs, Verdict};
+use oxkeeper_cli_common::{AccessArgs, Failure, OutputArgs, Verdict};
 use oxkeeper_config::{
     BackupConfig, BackupSettings, DataConfig, LogFormat, parse_backup_interval, parse_duration,
     parse_snapshot_interval,

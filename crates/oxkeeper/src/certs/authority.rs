@@ -8,7 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_files::Access;
 use oxkeeper_security::certificate::Certificate;
 use oxkeeper_security::store::{self, StoreKind};

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Failure, OutputArgs, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, output};
 use serde_json::json;
 
 use self::authority::{ANCHOR, Authority, Holder, Made};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::{self, Stdio};
 
 use clap::{Args, Command, Subcommand};
-use oxkeeper_cli::{Failure, output};
+use oxkeeper_cli_common::{Failure, output};
 
 use super::{OWN_PARSERS, man, reference};
 
@@ -42,7 +42,7 @@ pub fn run(args: &GenerateArgs) -> Result<(), Failure> {
 /// Returns the `--help` of a command that parses its flags without clap, or `None` for any other
 /// command. The help comes from running the command, so it is exactly what users see.
 pub fn own_help(command: &Command) -> Result<Option<String>, Failure> {
-    let full_name = oxkeeper_cli::help::full_name(command);
+    let full_name = oxkeeper_cli_common::help::full_name(command);
     let name = full_name.strip_prefix("oxkeeper ").filter(|name| OWN_PARSERS.contains(name));
     let Some(name) = name else { return Ok(None) };
     let output = std::env::current_exe().and_then(|program| {

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, Error};
-use oxkeeper_cli::{help, servers};
+use oxkeeper_cli_common::{help, servers};
 
 /// Commands that other programs have, each with the way to do that job here.
 const GUESSES: &[(&[&str], &str)] = &[

@@ -8,8 +8,8 @@ use std::path::Path;
 use clap::Command;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
-use oxkeeper_cli::Failure;
-use oxkeeper_cli::help::{self, Block};
+use oxkeeper_cli_common::Failure;
+use oxkeeper_cli_common::help::{self, Block};
 
 use super::{generate, overview};
 

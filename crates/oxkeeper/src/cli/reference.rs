@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use clap::{Arg, Args, Command};
 use oxkeeper_backup_cli::backup::StoreArgs;
-use oxkeeper_cli::help::{self, markdown};
-use oxkeeper_cli::{AskArgs, Failure, OutputArgs, ServersArgs};
+use oxkeeper_cli_common::help::{self, markdown};
+use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, ServersArgs};
 use oxkeeper_scripts::links::SCRIPTS;
 
 use super::{generate, overview};

@@ -1,6 +1,6 @@
 //! Checks the conventions of the command line on every command and flag.
 
-use oxkeeper_cli::help::{self, Block};
+use oxkeeper_cli_common::help::{self, Block};
 
 use super::*;
 

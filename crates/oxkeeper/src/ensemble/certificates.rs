@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_client::{Access, Scope, TlsSettings};
 use oxkeeper_security::tls::TlsError;
 

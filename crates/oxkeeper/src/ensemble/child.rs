@@ -5,7 +5,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::layout::Member;

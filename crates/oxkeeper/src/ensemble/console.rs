@@ -8,7 +8,7 @@ use clap::Parser;
 use oxkeeper_admin::admin_server::{Admin, AdminAddress};
 use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_backup_cli::backup::OptionalStoreArgs;
-use oxkeeper_cli::{Failure, OutputArgs};
+use oxkeeper_cli_common::{Failure, OutputArgs};
 use oxkeeper_client::{Access, ConnectString, HostPort};
 use oxkeeper_console::{Console, Notice, Options};
 use oxkeeper_files::Access as FileAccess;

@@ -15,7 +15,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::certificates::Certificates;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, out, outln, output, terminal};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, errln, out, outln, output, terminal};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_host::port_owner::{self, PortOwner};
 use serde_json::json;
@@ -107,7 +107,7 @@ pub fn run(args: &EnsembleArgs) -> Result<(), Failure> {
     check_ports(&members)?;
     let tls = members[0].tls.then(|| Certificates::keep(&args.dir)).transpose()?;
     layout::write(&members, tls.as_ref())?;
-    let runtime = oxkeeper_cli::single_threaded_runtime()?;
+    let runtime = oxkeeper_cli_common::single_threaded_runtime()?;
     let super_user = if args.no_console { None } else { SuperUser::keep(&args.dir, &members)? };
     let result = runtime.block_on(supervise(members, tls, super_user, args));
     // A reader of the backup may still be waiting for its store.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, output};
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, output};
 use serde_json::json;
 
 use super::certificates::Certificates;

@@ -13,7 +13,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_config::read_my_id;
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +59,7 @@ pub fn create(plan: &Plan, credentials: &str) -> Result<(), Failure> {
         super_digest: plan.super_digest.clone(),
         options: plan.options.clone(),
     };
-    write_private(&dir.join(SAVED_FILE), &oxkeeper_cli::output::json(&saved))
+    write_private(&dir.join(SAVED_FILE), &oxkeeper_cli_common::output::json(&saved))
 }
 
 /// Reads the plan of an earlier run. Each subdirectory with a `myid` is a member.

@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::Args;
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_config::BackupLocation;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;

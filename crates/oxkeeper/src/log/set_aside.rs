@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, outln, time};
-use oxkeeper_data::directory;
-use oxkeeper_data::files::configured_dir;
-use oxkeeper_data::text::shell_word;
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, Verdict, errln, outln, time};
+use oxkeeper_data_files::directory;
+use oxkeeper_data_files::files::configured_dir;
+use oxkeeper_data_files::text::shell_word;
 use oxkeeper_host::units::{count, size};
 use oxkeeper_storage::set_aside::{self, Cause, Entry, Evidence};
 use oxkeeper_storage::{RealDisk, StorageError};

@@ -11,7 +11,7 @@ use oxkeeper_admin::migrate::plan::Plan;
 use oxkeeper_admin::migrate::readiness::{self, connect_string, examine_live, features};
 use oxkeeper_admin::migrate::steps;
 use oxkeeper_admin::{Finding, recover};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
+use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
 use oxkeeper_config::ServerConfig;
 use oxkeeper_scripts::migration;
 use serde_json::json;

@@ -5,13 +5,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
-use oxkeeper_cli::output;
-use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
+use oxkeeper_cli_common::output;
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
 use oxkeeper_client::{Client, Settings};
-use oxkeeper_data::directory;
-use oxkeeper_data::files::{self, Kind};
+use oxkeeper_data_files::directory;
+use oxkeeper_data_files::files::{self, Kind};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_trees::compare::{self, Compared, Depth, Difference, Hasher, Side};
+use oxkeeper_live_tree::compare::{self, Compared, Depth, Difference, Hasher, Side};
 use serde_json::json;
 
 const AFTER_HELP: &str = "\

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use oxkeeper_admin::{Finding, Level};
-use oxkeeper_cli::{OutputArgs, outln, output, terminal};
+use oxkeeper_cli_common::{OutputArgs, outln, output, terminal};
 use oxkeeper_host::units::plain_count;
 use serde_json::{Value, json};
 

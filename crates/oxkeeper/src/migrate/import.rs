@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::migrate::survey::Survey;
-use oxkeeper_cli::output;
-use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
+use oxkeeper_cli_common::output;
+use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
 use oxkeeper_client::{Client, Error};
 use oxkeeper_host::units::{parse_timeout, plain_count};
-use oxkeeper_trees::acl::{granted_to, or_open};
-use oxkeeper_trees::mirror::{self, Options, Outcome, Progress};
+use oxkeeper_live_tree::acl::{granted_to, or_open};
+use oxkeeper_live_tree::mirror::{self, Options, Outcome, Progress};
 use serde_json::json;
 
 use super::compare::connect;

@@ -12,7 +12,7 @@ mod verify;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 
 const AFTER_HELP: &str = "\
 Oxkeeper can join an ensemble of Apache ZooKeeper 3.7.1, 3.8 or 3.9 and uses the same data files. \

@@ -7,7 +7,9 @@ use clap::{ArgMatches, Args, FromArgMatches};
 use oxkeeper_admin::migrate::plan::Plan;
 use oxkeeper_admin::migrate::{readiness, steps};
 use oxkeeper_admin::text::quote;
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, ServersArgs, block_on, outln, output};
+use oxkeeper_cli_common::{
+    Activity, AskArgs, Failure, OutputArgs, ServersArgs, block_on, outln, output,
+};
 
 use super::deployment::{DeploymentArgs, connect_flag};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::migrate::expectation::Expectation;
 use oxkeeper_admin::migrate::verify::{Options, verify};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on};
+use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on};
 use oxkeeper_host::units::parse_timeout;
 
 use super::findings::Findings;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use oxkeeper_admin::sessions::{Ended, EndedSession};
-use oxkeeper_cli::{Activity, Failure, Table, block_on, output, terminal, time};
+use oxkeeper_cli_common::{Activity, Failure, Table, block_on, output, terminal, time};
 use oxkeeper_host::units::{duration, plain_count};
 use oxkeeper_scripts::environment;
 

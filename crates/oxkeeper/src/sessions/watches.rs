@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use oxkeeper_admin::sessions::{Clients, Selection};
-use oxkeeper_cli::{AskArgs, Failure, OutputArgs, Table, output};
+use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, Table, output};
 use oxkeeper_host::units::plain_count;
 use serde::Serialize;
 

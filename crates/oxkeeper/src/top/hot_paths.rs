@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_admin::hot_paths::{HotPath, HotPaths, MAX_SECONDS};
-use oxkeeper_cli::{Activity, Failure, Table, block_on, output, terminal};
+use oxkeeper_cli_common::{Activity, Failure, Table, block_on, output, terminal};
 
 use super::{CSV_HEADER, Output, Sort, TopArgs, cells, csv_line, number};
 use crate::listing;

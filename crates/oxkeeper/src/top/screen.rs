@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use oxkeeper_admin::activity::{Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
-use oxkeeper_cli::{Failure, Table};
+use oxkeeper_cli_common::{Failure, Table};
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Modifier;

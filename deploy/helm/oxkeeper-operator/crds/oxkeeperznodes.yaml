@@ -1,4 +1,4 @@
-# Generated from crates/oxkeeper-kube/src/api by `UPDATE=1 cargo test -p oxkeeper-kube`.
+# Generated from crates/oxkeeper-operator-core/src/api by `UPDATE=1 cargo test -p oxkeeper-operator-core`.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_backup::{Catalog, Store};
 use oxkeeper_backup_store::Opener;
-use oxkeeper_data::backup_query::{Cancel, Ending, Selection, Until};
+use oxkeeper_data_files::backup_query::{Cancel, Ending, Selection, Until};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -103,7 +103,7 @@ impl Period {
 
     /// The flags of `oxkeeper backup history` for this time.
     pub fn flags(self) -> String {
-        let iso = oxkeeper_data::text::iso_time;
+        let iso = oxkeeper_data_files::text::iso_time;
         let until = self.until_ms.map(|ms| format!(" --until {}", iso(ms)));
         format!("--since {}{}", iso(self.since_ms), until.unwrap_or_default())
     }

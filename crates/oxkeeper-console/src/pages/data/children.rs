@@ -1,7 +1,7 @@
 //! The table of a znode's children, one page at a time.
 
 use oxkeeper_client::{Client, Error, ErrorCode, Stat};
-use oxkeeper_trees::path::join;
+use oxkeeper_live_tree::path::join;
 use tokio::task::spawn_blocking;
 
 use super::details::kind;

@@ -1,6 +1,6 @@
 //! Translates a release of Bitnami's chart, which configures its servers with variables.
 
-use oxkeeper_kube::api::StringMap;
+use oxkeeper_operator_core::api::StringMap;
 use oxkeeper_scripts::start::{bitnami_reads, bitnami_zoo_cfg};
 use serde_json::json;
 

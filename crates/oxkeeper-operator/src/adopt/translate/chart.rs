@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use oxkeeper_kube::api::Cluster;
-use oxkeeper_kube::{read, render};
+use oxkeeper_operator_core::api::Cluster;
+use oxkeeper_operator_core::{read, render};
 use serde_json::{Value, json};
 
 use super::Draft;

@@ -9,8 +9,8 @@ mod chart;
 mod pravega;
 mod settings;
 
-use oxkeeper_kube::api::{ADOPTED_REVISION, Cluster, ClusterSpec};
-use oxkeeper_kube::read;
+use oxkeeper_operator_core::api::{ADOPTED_REVISION, Cluster, ClusterSpec};
+use oxkeeper_operator_core::read;
 use oxkeeper_security::secret::is_secret;
 use serde::Serialize;
 use serde_json::{Value, json};

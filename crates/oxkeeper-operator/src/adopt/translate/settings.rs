@@ -2,7 +2,7 @@
 
 use oxkeeper_config::catalog::{self, Kind, State};
 use oxkeeper_config::{PROMETHEUS_PROVIDER, properties};
-use oxkeeper_kube::api::StringMap;
+use oxkeeper_operator_core::api::StringMap;
 use serde_json::json;
 
 use super::Draft;

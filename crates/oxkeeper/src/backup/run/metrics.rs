@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_backup_store::Monitor;
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_server::metrics::Scrape;
 use oxkeeper_server::{backup_health_metrics, backup_metrics};

@@ -11,7 +11,7 @@ use oxkeeper_admin::answers::Summary;
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_backup::origin::Site;
 use oxkeeper_backup::upload::{Position, Source};
-use oxkeeper_cli::Failure;
+use oxkeeper_cli_common::Failure;
 use oxkeeper_client::Access;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::HostPort;

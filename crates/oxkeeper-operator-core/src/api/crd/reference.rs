@@ -4,7 +4,7 @@ use serde_json::Value;
 
 const INTRODUCTION: &str = "# Resource reference
 
-<!-- Generated from crates/oxkeeper-kube/src/api by `UPDATE=1 cargo test -p oxkeeper-kube`. -->
+<!-- Generated from crates/oxkeeper-operator-core/src/api by `UPDATE=1 cargo test -p oxkeeper-operator-core`. -->
 
 All resources are namespaced, and have `apiVersion: oxkeeper.internal/v1alpha1`. `kubectl get oxkeeper` lists them, and
 `kubectl explain oxc.spec.tls` describes a field. A field that you omit keeps its default, also if you set others in the same

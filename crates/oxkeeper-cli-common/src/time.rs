@@ -1,7 +1,7 @@
 //! Dates as the commands show them.
 
 use chrono::DateTime;
-pub use oxkeeper_data::text::iso_time as iso;
+pub use oxkeeper_data_files::text::iso_time as iso;
 
 /// A date as `11/23/26, 4:37:05 PM UTC`. `ms` counts from 1970.
 pub fn short_date(ms: i64) -> String {

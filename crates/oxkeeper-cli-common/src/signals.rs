@@ -1,6 +1,6 @@
 //! The signals after which a command cleans up before it ends.
 
-use oxkeeper_data::scratch;
+use oxkeeper_data_files::scratch;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{crds, reference, schema};
 use crate::api::{Cluster, ClusterSpec};
 
-const COMMAND: &str = "UPDATE=1 cargo test -p oxkeeper-kube";
+const COMMAND: &str = "UPDATE=1 cargo test -p oxkeeper-operator-core";
 
 fn in_repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
@@ -34,7 +34,9 @@ fn generated_files_are_current() {
         let name = crd["spec"]["names"]["plural"].as_str().unwrap();
         let yaml = serde_saphyr::to_string(crd).unwrap();
         assert_eq!(&serde_saphyr::from_str::<Value>(&yaml).unwrap(), crd);
-        let text = format!("# Generated from crates/oxkeeper-kube/src/api by `{COMMAND}`.\n{yaml}");
+        let text = format!(
+            "# Generated from crates/oxkeeper-operator-core/src/api by `{COMMAND}`.\n{yaml}"
+        );
         assert_generated(&format!("deploy/helm/oxkeeper-operator/crds/{name}.yaml"), &text);
     }
     assert_generated("docs/operator/reference.md", &reference::page(&crds));

@@ -2,7 +2,7 @@
 //!
 //! The Rust types provide the fields, defaults and descriptions. The chart's `values.schema.json`
 //! provides the patterns and ranges. The rest is in one YAML file for each resource, next to this
-//! one. After a change, run `UPDATE=1 cargo test -p oxkeeper-kube` to rewrite the generated files.
+//! one. After a change, run `UPDATE=1 cargo test -p oxkeeper-operator-core` to rewrite the generated files.
 
 #[cfg(test)]
 mod reference;

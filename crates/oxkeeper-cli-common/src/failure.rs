@@ -56,9 +56,9 @@ impl From<oxkeeper_admin::Error> for Failure {
 }
 
 /// A file that cannot be read or written has exit code 2, because 1 means that it is damaged.
-impl From<oxkeeper_data::Error> for Failure {
-    fn from(error: oxkeeper_data::Error) -> Failure {
-        use oxkeeper_data::Error;
+impl From<oxkeeper_data_files::Error> for Failure {
+    fn from(error: oxkeeper_data_files::Error) -> Failure {
+        use oxkeeper_data_files::Error;
         let failure = Failure::usage(error.to_string());
         match error {
             Error::NoFiles(..) => {

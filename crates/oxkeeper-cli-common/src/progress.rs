@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use indicatif::{ProgressDrawTarget, ProgressFinish, ProgressStyle};
-use oxkeeper_data::progress::{PositionListener, Progress};
+use oxkeeper_data_files::progress::{PositionListener, Progress};
 
 /// Minimum size of a file that gets a bar. A smaller one is read before anybody could see it.
 const MIN_BYTES: u64 = 64 << 20;

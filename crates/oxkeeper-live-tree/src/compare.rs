@@ -1,5 +1,5 @@
 //! Compares trees that are read from running servers or from data directories, with
-//! [`oxkeeper_data::compare`].
+//! [`oxkeeper_data_files::compare`].
 //!
 //! Servers are read at different moments, so a znode that clients are writing seems to differ. Each
 //! such znode is read again after a `sync`, until it is equal or has stopped changing.
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
-use oxkeeper_data::compare::{
+use oxkeeper_data_files::compare::{
     Fingerprint as Hashes, Fingerprinter, Part, differences, is_quota_usage,
 };
 use oxkeeper_proto::Encode;
