@@ -65,11 +65,5 @@ pub mod status;
 pub mod text;
 
 pub use finding::{Finding, Level};
+pub use oxkeeper_common::{Error, ErrorKind, join_all, now_ms};
 pub use oxkeeper_config::report;
-pub use oxkeeper_data_files::operation::{Error, ErrorKind};
-pub use oxkeeper_live_tree::tasks::join_all;
-
-/// Returns this machine's Unix time in milliseconds.
-pub fn now_ms() -> i64 {
-    std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
-}

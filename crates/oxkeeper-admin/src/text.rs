@@ -1,7 +1,7 @@
 //! Formats the lists and shell words in findings and errors.
 
+pub use oxkeeper_common::quote;
 use oxkeeper_proto::ServerId;
-pub use oxkeeper_storage::names::quote;
 
 use crate::ensemble::Server;
 

@@ -24,7 +24,7 @@ use oxkeeper_config::BackupSettings;
 use oxkeeper_config::members_file::MembersFile;
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data_files::new_directory::{Obstacle, Staging, Target};
-use oxkeeper_data_files::{operation, progress};
+use oxkeeper_data_files::progress;
 use oxkeeper_host::units::grouped;
 use oxkeeper_proto::{Epoch, Zxid};
 
@@ -272,7 +272,7 @@ fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure
              members have lost their data, create an OxkeeperTask with `recover` or `restore`.",
         ));
     }
-    obstacle.map_or(Ok(None), |obstacle| Err(operation::Error::from(obstacle).into()))
+    obstacle.map_or(Ok(None), |obstacle| Err(oxkeeper_common::Error::from(obstacle).into()))
 }
 
 /// Refuses to restore a member while an ensemble from an earlier restore may be running. The member

@@ -15,5 +15,5 @@ pub mod load;
 
 /// The wall clock, in ms since 1970.
 fn unix_ms() -> u64 {
-    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64)
+    oxkeeper_common::now_ms().unsigned_abs()
 }

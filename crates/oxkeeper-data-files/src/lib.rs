@@ -16,7 +16,6 @@
 //! | [`snapshot`] | reads, verifies, summarizes, exports and compares snapshots |
 //! | [`directory`] | loads a whole data directory as a server would |
 //! | [`new_directory`], [`scratch`] | write a new data directory, or a temporary one |
-//! | [`operation`] | defines the error of a refused or failed change, with a hint |
 //! | [`point_in_time`] | builds the exact tree at a zxid or a time, from files or from a backup |
 //! | [`backup_summary`] | describes the timelines, ranges and verifications of a backup |
 //! | [`backup_query`] | chooses the timeline for a history, and cancels its reading |
@@ -45,7 +44,6 @@ pub mod java;
 pub mod keeper;
 pub mod log;
 pub mod new_directory;
-pub mod operation;
 pub mod point_in_time;
 pub mod progress;
 pub mod scratch;

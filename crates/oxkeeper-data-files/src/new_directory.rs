@@ -12,7 +12,7 @@ use oxkeeper_state::State;
 
 pub use self::staging::Staging;
 pub use self::target::{Obstacle, Target, server_directory};
-use crate::operation::Error;
+use oxkeeper_common::Error;
 
 /// A data directory that is being written. Dropping it removes everything that it has created.
 #[derive(Debug)]

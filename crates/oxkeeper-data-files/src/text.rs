@@ -40,7 +40,7 @@ pub(crate) fn opt_time_text<S: Serializer>(
 
 /// A path as one word of a printed shell command.
 pub fn shell_word(path: &Path) -> String {
-    oxkeeper_storage::names::shell_word(&path.to_string_lossy())
+    oxkeeper_common::shell_word(&path.to_string_lossy())
 }
 
 /// Formats `ms` since 1970 as `2026-11-23T16:37:05.250Z`. A time out of range is shown as 1970.

@@ -20,7 +20,7 @@ use oxkeeper_state::{NodeId, State};
 use crate::acl::normalized;
 use crate::keeper::{Quirks, is_ephemeral};
 use crate::path::is_system;
-use crate::tasks::join_all;
+use oxkeeper_common::join_all;
 
 /// Requests on their way at once, to each server.
 const WINDOW: usize = 1024;

@@ -24,4 +24,3 @@ pub mod path;
 mod pipeline;
 pub mod request;
 pub mod restore;
-pub mod tasks;

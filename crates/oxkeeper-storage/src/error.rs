@@ -5,7 +5,7 @@ use oxkeeper_proto::{DecodeError, Epoch, Zxid};
 
 use crate::disk::DiskError;
 use crate::lost_tail::LostTail;
-use crate::names::shell_word;
+use oxkeeper_common::shell_word;
 
 /// The remedy for any damage on a member whose ensemble still has a quorum.
 const REPLACE_MEMBER_DATA: &str = "If this server is a member of an ensemble whose other members \

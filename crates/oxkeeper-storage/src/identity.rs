@@ -14,7 +14,6 @@
 //! ```
 
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use oxkeeper_proto::Epoch;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
@@ -143,23 +142,20 @@ pub fn remove_request<D: Disk>(disk: &D) -> Result<(), StorageError> {
 /// Writes a recovery request into `snapshot_dir` (`<dataDir>/version-2`). The server may be
 /// running. The recovered ensemble will continue in a higher epoch than `above`.
 pub fn request_recovery(snapshot_dir: &Path, above: Epoch) -> Result<(), StorageError> {
-    write_request(&unlocked(snapshot_dir)?, wall_clock_ms(), above)
+    write_request(&unlocked(snapshot_dir)?, oxkeeper_common::now_ms(), above)
 }
 
 /// Reads the recovery request in `snapshot_dir`, and returns the epoch that the recovery must
 /// exceed. Returns `None` if the request is absent, completed, expired or unreadable.
 pub fn requested_recovery(snapshot_dir: &Path) -> Option<Epoch> {
-    let request = unlocked(snapshot_dir).and_then(|disk| read_request(&disk, wall_clock_ms()));
+    let request =
+        unlocked(snapshot_dir).and_then(|disk| read_request(&disk, oxkeeper_common::now_ms()));
     request.ok()?.pending()
 }
 
 fn unlocked(snapshot_dir: &Path) -> Result<RealDisk, StorageError> {
     let data_dir = snapshot_dir.parent().unwrap_or(snapshot_dir);
     RealDisk::open_unlocked(data_dir, data_dir)
-}
-
-fn wall_clock_ms() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
 }
 
 #[cfg(test)]
@@ -196,12 +192,12 @@ mod tests {
         let (directory, disk) = directory();
         let snapshots = directory.path().join("version-2");
         assert_eq!(requested_recovery(&snapshots), None);
-        let of_0_2 = [format!("requested {}", wall_clock_ms())];
+        let of_0_2 = [format!("requested {}", oxkeeper_common::now_ms())];
         text_file::write(&disk, Dir::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE, &of_0_2).unwrap();
         assert_eq!(requested_recovery(&snapshots), Some(0));
         request_recovery(&snapshots, 7).unwrap();
         assert_eq!(requested_recovery(&snapshots), Some(7));
-        let tomorrow = wall_clock_ms() + RECOVERY_EXPIRES_MS as i64;
+        let tomorrow = oxkeeper_common::now_ms() + RECOVERY_EXPIRES_MS as i64;
         assert_eq!(read_request(&disk, tomorrow).unwrap(), RecoveryRequest::Expired);
         remove_request(&disk).unwrap();
         assert_eq!(read_request(&disk, tomorrow).unwrap(), RecoveryRequest::None);

@@ -42,20 +42,6 @@ pub fn damaged(log: &str, offset: u64) -> String {
     format!("{DAMAGED}{log}.{offset}")
 }
 
-/// Quotes a path for a shell command that a message suggests.
-pub fn shell_word(path: &str) -> String {
-    if path.starts_with('-') { quote(&format!("./{path}")) } else { quote(path) }
-}
-
-/// Quotes `word` if a shell would otherwise split or expand it.
-pub fn quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-=+:,@%".contains(c);
-    match !word.is_empty() && word.chars().all(plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', "'\\''")),
-    }
-}
-
 /// Returns the directory in which the log or snapshot `name` belongs.
 pub(crate) fn dir_of(name: &str) -> Dir {
     if log_zxid(name).is_some() { Dir::Logs } else { Dir::Snapshots }

@@ -229,9 +229,10 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
         entry.reason()
     );
     if entry.needs_attention() {
-        let mut directories = names::shell_word(&disk.path(Dir::Snapshots, ""));
+        let mut directories = oxkeeper_common::shell_word(&disk.path(Dir::Snapshots, ""));
         if !disk.one_directory() {
-            directories += &format!(" --log-dir {}", names::shell_word(&disk.path(Dir::Logs, "")));
+            directories +=
+                &format!(" --log-dir {}", oxkeeper_common::shell_word(&disk.path(Dir::Logs, "")));
         }
         tracing::warn!(
             "{kept}. It may be the last copy of committed writes. To see how to open it, run \

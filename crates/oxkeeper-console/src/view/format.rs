@@ -1,13 +1,8 @@
 //! Formats times, rates and sentences. Times are in the console's time zone, as in a server's log.
 
-use chrono::{DateTime, Local, Utc};
-pub use oxkeeper_admin::text::quote;
+use chrono::{DateTime, Local};
+pub use oxkeeper_common::{now_ms, quote};
 pub use oxkeeper_host::units::{count, duration, grouped, size};
-
-/// The current time in milliseconds since 1970.
-pub fn now_ms() -> i64 {
-    Utc::now().timestamp_millis()
-}
 
 fn local(ms: i64) -> DateTime<Local> {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().into()

@@ -12,8 +12,8 @@ use oxkeeper_storage::real_disk::is_locked;
 use oxkeeper_storage::{MAX_RECORD_BYTES, ReadOnlyDisk, names, read_snapshot};
 
 use super::target::{Target, entries};
-use crate::operation::Error;
 use crate::scratch::VERSION;
+use oxkeeper_common::Error;
 
 impl Target {
     /// Empties both `version-2` directories if they hold only the files of a first start: no log,

@@ -16,8 +16,8 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::target::{STAGING, Target};
-use crate::operation::Error;
 use crate::scratch::{Scratch, missing_ancestors};
+use oxkeeper_common::Error;
 
 /// A restore in progress. Dropping it removes everything that was not published.
 #[derive(Debug)]

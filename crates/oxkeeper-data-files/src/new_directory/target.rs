@@ -7,9 +7,9 @@ use std::path::{Component, Path, PathBuf};
 use oxkeeper_storage::names;
 use oxkeeper_storage::real_disk::is_locked;
 
-use crate::operation::Error;
 use crate::scratch::VERSION;
 use crate::text::shell_word;
+use oxkeeper_common::Error;
 
 /// The directory in which the files are built. A server ignores it.
 pub const STAGING: &str = ".oxkeeper-restore";

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use oxkeeper_common::quote;
 use oxkeeper_host::units::{count, grouped};
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::path;
-use oxkeeper_storage::names::quote;
 
 use super::changes::Change;
 use super::{Cause, Operation};

@@ -1,14 +1,9 @@
 //! The two clocks of a server, read in one place.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
+pub use oxkeeper_common::now_ms as wall_ms;
 use oxkeeper_replica::Now;
-
-/// Ms since 1970.
-pub fn wall_ms() -> i64 {
-    let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    wall.as_millis() as i64
-}
 
 /// Monotonic milliseconds since the process started, and the wall clock.
 #[derive(Clone, Copy, Debug)]

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use oxkeeper_common::{quote, shell_word};
 use oxkeeper_config::BackupLocation;
-use oxkeeper_storage::names::{quote, shell_word};
 
 use super::plan::{
     AUTH_FILE, ENVIRONMENT_FILE, Member, PACKAGE_CONFIG_DIR, PACKAGE_DATA_DIR, Plan,

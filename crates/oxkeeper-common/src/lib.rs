@@ -1,0 +1,18 @@
+//! Small parts that many of Oxkeeper's crates share. This crate depends on none of them.
+//!
+//! It is internal to Oxkeeper, and its API may change in any release.
+
+mod error;
+mod quoting;
+#[cfg(feature = "tasks")]
+mod tasks;
+
+pub use error::{Error, ErrorKind};
+pub use quoting::{quote, shell_word};
+#[cfg(feature = "tasks")]
+pub use tasks::join_all;
+
+/// Returns this machine's Unix time in milliseconds, or 0 if its clock is before 1970.
+pub fn now_ms() -> i64 {
+    std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
+}
