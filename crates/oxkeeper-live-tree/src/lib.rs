@@ -22,5 +22,6 @@ pub mod mirror;
 pub mod paced;
 pub mod path;
 mod pipeline;
+pub mod quota;
 pub mod request;
 pub mod restore;

@@ -32,8 +32,7 @@ use std::time::Duration;
 
 use oxkeeper_client::Access;
 
-pub use self::format::{date, parse_acl_entry};
-pub use self::run::Track;
+pub use self::format::date;
 
 /// Returns whether `name` is a command of `oxkeeper shell`.
 pub fn is_command(name: &str) -> bool {

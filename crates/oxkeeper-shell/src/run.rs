@@ -18,7 +18,6 @@ use oxkeeper_live_tree::path::{join, parent};
 use oxkeeper_live_tree::request::is_lost;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
-pub use self::quota::Track;
 use crate::Dialect;
 use crate::answer::{Answer, Presenter};
 use crate::command::{Misuse, Parsed};

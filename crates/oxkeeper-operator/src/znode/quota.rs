@@ -1,9 +1,9 @@
 //! Sets a quota, which the servers read from znodes below `/zookeeper/quota`.
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode};
+use oxkeeper_live_tree::quota::Track;
 use oxkeeper_operator_core::api::Quota;
 use oxkeeper_operator_core::model::Check;
-use oxkeeper_shell::Track;
 use oxkeeper_state::quota::{LIMITS_NODE, QUOTA_ROOT, limits_path, stats_path};
 
 use super::session::failure;

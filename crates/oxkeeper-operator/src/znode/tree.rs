@@ -21,7 +21,7 @@ pub fn validate(spec: &ZnodeSpec) -> Result<Vec<Acl>, Check> {
     let parse = |(index, entry): (usize, &String)| {
         let mut complaints = Vec::new();
         // The scheme auth would stand for the operator's own identities.
-        let acl = oxkeeper_shell::parse_acl_entry(entry, &mut complaints);
+        let acl = oxkeeper_live_tree::acl::parse_entry(entry, &mut complaints);
         acl.filter(|acl| complaints.is_empty() && acl.id.scheme != "auth").ok_or_else(|| {
             invalid(format!(
                 "spec.acl[{index}] must be scheme:id:permissions, with permissions from cdrwa and \

@@ -4,6 +4,7 @@ use oxkeeper_cli_common::Failure;
 use oxkeeper_cli_common::time::iso;
 use oxkeeper_client::{Error, EventKind, Stat};
 use oxkeeper_files::escape;
+use oxkeeper_live_tree::quota::Track;
 use serde_json::{Value, json};
 
 use super::present::redacted;
@@ -11,7 +12,6 @@ use crate::answer::Answer;
 use crate::command::Parsed;
 use crate::fail::Fail;
 use crate::format;
-use crate::run::Track;
 
 /// Formats a value as one line, without a line feed and without raw control characters.
 pub fn line(value: &Value) -> String {

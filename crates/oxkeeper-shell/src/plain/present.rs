@@ -12,6 +12,7 @@ use nu_ansi_term::Color;
 use oxkeeper_cli_common::{Activity, Table, errln, terminal};
 use oxkeeper_client::{Event, Stat, State};
 use oxkeeper_files::escape;
+use oxkeeper_live_tree::quota::Track;
 use serde_json::{Value, json};
 
 use super::{errors, json};
@@ -19,7 +20,6 @@ use crate::answer::{Answer, Presenter};
 use crate::command::{self, Opt, Parsed};
 use crate::fail::{Done, Fail};
 use crate::format;
-use crate::run::Track;
 
 /// May this output have colours? Only a terminal, and not if `NO_COLOR` is set.
 pub fn is_coloured(output: &impl IsTerminal) -> bool {

@@ -2,6 +2,7 @@
 
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, ErrorCode};
 use oxkeeper_live_tree::path::{join, parent};
+use oxkeeper_live_tree::quota::Track;
 
 use super::Run;
 use crate::Dialect;
@@ -198,37 +199,6 @@ impl Run<'_> {
     }
 }
 
-/// Limits or usage: count, bytes, hard limit of bytes, hard limit of the count; -1 for none.
-pub struct Track(pub [i64; 4]);
-
-impl Track {
-    const NONE: Track = Track([-1; 4]);
-    const NAMES: [&'static str; 4] = ["count", "bytes", "byteHardLimit", "countHardLimit"];
-
-    /// Reads what a server stores.
-    pub fn parse(text: &str) -> Track {
-        let mut track = Track::NONE;
-        for pair in text.split([',', ';']) {
-            let mut parts = pair.split('=');
-            if let (Some(name), Some(value)) = (parts.next(), parts.next())
-                && let Some(field) = Track::NAMES.iter().position(|known| *known == name)
-                && let Ok(value) = value.parse()
-            {
-                track.0[field] = value;
-            }
-        }
-        track
-    }
-
-    /// Formats the limits as a server stores them. The `=;` is part of that format.
-    pub fn text(&self) -> String {
-        let [count, bytes, byte_hard, count_hard] = self.0;
-        format!(
-            "count={count},bytes={bytes}=;byteHardLimit={byte_hard};countHardLimit={count_hard}"
-        )
-    }
-}
-
 /// The hint for a quota that would overlap with the quota of `other`.
 fn nested(other: &str) -> String {
     format!("Quotas cannot be nested. `delquota {other}` removes the other one.")
@@ -242,17 +212,4 @@ fn node(path: &str) -> String {
 fn nodes(path: &str) -> (String, String) {
     let node = node(path);
     (format!("{node}/zookeeper_limits"), format!("{node}/zookeeper_stats"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn limits_are_read_and_written_as_stored() {
-        let text = "count=5,bytes=-1=;byteHardLimit=-1;countHardLimit=7";
-        assert_eq!(Track::parse(text).text(), text);
-        assert_eq!(Track::parse("count=1,bytes=2").0, [1, 2, -1, -1]);
-        assert_eq!(Track::parse("junk").0, [-1; 4]);
-    }
 }
