@@ -22,6 +22,7 @@ use clap::Args;
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_backup::manifest::{Ensemble, Recorded};
 use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot_to};
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Verdict, out, outln, output, signals,
 };
@@ -30,7 +31,6 @@ use oxkeeper_data_files::progress;
 use oxkeeper_data_files::scratch::Scratch;
 use oxkeeper_host::units::{grouped, size};
 use oxkeeper_proto::Zxid;
-use oxkeeper_scripts::environment::super_auth;
 use serde::Serialize;
 
 use crate::backup::{Backup, StoreArgs};

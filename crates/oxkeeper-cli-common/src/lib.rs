@@ -14,6 +14,7 @@
 //! | [`Activity`] | the progress of any work that takes more than two seconds |
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
+//! | [`variables`] | environment variables, and the super user's credentials in them |
 //! | [`time`] | dates in output |
 //! | [`point_in_time`] | times and zxids as users type them |
 //! | [`signals`] | the signals after which a command cleans up |
@@ -42,6 +43,7 @@ mod stdout;
 mod table;
 pub mod terminal;
 pub mod time;
+pub mod variables;
 
 pub use access::AccessArgs;
 pub use activity::Activity;

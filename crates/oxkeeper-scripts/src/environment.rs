@@ -4,36 +4,11 @@
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
+pub(crate) use oxkeeper_cli_common::variables::{is_meant, process_variables, variable};
 use oxkeeper_cli_common::{Failure, ServersArgs};
 use oxkeeper_client::{Access, HostPort};
 
 use crate::{own_access, script};
-
-/// The value of an environment variable of the image. Empty means unset, and so does `tcp://…`: what
-/// Kubernetes sets for a Service whose name happens to make the same variable.
-pub(crate) fn variable(name: &str) -> Option<String> {
-    let found = process_variables().find(|(found, _)| found == name);
-    found.map(|(_, value)| value).filter(|value| is_meant(value))
-}
-
-/// Returns the variables of this process. An env file that was saved on Windows leaves a byte-order
-/// mark before its first name and a carriage return after each value; both are removed.
-pub(crate) fn process_variables() -> impl Iterator<Item = (String, String)> {
-    std::env::vars_os().map(|(name, value)| {
-        let name = name.to_string_lossy().trim_start_matches('\u{feff}').to_owned();
-        (name, value.to_string_lossy().trim_end_matches('\r').to_owned())
-    })
-}
-
-/// The password of the super user, if the pod has one.
-pub fn super_password() -> Option<String> {
-    variable("ZK_SUPER_PASSWORD")
-}
-
-/// The credentials of the pod's super user, in the form of `--auth`.
-pub fn super_auth() -> Option<String> {
-    super_password().map(|password| format!("digest:super:{password}"))
-}
 
 /// Values of variables as the scripts of the reference see them: from the process, and from the files beside zoo.cfg.
 pub fn script_variables<const N: usize>(names: [&str; N]) -> [String; N] {
@@ -47,10 +22,6 @@ pub fn own_server() -> Result<(PathBuf, Vec<String>), String> {
     let config = script.config(None);
     let properties = script.flags(&config).properties();
     Ok((config, properties))
-}
-
-pub(crate) fn is_meant(value: &str) -> bool {
-    !value.is_empty() && !value.starts_with("tcp://")
 }
 
 /// The client port that the image's variables name, else 2181.
@@ -100,12 +71,6 @@ pub(crate) fn port(text: &str) -> Result<u16, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_variable_that_kubernetes_made_for_a_service_is_not_meant() {
-        assert!(!is_meant("tcp://10.0.0.7:2181") && !is_meant(""));
-        assert!(is_meant("2181"));
-    }
 
     #[test]
     fn a_port_is_a_number_from_1_to_65535() {

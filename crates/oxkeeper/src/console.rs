@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use oxkeeper_backup_cli::backup::OptionalStoreArgs;
 use oxkeeper_cli_common::time::iso;
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, block_on, errln, outln, output};
 use oxkeeper_console::{Console, Error, Notice, Options, Role, SignIn, Tls, user_line};
-use oxkeeper_scripts::environment;
 use oxkeeper_security::secret::Secret;
 use serde_json::json;
 
@@ -161,7 +161,7 @@ fn options(args: &ConsoleArgs) -> Result<Options, Failure> {
         writable: args.allow_writes.iter().map(top).collect(),
         backups: args.backup.opener()?,
         notify: Box::new(notify),
-        ..Options::new(args.ask.or_auth(environment::super_auth).inspector()?)
+        ..Options::new(args.ask.or_auth(super_auth).inspector()?)
     })
 }
 

@@ -8,12 +8,12 @@ use clap::Args;
 use oxkeeper_admin::ensemble::{Ensemble, Inspector, Server};
 use oxkeeper_admin::events::{Event, History};
 use oxkeeper_admin::now_ms;
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal, time,
 };
 use oxkeeper_files::escape;
 use oxkeeper_host::units::parse_timeout;
-use oxkeeper_scripts::environment;
 
 use crate::listing;
 
@@ -57,7 +57,7 @@ pub struct EventsArgs {
 
 /// Runs `oxkeeper events`.
 pub fn run(args: &EventsArgs) -> Result<ExitCode, Failure> {
-    let inspector = args.ask.or_auth(environment::super_auth).inspector()?;
+    let inspector = args.ask.or_auth(super_auth).inspector()?;
     let start_ms = args.since.map_or(i64::MIN, |since| now_ms() - since.as_millis() as i64);
     block_on(async {
         let activity = Activity::start("Querying the servers");

@@ -8,6 +8,7 @@ use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_admin::locks::{self, Contender, Discovered, Found, Queue, Recipe};
 use oxkeeper_admin::now_ms;
 use oxkeeper_admin::sessions::{Clients, Selection};
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal,
 };
@@ -15,7 +16,6 @@ use oxkeeper_files::escape;
 use oxkeeper_host::units::{duration, plain_count};
 use oxkeeper_live_tree::paced::Limits;
 use oxkeeper_live_tree::path::{contains, graft};
-use oxkeeper_scripts::environment;
 
 use crate::listing;
 
@@ -61,7 +61,7 @@ pub struct LocksArgs {
 
 /// Runs `oxkeeper locks`.
 pub fn run(args: &LocksArgs) -> Result<ExitCode, Failure> {
-    let inspector = args.ask.or_auth(environment::super_auth).inspector()?;
+    let inspector = args.ask.or_auth(super_auth).inspector()?;
     let path = graft(&inspector.connect.chroot, args.path.as_deref().unwrap_or("/"));
     let activity = Activity::start("Querying the servers");
     let is_json = args.output.is_json();

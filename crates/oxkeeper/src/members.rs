@@ -5,12 +5,12 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use oxkeeper_admin::health::Availability;
 use oxkeeper_admin::membership::{self, Handover, Membership, Scaled, View};
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{
     Activity, Failure, OutputArgs, ServersArgs, Table, out, outln, output, terminal,
 };
 use oxkeeper_host::units::parse_timeout;
 use oxkeeper_proto::ServerId;
-use oxkeeper_scripts::environment;
 
 const AFTER_HELP: &str = "\
 Without a command, this shows each member's role, state, zxid and addresses. It needs a quorum; \
@@ -145,7 +145,7 @@ pub fn run(args: MembersArgs) -> Result<(), Failure> {
 }
 
 fn execute(args: MembersArgs) -> Result<Outcome, Failure> {
-    let servers = args.servers.or_auth(environment::super_auth);
+    let servers = args.servers.or_auth(super_auth);
     let (connect, access) = (servers.connect()?, servers.access()?);
     let activity = Activity::start("Connecting to the ensemble");
     let ensemble = Membership::connect(connect, access, args.timeout)?;

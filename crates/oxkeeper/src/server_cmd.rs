@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use oxkeeper_scripts::{environment, launch};
+use oxkeeper_cli_common::variables::super_password;
+use oxkeeper_scripts::launch;
 use oxkeeper_server::LogFormat;
 use rustix::process::{Signal, getpid, kill_process};
 
@@ -89,7 +90,7 @@ pub fn run(mut args: ServerArgs) -> ExitCode {
         Format::Pattern => LogFormat::Pattern,
         Format::Json => LogFormat::Json,
     };
-    if let Some(password) = environment::super_password() {
+    if let Some(password) = super_password() {
         // Not by whoever starts the server: the system shows its command line to everybody.
         let digest = oxkeeper_server::digest(&format!("super:{password}"));
         let key = "zookeeper.DigestAuthenticationProvider.superDigest";

@@ -9,10 +9,10 @@ use std::process::ExitCode;
 use clap::Args;
 use oxkeeper_admin::answers::SessionId;
 use oxkeeper_admin::sessions::{Clients, Selection, Session, host};
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};
 use oxkeeper_host::units::{duration, plain_count, short_size};
 use oxkeeper_live_tree::path::contains;
-use oxkeeper_scripts::environment;
 
 pub use self::watches::{WatchesArgs, watches};
 use crate::listing;
@@ -106,7 +106,7 @@ impl Filter {
 /// Asks all servers. Fails if none gives the list, because an empty table would claim that there
 /// are no sessions. JSON output is still an array then.
 fn collect(ask: &AskArgs, format: OutputArgs, wanted: &Selection) -> Result<Clients, Failure> {
-    let inspector = ask.or_auth(environment::super_auth).inspector()?;
+    let inspector = ask.or_auth(super_auth).inspector()?;
     let activity = Activity::start("Querying the servers");
     let clients = block_on(async {
         let clients = Clients::ask(&inspector, &listing::serving(&inspector).await?, wanted).await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::sizes::{self, ChildSize, Sizes};
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal,
 };
@@ -12,7 +13,6 @@ use oxkeeper_files::escape;
 use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
 use oxkeeper_live_tree::paced::{self, Limits};
 use oxkeeper_live_tree::path::{graft, join};
-use oxkeeper_scripts::environment;
 
 use crate::listing;
 
@@ -59,7 +59,7 @@ pub struct SizesArgs {
 
 /// Runs `oxkeeper sizes`.
 pub fn run(args: &SizesArgs) -> Result<ExitCode, Failure> {
-    let inspector = args.ask.or_auth(environment::super_auth).inspector()?;
+    let inspector = args.ask.or_auth(super_auth).inspector()?;
     let (path, limit) = (graft(&inspector.connect.chroot, &args.path), args.limit.into());
     let activity = Activity::start(format!("Measuring {}", escape::field(&path)));
     let sizes = block_on(async {

@@ -8,9 +8,9 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::activity::{ClientRate, Counts, Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, Table, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
-use oxkeeper_scripts::environment;
 
 use crate::status::{NOT_SERVING, require_serving};
 
@@ -127,7 +127,7 @@ impl Sort {
 
 /// Runs `oxkeeper top`.
 pub fn run(args: &TopArgs) -> Result<ExitCode, Failure> {
-    let inspector = args.ask.or_auth(environment::super_auth).inspector()?;
+    let inspector = args.ask.or_auth(super_auth).inspector()?;
     let format = if args.json { Output::Json } else { args.output };
     if args.hot_paths {
         return hot_paths::run(args, format, &inspector);

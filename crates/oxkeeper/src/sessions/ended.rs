@@ -3,15 +3,15 @@
 use std::process::ExitCode;
 
 use oxkeeper_admin::sessions::{Ended, EndedSession};
+use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, Table, block_on, output, terminal, time};
 use oxkeeper_host::units::{duration, plain_count};
-use oxkeeper_scripts::environment;
 
 use super::{SessionsArgs, identities, print};
 use crate::listing;
 
 pub fn run(args: &SessionsArgs) -> Result<ExitCode, Failure> {
-    let inspector = args.ask.or_auth(environment::super_auth).inspector()?;
+    let inspector = args.ask.or_auth(super_auth).inspector()?;
     let activity = Activity::start("Querying the servers");
     let Ended { mut sessions, is_known, problems } = block_on(async {
         Ended::ask(&inspector, &listing::members(&inspector).await.servers).await
