@@ -1,5 +1,5 @@
 //! `oxkeeper backup history`: lists every change of one znode with
-//! [`oxkeeper_data_files::znode_history`], or those of a subtree.
+//! [`oxkeeper_data_files::backups::znode_history`], or those of a subtree.
 
 mod recursive;
 mod show;
@@ -11,9 +11,9 @@ use oxkeeper_backup::{Catalog, Error, Until};
 use oxkeeper_cli_common::point_in_time::TimeOrZxid;
 use oxkeeper_cli_common::time::iso;
 use oxkeeper_cli_common::{Activity, Failure, Out, OutputArgs, Verdict, errln};
-use oxkeeper_data_files::backup_query::{self, Query, Selection};
+use oxkeeper_data_files::backups::query::{self, Query, Selection};
+use oxkeeper_data_files::backups::znode_history::{self, Event};
 use oxkeeper_data_files::progress::{NoProgress, Progress};
-use oxkeeper_data_files::znode_history::{self, Event};
 use oxkeeper_host::units::count;
 
 use self::recursive::RecursiveArgs;
@@ -123,7 +123,7 @@ fn select<'a>(
     query: Query<'a>,
 ) -> Result<Selection<'a>, Failure> {
     let now_ms = oxkeeper_backup_store::wall_ms();
-    let selection = backup_query::select(&*backup.store, catalog, backup.timeline, query, now_ms)
+    let selection = query::select(&*backup.store, catalog, backup.timeline, query, now_ms)
         .map_err(|error| backup.refusal(catalog, error.point, error.refusal))?;
     if let Some(doubt) = &selection.doubt {
         errln!("warning: {doubt}. Use --zxid to name an exact state.");

@@ -5,7 +5,7 @@ use oxkeeper_cli_common::time::iso;
 use oxkeeper_cli_common::{
     Activity, OutputArgs, Table, Verdict, errln, out, outln, output, terminal,
 };
-use oxkeeper_data_files::backup_summary::{
+use oxkeeper_data_files::backups::summary::{
     Chain, Gap, Range, Summary, Timeline, Unreadable, summarize,
 };
 use oxkeeper_files::escape;

@@ -17,10 +17,7 @@
 //! | [`directory`] | loads a whole data directory as a server would |
 //! | [`new_directory`], [`scratch`] | write a new data directory, or a temporary one |
 //! | [`point_in_time`] | builds the exact tree at a zxid or a time, from files or from a backup |
-//! | [`backup_summary`] | describes the timelines, ranges and verifications of a backup |
-//! | [`backup_query`] | chooses the timeline for a history, and cancels its reading |
-//! | [`znode_history`] | lists the changes of one znode in a backup |
-//! | [`subtree_changes`] | lists the changes below a path in a backup, grouped by session |
+//! | [`backups`] | describes a backup, and lists the changes in it |
 //! | [`keeper`] | converts a snapshot of ClickHouse Keeper |
 //! | [`compare`] | compares two trees, from files or from servers |
 //! | [`exactness`] | tells an exact snapshot from a fuzzy one |
@@ -33,8 +30,7 @@
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
 
-pub mod backup_query;
-pub mod backup_summary;
+pub mod backups;
 pub mod compare;
 pub mod directory;
 mod error;
@@ -48,9 +44,7 @@ pub mod point_in_time;
 pub mod progress;
 pub mod scratch;
 pub mod snapshot;
-pub mod subtree_changes;
 pub mod text;
-pub mod znode_history;
 
 pub use error::Error;
 pub use oxkeeper_storage::MAX_RECORD_BYTES;

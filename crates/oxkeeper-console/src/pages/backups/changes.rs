@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 
 use oxkeeper_admin::sessions::Selection;
-use oxkeeper_data_files::backup_query::{Query, select};
+use oxkeeper_data_files::backups::query::{Query, select};
+use oxkeeper_data_files::backups::subtree_changes::{Cause, Entry, Filter, Operation, Scope, find};
 use oxkeeper_data_files::progress::NoProgress;
-use oxkeeper_data_files::subtree_changes::{Cause, Entry, Filter, Operation, Scope, find};
 
 use super::frame;
 use super::store::{self, Period};

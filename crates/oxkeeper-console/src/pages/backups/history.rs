@@ -1,8 +1,10 @@
 //! Lists every change of one znode, from the backup.
 
-use oxkeeper_data_files::backup_query::{Query, select};
+use oxkeeper_data_files::backups::query::{Query, select};
+use oxkeeper_data_files::backups::znode_history::{
+    Change, Event, Limits, Operation, Znode, recent,
+};
 use oxkeeper_data_files::text::acls;
-use oxkeeper_data_files::znode_history::{Change, Event, Limits, Operation, Znode, recent};
 
 use super::changes::author;
 use super::frame;

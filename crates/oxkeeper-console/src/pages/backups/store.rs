@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_backup::{Catalog, Store};
 use oxkeeper_backup_store::Opener;
-use oxkeeper_data_files::backup_query::{Cancel, Ending, Selection, Until};
+use oxkeeper_data_files::backups::query::{Cancel, Ending, Selection, Until};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 

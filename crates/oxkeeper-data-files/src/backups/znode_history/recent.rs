@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use oxkeeper_backup::Store;
 
 use super::{Event, Znode, follow};
-use crate::backup_query::{Cancel, Ending, Selection};
+use crate::backups::query::{Cancel, Ending, Selection};
 use crate::progress::NoProgress;
 
 /// How much of a history is kept.

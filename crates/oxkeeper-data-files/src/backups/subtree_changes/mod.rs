@@ -31,9 +31,9 @@ use self::bursts::Bursts;
 use self::changes::Extractor;
 pub use self::entry::{Entry, Moment, Scope};
 use self::kept::Kept;
-use crate::backup_query::{Cancel, Ending, Query, Selection};
+use crate::backups::query::{Cancel, Ending, Query, Selection};
+pub use crate::backups::znode_history::{Cause, Operation};
 use crate::progress::{Progress, counter};
-pub use crate::znode_history::{Cause, Operation};
 
 /// A longer pause between two changes of a session begins a new entry, in ms.
 pub const MAX_PAUSE_MS: i64 = 5000;

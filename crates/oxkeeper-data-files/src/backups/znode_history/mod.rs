@@ -19,7 +19,7 @@ use oxkeeper_proto::Zxid;
 pub use self::recent::{Limits, Recent, recent};
 pub use self::znode::{Cause, Change, Operation, Znode};
 use self::znode::{Finder, Tracker};
-use crate::backup_query::Query;
+use crate::backups::query::Query;
 use crate::progress::{Progress, counter};
 
 /// Transactions that the backup lacks, between two of its ranges.

@@ -1,8 +1,8 @@
 //! Names the changes to read from a backup, and chooses the timeline that has them.
 //!
 //! A caller reads the [`Catalog`], calls [`select`], and passes the result to
-//! [`znode_history::recent`](crate::znode_history::recent) or
-//! [`subtree_changes::find`](crate::subtree_changes::find).
+//! [`znode_history::recent`](crate::backups::znode_history::recent) or
+//! [`subtree_changes::find`](crate::backups::subtree_changes::find).
 
 mod cancel;
 mod error;
