@@ -57,7 +57,7 @@ const WHOLE_DIFFERENTIAL: [&str; 2] =
     ["--scenario all --seeds 0..5", "--ensemble all --ops 60 --seeds 0..49"];
 
 /// The long campaigns. Their seeds are fixed, so that a failure belongs to the change under test.
-const CAMPAIGNS: [&str; 9] = [
+const CAMPAIGNS: [&str; 12] = [
     "compat.storage_faults --seed 1 --trials 100 --jobs 1",
     "compat.lost_disks --seed 1 --runs 8 --jobs 1",
     "compat.backup points --seed 1 --seconds 40 --rate 1000 --kill-every 8 --points 30 --jobs 1",
@@ -66,6 +66,9 @@ const CAMPAIGNS: [&str; 9] = [
     "compat.availability kills --rounds 30",
     "compat.availability silent --rounds 10",
     "compat.availability grey --seed 1 --sample",
+    "compat.diagnosis incidents",
+    "compat.diagnosis healthy --minutes 3",
+    "compat.diagnosis leaks --ephemerals 200000",
     "compat.keeper --seed 1 --writes 100000",
 ];
 
@@ -244,7 +247,7 @@ pub fn select(mut pytest: Command, left_out: &LeftOut, file: &str) -> Option<Com
 }
 
 /// The jobs of the stage `campaigns`.
-pub fn campaigns() -> [Job; 9] {
+pub fn campaigns() -> [Job; CAMPAIGNS.len()] {
     CAMPAIGNS
         .map(|line| Job::new(Stage::Campaigns, line, python(&line.split(' ').collect::<Vec<_>>())))
 }
