@@ -378,7 +378,7 @@ impl World<'_> {
     /// Ends a process.
     pub fn crash(&mut self, server: usize, death: Death) {
         self.summary.crashes += 1;
-        self.excuse_outage();
+        self.excuse_lost_member();
         self.faults.disturbed = self.now;
         self.note(|| format!("s{} ends: {death:?}", server + 1));
         let Some(conns) = self.end_process(server) else {

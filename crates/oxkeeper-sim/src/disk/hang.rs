@@ -85,6 +85,7 @@ impl World<'_> {
         self.summary.count_disk("last hang");
         self.servers[leader].hangs_until = u64::MAX;
         self.faults.last_hang = Some(leader);
+        self.excuse_lost_member();
         self.plan.give_up += BOUND * self.plan.time_scale;
         self.after((BOUND / 2).max(2 * self.plan.sync_limit_us()), Event::LastHang);
     }

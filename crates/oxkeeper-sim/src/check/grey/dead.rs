@@ -43,6 +43,15 @@ impl World<'_> {
         self.checks.grey.dead.short_pause_until = 0;
     }
 
+    /// Notes that a member has lost its process or its disk. If that follows a pause of the leader,
+    /// it may never join the next one, whose restarted timeouts then stand.
+    pub fn excuse_lost_member(&mut self) {
+        if self.now < self.checks.grey.dead.short_pause_until {
+            self.checks.grey.dead.since.clear();
+        }
+        self.excuse_outage();
+    }
+
     pub(super) fn check_dead_sessions(&mut self, view: &View) -> Result<(), Violation> {
         let works = self.has_working_leader(view)
             && self.is_quorum(|server| view.members[server] == Contact::Healthy);
