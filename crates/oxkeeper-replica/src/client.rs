@@ -25,6 +25,7 @@ mod request;
 pub mod statistics;
 mod stream;
 mod turn;
+mod usage;
 pub mod wake;
 mod wide_xids;
 
@@ -53,6 +54,7 @@ use request::Batch;
 use request::long::LongRequest;
 use statistics::ClientStats;
 use turn::Turn;
+use usage::Meter;
 use wake::{Wake, Written};
 use wide_xids::WideXids;
 
@@ -145,6 +147,7 @@ struct Inner {
     /// Present if the handshake has asked for 64-bit xids.
     wide_xids: Option<Box<WideXids>>,
     stats: ClientStats,
+    meter: Meter,
     /// The read traffic that has not been flushed to [`Shared::activity`] yet.
     read: Tally,
 }
@@ -227,6 +230,7 @@ impl Client {
                 features: Features::NONE,
                 wide_xids: None,
                 stats: ClientStats::default(),
+                meter: Meter::default(),
                 read: Tally::default(),
             }),
             connection,
@@ -285,7 +289,9 @@ impl Client {
 
     /// Resets the connection's statistics (`crst`).
     pub fn reset_stats(&self) {
-        self.inner.lock().stats.reset();
+        let mut inner = self.inner.lock();
+        inner.meter.reset_requests += inner.stats.received;
+        inner.stats.reset();
     }
 
     /// The identities of the connection.
@@ -346,6 +352,7 @@ impl Client {
         let mut progress = batch.take(&mut inner, buf);
         progress.paused |= inner.has_more_output();
         inner.read.flush_reads();
+        inner.meter.flush(shared);
         inner.out.measure(shared);
         inner.wake.set_paused(progress.paused);
         inner.close_if_view_is_lost(self, &state);
@@ -390,11 +397,13 @@ impl Client {
                 Err(_) => inner.phase = ConnectionPhase::Closing,
             },
             Login::Failed if auth.enforces("sasl") => {
+                inner.meter.failed(shared, ErrorCode::SessionClosedRequireAuth.code());
                 inner.put_sasl_reply(xid, ErrorCode::SessionClosedRequireAuth.code(), None);
                 inner.phase = ConnectionPhase::Closing;
             }
             Login::Failed if auth.failed_sasl_goes_on => inner.put_sasl_reply(xid, 0, None),
             Login::Failed => {
+                inner.meter.failed(shared, ErrorCode::AuthFailed.code());
                 inner.put_sasl_reply(xid, ErrorCode::AuthFailed.code(), None);
                 inner.phase = ConnectionPhase::Closing;
             }
@@ -464,6 +473,9 @@ impl Client {
         drop(inner);
         drop(long_request);
         shared.output_budget.forget(self.id);
+        if self.report_usage(shared).written_bytes > 0 {
+            shared.usage.add_closed_writer(self.session(), self.peer);
+        }
     }
 
     // ---- Called from any thread

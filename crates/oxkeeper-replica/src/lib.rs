@@ -22,6 +22,7 @@
 //! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
+//! | [`usage`] | the traffic and failures of each host; the writers behind notifications |
 //! | [`events`], [`ended`] | recent elections and other events; recently ended sessions |
 //! | [`identities`] | the names of a client's identities, without secrets |
 //! | [`hot_paths`] | the busiest paths, sampled on request |
@@ -47,6 +48,7 @@ pub mod replica;
 pub mod session;
 pub mod shared;
 pub mod summary;
+pub mod usage;
 
 pub use audit::{Audit, AuditEvent};
 pub use client::wake::Written;

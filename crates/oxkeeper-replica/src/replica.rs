@@ -25,6 +25,7 @@ mod dispatch;
 mod leases;
 mod maintenance;
 mod moves;
+mod notifications;
 mod proposals;
 mod protocol;
 mod reports;

@@ -18,6 +18,7 @@ use crate::keeper::KeeperSettings;
 use crate::lease::Lease;
 use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
 use crate::metrics::Metrics;
+use crate::usage::Usage;
 
 /// Settings of the client port.
 #[derive(Clone, Debug)]
@@ -209,6 +210,8 @@ pub struct Shared {
     pub metrics: Metrics,
     /// Counts of operations, and the traffic of each namespace.
     pub activity: Activity,
+    /// The traffic and the failed requests of each client host.
+    pub usage: Usage,
     /// Samples the paths of requests while an operator asks for the busiest ones.
     pub hot_paths: Arc<HotPaths>,
     /// Limits how long sessions are served without contact with the ensemble.
@@ -261,6 +264,7 @@ impl Shared {
             connection_throttle: Mutex::new(ConnectionThrottle::new(&settings.limits)),
             output_budget: OutputBudget::new(settings.limits.unsent_output_bytes),
             activity: Activity::new(settings.activity),
+            usage: Usage::new(seed),
             hot_paths: Arc::default(),
             lease: Lease::unlimited(settings.tick_ms),
             settings,

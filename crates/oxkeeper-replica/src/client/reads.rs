@@ -170,6 +170,10 @@ impl Inner {
             turn.spend(work);
             (served, out.len() - before)
         });
+        if bytes == REPLY_HEAD {
+            let out = self.out.frames();
+            self.meter.note_read(request.shared, request.header.op, &out[out.len() - bytes..]);
+        }
         if served == Served::TooCostly {
             self.out.cancel_reservation();
         }
@@ -248,6 +252,7 @@ impl Inner {
             }
             Step::Done(reply) => {
                 let bytes = reply.len();
+                self.meter.note_read(shared, request.header.op, &reply);
                 self.out.put_long_reply(reply);
                 self.out.note_paced(bytes);
                 self.out.release_notifications(0);

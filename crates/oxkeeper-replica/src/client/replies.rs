@@ -57,6 +57,7 @@ impl Client {
         shared.metrics.updatelatency.record(ms_between(since_us, now_us));
         shared.metrics.write_latency.record(now_us.saturating_sub(since_us), 1);
         inner.pending.pop(shared);
+        inner.meter.note_write(shared, outcome);
         put_reply(inner.out.frames(), xid, state.last_zxid(), op, outcome);
         inner.answered(shared, state.last_zxid(), since_us, now_us);
         if op == OpCode::CloseSession.code() {
@@ -192,6 +193,7 @@ impl Inner {
         }
         group.flush(shared, now_us);
         self.read.flush_reads();
+        self.meter.flush(shared);
         self.out.measure(shared);
     }
 
@@ -242,6 +244,7 @@ impl Inner {
                     (false, _) => state.last_zxid().0,
                 };
                 self.out.put_header(ReplyHeader { xid, zxid, err: code.code() });
+                self.meter.failed(shared, code.code());
                 if close {
                     self.phase = ConnectionPhase::Closing;
                 }

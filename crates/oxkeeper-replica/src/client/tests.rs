@@ -3,6 +3,7 @@ mod budget;
 mod hot_paths;
 mod keeper;
 mod turns;
+mod usage;
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::{OnceLock, mpsc};

@@ -2,17 +2,16 @@
 
 use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::client::EventKind;
 use oxkeeper_proto::failover::is_move_record;
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::prepare::keeper_outcome;
-use oxkeeper_state::watch::Notifier;
 use oxkeeper_state::{Outcome, State};
 use oxkeeper_zab::Proposal;
 
 use super::in_flight::{InFlight, InFlightKind, Write};
 use super::leading::closes::is_step;
+use super::notifications::Notifications;
 use super::session_ends::Size;
 use super::timing::CommitLatencies;
 use super::work::ClientRequest;
@@ -194,16 +193,13 @@ impl Replica {
         let shared = &self.shared;
         let mut fired = [0; 4];
         let mut watches = shared.watches.lock();
-        let mut notifier =
-            Notifier::new(&mut watches, &shared.settings.auth, |watcher, zxid, kind, path| {
-                match kind {
-                    EventKind::NodeCreated => fired[0] += 1,
-                    EventKind::NodeDeleted => fired[1] += 1,
-                    EventKind::NodeDataChanged => fired[2] += 1,
-                    EventKind::NodeChildrenChanged => fired[3] += 1,
-                }
-                self.connections.notify(shared, watcher, zxid, kind, path);
-            });
+        let mut notifier = Notifications {
+            shared,
+            watches: &mut watches,
+            connections: &mut self.connections,
+            writer: payload.header.client_id,
+            fired: &mut fired,
+        };
         let mut notifier = CountWrites {
             activity: &shared.activity,
             tally: &self.statistics.written,
