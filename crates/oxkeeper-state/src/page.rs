@@ -46,8 +46,10 @@ impl<T, C> Page<T, C> {
 /// A position in the listing of [`State::ephemerals_page`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EphemeralCursor {
-    session: SessionId,
-    slot: u32,
+    /// The owner of the next ephemeral.
+    pub session: SessionId,
+    /// Its slot in the tree. The listing of a session begins at 0.
+    pub slot: u32,
 }
 
 impl State {

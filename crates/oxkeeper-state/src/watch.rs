@@ -29,6 +29,7 @@ use oxkeeper_proto::client::Id;
 use entries::{Counts, PathEntry, Slab, WatcherEntry, Watches};
 pub use modes::{Modes, WatchKind};
 pub use notify::Notifier;
+pub use pages::ListedWatch;
 pub use search::{FoundWatch, WatchSearch};
 use slots::SlotSet;
 pub use stats::WatchSummary;
@@ -107,6 +108,7 @@ impl WatchTable {
                     ids,
                     paths,
                     counts,
+                    watches: 0,
                     notified: 0,
                     wants_definitions: false,
                 };
@@ -216,6 +218,7 @@ impl WatchTable {
             for counts in [&mut at.counts, &mut who.counts, &mut self.counts] {
                 counts.change(before, after);
             }
+            who.watches = who.watches + after.count() - before.count();
             self.data_paths += usize::from(at.counts.data > 0);
             self.bytes += at.watches.memory() + who.paths.allocation_size();
         }

@@ -382,12 +382,17 @@ impl ClientPort {
     }
 
     /// Periodically frees the buffer capacity that a burst has left in the connections.
+    /// The same pass adds the traffic of each connection to its host.
     pub async fn shrink_buffers(self: Arc<Self>) {
         loop {
             sleep(SHRINK_EVERY).await;
+            self.shared.usage.age();
             let clients: Vec<_> = self.connections.lock().clients().cloned().collect();
             for some in clients.chunks(SHRINK_AT_ONCE) {
-                some.iter().for_each(|client| client.shrink());
+                for client in some {
+                    client.shrink();
+                    client.report_usage(&self.shared);
+                }
                 yield_now().await;
             }
         }

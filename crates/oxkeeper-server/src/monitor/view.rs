@@ -12,7 +12,6 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::keeper::{self, Features};
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ErrorCode, OpCode, ServerId, SessionId, Zxid};
-use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::Lengths;
 use oxkeeper_replica::ended::EndedSessions;
 use oxkeeper_replica::events::EventLog;
@@ -309,7 +308,7 @@ impl Inspector {
     }
 
     /// How long the current role has been serving, in ms.
-    fn uptime_ms(&self, port: &ClientPort) -> u64 {
+    pub(super) fn uptime_ms(&self, port: &ClientPort) -> u64 {
         self.clock.mono_ms().saturating_sub(port.shared.serving_since_ms())
     }
 }
@@ -495,10 +494,6 @@ impl View<'_> {
                 last_zxid: Zxid(stats.last_zxid),
                 last_response_ms: stats.last_response_ms,
                 latency: stats.latency,
-                read: (stats.reads, stats.read_bytes),
-                written: (stats.writes, stats.written_bytes),
-                watches: 0,
-                identities: client.identities(),
             }),
         }
     }
@@ -561,15 +556,11 @@ impl ServerView for View<'_> {
         let now = self.inspector.clock.now();
         let offset_ms = now.wall_ms - now.mono_ms as i64;
         let (secure, clients) = (self.port.secure(), self.port.clients());
-        let connection = |(client, watches): (&Arc<Client>, usize)| {
-            let mut connection = self.connection(client, offset_ms);
-            connection.secure = secure.contains(&client.id);
-            if let Some(session) = &mut connection.session {
-                session.watches = watches;
-            }
-            connection
+        let connection = |client: &Arc<Client>| Connection {
+            secure: secure.contains(&client.id),
+            ..self.connection(client, offset_ms)
         };
-        clients.iter().zip(self.watch_counts(&clients)).map(connection).collect()
+        clients.iter().map(connection).collect()
     }
 
     fn conf(&self) -> Conf<'_> {
@@ -622,10 +613,6 @@ impl ServerView for View<'_> {
 
     fn uptime_ms(&self) -> u64 {
         self.inspector.uptime_ms(self.port)
-    }
-
-    fn activity(&self) -> Option<&Activity> {
-        Some(&self.port.shared.activity)
     }
 
     fn digests(&self) -> Vec<(Zxid, u64)> {

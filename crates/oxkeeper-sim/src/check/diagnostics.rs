@@ -1,4 +1,5 @@
 //! Runs an operator's `subtree_sizes` and `hot_paths` on each server, and checks their results.
+//! It also compares the counters of ephemerals with a recount.
 //!
 //! They advance after steps of the replica, with random numbers of their own and without events.
 //! So they do not change what a seed does otherwise.
@@ -8,6 +9,7 @@ use std::collections::BTreeMap;
 use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_replica::hot_paths::Sampling;
 use oxkeeper_replica::{Service, Shared, StateId};
+use oxkeeper_state::owner::OwnerKind;
 use oxkeeper_state::tree::{ScanStep, Size, SizeScan};
 use oxkeeper_state::{NodeId, State, Tree};
 
@@ -67,6 +69,21 @@ fn size_of(tree: &Tree, top: NodeId) -> Size {
     size
 }
 
+/// Checks each session's count of ephemerals against a walk of the tree.
+fn recount_ephemerals(state: &State) -> Result<(), String> {
+    let mut found = BTreeMap::new();
+    state.tree.visit_below(Tree::ROOT, |node| {
+        if let OwnerKind::Ephemeral(session) = state.tree.owner_kind(node) {
+            *found.entry(session).or_default() += 1;
+        }
+    });
+    let counted = BTreeMap::from_iter(state.sessions_with_ephemerals());
+    if counted != found {
+        return Err(format!("the sessions count the ephemerals {counted:?}, but own {found:?}"));
+    }
+    Ok(())
+}
+
 impl Diagnostics {
     /// Creates the diagnostics of a process, with nothing running.
     pub fn new(seed: u64) -> Diagnostics {
@@ -93,6 +110,7 @@ impl Diagnostics {
         let state = shared.state.read();
         let Some(mut running) = self.scan.take() else {
             if shared.service() != Service::None && self.dice.one_in(50) {
+                recount_ephemerals(&state)?;
                 self.scan = self.begin_scan(&state, shared.state_id());
             }
             return Ok(());

@@ -157,6 +157,8 @@ pub(super) struct WatcherEntry {
     /// Slots of the paths that it watches.
     pub(super) paths: SlotSet,
     pub(super) counts: Counts,
+    /// The number of its watches. Each kind at a path counts as one.
+    pub(super) watches: usize,
     /// The last step in which it was notified.
     pub(super) notified: u64,
     /// See [`WatchTable::report_definitions`](super::WatchTable::report_definitions).

@@ -6,6 +6,14 @@ use std::ops::BitOr;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Modes(u8);
 
+/// The kinds of watches, with the names by which they are listed.
+const KINDS: [(Modes, &str); 4] = [
+    (Modes::DATA, "data"),
+    (Modes::CHILD, "children"),
+    (Modes::PERSISTENT, "persistent"),
+    (Modes::RECURSIVE, "persistent_recursive"),
+];
+
 impl Modes {
     /// No watch.
     pub const NONE: Modes = Modes(0);
@@ -44,6 +52,26 @@ impl Modes {
     /// Is any of `others` among these?
     pub fn intersects(self, others: Modes) -> bool {
         self.0 & others.0 != 0
+    }
+
+    /// The names of the kinds of watches among these modes.
+    pub fn kinds(self) -> impl Iterator<Item = &'static str> {
+        KINDS.into_iter().filter(move |(modes, _)| self.intersects(*modes)).map(|(_, name)| name)
+    }
+
+    /// The number of [`Self::kinds`].
+    pub(super) fn count(self) -> usize {
+        // A table is faster than counting bits where the processor has no instruction for that.
+        const COUNTS: [u8; 32] = {
+            let (mut counts, mut bits) = ([0; 32], 0u8);
+            while bits < 32 {
+                let has_both_parts = bits & Modes::PERSISTENT.0 == Modes::PERSISTENT.0;
+                counts[bits as usize] = bits.count_ones() as u8 - has_both_parts as u8;
+                bits += 1;
+            }
+            counts
+        };
+        COUNTS[usize::from(self.0 & Modes::ALL.0)].into()
     }
 
     /// These, except `others`.

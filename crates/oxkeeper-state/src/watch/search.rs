@@ -17,14 +17,6 @@ const MAX_PATH_BYTES: usize = 16 << 20;
 /// Bytes that looking at one watch counts towards the budget of a page.
 const WATCH_BYTES: usize = 64;
 
-/// The kinds of watches, with the names by which they are listed.
-const KINDS: [(Modes, &str); 4] = [
-    (Modes::DATA, "data"),
-    (Modes::CHILD, "children"),
-    (Modes::PERSISTENT, "persistent"),
-    (Modes::RECURSIVE, "persistent_recursive"),
-];
-
 /// One watch that a [`WatchSearch`] has found.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FoundWatch {
@@ -102,7 +94,7 @@ impl WatchSearch {
         let mut add = |session: Option<&SessionId>, modes: Modes| {
             visited += 1;
             let Some(&session) = session else { return };
-            for (_, kind) in KINDS.into_iter().filter(|(of_kind, _)| modes.intersects(*of_kind)) {
+            for kind in modes.kinds() {
                 self.total += 1;
                 if self.found.len() < self.limit && self.path_bytes + path.len() <= MAX_PATH_BYTES {
                     self.path_bytes += path.len();

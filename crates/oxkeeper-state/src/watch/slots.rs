@@ -47,6 +47,33 @@ impl SlotSet {
         self.others.iter().rev().chain([&self.first]).flatten().copied()
     }
 
+    /// Iterates over the slots with their positions, beginning at the position `from`.
+    ///
+    /// A position is the selector with its bits reversed, followed by the slot. Each segment holds
+    /// one range of positions, so the order does not change when segments are split or merged.
+    pub(super) fn iter_from(
+        &self,
+        from: u64,
+        hash_of: impl Fn(u32) -> u64,
+    ) -> impl Iterator<Item = (u64, u32)> {
+        let mut next = Some(from);
+        let segments = std::iter::from_fn(move || {
+            let from = next?;
+            let index = self.segment_of(from.reverse_bits() << 32);
+            let half = self.segments().next_power_of_two() / 2;
+            let is_split = half <= index || index + half < self.segments();
+            let bits = self.segments().next_power_of_two().ilog2() - u32::from(!is_split);
+            next = (from | u64::MAX >> bits).checked_add(1);
+            let segment = if index == 0 { &self.first } else { &self.others[index - 1] };
+            let position = |slot| (selector(hash_of(slot)) as u64).reverse_bits() | u64::from(slot);
+            let mut positions: Vec<u64> =
+                segment.iter().copied().map(position).filter(|it| from <= *it).collect();
+            positions.sort_unstable();
+            Some(positions)
+        });
+        segments.flatten().map(|position| (position, position as u32))
+    }
+
     /// Returns the slot with this hash for which `is` holds.
     pub(super) fn find(&self, hash: u64, is: impl Fn(u32) -> bool) -> Option<u32> {
         let segment = match self.segment_of(hash) {

@@ -331,6 +331,14 @@ fn random_watches_fire_as_in_a_naive_model() {
             t.iter().map(|(path, w, _)| (path.clone(), *w)).collect::<BTreeSet<_>>().len()
         };
         assert_eq!(table.watch_count(), pairs(&naive.data) + pairs(&naive.child));
+        let recount: usize = paths.iter().map(|it| table.modes(watcher, it).kinds().count()).sum();
+        let (mut listed, mut from) = (0, Some(0));
+        while let Some(page) = from.map(|from| table.watches_page(None, from, 7)) {
+            let own = page.items.iter().filter(|it| it.watcher == watcher);
+            listed += own.map(|it| it.modes.kinds().count()).sum::<usize>();
+            from = page.next;
+        }
+        assert_eq!((table.count_of(watcher), listed), (recount, recount));
         let (connections, paths) = (table.by_watcher().len(), table.by_path().len());
         assert_eq!(table.summary(), WatchSummary { connections, paths, total: pairs(&naive.data) });
     }

@@ -42,10 +42,6 @@ fn session() -> ConnectionSession {
         last_zxid: Zxid(8),
         last_response_ms: 1_116_063,
         latency,
-        read: (0, 0),
-        written: (0, 0),
-        watches: 0,
-        identities: Default::default(),
     }
 }
 

@@ -4,11 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use oxkeeper_host::machine;
-use oxkeeper_proto::client::Id;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::{ServerId, SessionId, Zxid};
-use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::{Latency, Lengths};
 use oxkeeper_zab::Vote;
 
@@ -99,10 +97,6 @@ pub trait ServerView {
     /// How long the server serves in its present role, in ms.
     fn uptime_ms(&self) -> u64 {
         0
-    }
-    /// For `activity`.
-    fn activity(&self) -> Option<&Activity> {
-        None
     }
     /// For `dump`.
     fn dump(&self) -> Dump;
@@ -225,14 +219,6 @@ pub struct ConnectionSession {
     pub last_response_ms: u64,
     /// From requests to their replies.
     pub latency: Latency,
-    /// Reads, and bytes of their answers.
-    pub read: (u64, u64),
-    /// Writes, and bytes of these requests.
-    pub written: (u64, u64),
-    /// Watches.
-    pub watches: usize,
-    /// The identities that the connection has proved. Those of `digest` contain password hashes.
-    pub identities: Arc<Vec<Id>>,
 }
 
 /// Bytes in the files below a directory.

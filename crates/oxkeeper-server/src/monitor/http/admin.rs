@@ -5,6 +5,7 @@
 //! Source: `docs/spec/operations.md` 3.
 
 mod access;
+mod activity;
 mod data;
 mod ended_sessions;
 mod events;
@@ -12,6 +13,7 @@ mod hot_paths;
 mod json;
 mod listing;
 mod oxsu;
+mod pages;
 mod queries;
 mod show;
 mod subtree_sizes;
@@ -76,8 +78,8 @@ enum Work {
     Look(Show),
     /// With GET. The answer can be very long.
     List(fn(&dyn ServerView) -> Listing),
-    /// With GET. An authorized caller also gets the identities of the clients.
-    Activity,
+    /// With GET. The answer has a row for each connection.
+    Rows(fn(&dyn ServerView, &Query) -> Render),
     /// With GET, by an asynchronous function.
     Ask(Ask),
     /// With GET, for who has all rights.
@@ -102,6 +104,8 @@ struct Ask {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Access {
     Open,
+    /// Everybody gets an answer, and an authorized caller gets more details.
+    Graded,
     /// The answer shows znode paths, client addresses or identities.
     Private,
 }
@@ -122,11 +126,14 @@ impl Command {
     }
 
     /// Runs a command that only looks at the server. Returns `None` if it is not available.
-    fn look(&self, view: &dyn ServerView, query: &Query, authorized: bool) -> Option<Answer> {
+    fn look(&self, view: &dyn ServerView, query: &Query) -> Option<Answer> {
         match self.work {
             _ if !self.is_available(view) => None,
             Look(show) => Some(Answer::ok(show(view, query))),
-            Work::Activity => Some(Answer::ok(show::activity(view, authorized))),
+            Rows(rows) => {
+                let content = Some(Box::new(Content::Render(rows(view, query))));
+                Some(Answer { content, ..Answer::ok(Fields::new()) })
+            }
             List(list) => {
                 Some(Answer { listing: Some(Box::new(list(view))), ..Answer::ok(Fields::new()) })
             }
@@ -137,7 +144,7 @@ impl Command {
     /// Runs an asynchronous command for an authorized caller. Returns `None` if it is not available.
     async fn ask(&'static self, ask: Ask, server: Server, query: Query) -> Option<Answer> {
         if self.serving && server.port.shared.service() == Service::None {
-            let Server { port, inspector } = server.clone();
+            let Server { port, inspector, .. } = server.clone();
             let check = move || inspector.show(&port, READY_LIMIT, |view| self.is_available(view));
             tokio::task::spawn_blocking(check).await.ok().filter(|available| *available)?;
         }
@@ -147,10 +154,13 @@ impl Command {
 
 macro_rules! ask {
     ($module:ident, $access:ident, $cost:ident) => {
+        ask!($module::answer, $access, $cost)
+    };
+    ($answer:path, $access:ident, $cost:ident) => {
         Work::Ask(Ask {
             access: Access::$access,
             cost: Cost::$cost,
-            start: |server, query| queries::erase($module::answer(server, query)),
+            start: |server, query| queries::erase($answer(server, query)),
         })
     };
 }
@@ -162,18 +172,19 @@ macro_rules! commands {
     };
 }
 
-use Work::{List, Look};
+use Work::{List, Look, Rows};
 
 // Sorted by name.
 commands! {
-    "activity" true Work::Activity,
+    "activity" true ask!(activity, Graded, Page),
     "configuration" | "conf" | "config" true Look(show::configuration),
     "connection_stat_reset" | "crst" true Look(show::reset_connections),
-    "connections" | "cons" true Look(show::connections),
+    "connections" | "cons" true Rows(show::connections),
     "dirs" true Look(show::directories),
     "dump" true List(listing::dump),
     "ended_sessions" false ask!(ended_sessions, Private, History),
     "environment" | "env" | "envi" false Look(show::environment),
+    "ephemeral_page" true ask!(pages::ephemerals, Open, Page),
     "events" false ask!(events, Open, History),
     "get_trace_mask" | "gtmk" false Look(show::trace_mask),
     "hash" true Look(show::digests),
@@ -189,15 +200,18 @@ commands! {
     "restore" | "rest" true Work::Restore,
     "ruok" true Look(show::nothing),
     "server_stats" | "srvr" true Look(show::server_stats),
+    "session_page" true ask!(pages::sessions, Open, Page),
     "set_trace_mask" | "stmk" false Look(show::set_trace_mask),
     "shed_connections" | "shed" true Work::ShedConnections,
     "snapshot" | "snap" true Work::Snapshot,
     "stat_reset" | "srst" true Look(show::reset_server),
-    "stats" | "stat" true Look(show::stats),
+    "stats" | "stat" true Rows(show::stats),
     "subtree_sizes" true ask!(subtree_sizes, Private, Walk),
     "system_properties" | "sysp" false Look(show::system_properties),
     "transfer_leader" true Work::TransferLeader,
     "voting_view" true Look(show::voting_view),
+    "watch_count_page" true ask!(pages::watch_counts, Open, Page),
+    "watch_page" true ask!(pages::watches, Graded, Page),
     "watch_summary" | "wchs" true Look(show::watch_summary),
     "watchers" true ask!(watchers, Private, Walk),
     "watches" | "wchc" true List(listing::watches),
@@ -356,19 +370,20 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         return error_of(name, NOT_SERVING);
     };
     let answer = match command.work {
-        Look(_) | List(_) => look(http, running, command, request.query, false).await,
-        Work::Activity => {
-            let authorized = access::check_private(&running, &request).is_ok();
-            look(http, running, command, request.query, authorized).await
-        }
+        Look(_) | List(_) | Rows(_) => look(http, running, command, request.query).await,
         Work::Ask(ask) => {
             if ask.access == Access::Private
                 && let Err(refusal) = access::check_private(&running, &request)
             {
                 return refusal.named(command.names[0]);
             }
+            let is_authorized = match ask.access {
+                Access::Open => false,
+                Access::Graded => access::check_private(&running, &request).is_ok(),
+                Access::Private => true,
+            };
             let Running { port, inspector, .. } = running;
-            command.ask(ask, Server { port, inspector }, request.query).await
+            command.ask(ask, Server { port, inspector, is_authorized }, request.query).await
         }
         Work::Snapshot => data::snapshot(http, &running, request).await,
         Work::Record => data::record(&running, request),
@@ -396,14 +411,13 @@ async fn look(
     running: Running,
     command: &'static Command,
     query: Query,
-    authorized: bool,
 ) -> Option<Answer> {
     let looking = http.shown.looking.clone();
     let answer = async move {
         let permit = looking.acquire_owned().await.ok()?;
         let work = move || {
             let _permit = permit;
-            let look = |view: &dyn ServerView| command.look(view, &query, authorized);
+            let look = |view: &dyn ServerView| command.look(view, &query);
             running.inspector.show(&running.port, READY_LIMIT, look)
         };
         tokio::task::spawn_blocking(work).await.ok()?

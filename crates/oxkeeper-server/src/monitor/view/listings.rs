@@ -12,8 +12,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use oxkeeper_proto::SessionId;
+use oxkeeper_replica::Replica;
 use oxkeeper_replica::session::SessionTracker;
-use oxkeeper_replica::{Client, Replica};
 use oxkeeper_state::page::Page;
 use oxkeeper_state::quota::QuotaTotals;
 use oxkeeper_state::watch::WatcherId;
@@ -137,17 +137,6 @@ impl View<'_> {
             Page { items: Vec::new(), next }
         });
         totals
-    }
-
-    /// Returns the number of watched paths of each of `clients`, in their order.
-    pub(super) fn watch_counts(&self, clients: &[Arc<Client>]) -> Vec<usize> {
-        collect(|from| {
-            let start = from.unwrap_or(0);
-            let end = clients.len().min(start + PAGE);
-            let watches = self.port.shared.watches.lock();
-            let counts = clients[start..end].iter().map(|client| watches.paths_of(client.id));
-            Page { items: counts.collect(), next: (end < clients.len()).then_some(end) }
-        })
     }
 
     /// Returns the paths that each connection watches, with its session.

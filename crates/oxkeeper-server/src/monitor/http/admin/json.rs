@@ -22,6 +22,16 @@ pub(super) fn text(fields: &impl Serialize) -> String {
     }
 }
 
+/// A list whose items become JSON values one at a time, while it is serialized. All the values
+/// together would take many times the memory of the items.
+pub(super) struct Rows<T, F = fn(&T) -> Value>(pub Vec<T>, pub F);
+
+impl<T, F: Fn(&T) -> Value> Serialize for Rows<T, F> {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(self.0.iter().map(&self.1))
+    }
+}
+
 /// A metric's number. There is no number for NaN.
 pub(super) fn number(value: Number) -> Value {
     match value {

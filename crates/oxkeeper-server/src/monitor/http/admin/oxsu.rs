@@ -14,26 +14,29 @@ use crate::monitor::four_letter::Word;
 use crate::monitor::view::Inspector;
 
 /// The commands that the super user may run on the client port. None changes anything.
-const DIAGNOSTICS: [&str; 14] = [
-    "activity",
-    "configuration",
-    "connections",
-    "dump",
-    "ended_sessions",
-    "environment",
-    "events",
-    "hash",
-    "hot_paths",
-    "monitor",
-    "subtree_sizes",
-    "watchers",
-    "watches",
-    "zabstate",
+///
+/// Everybody may run a command that has four-letter commands beside it, if all of those are in the
+/// whitelist, because they show the same kind of information.
+const DIAGNOSTICS: &[(&str, &[Word])] = &[
+    ("activity", &[Word::Cons, Word::Mntr]),
+    ("configuration", &[]),
+    ("connections", &[Word::Cons]),
+    ("dump", &[]),
+    ("ended_sessions", &[]),
+    ("environment", &[]),
+    ("ephemeral_page", &[Word::Dump]),
+    ("events", &[Word::Mntr]),
+    ("hash", &[]),
+    ("hot_paths", &[]),
+    ("monitor", &[]),
+    ("session_page", &[Word::Dump]),
+    ("subtree_sizes", &[]),
+    ("watch_count_page", &[Word::Wchc]),
+    ("watch_page", &[Word::Wchc]),
+    ("watchers", &[]),
+    ("watches", &[]),
+    ("zabstate", &[Word::Mntr]),
 ];
-
-/// The commands that everybody may run if `mntr` is in the whitelist. Like `mntr`, they show no
-/// znode paths, client addresses or identities.
-const OPEN_WITH_MNTR: [&str; 2] = ["events", "zabstate"];
 
 /// Answers `text`, which is the name of a command with an optional query string. `super_user` is
 /// the error for a caller that has not been accepted as the super user.
@@ -44,21 +47,24 @@ pub async fn diagnostic_query(
     super_user: Result<(), ErrorCode>,
 ) -> Result<Vec<u8>, ErrorCode> {
     let (name, query) = text.split_once('?').unwrap_or((&text, ""));
-    if !(OPEN_WITH_MNTR.contains(&name) && inspector.current_config().words.allows(Word::Mntr)) {
+    let words = DIAGNOSTICS.iter().find(|(known, _)| *known == name).map(|(_, words)| *words);
+    let is_allowed = |word: &Word| inspector.current_config().words.allows(word);
+    if !words.is_some_and(|words| !words.is_empty() && words.iter().all(is_allowed)) {
         super_user?;
     }
-    let command = COMMANDS.iter().find(|it| it.names[0] == name && DIAGNOSTICS.contains(&name));
+    let command = COMMANDS.iter().find(|it| it.names[0] == name && words.is_some());
     let (command, query) = (command.ok_or(ErrorCode::Unimplemented)?, parse(query));
     let text = match command.work {
         Work::Ask(ask) => {
-            let answer = command.ask(ask, Server { port, inspector }, query).await;
+            let server = Server { port, inspector, is_authorized: super_user.is_ok() };
+            let answer = command.ask(ask, server, query).await;
             let answer = answer.ok_or(diagnostics::NOT_SERVING)?;
             spawn_blocking(|| answer.into_text()).await.ok()
         }
         // Another thread takes over this one's clients while it gathers and formats.
         work => block_in_place(|| {
             inspector.show_on_client_port(&port, matches!(work, Work::List(_)), |view| {
-                Some(command.look(view, &query, super_user.is_ok())?.into_text())
+                Some(command.look(view, &query)?.into_text())
             })
         }),
     };

@@ -35,6 +35,8 @@ pub(super) struct Server {
     pub port: Arc<ClientPort>,
     /// The configuration and the replica.
     pub inspector: Arc<Inspector>,
+    /// Whether the caller may see what only private commands show, such as identities.
+    pub is_authorized: bool,
 }
 
 /// Why a command has no answer. The text becomes the answer's `error`.
@@ -72,6 +74,8 @@ pub(super) fn number<T: FromStr + PartialOrd + Display>(
 pub(super) enum Cost {
     /// Copies a bounded history.
     History,
+    /// Copies counters, or one page of a long list.
+    Page,
     /// Mostly waits, and has a bounded answer.
     Sample,
     /// Visits every watch or znode, and may have a large answer.
@@ -81,6 +85,7 @@ pub(super) enum Cost {
 /// The permits of each [`Cost`]. A command holds one until its answer is serialized.
 pub struct QueryPermits {
     history: Arc<Semaphore>,
+    page: Arc<Semaphore>,
     sample: Arc<Semaphore>,
     walk: Arc<Semaphore>,
 }
@@ -88,7 +93,12 @@ pub struct QueryPermits {
 impl Default for QueryPermits {
     fn default() -> Self {
         let permits = |count| Arc::new(Semaphore::new(count));
-        QueryPermits { history: permits(4), sample: permits(16), walk: permits(2) }
+        QueryPermits {
+            history: permits(4),
+            page: permits(2),
+            sample: permits(16),
+            walk: permits(2),
+        }
     }
 }
 
@@ -96,6 +106,7 @@ impl QueryPermits {
     fn of(&self, cost: Cost) -> Arc<Semaphore> {
         match cost {
             Cost::History => self.history.clone(),
+            Cost::Page => self.page.clone(),
             Cost::Sample => self.sample.clone(),
             Cost::Walk => self.walk.clone(),
         }
@@ -113,6 +124,11 @@ pub(super) type Start = fn(Server, Query) -> Pending;
 pub(super) fn erase<T: Serialize + Send + 'static>(
     command: impl Future<Output = Result<T, QueryError>> + Send + 'static,
 ) -> Pending {
+    Box::pin(async move { Ok(render(command.await?)) })
+}
+
+/// Postpones the serialization of `value`, which must serialize as a JSON object.
+pub(super) fn render(value: impl Serialize + Send + 'static) -> Render {
     #[derive(Serialize)]
     struct Joined<'a, T> {
         #[serde(flatten)]
@@ -120,9 +136,15 @@ pub(super) fn erase<T: Serialize + Send + 'static>(
         #[serde(flatten)]
         fields: &'a Fields,
     }
-    Box::pin(async move {
-        let value = command.await?;
-        Ok(Box::new(move |fields: &Fields| json::text(&Joined { value, fields })) as Render)
+    Box::new(move |fields: &Fields| json::text(&Joined { value, fields }))
+}
+
+/// Runs bounded work that takes locks on a blocking thread.
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, QueryError> {
+    tokio::task::spawn_blocking(work).await.map_err(|_| {
+        QueryError::new(StatusCode::SERVICE_UNAVAILABLE, "The command was interrupted")
     })
 }
 

@@ -4,12 +4,15 @@
 
 use std::collections::BTreeMap;
 
+use oxkeeper_proto::SessionId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, PeerAddress, Role};
 use oxkeeper_replica::client::statistics::Lengths;
-use oxkeeper_replica::identities::identity_names;
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use super::json::number;
+use super::json::{Rows, number};
+use super::queries::{Render, render};
+use super::watchers::session_parameter;
 use crate::config::ServerConfig;
 use crate::monitor::four_letter::{Connection, ConnectionSession, Mode, ServerView, absolute};
 use crate::monitor::metrics::{self, Number, real};
@@ -94,17 +97,29 @@ fn connection(connection: &Connection, full: bool) -> Value {
     shown.into()
 }
 
-fn both_ports(view: &dyn ServerView, full: bool) -> Fields {
-    let all = view.connections();
-    let of = |secure| -> Vec<Value> {
-        let some = all.iter().filter(|one| one.secure == secure);
-        some.map(|one| connection(one, full)).collect()
-    };
-    fields(json!({ "connections": of(false), "secure_connections": of(true) }))
+/// Adds the connections of both ports to `head`, or only the connections of `session`.
+fn with_connections(
+    view: &dyn ServerView,
+    head: Fields,
+    full: bool,
+    session: Option<SessionId>,
+) -> Render {
+    #[derive(Serialize)]
+    struct Ports<T> {
+        #[serde(flatten)]
+        head: Fields,
+        connections: T,
+        secure_connections: T,
+    }
+    let mut plain = view.connections();
+    plain.retain(|it| session.is_none() || it.session.as_ref().map(|it| it.id) == session);
+    let secure = plain.extract_if(.., |it| it.secure).collect();
+    let show = move |one: &Connection| connection(one, full);
+    render(Ports { head, connections: Rows(plain, show), secure_connections: Rows(secure, show) })
 }
 
-pub(super) fn connections(view: &dyn ServerView, _: &Query) -> Fields {
-    both_ports(view, true)
+pub(super) fn connections(view: &dyn ServerView, query: &Query) -> Render {
+    with_connections(view, Fields::new(), true, session_parameter(query).ok().flatten())
 }
 
 pub(super) fn directories(view: &dyn ServerView, _: &Query) -> Fields {
@@ -275,10 +290,8 @@ pub(super) fn reset_server(view: &dyn ServerView, _: &Query) -> Fields {
     Fields::new()
 }
 
-pub(super) fn stats(view: &dyn ServerView, query: &Query) -> Fields {
-    let mut shown = server_stats(view, query);
-    shown.extend(both_ports(view, false));
-    shown
+pub(super) fn stats(view: &dyn ServerView, query: &Query) -> Render {
+    with_connections(view, server_stats(view, query), false, None)
 }
 
 pub(super) fn system_properties(view: &dyn ServerView, _: &Query) -> Fields {
@@ -408,61 +421,5 @@ fn own_zab_state(view: &dyn ServerView, members: Option<&EnsembleConfig>) -> Fie
         "zab_epoch": zxid.epoch(),
         "zab_counter": zxid.counter(),
         "zabstate": place.phase,
-    }))
-}
-
-/// Returns the traffic since the start by operation, top-level znode and client. Only an
-/// `authorized` caller gets the identities of the clients.
-pub(super) fn activity(view: &dyn ServerView, authorized: bool) -> Fields {
-    let Some(activity) = view.activity() else { return Fields::new() };
-    let operations: Vec<_> = activity
-        .operations()
-        .filter(|(_, count)| *count > 0)
-        .map(
-            |(name, count)| json!({ "name": name.trim_start_matches("op_count_"), "count": count }),
-        )
-        .collect();
-    let paths: Vec<_> = activity
-        .namespaces()
-        .iter()
-        .map(|namespace| {
-            let (read, written) = (namespace.read.read(), namespace.written.read());
-            let all = &*namespace.name == oxkeeper_replica::activity::OTHERS;
-            json!({
-                "path": if all { namespace.name.to_string() } else { format!("/{}", namespace.name) },
-                "reads": read.count,
-                "writes": written.count,
-                "read_bytes": read.sum,
-                "written_bytes": written.sum,
-            })
-        })
-        .collect();
-    let clients: Vec<_> = view
-        .connections()
-        .iter()
-        .filter_map(|connection| {
-            let session = connection.session.as_ref()?;
-            let mut client = json!({
-                "session": format!("{:#x}", session.id),
-                "address": connection.remote.to_string(),
-                "reads": session.read.0,
-                "writes": session.written.0,
-                "read_bytes": session.read.1,
-                "written_bytes": session.written.1,
-                "outstanding": connection.queued,
-                "watches": session.watches,
-            });
-            if authorized {
-                client["identities"] = identity_names(&session.identities).into();
-            }
-            Some(client)
-        })
-        .collect();
-    fields(json!({
-        "enabled": activity.by_namespace,
-        "uptime_ms": view.uptime_ms(),
-        "operations": operations,
-        "paths": paths,
-        "clients": clients,
     }))
 }

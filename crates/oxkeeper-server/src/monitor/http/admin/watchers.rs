@@ -82,7 +82,7 @@ pub(super) async fn answer(server: Server, query: Query) -> Result<Watchers, Que
 }
 
 /// Returns the parameter `session`, which is hexadecimal after `0x`, and otherwise decimal.
-fn session_parameter(query: &Query) -> Result<Option<SessionId>, QueryError> {
+pub(super) fn session_parameter(query: &Query) -> Result<Option<SessionId>, QueryError> {
     let Some(text) = query.get("session") else { return Ok(None) };
     let session = match text.strip_prefix("0x") {
         // The sessions of a server with an id above 127 are negative.

@@ -1,0 +1,207 @@
+//! The commands that list sessions, ephemerals and watches one bounded page at a time.
+//!
+//! The server keeps nothing between two pages: the caller passes the `next` of an answer as `from`.
+//! An entry that exists during the whole listing appears exactly once.
+//! Source: `docs/spec/operations.md` 3.7.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use oxkeeper_proto::SessionId;
+use oxkeeper_state::page::{EphemeralCursor, Page};
+use oxkeeper_state::path::contains;
+use oxkeeper_state::watch::{ListedWatch, Modes, WatcherId};
+use serde::Serialize;
+
+use super::queries::{QueryError, Server, blocking, number};
+use super::show::Query;
+use super::subtree_sizes::path_parameter;
+use super::watchers::session_parameter;
+
+/// The number of entries that one step visits under the locks.
+const STEP: usize = 1024;
+/// Maximum number of steps for one answer, which may therefore be empty without being the last.
+const MAX_STEPS: usize = 64;
+/// The pause after a step, in which a waiting writer can wake up and take the lock.
+const PAUSE: Duration = Duration::from_micros(50);
+/// An answer ends with the step that reaches this many rows. A larger `limit` is lowered to this.
+const MAX_ROWS: usize = 4096;
+/// An answer also ends with the step that reaches this many bytes of paths.
+const MAX_PATH_BYTES: usize = 256 << 10;
+
+/// A position in any of the listings. Callers treat it as opaque text.
+type Cursor = u128;
+
+/// One answer.
+#[derive(Serialize)]
+pub(super) struct Listed {
+    rows: Vec<Row>,
+    next: Option<String>,
+    /// Of watches: whether the list has their kinds, and includes child watches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    has_kinds: Option<bool>,
+}
+
+#[derive(Serialize)]
+struct Row {
+    session: String,
+    #[serde(flatten)]
+    item: Item,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Item {
+    Session { timeout_ms: i32, ephemerals: usize },
+    WatchCount { watches: usize },
+    Ephemeral { path: String },
+    Watch { path: String, kind: Option<&'static str> },
+}
+
+/// The parameters that all listings have.
+struct Wanted {
+    session: Option<SessionId>,
+    top: Option<String>,
+    from: Option<Cursor>,
+    limit: usize,
+}
+
+impl Wanted {
+    fn of(query: &Query) -> Result<Wanted, QueryError> {
+        let from = number(query, "from", 0..=Cursor::MAX, 0)?;
+        Ok(Wanted {
+            session: session_parameter(query)?,
+            top: path_parameter(query)?.map(str::to_owned),
+            from: query.contains_key("from").then_some(from),
+            limit: number(query, "limit", 1..=usize::MAX, MAX_ROWS)?.min(MAX_ROWS),
+        })
+    }
+
+    fn has(&self, session: SessionId) -> bool {
+        self.session.is_none_or(|wanted| wanted == session)
+    }
+
+    /// The wanted connections with their sessions.
+    fn connections(&self, server: &Server) -> BTreeMap<WatcherId, SessionId> {
+        let all = server.port.clients().into_iter().map(|client| (client.id, client.session()));
+        all.filter(|(_, session)| *session != 0 && self.has(*session)).collect()
+    }
+
+    /// Fills an answer. `step` gets a cursor and a budget, and takes the locks. Blocks.
+    fn fill(
+        &self,
+        mut step: impl FnMut(Option<Cursor>, usize) -> Page<(SessionId, Item), Cursor>,
+    ) -> Listed {
+        let (mut rows, mut next, mut bytes) = (Vec::new(), self.from, 0);
+        for _ in 0..MAX_STEPS {
+            // With a path, most entries may not match, and short steps would make little progress.
+            let budget = if self.top.is_some() { STEP } else { STEP.min(self.limit - rows.len()) };
+            let page = step(next, budget);
+            for (session, item) in page.items.into_iter().filter(|(id, _)| self.has(*id)) {
+                if let Item::Ephemeral { path } | Item::Watch { path, .. } = &item {
+                    bytes += path.len();
+                }
+                rows.push(Row { session: format!("{session:#x}"), item });
+            }
+            next = page.next;
+            if next.is_none() || self.limit <= rows.len() || MAX_PATH_BYTES <= bytes {
+                break;
+            }
+            std::thread::sleep(PAUSE);
+        }
+        Listed { rows, next: next.map(|cursor| cursor.to_string()), has_kinds: None }
+    }
+}
+
+/// Answers `session_page`: the global sessions, each with the number of its ephemerals.
+pub(super) async fn sessions(server: Server, query: Query) -> Result<Listed, QueryError> {
+    let wanted = Wanted::of(&query)?;
+    blocking(move || {
+        wanted.fill(|from, budget| {
+            let state = server.port.shared.state.read();
+            let page = match wanted.session {
+                Some(id) => Page { next: None, ..state.sessions_page(Some(id), 1) },
+                None => state.sessions_page(from.map(|it| it as SessionId), budget),
+            };
+            let row = |(id, timeout_ms)| {
+                (id, Item::Session { timeout_ms, ephemerals: state.ephemerals_count_of(id) })
+            };
+            let next = page.next.map(|id| id.cast_unsigned().into());
+            Page { items: page.items.into_iter().map(row).collect(), next }
+        })
+    })
+    .await
+}
+
+/// Answers `ephemeral_page`: the ephemerals, session by session.
+pub(super) async fn ephemerals(server: Server, query: Query) -> Result<Listed, QueryError> {
+    let wanted = Wanted::of(&query)?;
+    let decode = |it: Cursor| EphemeralCursor { session: (it >> 32) as SessionId, slot: it as u32 };
+    let encode = |it: EphemeralCursor| {
+        Cursor::from(it.session.cast_unsigned()) << 32 | Cursor::from(it.slot)
+    };
+    let first = wanted.session.map(|session| EphemeralCursor { session, slot: 0 });
+    blocking(move || {
+        wanted.fill(|from, budget| {
+            let from = from.map(decode).or(first);
+            let Page { mut items, next } =
+                server.port.shared.state.read().ephemerals_page(from, budget);
+            items.retain(|(_, path)| wanted.top.as_ref().is_none_or(|top| contains(top, path)));
+            Page {
+                items: items.into_iter().map(|(id, path)| (id, Item::Ephemeral { path })).collect(),
+                next: next.filter(|next| wanted.has(next.session)).map(encode),
+            }
+        })
+    })
+    .await
+}
+
+/// Answers `watch_count_page`: the number of watches of each of this server's connections.
+pub(super) async fn watch_counts(server: Server, query: Query) -> Result<Listed, QueryError> {
+    let wanted = Wanted::of(&query)?;
+    blocking(move || {
+        let connections = wanted.connections(&server);
+        wanted.fill(|from, budget| {
+            let table = server.port.shared.watches.lock();
+            let mut rest = connections.range(from.unwrap_or(0) as WatcherId..);
+            let some = rest.by_ref().take(budget);
+            let rows = some
+                .map(|(id, session)| (*session, Item::WatchCount { watches: table.count_of(*id) }));
+            Page { items: rows.collect(), next: rest.next().map(|(id, _)| Cursor::from(*id)) }
+        })
+    })
+    .await
+}
+
+/// Answers `watch_page`. A caller that is not authorized gets only what `wchc` shows.
+pub(super) async fn watches(server: Server, query: Query) -> Result<Listed, QueryError> {
+    let wanted = Wanted::of(&query)?;
+    blocking(move || {
+        let (shared, connections) = (&server.port.shared, wanted.connections(&server));
+        let listed = wanted.fill(|from, budget| {
+            let (top, from) = (wanted.top.as_deref(), from.unwrap_or(0) as u64);
+            // The replica locks the watches once for each transaction. The state's lock keeps
+            // this listing from getting a step in between every two transactions of a batch.
+            let (state, table) = (shared.state.read(), shared.watches.lock());
+            let page = match (wanted.session, connections.keys().next_back()) {
+                (_, None) => Page { items: Vec::new(), next: None },
+                (Some(_), Some(newest)) => table.watches_page_of(*newest, top, from, budget),
+                (None, _) => table.watches_page(top, from, budget),
+            };
+            drop((table, state));
+            let mut items = Vec::new();
+            for ListedWatch { watcher, path, modes } in page.items {
+                let Some(&session) = connections.get(&watcher) else { continue };
+                let row = |kind| (session, Item::Watch { path: path.clone(), kind });
+                if server.is_authorized {
+                    items.extend(modes.kinds().map(Some).map(row));
+                } else if modes.intersects(Modes::DATA_TABLE) {
+                    items.push(row(None));
+                }
+            }
+            Page { items, next: page.next.map(Cursor::from) }
+        });
+        Listed { has_kinds: Some(server.is_authorized), ..listed }
+    })
+    .await
+}
