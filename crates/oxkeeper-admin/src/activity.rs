@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::admin_server::Answer;
-use crate::answers::{Connection, Metrics, SessionId, session_id};
+use crate::answers::{Connection, Metrics, Mode, SessionId, session_id};
 use crate::ensemble::{CONNECTIONS, Inspector, METRICS, QueryError, Server};
 use crate::join_all;
 
@@ -150,7 +150,7 @@ impl Activity {
             async move { Activity::ask(&inspector, &server).await }
         };
         let mut all = join_all(servers.iter().map(ask)).await;
-        let leads = servers.iter().position(|server| server.mode() == Some("leader"));
+        let leads = servers.iter().position(|server| server.mode() == Some(Mode::Leader));
         let teller = leads.filter(|leader| all[*leader].is_ok());
         let teller = teller.or_else(|| all.iter().position(Result::is_ok));
         for (index, activity) in all.iter_mut().enumerate() {

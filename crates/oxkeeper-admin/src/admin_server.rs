@@ -56,6 +56,22 @@ pub enum AdminError {
     /// The server refused the command with this message.
     #[error("{0}")]
     Refused(String),
+    /// Oxkeeper refused a parameter with this message.
+    #[error("{0}")]
+    BadParameter(String),
+}
+
+impl AdminError {
+    /// Returns the error that `answer` carries, if any.
+    pub(crate) fn of(answer: &Answer) -> Option<AdminError> {
+        let text = answer.get("error")?.as_str()?.to_owned();
+        let is_parameter = match answer.get("error_code").and_then(Value::as_u64) {
+            Some(code) => matches!(code, 400 | 404),
+            // Release 0.3.0 sends only the sentence.
+            None => text.starts_with("The parameter") || text.ends_with("does not exist"),
+        };
+        Some(if is_parameter { AdminError::BadParameter(text) } else { AdminError::Refused(text) })
+    }
 }
 
 impl Admin {
@@ -151,8 +167,8 @@ async fn read_whole(mut response: Response) -> Result<Answer, AdminError> {
 
 fn read(status: StatusCode, body: &[u8]) -> Result<Answer, AdminError> {
     match serde_json::from_slice(body) {
-        Ok(Value::Object(answer)) => match answer.get("error") {
-            Some(Value::String(error)) => Err(AdminError::Refused(error.clone())),
+        Ok(Value::Object(answer)) => match AdminError::of(&answer) {
+            Some(error) => Err(error),
             _ if status != StatusCode::OK => Err(AdminError::Status(status)),
             _ => Ok(answer),
         },
@@ -228,6 +244,18 @@ mod tests {
         assert_eq!(place("https://zk-1:8443"), "https://zk-1:8443/commands");
         assert_eq!(place("http://[::1]:80/zk/"), "http://[::1]:80/zk");
         assert_eq!(place("ftp://zk-1"), "the scheme must be http or https, not 'ftp'");
+    }
+
+    #[test]
+    fn the_wording_of_an_error_counts_only_without_a_code() {
+        for (body, expected) in [
+            (r#"{"error":"No such znode","error_code":404}"#, true),
+            (r#"{"error":"A free thread does not exist","error_code":503}"#, false),
+            (r#"{"error":"The znode /a does not exist"}"#, true),
+        ] {
+            let error = read(StatusCode::OK, body.as_bytes()).unwrap_err();
+            assert_eq!(matches!(error, AdminError::BadParameter(_)), expected, "{body}");
+        }
     }
 
     #[test]

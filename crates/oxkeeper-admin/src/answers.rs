@@ -3,6 +3,8 @@
 //!
 //! Source: `docs/spec/operations.md` 2.2, 3.3, 4.2.
 
+mod role;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -10,6 +12,7 @@ use oxkeeper_client::words;
 use oxkeeper_proto::Zxid;
 use serde_json::Value;
 
+pub use self::role::{Mode, Phase};
 use crate::admin_server::Answer;
 
 /// A session's id, which servers write in hexadecimal in text, and in decimal in JSON.
@@ -18,8 +21,8 @@ pub type SessionId = i64;
 /// What a server says of itself in `srvr`, which is always allowed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// `leader`, `follower`, `observer`, `standalone`, `read-only`. Without it, it serves nobody.
-    pub mode: Option<String>,
+    /// Its role; `None` if it does not serve clients.
+    pub mode: Option<Mode>,
     /// The last transaction that it has applied.
     pub zxid: Option<Zxid>,
     /// Its release, without build details.
@@ -40,7 +43,7 @@ impl Summary {
         let number = |name| field(name)?.parse::<u64>().ok();
         let zxid = field("Zxid: ").and_then(|text| text.strip_prefix("0x"));
         Summary {
-            mode: words::mode(srvr).map(str::to_owned),
+            mode: words::mode(srvr).and_then(Mode::read),
             zxid: zxid.and_then(|text| i64::from_str_radix(text, 16).ok()).map(Zxid),
             version: field("Zookeeper version: ").map(version),
             clients: number("Connections: ").map(|count| count.saturating_sub(1)),
@@ -53,11 +56,10 @@ impl Summary {
 impl Summary {
     /// The answer to `server_stats`.
     pub fn of_json(answer: &Answer) -> Summary {
-        let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
         let stats = |name| answer.get("server_stats").and_then(|stats| stats.get(name));
         let count = |name| stats(name).and_then(Value::as_u64);
         Summary {
-            mode: text(stats("server_state")),
+            mode: stats("server_state").and_then(Value::as_str).and_then(Mode::read),
             zxid: stats("last_processed_zxid").and_then(Value::as_i64).map(Zxid),
             version: answer.get("version").and_then(Value::as_str).map(version),
             clients: count("num_alive_client_connections"),

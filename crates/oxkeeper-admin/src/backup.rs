@@ -72,7 +72,7 @@ impl<'a> Member<'a> {
     }
 
     fn problems(&self) -> &'a [String] {
-        self.server.details.backup_problems.as_deref().unwrap_or_default()
+        self.server.reported().backup_problems.as_deref().unwrap_or_default()
     }
 
     fn has(&self, problem: &str) -> bool {
@@ -86,7 +86,7 @@ impl<'a> Member<'a> {
     /// Whether this member's view rules out a restore, given the member that uploads.
     fn denies_restore(&self, uploader: Option<&Member>) -> bool {
         // An uploader of release 0.2.0 does not check that its objects exist.
-        if uploader.is_some_and(|it| it.server.details.backup_problems.is_some()) {
+        if uploader.is_some_and(|it| it.server.reported().backup_problems.is_some()) {
             return self.has(NOT_RESTORABLE) && self.reaches_store();
         }
         let found_nothing = self.report.timeline.is_some() && self.report.upload_age_ms.is_none();
@@ -266,6 +266,7 @@ impl Backup {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::answers::Mode;
     use crate::report::Report;
 
     const HOUR: u64 = 3_600_000;
@@ -306,7 +307,8 @@ mod tests {
     fn member(id: i64, report: BackupReport, problems: &[&str]) -> Server {
         let report = Some(Report { backup: Some(report), ..Report::default() });
         let mut server = Server { id: Some(id), report, ..Server::default() };
-        server.details.backup_problems = Some(problems.iter().map(|&name| name.into()).collect());
+        server.report.as_mut().unwrap().backup_problems =
+            Some(problems.iter().map(|&name| name.into()).collect());
         server
     }
 
@@ -348,7 +350,7 @@ mod tests {
     #[test]
     fn a_backup_whose_only_member_has_left_the_quorum_has_no_uploader() {
         let mut leader = Server::default();
-        leader.summary.mode = Some("leader".to_owned());
+        leader.summary.mode = Some(Mode::Leader);
         assert!(of([leader, member(2, standby(), &[])]).problems()[0].1.contains("no uploader"));
     }
 
@@ -356,8 +358,8 @@ mod tests {
     fn several_working_uploaders_get_a_warning_but_are_no_problem() {
         let with_second = |report: BackupReport, mode: Option<&str>| {
             let mut servers = vec![member(1, healthy(), &[]), member(2, report, &[])];
-            servers[0].summary.mode = Some("leader".to_owned());
-            servers[1].summary.mode = mode.map(str::to_owned);
+            servers[0].summary.mode = Some(Mode::Leader);
+            servers[1].summary.mode = mode.and_then(Mode::read);
             Ensemble { config: None, servers }
         };
         let both = with_second(healthy(), Some("follower"));

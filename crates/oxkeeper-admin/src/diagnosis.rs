@@ -6,6 +6,7 @@
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
 
+use crate::answers::Phase;
 use crate::ensemble::{Ensemble, Server, Unreachable};
 use crate::health::{State, voters_in};
 use crate::situation::{Situation, refuses_leader};
@@ -86,28 +87,32 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<String> {
     if State::of(server) != State::NotServing {
         return None;
     }
-    let reported = server.report.as_ref().and_then(|report| report.phase.as_deref());
+
     let others_serve = servers.iter().any(Server::serves);
-    let why = match (server.mode(), server.phase.as_deref().or(reported)) {
+    let why = match (server.mode(), server.phase.or(server.reported().phase)) {
         _ if refuses_leader(server, servers) => {
             "does not serve: it refuses the leader, whose history is older than its own. Keep its \
              data directory"
         }
-        (None, Some("election")) if server.is_empty() && others_serve => {
+        (None, Some(Phase::Election)) if server.is_empty() && others_serve => {
             "does not serve: it is empty, and has not found the leader from which it would copy \
              the data. Run `oxkeeper check` on its host, and read its log"
         }
-        (None, Some("election")) if server.is_empty() => {
+        (None, Some(Phase::Election)) if server.is_empty() => {
             "does not serve: it is empty, and is waiting for a quorum to elect a leader"
         }
         (Some(_), _) => "is cut off from the quorum, and serves read-only clients with old data",
-        (_, Some("synchronization")) => "does not serve yet: it is synchronizing with the leader",
-        (_, Some("discovery")) => "does not serve yet: it is connecting to the elected leader",
-        (_, Some("election")) if others_serve => {
+        (_, Some(Phase::Synchronization)) => {
+            "does not serve yet: it is synchronizing with the leader"
+        }
+        (_, Some(Phase::Discovery)) => "does not serve yet: it is connecting to the elected leader",
+        (_, Some(Phase::Election)) if others_serve => {
             "does not serve: it has not found the leader. Run `oxkeeper check` on its host, and \
              read its log"
         }
-        (_, Some("election")) => "does not serve: it is waiting for a quorum to elect a leader",
+        (_, Some(Phase::Election)) => {
+            "does not serve: it is waiting for a quorum to elect a leader"
+        }
         _ if server.rejects_report && servers.len() == 1 => {
             "does not serve: it is running, but is still starting or is not part of a quorum, \
              unless it is the leader and has leaderServes=no"
@@ -226,14 +231,14 @@ mod tests {
     use oxkeeper_client::HostPort;
 
     use super::*;
-    use crate::answers::{Metrics, Summary};
+    use crate::answers::{Metrics, Mode, Summary};
 
     fn server(id: i64, mode: &str, zxid: Zxid, mntr: &str) -> Server {
         Server {
             id: Some(id),
             address: Some(HostPort { host: "zk".to_owned(), port: 2181 }),
             summary: Summary {
-                mode: Some(mode.to_owned()).filter(|mode| !mode.is_empty()),
+                mode: Mode::read(mode),
                 zxid: Some(zxid),
                 version: Some("3.9.5-oxkeeper-0.1.0".to_owned()),
                 ..Summary::default()

@@ -10,6 +10,7 @@ mod discovery;
 mod leader;
 mod outsiders;
 mod own_command;
+mod server;
 mod super_user;
 
 use std::collections::BTreeSet;
@@ -25,12 +26,13 @@ use tokio::time::timeout;
 
 pub(crate) use self::discovery::configured_addresses;
 pub use self::own_command::OwnCommand;
+pub use self::server::{Server, Unreachable, is_ours, read_srvr};
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
-use crate::answers::{self, Connection, Dump, Metrics, SessionId, Summary};
+use crate::answers::{self, Connection, Dump, Metrics, Mode, Phase, SessionId, Summary};
 use crate::four_letter::{self, Refusal};
 use crate::join_all;
 use crate::local_process;
-use crate::report::{self, Details, Report};
+use crate::report;
 use crate::settings::{self, Settings};
 use crate::text::server_list;
 
@@ -158,7 +160,10 @@ pub enum QueryError {
          credentials (--auth, --jaas or --cert)"
     )]
     NotOpen,
-    /// The server refused the command with this message, for a bad parameter or because it is busy.
+    /// The server refused a parameter with this message, as every other server would.
+    #[error("{0}")]
+    BadParameter(String),
+    /// The server refused the command with this message, for example because it is busy.
     #[error("{0}")]
     Rejected(String),
     /// The answer does not have the expected form.
@@ -167,85 +172,6 @@ pub enum QueryError {
     /// The server could not be reached.
     #[error(transparent)]
     Unreachable(#[from] Unreachable),
-}
-
-/// The reason why a server gave no answer at its client port.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreachable {
-    /// Nothing listens at the port.
-    #[error("connection refused: nothing is listening on its client port")]
-    Refused,
-    /// It did not answer within this time. It may be running behind a firewall.
-    #[error("no answer within {0:?}. It may be down, overloaded or behind a firewall")]
-    Timeout(Duration),
-    /// It closed a plaintext connection without a reply, as a TLS port does.
-    #[error(
-        "it closed the connection without an answer. If this port expects TLS, use --tls or --ca; \
-         otherwise this host may have reached maxClientCnxns"
-    )]
-    PlaintextRejected,
-    /// The server with this id answers in its place.
-    #[error("server {0} answers at its address. Name all members in --connect")]
-    OtherServer(ServerId),
-    /// A standalone server answers in its place.
-    #[error(
-        "a standalone server answers at its address. Check the server.N lines in that server's \
-         zoo.cfg, or name all members in --connect"
-    )]
-    Standalone,
-    /// The server refused the client's certificate, or the client the server's.
-    #[error("{0}")]
-    Certificate(String),
-    /// The TLS handshake failed for another reason, such as a plaintext port.
-    #[error("{0}")]
-    Tls(String),
-    /// The connection failed with this message.
-    #[error("{0}")]
-    Other(String),
-}
-
-impl From<io::Error> for Unreachable {
-    fn from(error: io::Error) -> Unreachable {
-        // The client library reports TLS errors only as text.
-        let text = error.to_string();
-        match error.kind() {
-            io::ErrorKind::ConnectionRefused => Unreachable::Refused,
-            _ if !text.starts_with("TLS: ") => Unreachable::Other(text),
-            _ if text.contains("certificate") => Unreachable::Certificate(text),
-            _ => Unreachable::Tls(text),
-        }
-    }
-}
-
-/// The state of one server, as far as it is known.
-#[derive(Clone, Debug, Default)]
-pub struct Server {
-    /// None if neither the configuration of an ensemble nor the server itself tells it.
-    pub id: Option<ServerId>,
-    /// Where its clients connect; none: the configuration does not say.
-    pub address: Option<HostPort>,
-    /// Its AdminServer, if one answers.
-    pub admin: Option<Admin>,
-    /// The reason why its client port gave no answer.
-    pub unreachable: Option<Unreachable>,
-    /// Its answer to `srvr`.
-    pub summary: Summary,
-    /// Its answer to `oxst`; `None` from Apache ZooKeeper and from releases without that command.
-    pub report: Option<Report>,
-    /// The further keys of that answer. They are empty if the server does not send them.
-    pub details: Details,
-    /// Whether it closed the connection when it was sent `oxst`, as Apache ZooKeeper does.
-    pub rejects_report: bool,
-    /// Whether it leads although it does not say so itself: Apache ZooKeeper with `leaderServes=no`.
-    pub is_deduced_leader: bool,
-    /// Whether it was found to follow the leader without being in the member list.
-    pub is_non_member: bool,
-    /// Empty if it does not tell.
-    pub metrics: Metrics,
-    /// What it does between two elections and in them, as its AdminServer says: `election`, `synchronization`, ….
-    pub phase: Option<String>,
-    /// Its resident memory in bytes, or the used heap of a JVM on another machine.
-    pub memory: Option<u64>,
 }
 
 /// The servers of one ensemble.
@@ -260,18 +186,18 @@ pub struct Ensemble {
 impl Ensemble {
     /// Returns the leader, or the standalone server.
     pub fn leader(&self) -> Option<&Server> {
-        self.servers.iter().find(|server| server.leads() || server.mode() == Some("standalone"))
+        self.servers.iter().find(|server| server.leads() || server.mode() == Some(Mode::Standalone))
     }
 
     /// Returns the ids of the running servers that follow the leader without being members.
     pub fn non_members(&self) -> BTreeSet<ServerId> {
         let named = self.servers.iter().filter(|server| server.is_non_member && server.serves());
-        let reported = self.servers.iter().flat_map(|server| &server.details.non_members);
+        let reported = self.servers.iter().flat_map(|server| &server.reported().non_members);
         let mut ids: BTreeSet<_> =
             named.filter_map(|server| server.id).chain(reported.copied()).collect();
         // During a change, either of these member lists may be the newer one.
         ids.retain(|id| !self.config.as_ref().is_some_and(|it| it.servers.contains_key(id)));
-        ids.retain(|id| !self.leader().is_some_and(|it| it.details.voters.contains(id)));
+        ids.retain(|id| !self.leader().is_some_and(|it| it.reported().voters.contains(id)));
         ids
     }
 
@@ -300,108 +226,6 @@ pub(crate) fn followers_first(servers: &[Server]) -> Vec<&Server> {
     servers
 }
 
-/// Is this the version of one of our servers?
-pub fn is_ours(version: &str) -> bool {
-    version.contains("oxkeeper")
-}
-
-impl Server {
-    pub(crate) fn at(address: HostPort) -> Server {
-        Server { address: Some(address), ..Server::default() }
-    }
-
-    /// Returns only its id and its address, so that it can be looked at again.
-    pub fn without_answers(&self) -> Server {
-        Server { id: self.id, address: self.address.clone(), ..Server::default() }
-    }
-
-    /// The `Mode` of `srvr`; `None` if the server does not serve.
-    pub fn mode(&self) -> Option<&str> {
-        self.summary.mode.as_deref()
-    }
-
-    /// Does it take requests of every kind?
-    pub fn serves(&self) -> bool {
-        self.mode().is_some_and(|mode| mode != "read-only")
-    }
-
-    /// Whether it leads a quorum with `leaderServes=no`. Such a leader answers `srvr` like a
-    /// server without a quorum.
-    pub fn leads_without_clients(&self) -> bool {
-        let says_so = self.report.as_ref().is_some_and(four_letter::leads_without_clients);
-        self.mode().is_none() && (says_so || self.is_deduced_leader)
-    }
-
-    /// Whether it does its job: it serves clients, or leads with `leaderServes=no`.
-    pub fn is_working(&self) -> bool {
-        self.serves() || self.leads_without_clients()
-    }
-
-    /// Whether it reports that it is the leader of an ensemble.
-    pub(crate) fn leads(&self) -> bool {
-        self.mode() == Some("leader") || self.leads_without_clients()
-    }
-
-    /// Returns its current epoch, or else the epoch of its last transaction.
-    pub(crate) fn epoch(&self) -> Option<u32> {
-        let zxid = self.summary.zxid.or_else(|| Some(self.report.as_ref()?.zxid?.0));
-        self.details.epoch.or(zxid.map(|zxid| zxid.epoch()))
-    }
-
-    /// Whether it reports that it is a member without a quorum, without data and without an
-    /// ensemble id.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.report.as_ref().is_some_and(|report| {
-            let is_waiting = report.server_id.is_some() && !report.in_quorum && !self.serves();
-            is_waiting && report.zxid.is_none() && report.ensemble_id.is_none()
-        })
-    }
-
-    /// Whether it is an Oxkeeper server.
-    pub fn is_ours(&self) -> bool {
-        self.summary.version.as_deref().map_or(self.report.is_some(), is_ours)
-    }
-
-    /// Whether it is known not to be an Oxkeeper server.
-    pub fn is_apache(&self) -> bool {
-        !self.is_ours() && (self.summary.version.is_some() || self.rejects_report)
-    }
-
-    /// Can it be asked at all?
-    pub fn is_known(&self) -> bool {
-        self.address.is_some() || self.admin.is_some()
-    }
-
-    /// Its mode, or why it has none. It is `-` if its address is unknown.
-    pub fn role(&self) -> &str {
-        match (self.mode(), &self.unreachable) {
-            (Some(mode), _) => mode,
-            (None, Some(_)) => "no answer",
-            (None, None) if !self.is_known() => "-",
-            (None, None) if self.leads_without_clients() => "leader",
-            (None, None) => "not serving",
-        }
-    }
-
-    /// Like [`Server::role`], but names a TLS failure. JSON output keeps `no answer` for that.
-    pub fn role_for_table(&self) -> &str {
-        match &self.unreachable {
-            Some(Unreachable::Certificate(_)) => "bad certificate",
-            Some(Unreachable::Tls(_)) => "TLS error",
-            _ => self.role(),
-        }
-    }
-
-    /// Its name in messages: `server 3`, or its address if its id is not known.
-    pub fn name(&self) -> String {
-        match (self.id, &self.address) {
-            (Some(id), _) => format!("server {id}"),
-            (None, Some(address)) => address.to_string(),
-            (None, None) => "a server".to_owned(),
-        }
-    }
-}
-
 impl Inspector {
     /// Asks all servers that were `found` for their role, their metrics and their report.
     pub async fn look(self: &Arc<Self>, found: &Ensemble) -> Ensemble {
@@ -423,13 +247,13 @@ impl Inspector {
         let (mut servers, admins) = tokio::join!(self.introduce_all(found), admins);
         let admin_of = |server: &Server| {
             let found = admins.iter().find(|admin| admin.is_of(server, &servers));
-            (found.map(|found| found.admin.clone()), found.and_then(|found| found.phase.clone()))
+            (found.map(|found| found.admin.clone()), found.and_then(|found| found.phase))
         };
         let admins: Vec<_> = servers.iter().map(admin_of).collect();
         for (server, (admin, phase)) in servers.iter_mut().zip(admins) {
             // Without an AdminServer, the report tells whether a synchronization is under way.
-            let reported = server.report.as_ref().and_then(|report| report.phase.clone());
-            let phase = phase.or(reported.filter(|phase| phase == "synchronization"));
+            let reported = server.report.as_ref().and_then(|report| report.phase);
+            let phase = phase.or(reported.filter(|phase| *phase == Phase::Synchronization));
             (server.admin, server.phase) = (admin, phase);
         }
         let asked = servers.into_iter().map(|server| self.clone().examine(server));
@@ -537,19 +361,7 @@ impl Inspector {
         if is_rejected && !self.access.is_tls() {
             return Err(Unreachable::PlaintextRejected);
         }
-        let answer = answer?;
-        let summary = Summary::read(&answer);
-        let reason = match Refusal::of(&answer) {
-            _ if summary.mode.is_some() => return Ok(summary),
-            Some(Refusal::NotServing) => return Ok(summary),
-            Some(Refusal::NotWhitelisted) => "srvr is not in its 4lw.commands.whitelist",
-            None if answer.is_empty() => {
-                "it closed the connection without an answer. Its log may give the reason, such as \
-                 an untrusted client certificate or maxClientCnxns"
-            }
-            None => "its answer to srvr is not that of a ZooKeeper server. Check the port",
-        };
-        Err(Unreachable::Other(reason.to_owned()))
+        read_srvr(&answer?)
     }
 
     /// Whether a port that is slow to answer plaintext expects TLS. Apache ZooKeeper waits there
@@ -571,20 +383,11 @@ impl Inspector {
             Ok(summary) => server.summary = summary,
             Err(error) => server.unreachable = Some(error),
         }
-        // Apache ZooKeeper logs a warning for an unknown command, so it is not asked. A server
-        // that does not serve does not tell its version, though.
-        if server.unreachable.is_none() && server.summary.version.as_deref().is_none_or(is_ours) {
+        if server.may_have_report() {
             let asked = four_letter::ask_any(&self.access, address, report::COMMAND);
-            let answer = timeout(self.limit, asked).await.ok().map(Result::unwrap_or_default);
-            server.rejects_report = answer.as_deref() == Some("");
-            server.details = answer.as_deref().and_then(Details::read).unwrap_or_default();
-            server.report = answer.and_then(|answer| Report::read(&answer));
-            if let Some(report) = server.report.as_ref().filter(|_| server.leads_without_clients())
-            {
-                server.summary.zxid = report.zxid.as_ref().map(|zxid| zxid.0);
-                server.summary.znodes = Some(report.znodes);
+            if let Ok(answer) = timeout(self.limit, asked).await {
+                server.add_report(&answer.unwrap_or_default());
             }
-            server.id = server.id.or(server.report.as_ref().and_then(|report| report.server_id));
         }
         server
     }
@@ -597,7 +400,7 @@ impl Inspector {
             Some(id) if server.id != Some(id) => {
                 Server { unreachable: Some(Unreachable::OtherServer(id)), ..member }
             }
-            _ if member.id.is_some() && server.mode() == Some("standalone") => {
+            _ if member.id.is_some() && server.mode() == Some(Mode::Standalone) => {
                 Server { unreachable: Some(Unreachable::Standalone), ..member }
             }
             _ => server,
@@ -621,7 +424,7 @@ impl Inspector {
             Some(admin) if server.mode().is_none() && server.rejects_report => {
                 if let Ok(answer) = self.ask_admin(admin, "server_stats").await {
                     let mut summary = Summary::of_json(&answer);
-                    if summary.mode.take().as_deref() == Some("leader") {
+                    if summary.mode.take() == Some(Mode::Leader) {
                         (server.summary, server.is_deduced_leader) = (summary, true);
                     }
                 }
@@ -632,7 +435,7 @@ impl Inspector {
             server.summary.version = self.ask(&server, &VERSION).await.unwrap_or_default();
         }
         server.metrics = self.ask(&server, &METRICS).await.unwrap_or_default();
-        server.memory = match (server.details.memory_bytes, &server.address) {
+        server.memory = match (server.reported().memory_bytes, &server.address) {
             (None, Some(address)) => resident(address).await,
             (reported, _) => reported,
         };
@@ -643,7 +446,8 @@ impl Inspector {
             server.memory = heap(&environment);
         }
         // Later than the leader was asked: see `look`.
-        if let (Some(address), Some("follower" | "observer")) = (&server.address, server.mode())
+        if let (Some(address), Some(Mode::Follower | Mode::Observer)) =
+            (&server.address, server.mode())
             && is_heard
             && let Ok(summary) = self.srvr(address).await
         {
@@ -689,7 +493,7 @@ impl Inspector {
             Some(AdminIdentity {
                 id: state.get("myid").and_then(|id| id.as_i64()),
                 port: port.filter(|port| *port != 0 && !self.access.is_tls()),
-                phase: phase.filter(|phase| !phase.is_empty()).map(str::to_owned),
+                phase: phase.and_then(Phase::read),
                 admin: admin.clone(),
                 is_guess: self.admins.is_empty(),
             })
@@ -704,7 +508,7 @@ struct AdminIdentity {
     id: Option<ServerId>,
     /// For clients without TLS, if this is where they are asked.
     port: Option<u16>,
-    phase: Option<String>,
+    phase: Option<Phase>,
     /// Whether it was found at the default port, and not named by the user.
     is_guess: bool,
 }

@@ -32,10 +32,6 @@ pub fn leader_without_clients(
     server: &HostPort,
     limit: Duration,
 ) -> Option<Report> {
-    Report::read(&ask(access, server, report::COMMAND, limit).ok()?).filter(leads_without_clients)
-}
-
-/// Whether this is the report of a leader with `leaderServes=no`.
-pub(crate) fn leads_without_clients(report: &Report) -> bool {
-    report.in_quorum && report.mode.is_none()
+    Report::read(&ask(access, server, report::COMMAND, limit).ok()?)
+        .filter(Report::leads_without_clients)
 }

@@ -9,6 +9,7 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use serde::Serialize;
 
+use crate::answers::Mode;
 use crate::diagnosis::{describe, why_unavailable};
 use crate::ensemble::{Server, Unreachable};
 use crate::situation::{Kind, Situation};
@@ -88,7 +89,7 @@ impl Health {
 /// Whether a server is standalone or reports a quorum. The members of an epoch do not count if its
 /// leader reports that it is cut off.
 pub(crate) fn any_serves(servers: &[Server]) -> bool {
-    let cut_off = servers.iter().filter(|server| server.details.cut_off_ms.is_some());
+    let cut_off = servers.iter().filter(|server| server.reported().cut_off_ms.is_some());
     let ended: Vec<_> = cut_off.map(Server::epoch).collect();
     servers.iter().any(|server| server.is_working() && !ended.contains(&server.epoch()))
 }
@@ -171,7 +172,7 @@ fn of_named(servers: &[Server]) -> (Availability, String) {
     let (running, down, unknown) =
         (count(State::NotServing), count(State::Down), count(State::Unknown));
     if count(State::Serving) > 0 {
-        let summary = match servers.iter().any(|server| server.mode() == Some("standalone")) {
+        let summary = match servers.iter().any(|server| server.mode() == Some(Mode::Standalone)) {
             true => "This is a standalone server: no other server takes over if it fails.",
             false => {
                 "The ensemble has a quorum. Its member list could not be read, so only the \
@@ -185,7 +186,7 @@ fn of_named(servers: &[Server]) -> (Availability, String) {
                        be healthy.";
         return (Availability::Unknown, summary.to_owned());
     }
-    let read_only = servers.iter().filter(|server| server.mode() == Some("read-only")).count();
+    let read_only = servers.iter().filter(|server| server.mode() == Some(Mode::ReadOnly)).count();
     let parts = [
         (running.saturating_sub(read_only), "running but not serving"),
         (read_only, "read-only"),
@@ -239,7 +240,7 @@ mod tests {
             let mut server = Server { id: Some(id), ..Server::default() };
             server.address = (letter != '?').then(|| HostPort { host: "zk".into(), port: 2181 });
             match letter {
-                'S' => server.summary.mode = Some("follower".to_owned()),
+                'S' => server.summary.mode = Some(Mode::Follower),
                 'D' => server.unreachable = Some(Unreachable::Refused),
                 'T' => server.unreachable = Some(Unreachable::Timeout(Duration::from_secs(2))),
                 _ => {}

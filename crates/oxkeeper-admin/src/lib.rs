@@ -11,7 +11,7 @@
 //! |---|---|
 //! | [`ensemble`] | finds the members of an ensemble and queries them |
 //! | [`admin_server`], [`four_letter`] | the two ways to query one server |
-//! | [`answers`] | parses the answers of both into the same types |
+//! | [`answers`], [`report`] | parses the answers of both into the same types |
 //! | [`health`] | decides whether an ensemble is serving, or whether that is unknown |
 //! | [`diagnosis`], [`status`] | finds what is wrong with an ensemble |
 //! | [`situation`] | recognizes a split, a cut-off leader and members that have lost their data |
@@ -57,6 +57,7 @@ pub mod peers;
 mod problems;
 pub mod recover;
 pub mod reload;
+pub mod report;
 pub mod sessions;
 pub mod settings;
 pub mod situation;
@@ -66,4 +67,3 @@ pub mod text;
 
 pub use finding::{Finding, Level};
 pub use oxkeeper_common::{Error, ErrorKind, join_all, now_ms};
-pub use oxkeeper_config::report;

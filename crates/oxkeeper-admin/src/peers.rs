@@ -8,6 +8,7 @@ use oxkeeper_client::{ConnectString, HostPort};
 use oxkeeper_proto::ServerId;
 use serde::{Deserialize, Serialize};
 
+use crate::answers::Mode;
 use crate::ensemble::{Ensemble, Inspector, OwnCommand, Server};
 use crate::problems::Problems;
 
@@ -74,7 +75,7 @@ impl Peers {
     pub async fn ask(inspector: &Arc<Inspector>, servers: &[Server]) -> Peers {
         const WHAT: &str = "the vote and the reachable peers";
         let mut members = servers.to_vec();
-        members.retain(|server| server.mode() != Some("standalone"));
+        members.retain(|server| server.mode() != Some(Mode::Standalone));
         let command = OwnCommand::open("zabstate");
         let answers = inspector.ask_own_all::<ZabState>(&members, &command).await;
         let (mut problems, mut states) = (Problems::default(), Vec::new());

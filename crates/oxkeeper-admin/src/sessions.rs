@@ -12,7 +12,7 @@ use serde::{Serialize, Serializer};
 pub use self::ended::{Ended, EndedSession};
 pub use self::watches::Watch;
 use crate::activity::Activity;
-use crate::answers::{Connection, Dump, SessionId};
+use crate::answers::{Connection, Dump, Mode, SessionId};
 use crate::ensemble::{CONNECTIONS, DUMP, Ensemble, Inspector, QueryError, SETTINGS, Server};
 use crate::now_ms;
 use crate::problems::Problems;
@@ -155,7 +155,7 @@ impl Clients {
             inspector.ask_all(&by_port, &SETTINGS),
         );
         let has_all_ports = settings.iter().all(|it| it.as_ref().is_ok_and(has_one_client_port));
-        let is_member = |it: &Server| it.is_working() && it.mode() != Some("standalone");
+        let is_member = |it: &Server| it.is_working() && it.mode() != Some(Mode::Standalone);
         let lacks_members = ensemble.config.is_none() && all.iter().any(is_member);
         let mut clients = Clients {
             has_connections: connections.iter().any(Result::is_ok),
@@ -259,7 +259,7 @@ fn fullest<'a>(
     let is_missing = dumps.iter().all(Result::is_err);
     let mut best = Dump::default();
     for (server, dump) in servers.iter().zip(dumps) {
-        let leads = matches!(server.mode(), Some("leader" | "standalone"));
+        let leads = matches!(server.mode(), Some(Mode::Leader | Mode::Standalone));
         match dump {
             Ok(dump) if leads || best == Dump::default() => best = dump,
             Err(reason) if is_missing => gaps.add("the ephemeral znodes", server, reason),

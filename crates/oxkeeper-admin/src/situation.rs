@@ -10,6 +10,7 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use serde::Serialize;
 
+use crate::answers::{Mode, Phase};
 use crate::diagnosis::ensembles_among;
 use crate::ensemble::{Server, Unreachable};
 use crate::health::{State, voters_in};
@@ -89,7 +90,8 @@ fn different_ids(servers: &[Server]) -> Option<Situation> {
 
 fn standalone(servers: &[Server]) -> Option<Situation> {
     let (alone, others): (Vec<_>, Vec<_>) = servers.iter().partition(|server| {
-        server.mode() == Some("standalone") || server.unreachable == Some(Unreachable::Standalone)
+        server.mode() == Some(Mode::Standalone)
+            || server.unreachable == Some(Unreachable::Standalone)
     });
     let has_member = others.iter().any(|server| server.is_working() || server.report.is_some());
     let summary = match alone.len() {
@@ -110,13 +112,13 @@ fn standalone(servers: &[Server]) -> Option<Situation> {
 
 fn two_leaders(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {
     let leaders: Vec<_> = servers.iter().filter(|server| server.leads()).collect();
-    let unrefuted = leaders.iter().filter(|leader| leader.details.cut_off_ms.is_none());
+    let unrefuted = leaders.iter().filter(|leader| leader.reported().cut_off_ms.is_none());
     if unrefuted.count() < 2 {
         return None;
     }
     let describe = |leader: &&Server| {
         let epoch = leader.epoch().map(|epoch| format!(" in epoch {epoch}"));
-        let voters = Some(&leader.details.voters).filter(|voters| !voters.is_empty());
+        let voters = Some(&leader.reported().voters).filter(|voters| !voters.is_empty());
         let voters = voters.map(|voters| format!(" with {} as voters", server_list(voters)));
         format!(
             "{} leads{}{}",
@@ -126,7 +128,7 @@ fn two_leaders(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Si
         )
     };
     let lists: Vec<_> =
-        leaders.iter().map(|it| &it.details.voters).filter(|it| !it.is_empty()).collect();
+        leaders.iter().map(|it| &it.reported().voters).filter(|it| !it.is_empty()).collect();
     let has_outsiders = config.is_some_and(|config| config.servers.len() < servers.len());
     let cause = match has_outsiders || lists.windows(2).any(|pair| pair[0] != pair[1]) {
         true => {
@@ -154,8 +156,8 @@ fn two_leaders(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Si
 
 /// Finds a second leader that could not be asked, from the reports of its followers.
 fn unseen_leader(servers: &[Server]) -> Option<Situation> {
-    let voting = servers.iter().filter(|it| it.leads() || it.mode() == Some("follower"));
-    let leaders: BTreeSet<_> = voting.filter_map(|server| server.details.leader).collect();
+    let voting = servers.iter().filter(|it| it.leads() || it.mode() == Some(Mode::Follower));
+    let leaders: BTreeSet<_> = voting.filter_map(|server| server.reported().leader).collect();
     (leaders.len() > 1).then(|| Situation {
         kind: Kind::TwoLeaders,
         summary: "The ensemble is split: its members follow different leaders.".to_owned(),
@@ -170,13 +172,13 @@ fn unseen_leader(servers: &[Server]) -> Option<Situation> {
 fn cut_off_leader(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {
     let leaders = || servers.iter().filter(|server| server.leads());
     let admitted = leaders().find_map(|leader| {
-        let seconds = leader.details.cut_off_ms? / 1000;
+        let seconds = leader.reported().cut_off_ms? / 1000;
         Some((leader, format!("no quorum has answered it for {seconds}s")))
     });
     let (leader, evidence) = admitted
         .or_else(|| leaders().find_map(|it| Some((it, why_deserted(it, config, servers)?))))?;
     let name = leader.name();
-    let successor = leaders().find(|it| it.id != leader.id && it.details.cut_off_ms.is_none());
+    let successor = leaders().find(|it| it.id != leader.id && it.reported().cut_off_ms.is_none());
     let successor = successor.map(|it| format!(" The new leader is {}.", it.name()));
     Some(Situation {
         kind: Kind::CutOffLeader,
@@ -215,8 +217,7 @@ fn newer_than<'a>(leader: &Server, servers: impl Iterator<Item = &'a Server>) ->
 }
 
 fn is_synchronizing(server: &Server) -> bool {
-    let reported = server.report.as_ref().and_then(|report| report.phase.as_deref());
-    server.phase.as_deref().or(reported) == Some("synchronization")
+    server.phase.or(server.reported().phase) == Some(Phase::Synchronization)
 }
 
 fn is_in_recovery(server: &Server) -> bool {
@@ -302,7 +303,7 @@ fn prevent_quorum(
     config: Option<&EnsembleConfig>,
     servers: &[Server],
 ) -> bool {
-    match (config, &survivor.details.voters[..]) {
+    match (config, &survivor.reported().voters[..]) {
         (Some(config), _) => !config.is_quorum(|id| !empty.contains(&id)),
         // Release 0.2.0 does not list the voters, so the named servers stand for them.
         (None, []) => servers.len() < 2 * empty.len(),

@@ -60,7 +60,7 @@ pub async fn ask(
             Ok(measured) => return Ok(measured.into_sizes(server)),
             Err(reason) => reason,
         };
-        is_rejected = matches!(&reason, QueryError::Rejected(text) if concerns_path(text));
+        is_rejected = matches!(reason, QueryError::BadParameter(_));
         // A subtree that is too large for one server would keep the next one as busy.
         let is_too_large = server.unreachable.is_none()
             && matches!(reason, QueryError::Unreachable(Unreachable::Timeout(_)));
@@ -75,12 +75,6 @@ pub async fn ask(
         problems.add("the subtree sizes", server, reason);
     }
     Err(Unavailable { is_rejected, problems: problems.sentences() })
-}
-
-/// Whether an error is about the path, so that every server would give it. A server that is busy
-/// also refuses, and the client port sends no status that would tell the two apart.
-fn concerns_path(error: &str) -> bool {
-    error.starts_with("The parameter") || error.ends_with("does not exist")
 }
 
 impl Measured {

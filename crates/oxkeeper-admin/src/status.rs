@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::answers::Mode;
 use crate::backup::{self, Backup};
 use crate::diagnosis::{diagnose, ensembles, fsync_p99, lag};
 use crate::ensemble::{Ensemble, Server, unknown_addresses};
@@ -132,7 +133,7 @@ impl Status {
             is_standalone: ensemble
                 .servers
                 .iter()
-                .any(|server| server.mode() == Some("standalone")),
+                .any(|server| server.mode() == Some(Mode::Standalone)),
         }
     }
 }
@@ -163,7 +164,7 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
             server_list(&non_members)
         ));
     }
-    let is_member = |server: &Server| server.serves() && server.mode() != Some("standalone");
+    let is_member = |server: &Server| server.serves() && server.mode() != Some(Mode::Standalone);
     if ensemble.config.is_none() && ensemble.servers.iter().any(is_member) {
         hints.push(
             "To see all members, add conf to 4lw.commands.whitelist, or pass credentials (--auth, \
@@ -184,7 +185,7 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
 
 /// Explains why the locks of dead clients are not freed yet.
 fn expiry_delay(ensemble: &Ensemble) -> Option<String> {
-    let delay_ms = ensemble.servers.iter().filter_map(|it| it.details.expiry_delay_ms).max()?;
+    let delay_ms = ensemble.servers.iter().filter_map(|it| it.reported().expiry_delay_ms).max()?;
     Some(format!(
         "Session expiry is delayed for another {} s, because the previous leader went silent and \
          may still have clients. The locks of dead clients stay that much longer. No action is needed.",
@@ -217,7 +218,8 @@ impl Row {
             role_for_table: server.role_for_table().to_owned(),
             epoch: zxid.map(|zxid| zxid.epoch()),
             zxid: zxid.map(|zxid| zxid.to_string()),
-            lag: lag(server, leader).filter(|_| matches!(role, "follower" | "observer")),
+            lag: lag(server, leader)
+                .filter(|_| matches!(server.mode(), Some(Mode::Follower | Mode::Observer))),
             clients: summary.clients,
             watches: metrics.count("watch_count"),
             znodes: summary.znodes.or(server.report.as_ref().map(|report| report.znodes)),

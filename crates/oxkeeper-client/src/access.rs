@@ -178,13 +178,39 @@ impl Access {
     }
 }
 
+/// The cause of an I/O error that comes from TLS.
+#[derive(Debug, thiserror::Error)]
+#[error("TLS: {text}")]
+#[non_exhaustive]
+pub struct TlsFailure {
+    text: String,
+    concerns_certificate: bool,
+}
+
+impl TlsFailure {
+    /// Returns the cause of an error from [`Access::connect`] or [`crate::words::ask`], if it is TLS.
+    pub fn of(error: &io::Error) -> Option<&TlsFailure> {
+        error.get_ref()?.downcast_ref()
+    }
+
+    /// Whether the client has refused the server's certificate, or the server has sent an alert,
+    /// as it does to refuse the client's.
+    pub fn concerns_certificate(&self) -> bool {
+        self.concerns_certificate
+    }
+}
+
 /// Like [`explain`], and also covers a plaintext port, which closes the connection without a reply.
 fn explain_handshake(error: io::Error) -> io::Error {
     match error.kind() {
         kind @ (io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => io::Error::new(
             kind,
-            "TLS: the server closed the connection during the handshake; if this is a plaintext \
-             port, use its secureClientPort, or turn TLS off",
+            TlsFailure {
+                text: "the server closed the connection during the handshake; if this is a \
+                       plaintext port, use its secureClientPort, or turn TLS off"
+                    .to_owned(),
+                concerns_certificate: false,
+            },
         ),
         _ => explain(error),
     }
@@ -220,7 +246,14 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
         }
         other => other.to_string(),
     };
-    io::Error::new(error.kind(), format!("TLS: {text}"))
+    let concerns_certificate = matches!(
+        cause,
+        E::AlertReceived(_)
+            | E::InvalidCertificate(_)
+            | E::InvalidCertRevocationList(_)
+            | E::NoCertificatesPresented
+    );
+    io::Error::new(error.kind(), TlsFailure { text, concerns_certificate })
 }
 
 #[cfg(test)]

@@ -126,7 +126,7 @@ mod target;
 mod wire;
 pub mod words;
 
-pub use access::{Access, AccessError, Auth};
+pub use access::{Access, AccessError, Auth, TlsFailure};
 pub use client::{
     ANY_VERSION, Client, CreateMode, Found, Operation, Outcome, Read, Reply, Settings, WatchKind,
     keeper,

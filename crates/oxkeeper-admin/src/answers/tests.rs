@@ -14,7 +14,7 @@ fn srvr_tells_what_a_server_is() {
          Zxid: 0x10000001b\nMode: leader\nNode count: 9\nProposal sizes last/min/max: 62/48/107\n",
     );
     let expected = Summary {
-        mode: Some("leader".to_owned()),
+        mode: Some(Mode::Leader),
         zxid: Some(Zxid::new(1, 27)),
         version: Some("3.9.5".to_owned()),
         clients: Some(1),

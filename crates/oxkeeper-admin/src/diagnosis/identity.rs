@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use oxkeeper_proto::ServerId;
 
 use super::SEE_DIGESTS;
+use crate::answers::{Mode, Phase};
 use crate::ensemble::{Ensemble, Server};
 use crate::report::DigestMismatches;
 use crate::situation::SEE_SPLIT;
@@ -53,7 +54,7 @@ pub fn why_not_serving(server: &Server) -> Option<String> {
         return Some(text.to_owned());
     }
     let refused: Vec<_> = report.foreign_members.iter().map(|member| member.server_id).collect();
-    let electing = report.phase.as_deref() == Some("election");
+    let electing = report.phase == Some(Phase::Election);
     (electing && !refused.is_empty()).then(|| {
         format!(
             "does not serve: it refuses {} because of a different ensemble id. If this member has \
@@ -74,7 +75,8 @@ pub fn digests(ensemble: &Ensemble) -> Vec<(String, String)> {
     }
     let leader = ensemble.leader();
     let epoch = leader.and_then(|leader| leader.summary.zxid).map(|zxid| zxid.epoch());
-    let is_learner = |server: &&Server| matches!(server.mode(), Some("follower" | "observer"));
+    let is_learner =
+        |server: &&Server| matches!(server.mode(), Some(Mode::Follower | Mode::Observer));
     let learners: Vec<_> = ensemble.servers.iter().filter(is_learner).collect();
     let disagrees = |server: &&Server| {
         mismatches(server).is_some_and(|found| Some(found.last_zxid.0.epoch()) == epoch)
@@ -114,14 +116,14 @@ mod tests {
 
     /// A member of ensemble `of` in epoch 2; an empty `mode` means that it does not serve.
     fn member(id: ServerId, mode: &str, of: &str) -> Server {
-        let mode = Some(mode.to_owned()).filter(|mode| !mode.is_empty());
+        let mode = Mode::read(mode);
         Server {
             id: Some(id),
             address: Some(HostPort { host: "zk".to_owned(), port: 2181 }),
             report: Some(Report {
                 server_id: Some(id),
                 in_quorum: mode.is_some(),
-                phase: Some(if mode.is_some() { "broadcast" } else { "election" }.to_owned()),
+                phase: Some(if mode.is_some() { Phase::Broadcast } else { Phase::Election }),
                 ensemble_id: Some(of.to_owned()),
                 ..Report::default()
             }),

@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{Ensemble, Inspector, Server};
+use crate::answers::Mode;
 use crate::join_all;
 use crate::{answers, four_letter};
 
@@ -71,7 +72,7 @@ impl Inspector {
     pub async fn find(self: &Arc<Self>) -> Ensemble {
         let named = &self.connect.servers;
         let addresses = match self.first_serving(named.clone()).await {
-            Some((_, mode)) if mode == "standalone" => self.named_once().await,
+            Some((_, mode)) if mode == Mode::Standalone => self.named_once().await,
             Some((first, _)) => match self.config(&first).await {
                 Some(config) => return self.members(config, first).await,
                 None => named.clone(),
@@ -220,10 +221,7 @@ impl Inspector {
     }
 
     /// Returns the first of `addresses` to report that it serves, and its mode.
-    async fn first_serving(
-        self: &Arc<Self>,
-        addresses: Vec<HostPort>,
-    ) -> Option<(HostPort, String)> {
+    async fn first_serving(self: &Arc<Self>, addresses: Vec<HostPort>) -> Option<(HostPort, Mode)> {
         let mut asked = JoinSet::new();
         for address in addresses {
             let inspector = self.clone();

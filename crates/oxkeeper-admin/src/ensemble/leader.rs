@@ -26,6 +26,7 @@ pub(super) fn deduce(config: &EnsembleConfig, servers: &[Server]) -> Option<Serv
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::answers::Mode;
 
     fn leader_among(states: [&str; 3]) -> Option<ServerId> {
         let config = EnsembleConfig::parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2");
@@ -35,7 +36,7 @@ mod tests {
                 "idle" => server.rejects_report = true,
                 "down" => server.unreachable = Some(Unreachable::Refused),
                 "unknown" => {}
-                mode => server.summary.mode = Some(mode.to_owned()),
+                mode => server.summary.mode = Mode::read(mode),
             }
             server
         };

@@ -9,6 +9,7 @@ use std::time::Duration;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::{Ensemble, Inspector, Server};
+use crate::answers::Mode;
 use crate::join_all;
 use crate::situation::{Kind, Situation, refuses_leader};
 
@@ -90,7 +91,7 @@ impl Inspector {
         let (Some(ours), Some(address)) = (&seen.config, &server.address) else {
             return Vec::new();
         };
-        if server.mode() == Some("standalone") {
+        if server.mode() == Some(Mode::Standalone) {
             return vec![server];
         }
         let is_unlisted = |it: &Server| it.id.is_some_and(|id| !ours.servers.contains_key(&id));
@@ -146,10 +147,10 @@ fn has_address_of(ensemble: &Ensemble, server: &Server) -> bool {
 
 /// Whether there is a sign that `server` follows another leader than the one of `seen`.
 fn may_follow_another(server: &Server, seen: &Ensemble) -> bool {
-    let follows = |server: &Server| server.mode() == Some("follower");
+    let follows = |server: &Server| server.mode() == Some(Mode::Follower);
     let Some(leader) = seen.leader().filter(|_| follows(server)) else { return false };
-    if server.details.leader.is_some() {
-        return server.details.leader != leader.id;
+    if server.reported().leader.is_some() {
+        return server.reported().leader != leader.id;
     }
     let followers = seen.servers.iter().filter(|server| follows(server)).count() as u64;
     match leader.metrics.count("synced_followers") {

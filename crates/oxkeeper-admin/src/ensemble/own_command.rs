@@ -69,8 +69,8 @@ impl Inspector {
     ///
     /// # Errors
     ///
-    /// [`QueryError::Rejected`] means that the server has refused the command. The other errors
-    /// say why it could not be asked.
+    /// [`QueryError::Rejected`] and [`QueryError::BadParameter`] mean that the server has refused
+    /// the command. The other errors say why it could not be asked.
     pub async fn ask_own<T: DeserializeOwned>(
         &self,
         server: &Server,
@@ -122,7 +122,9 @@ impl Inspector {
             };
             match answer {
                 Ok(answer) => return Ok(answer),
-                Err(AdminError::Refused(error)) => return Err(refusal(name, error)),
+                Err(error @ (AdminError::Refused(_) | AdminError::BadParameter(_))) => {
+                    return Err(refusal(name, &error));
+                }
                 Err(AdminError::Status(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN))
                     if server.address.is_none() =>
                 {
@@ -149,21 +151,18 @@ impl Inspector {
         })?;
         let answer: Answer = serde_json::from_slice(&json)
             .map_err(|error| QueryError::BadAnswer(error.to_string()))?;
-        match answer.get("error") {
-            Some(Value::String(error)) => Err(refusal(name, error.clone())),
-            _ => Ok(answer),
-        }
+        AdminError::of(&answer).map_or(Ok(answer), |error| Err(refusal(name, &error)))
     }
 }
 
-/// Interprets the `error` of an answer.
-fn refusal(name: &'static str, error: String) -> QueryError {
-    if error.starts_with("Unknown command") {
-        QueryError::OldRelease(name)
-    } else if error.contains("not currently serving requests") {
-        QueryError::NotServing
-    } else {
-        QueryError::Rejected(error)
+/// Interprets the `error` of an answer. The two sentences are Apache ZooKeeper's, and cannot change.
+fn refusal(name: &'static str, error: &AdminError) -> QueryError {
+    let text = error.to_string();
+    match error {
+        AdminError::BadParameter(_) => QueryError::BadParameter(text),
+        _ if text.starts_with("Unknown command") => QueryError::OldRelease(name),
+        _ if text.contains("not currently serving requests") => QueryError::NotServing,
+        _ => QueryError::Rejected(text),
     }
 }
 

@@ -50,7 +50,7 @@ async fn a_server_tells_by_words_what_it_is_allowed_to() {
     let inspector = inspector(&address, vec![AdminAddress::Port(address.port)]);
     let found = inspector.look(&inspector.find().await).await;
     let one = &found.servers[0];
-    assert_eq!((one.mode(), one.metrics.count("watch_count")), (Some("standalone"), Some(7)));
+    assert_eq!((one.mode(), one.metrics.count("watch_count")), (Some(Mode::Standalone), Some(7)));
     assert_eq!(inspector.ask(one, &DUMP).await, Err(QueryError::NotWhitelisted("dump")));
 }
 

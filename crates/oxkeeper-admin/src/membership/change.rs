@@ -11,6 +11,7 @@ use oxkeeper_proto::ensemble::{EnsembleConfig, Role, ServerSpec};
 use super::view::View;
 use super::{Membership, joining, refused};
 use crate::Error;
+use crate::answers::Mode;
 use crate::ensemble::Server;
 use crate::health::{State, voters_in};
 use crate::text::server_list;
@@ -248,8 +249,8 @@ fn reconfigure(ensemble: &Membership, request: &ReconfigRequest<'_>) -> Result<(
 fn has_its_role(view: &View, id: ServerId) -> bool {
     let Some(member) = view.member(id).filter(|member| member.is_known()) else { return true };
     match view.config.servers.get(&id).map(|spec| spec.role) {
-        Some(Role::Observer) => member.role() == "observer",
-        _ => matches!(member.role(), "leader" | "follower"),
+        Some(Role::Observer) => member.mode() == Some(Mode::Observer),
+        _ => member.leads() || member.mode() == Some(Mode::Follower),
     }
 }
 

@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::view::View;
 use super::{Membership, open, refused};
 use crate::Error;
+use crate::answers::Mode;
 use crate::health::{self, State};
 
 /// How long to wait for a new leader before the transfer counts as failed.
@@ -108,7 +109,7 @@ fn wait_for_another(
         if let Some(next) = others.find(|server| ensemble.ask_again(server).leads()) {
             return Ok(next.id);
         }
-        if has_unknown && old.mode() == Some("follower") {
+        if has_unknown && old.mode() == Some(Mode::Follower) {
             return Ok(None);
         }
         if end < Instant::now() {

@@ -149,7 +149,7 @@ mod tests {
     use oxkeeper_proto::Zxid;
 
     use super::*;
-    use crate::answers::Summary;
+    use crate::answers::{Mode, Summary};
     use crate::ensemble::Unreachable;
 
     const TEXT: &str = "server.1=zk-0:2888:3888:participant;0.0.0.0:2181\n\
@@ -162,7 +162,7 @@ mod tests {
             id: Some(id),
             address: Some(HostPort { host: "zk".to_owned(), port: 2181 }),
             summary: Summary {
-                mode: mode.map(str::to_owned),
+                mode: mode.and_then(Mode::read),
                 zxid: mode.map(|_| Zxid::new(1, 7)),
                 version: mode.map(|_| "3.9.5".to_owned()),
                 ..Summary::default()

@@ -10,6 +10,7 @@ use oxkeeper_config::properties::{self, Property};
 use oxkeeper_host::units::{plain_count, short_size};
 
 use super::versions;
+use crate::answers::Mode;
 use crate::diagnosis::describe;
 use crate::diagnosis::diagnose;
 use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, Server, configured_addresses};
@@ -65,7 +66,7 @@ pub fn unknown_members(ensemble: &Ensemble) -> Option<Finding> {
 /// Returns a warning if the named servers belong to an ensemble whose member list is unreadable.
 pub fn unread_membership(ensemble: &Ensemble) -> Option<Finding> {
     // A read-only member has no quorum, and credentials would not change that.
-    let is_member = |server: &Server| server.serves() && server.mode() != Some("standalone");
+    let is_member = |server: &Server| server.serves() && server.mode() != Some(Mode::Standalone);
     (ensemble.config.is_none() && ensemble.servers.iter().any(is_member)).then(|| {
         Finding::warning(
             "members",
@@ -160,7 +161,7 @@ pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Ve
         found.push(Finding::ok("data", format!("{znodes} znodes{}", bytes.unwrap_or_default())));
     }
     found.push(clients(inspector, ensemble).await);
-    if ensemble.servers.iter().any(|server| server.mode() == Some("standalone")) {
+    if ensemble.servers.iter().any(|server| server.mode() == Some(Mode::Standalone)) {
         found.push(Finding::warning(
             "members",
             "a standalone server is unavailable while it is being replaced",

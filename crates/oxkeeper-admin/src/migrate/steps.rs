@@ -7,6 +7,7 @@ use oxkeeper_proto::ensemble::HostPort;
 use serde_json::json;
 
 use super::systemd::Service;
+use crate::answers::Mode;
 use crate::ensemble::{Ensemble, Server};
 
 /// What runs the servers.
@@ -44,7 +45,7 @@ impl Member {
 /// In this order, a migration causes only one election.
 pub fn order(ensemble: &Ensemble) -> Vec<Member> {
     let rank = |server: &Server| match server.mode() {
-        Some("observer") => 0,
+        Some(Mode::Observer) => 0,
         _ if server.leads() => 2,
         _ => 1,
     };
@@ -59,7 +60,7 @@ pub fn order(ensemble: &Ensemble) -> Vec<Member> {
         name: server.name(),
         role: server
             .mode()
-            .unwrap_or(if server.leads() { "leader" } else { "no answer" })
+            .map_or(if server.leads() { "leader" } else { "no answer" }, Mode::name)
             .to_owned(),
         host: peer(server)
             .or_else(|| Some(server.address.as_ref()?.host.clone()))
@@ -226,7 +227,7 @@ mod tests {
     fn the_leader_is_last_and_observers_are_first() {
         let server = |id, mode: &str| Server {
             id: Some(id),
-            summary: Summary { mode: Some(mode.to_owned()), ..Summary::default() },
+            summary: Summary { mode: Mode::read(mode), ..Summary::default() },
             ..Server::default()
         };
         let mut ours = server(5, "follower");

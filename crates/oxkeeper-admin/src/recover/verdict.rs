@@ -214,7 +214,7 @@ mod tests {
     use oxkeeper_proto::ensemble::EnsembleConfig;
 
     use super::*;
-    use crate::answers::Summary;
+    use crate::answers::{Mode, Summary};
     use crate::report::ForeignMember;
     use crate::report::HexZxid;
     use crate::report::Report;
@@ -298,7 +298,7 @@ mod tests {
 
     #[test]
     fn an_ensemble_without_an_id_is_not_overruled() {
-        let summary = Summary { mode: Some("leader".to_owned()), ..Summary::default() };
+        let summary = Summary { mode: Some(Mode::Leader), ..Summary::default() };
         let apache = Server { unreachable: None, summary, ..down(2) };
         let said = verdict(down(1), vec![apache, down(3)]);
         assert!(said.starts_with("refused: an ensemble without an id serves at server 2"));

@@ -16,8 +16,8 @@ fn ensemble(members: &str) -> Ensemble {
             return Server { unreachable: Some(Unreachable::Refused), ..server };
         };
         let zxid = (epoch != "0").then(|| Zxid::new(epoch.parse().unwrap(), 7));
-        let mode = (!matches!(role, "idle" | "clientless")).then(|| role.to_owned());
-        (server.summary.mode, server.summary.zxid) = (mode.clone(), mode.as_ref().and(zxid));
+        let mode = Mode::read(role);
+        (server.summary.mode, server.summary.zxid) = (mode, mode.and(zxid));
         server.report = (of != "apache").then(|| Report {
             server_id: Some(id),
             mode,
@@ -76,7 +76,7 @@ fn ordinary_states_are_no_situation() {
 #[test]
 fn a_majority_is_one_of_the_voters_and_not_of_the_named_servers() {
     let mut found = ensemble("idle 4 a, idle 0 -, idle 0 -");
-    found.servers[0].details.voters = vec![1, 2, 3, 4, 5];
+    found.servers[0].report.as_mut().unwrap().voters = vec![1, 2, 3, 4, 5];
     assert_eq!(Overview::of(&found).situation, Some(Kind::EmptyMembers));
 }
 
@@ -84,7 +84,7 @@ fn a_majority_is_one_of_the_voters_and_not_of_the_named_servers() {
 fn a_cut_off_leader_and_its_followers_do_not_count_as_serving() {
     for (rest, serves) in [("down, down, down", false), ("leader 2 a, follower 2 a, down", true)] {
         let mut found = ensemble(&format!("leader 1 a, follower 1 a, {rest}"));
-        found.servers[0].details.cut_off_ms = Some(3000);
+        found.servers[0].report.as_mut().unwrap().cut_off_ms = Some(3000);
         let Overview { situation, status, .. } = Overview::of(&found);
         assert_eq!((situation, status.serves), (Some(Kind::CutOffLeader), serves));
     }
@@ -93,6 +93,9 @@ fn a_cut_off_leader_and_its_followers_do_not_count_as_serving() {
 #[test]
 fn a_follower_reveals_a_leader_that_cannot_be_asked() {
     let mut found = ensemble("leader 2 a, follower 2 a, follower 2 a");
-    (found.servers[0].details.leader, found.servers[2].details.leader) = (Some(1), Some(5));
+    (
+        found.servers[0].report.as_mut().unwrap().leader,
+        found.servers[2].report.as_mut().unwrap().leader,
+    ) = (Some(1), Some(5));
     assert_eq!(Overview::of(&found).situation, Some(Kind::TwoLeaders));
 }

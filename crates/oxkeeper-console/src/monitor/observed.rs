@@ -2,6 +2,7 @@
 //!
 //! A member cannot report that it has crashed, and Apache ZooKeeper reports no events at all.
 
+use oxkeeper_admin::answers::Mode;
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::events::Event;
 use oxkeeper_admin::health::Availability;
@@ -57,7 +58,7 @@ pub fn extend(before: &Snapshot, now: &Snapshot) -> Vec<Event> {
     // A leader that reports its own events has said more about both of these.
     let reports = |it: &Server| now.history.sources.get(&it.name()).is_some_and(|it| it.is_current);
     if let Some(leader) =
-        now.ensemble.leader().filter(|it| !reports(it) && it.mode() != Some("standalone"))
+        now.ensemble.leader().filter(|it| !reports(it) && it.mode() != Some(Mode::Standalone))
     {
         let term = |it: &Server| (it.name(), it.summary.zxid.map(|zxid| zxid.epoch()));
         if before.ensemble.leader().map(term) != Some(term(leader)) {

@@ -145,6 +145,8 @@ impl Sample {
 
 #[cfg(test)]
 mod tests {
+    use oxkeeper_admin::answers::Mode;
+
     use super::*;
 
     fn sample(second: i64, zxid: Zxid, mntr: &str, before: Option<&Sample>) -> Sample {
@@ -153,7 +155,7 @@ mod tests {
             metrics: Metrics::of_text(&mntr.replace(' ', "\t")),
             ..Server::default()
         };
-        (server.summary.mode, server.summary.zxid) = (Some("leader".to_owned()), Some(zxid));
+        (server.summary.mode, server.summary.zxid) = (Some(Mode::Leader), Some(zxid));
         Sample::new(second * 1000, &Ensemble { config: None, servers: vec![server] }, before)
     }
 

@@ -34,6 +34,8 @@ mod tests {
     use oxkeeper_admin::ensemble::Server;
     use oxkeeper_proto::ensemble::EnsembleConfig;
 
+    use oxkeeper_admin::answers::Mode;
+
     use super::*;
 
     #[test]
@@ -42,7 +44,7 @@ mod tests {
             let server = |id| {
                 let mut server = Server { id: Some(id), ..Server::default() };
                 match id <= answering {
-                    true => server.summary.mode = Some("follower".to_owned()),
+                    true => server.summary.mode = Some(Mode::Follower),
                     false => server.unreachable = Some(Unreachable::Timeout(Duration::ZERO)),
                 }
                 server

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use oxkeeper_admin::answers::Mode;
 use oxkeeper_admin::membership::{Membership, hand_over};
 use oxkeeper_client::ConnectString;
 use tokio::task::spawn_blocking;
@@ -17,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 pub async fn form(request: Request) -> Outcome {
     let now = request.app.monitor.current().await;
     let followers =
-        now.ensemble.servers.iter().filter(|it| it.mode() == Some("follower") && it.is_ours());
+        now.ensemble.servers.iter().filter(|it| it.mode() == Some(Mode::Follower) && it.is_ours());
     let choices: Vec<_> = followers.filter_map(|it| Some((it.id?, it.name()))).collect();
     let Some(leader) = now.ensemble.leader().filter(|it| it.is_ours() && !choices.is_empty())
     else {

@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use oxkeeper_admin::answers::{self, Summary};
-use oxkeeper_admin::ensemble::{Server, Unreachable, is_ours};
-use oxkeeper_admin::report::{self, Details, Report};
-use oxkeeper_client::words::{self, Refusal};
+use oxkeeper_admin::answers::{self, Mode, Phase};
+use oxkeeper_admin::ensemble::{Server, Unreachable, is_ours, read_srvr};
+use oxkeeper_admin::report::{self, Report};
+use oxkeeper_client::words;
 use oxkeeper_client::{Access, HostPort, Target};
 use oxkeeper_operator_core::api::{Cluster, TlsMode};
 use oxkeeper_operator_core::model::{Answer, Ordinal, Pod, Role};
@@ -49,6 +49,14 @@ pub struct Member {
     pub server: Option<Server>,
 }
 
+/// The answers of one server.
+#[derive(Default)]
+struct Reply {
+    server: Server,
+    /// The participants in its member list, from its report or else from `conf`.
+    voters: Vec<ServerId>,
+}
+
 /// Asks all servers in parallel, and stores their answers in `members` and `pods`.
 pub async fn ask_all(
     members: &mut [Member],
@@ -60,9 +68,9 @@ pub async fn ask_all(
     let results = join_all(asked).await;
     for ((member, pod), result) in members.iter_mut().zip(pods).zip(results) {
         let result = result.unwrap_or_else(|_| Err(format!("timeout after {ANSWER_LIMIT:?}")));
-        pod.answer = result.and_then(|(server, access)| {
-            let answer = member.interpret(&server, pod.template.revision.is_empty())?;
-            member.server = Some(server);
+        pod.answer = result.and_then(|(reply, access)| {
+            let answer = member.interpret(&reply, pod.template.revision.is_empty())?;
+            member.server = Some(reply.server);
             accepted.insert(member.ordinal, access);
             Ok(answer)
         });
@@ -101,11 +109,7 @@ impl Member {
     }
 
     /// Returns the server's answers, and the settings with which it gave them.
-    async fn ask(
-        &self,
-        secrets: &Secrets,
-        accepted: &Accepted,
-    ) -> Result<(Server, Access), String> {
+    async fn ask(&self, secrets: &Secrets, accepted: &Accepted) -> Result<(Reply, Access), String> {
         let target = self.target.as_ref().ok_or("the pod has no IP address")?;
         let mut candidates = vec![Access::default()];
         if self.tls == TlsMode::Only {
@@ -115,39 +119,36 @@ impl Member {
         let mut first_error = None;
         for access in candidates {
             match self.query(&access, target).await {
-                Ok(server) => return Ok((server, access)),
+                Ok(reply) => return Ok((reply, access)),
                 Err(error) => first_error = first_error.or(Some(error.to_string())),
             }
         }
         Err(first_error.unwrap_or_else(|| "it requires TLS, and its Secret is unusable".to_owned()))
     }
 
-    async fn query(&self, access: &Access, target: &Target) -> Result<Server, Unreachable> {
+    async fn query(&self, access: &Access, target: &Target) -> Result<Reply, Unreachable> {
         let srvr = words::ask(access, target, "srvr").await?;
         let address = Some(HostPort { host: self.name.clone(), port: target.address.port() });
-        let mut server = Server { address, summary: Summary::read(&srvr), ..Server::default() };
-        if server.mode().is_none() && Refusal::of(&srvr) != Some(Refusal::NotServing) {
-            return Err(Unreachable::Other("it gives no valid answer to srvr".to_owned()));
+        let mut server = Server { address, summary: read_srvr(&srvr)?, ..Server::default() };
+        if server.may_have_report() {
+            server
+                .add_report(&words::ask(access, target, report::COMMAND).await.unwrap_or_default());
+            // Without an id, messages name the pod.
+            server.id = None;
         }
-        // Apache ZooKeeper logs a warning for this command, and closes the connection.
-        if server.summary.version.as_deref().is_none_or(is_ours) {
-            let answer = words::ask(access, target, report::COMMAND).await.unwrap_or_default();
-            server.rejects_report = answer.is_empty();
-            server.report = Report::read(&answer);
-            server.details = Details::read(&answer).unwrap_or_default();
-        }
-        if server.details.voters.is_empty() && server.serves() {
+        let mut voters = server.reported().voters.clone();
+        if voters.is_empty() && server.serves() {
             let conf = words::ask(access, target, "conf").await?;
             let config = answers::membership(&conf).and_then(|it| EnsembleConfig::parse(it).ok());
-            server.details.voters.extend(config.iter().flat_map(EnsembleConfig::voters));
+            voters.extend(config.iter().flat_map(EnsembleConfig::voters));
         }
-        Ok(server)
+        Ok(Reply { server, voters })
     }
 
-    fn interpret(&self, server: &Server, may_be_apache: bool) -> Result<Answer, String> {
-        let details = &server.details;
+    fn interpret(&self, reply: &Reply, may_be_apache: bool) -> Result<Answer, String> {
+        let Reply { server, voters } = reply;
         let ordinal = |id: &ServerId| u8::try_from(id.checked_sub(self.first_id)?).ok();
-        let mut voters = (details.voters.iter().map(|id| ordinal(id).map(Ordinal::from)))
+        let mut voters = (voters.iter().map(|id| ordinal(id).map(Ordinal::from)))
             .collect::<Option<Vec<_>>>()
             .ok_or("its member list has a server id that no pod can have")?;
         voters.sort_unstable();
@@ -163,25 +164,19 @@ impl Member {
         if let Some(other) = report.server_id.filter(|id| *id != self.id()) {
             return Err(format!("server {other} answers in place of server {}", self.id()));
         }
-        let may_lead = details.leader.is_none_or(|leader| leader == self.id());
-        let role = match report.mode.as_deref() {
-            _ if details.cut_off_ms.is_some() => Role::NotServing,
+        let role = match report.mode {
+            _ if report.cut_off_ms.is_some() => Role::NotServing,
             // A member keeps its mode while it holds its clients during a change of the leader.
             _ if report.server_id.is_some() && !report.in_quorum => Role::NotServing,
-            None if server.leads_without_clients() && may_lead => Role::Leader,
+            None if server.leads_without_clients() => Role::Leader,
             mode => role(mode),
         };
-        // After a restart, only the epoch shows that a member without transactions has voted.
-        let has_history = report.zxid.is_some()
-            || report.ensemble_id.is_some()
-            || report.lost_tail
-            || details.epoch.is_some_and(|epoch| epoch > 0);
         // An empty member gets as far as synchronization with a survivor that refuses its vote.
-        let is_joining = report.phase.as_deref().is_some_and(|phase| phase != "broadcast");
+        let is_joining = report.phase.is_some_and(|phase| phase != Phase::Broadcast);
         Ok(Answer {
             role,
             is_apache: false,
-            is_empty: !has_history && is_joining,
+            is_empty: !report.has_history() && is_joining,
             zxid: report.zxid.map(|zxid| zxid.0.0),
             ensemble_id: report.ensemble_id.clone(),
             voters,
@@ -192,10 +187,10 @@ impl Member {
     }
 }
 
-fn role(mode: Option<&str>) -> Role {
+fn role(mode: Option<Mode>) -> Role {
     match mode {
-        Some("leader" | "standalone") => Role::Leader,
-        Some("follower" | "observer") => Role::Follower,
+        Some(Mode::Leader | Mode::Standalone) => Role::Leader,
+        Some(Mode::Follower | Mode::Observer) => Role::Follower,
         _ => Role::NotServing,
     }
 }
@@ -222,10 +217,11 @@ mod tests {
     /// Interprets an answer to `oxst` from the pod of server 1.
     fn answer(mut report: Value) -> Result<Answer, String> {
         report["format"] = 1.into();
-        let text = report.to_string();
-        let (report, details) = (Report::read(&text), Details::read(&text).expect("a report"));
+        let mut server = Server::default();
+        server.add_report(&report.to_string());
+        let voters = server.reported().voters.clone();
         let member = Member { first_id: 1, ..Member::default() };
-        member.interpret(&Server { report, details, ..Server::default() }, false)
+        member.interpret(&Reply { server, voters }, false)
     }
 
     #[test]
@@ -233,8 +229,8 @@ mod tests {
         for (report, expected) in [
             (json!({"mode": "leader"}), Role::Leader),
             (json!({"mode": "leader", "cut_off_ms": 2500}), Role::NotServing),
-            (json!({"in_quorum": true, "leader": 1}), Role::Leader),
-            (json!({"in_quorum": true, "leader": 2}), Role::NotServing),
+            (json!({"server_id": 1, "in_quorum": true, "leader": 1}), Role::Leader),
+            (json!({"server_id": 1, "in_quorum": true, "leader": 2}), Role::NotServing),
             (json!({"mode": "follower", "server_id": 1, "in_quorum": false}), Role::NotServing),
             (json!({"mode": "read-only"}), Role::NotServing),
         ] {
@@ -256,7 +252,7 @@ mod tests {
         ] {
             assert_eq!(answer(report.clone()).map(|it| it.is_empty), Ok(expected), "{report}");
         }
-        let loading = Server::default();
+        let loading = Reply::default();
         assert!(Member::default().interpret(&loading, true).is_err());
     }
 

@@ -46,7 +46,7 @@ struct Member {
 impl Member {
     fn of(server: &Server, ensemble_id: Option<&str>) -> Member {
         let state = match server.mode() {
-            Some(mode) => mode,
+            Some(mode) => mode.name(),
             None if answers(server) => "not serving",
             None if server.address.is_some() => "no answer",
             None => "address unknown",

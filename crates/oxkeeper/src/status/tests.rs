@@ -1,4 +1,4 @@
-use oxkeeper_admin::answers::{Metrics, Summary};
+use oxkeeper_admin::answers::{Metrics, Mode, Summary};
 use oxkeeper_admin::ensemble::{Server, Unreachable};
 use oxkeeper_client::HostPort;
 use oxkeeper_proto::Zxid;
@@ -13,7 +13,7 @@ fn ensemble() -> Ensemble {
         id: Some(id),
         address: Some(HostPort { host: format!("zk-{}", id - 1), port: 2181 }),
         summary: Summary {
-            mode: Some(mode.to_owned()),
+            mode: Mode::read(mode),
             zxid: Some(Zxid::new(1, counter)),
             version: Some("3.9.5".to_owned()),
             clients: Some(4),

@@ -1,5 +1,6 @@
 //! The grounds on which Overview calls an ensemble healthy. A check without data is left out.
 
+use oxkeeper_admin::answers::Mode;
 use oxkeeper_admin::diagnosis::lag;
 
 use super::members::{disk, mean_fsync_ms};
@@ -10,8 +11,9 @@ use crate::view::{Cell, Span, Tone};
 /// Returns the entries for the panel Findings. Call it only if there is no problem.
 pub fn passed(now: &Snapshot) -> Vec<(Tone, Span, Cell)> {
     let (servers, leader) = (&now.ensemble.servers, now.ensemble.leader());
-    let followers =
-        servers.iter().filter(|server| matches!(server.mode(), Some("follower" | "observer")));
+    let followers = servers
+        .iter()
+        .filter(|server| matches!(server.mode(), Some(Mode::Follower | Mode::Observer)));
     let lag = followers.filter_map(|server| lag(server, leader)).max().map(|most| match most {
         0 => "The members are up to date.".to_owned(),
         _ => format!("The largest lag is {}.", count(most, "transaction")),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use oxkeeper_admin::answers::Mode;
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::health::State;
 use oxkeeper_admin::text::name_list;
@@ -48,7 +49,7 @@ fn reach(now: &Snapshot, one: &Server, two: &Server) -> Reach {
         Some(view.reachable.contains(&to.id?))
     };
     let has_leader = now.ensemble.leader().is_some_and(|it| [one.id, two.id].contains(&it.id));
-    let is_observer = |it: &Server| it.mode() == Some("observer");
+    let is_observer = |it: &Server| it.mode() == Some(Mode::Observer);
     match (says(one, two), says(two, one)) {
         _ if has_repeated_ids(now) => Reach::Unknown,
         _ if [one, two].map(State::of).contains(&State::Down) => Reach::Broken,

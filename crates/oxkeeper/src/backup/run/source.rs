@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use oxkeeper_admin::answers::Summary;
+use oxkeeper_admin::answers::{Mode, Summary};
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_backup::origin::Site;
 use oxkeeper_backup::upload::{Position, Source};
@@ -35,7 +35,7 @@ const QUIET: Duration = Duration::from_millis(100);
 /// What a serving server has answered to `srvr`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Answer {
-    mode: String,
+    mode: Mode,
     zxid: Zxid,
     znodes: Option<u64>,
     /// The packets received since the start. It reveals a restart between two questions.
@@ -50,12 +50,10 @@ impl Answer {
         let problem = match (Refusal::of(text), mode, zxid) {
             (Some(Refusal::NotWhitelisted), ..) => "refuses srvr. Add it to 4lw.commands.whitelist",
             (Some(Refusal::NotServing), ..) => "is starting or has no quorum",
-            (None, Some(mode), Some(zxid)) => match mode.as_str() {
-                "leader" | "follower" | "observer" | "standalone" => {
-                    return Ok(Answer { mode, zxid, znodes, received });
-                }
-                _ => "is read-only, so it cannot tell what is committed",
-            },
+            (None, Some(Mode::ReadOnly), Some(_)) => {
+                "is read-only, so it cannot tell what is committed"
+            }
+            (None, Some(mode), Some(zxid)) => return Ok(Answer { mode, zxid, znodes, received }),
             _ => "gives no valid answer to srvr. Check --connect, and use --tls for a TLS port",
         };
         Err(problem.to_owned())
@@ -88,7 +86,7 @@ impl History {
         let position = Position {
             committed: answer.zxid,
             history: self.number,
-            alone: answer.mode == "standalone",
+            alone: answer.mode == Mode::Standalone,
             sync_limit_ms: 0,
             digest: None,
             znodes: answer.znodes.filter(|_| now >= since + QUIET),
@@ -141,7 +139,7 @@ impl LiveServer {
             && let Some(zxid) = report.zxid
         {
             // A leader that has restarted has another epoch, so no packet count is needed.
-            let (mode, znodes) = ("leader".to_owned(), Some(report.znodes));
+            let (mode, znodes) = (Mode::Leader, Some(report.znodes));
             return Ok(Answer { mode, zxid: zxid.0, znodes, received: None });
         }
         Answer::read(text)

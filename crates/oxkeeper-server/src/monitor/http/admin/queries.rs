@@ -42,7 +42,7 @@ pub(super) struct Server {
 /// Why a command has no answer. The text becomes the answer's `error`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct QueryError {
-    /// The status of the AdminServer's response. `oxsu` does not send it.
+    /// The status of the AdminServer's response, and the answer's `error_code`.
     pub status: StatusCode,
     pub text: String,
 }
@@ -50,6 +50,12 @@ pub(super) struct QueryError {
 impl QueryError {
     pub fn new(status: StatusCode, text: impl Into<String>) -> QueryError {
         QueryError { status, text: text.into() }
+    }
+
+    fn answer(self) -> Answer {
+        let mut answer = Answer::error(self.status, self.text);
+        answer.fields.insert("error_code".to_owned(), self.status.as_u16().into());
+        answer
     }
 }
 
@@ -150,7 +156,7 @@ pub(super) async fn blocking<T: Send + 'static>(
 
 /// Runs a command when it is its turn.
 pub(super) async fn run(server: Server, cost: Cost, start: Start, query: Query) -> Answer {
-    let unavailable = |text: &str| Answer::error(StatusCode::SERVICE_UNAVAILABLE, text);
+    let unavailable = |text: &str| QueryError::new(StatusCode::SERVICE_UNAVAILABLE, text).answer();
     let permits = server.inspector.query_permits.of(cost);
     let Ok(Ok(permit)) = timeout(QUEUE_LIMIT, permits.acquire_owned()).await else {
         return unavailable("The server is busy with other diagnostic commands. Try again later");
@@ -166,7 +172,7 @@ pub(super) async fn run(server: Server, cost: Cost, start: Start, query: Query) 
                 ..Answer::status(StatusCode::OK)
             }
         }
-        Ok(Err(error)) => Answer::error(error.status, error.text),
+        Ok(Err(error)) => error.answer(),
         Err(_) => unavailable("The command did not finish in time. Try again later"),
     }
 }
