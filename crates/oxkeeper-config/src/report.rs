@@ -8,6 +8,10 @@
 use oxkeeper_proto::{ServerId, Zxid};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+mod evidence;
+
+pub use evidence::{Evidence, Recent, UnreachableVoter, Usage};
+
 /// The four-letter command.
 pub const COMMAND: &str = "oxst";
 
@@ -76,6 +80,9 @@ pub struct Details {
     /// The names of the backup's current problems. The key is absent if this server has no backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_problems: Option<Vec<String>>,
+    /// The server's resources and recent troubles. Release 0.3.0 does not send the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Evidence>,
 }
 
 impl Details {

@@ -1,0 +1,97 @@
+//! The part of `oxst` that shows what has just happened to a server, and what is about to happen.
+//!
+//! A server reports figures. The reader decides which of them are a problem.
+
+use std::collections::BTreeMap;
+
+use oxkeeper_proto::ServerId;
+use serde::{Deserialize, Serialize};
+
+/// A server's resources, its recent troubles, and the settings that its ensemble should share.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Evidence {
+    /// The time since the server started. Only `unplanned_restarts` reaches further back.
+    pub uptime_ms: u64,
+    /// The memory in use, without the page cache, against the current limit of the control group.
+    /// Without such a limit, it is the resident memory of the process against that of the machine.
+    pub memory: Option<Usage>,
+    /// The file system of the snapshots.
+    pub data_disk: Option<Usage>,
+    /// The file system of the transaction log.
+    pub log_disk: Option<Usage>,
+    /// For how long the disks have not answered a measurement. Their figures are older than that.
+    pub disk_stalled_ms: Option<u64>,
+    /// The new epochs that this voter entered after it had lost its leader or its quorum without
+    /// notice. Several members count the same election.
+    pub unplanned_elections: Recent,
+    /// The starts of this server after a run that did not end with an orderly stop.
+    pub unplanned_restarts: Recent,
+    /// The expired sessions of the whole ensemble, and the expired local sessions of this server.
+    pub expired_sessions: Recent,
+    /// The connections that a limit on connections or open files, or the throttle, has refused.
+    pub refused_connections: Recent,
+    /// The requests of this server's clients, without pings.
+    pub requests: Recent,
+    /// The requests that failed with an error other than those of `unmet_conditions`.
+    pub failed_requests: Recent,
+    /// The requests with an error that correct applications provoke, such as NoNode or NodeExists.
+    pub unmet_conditions: Recent,
+    /// The requests above `jute.maxbuffer`. Each has cost its client the connection.
+    pub oversized_requests: Recent,
+    /// The size of the largest child list that is known to be near or above `jute.maxbuffer`, in
+    /// percent of that limit.
+    pub child_list_percent: Option<u64>,
+    /// How many numbers the highest sequence counter has left, if it is near its end.
+    pub sequence_numbers_left: Option<u32>,
+    /// The other voters that this voter has repeatedly failed to reach, by id.
+    pub unreachable_voters: Vec<UnreachableVoter>,
+    /// The effective values of the settings that should be equal on all members, by their names in
+    /// `zoo.cfg`. Only a setting that two members report can be compared between them.
+    pub settings: BTreeMap<String, String>,
+}
+
+/// How full the memory or a disk is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Usage {
+    /// The used part of the sum of used and free bytes, rounded down.
+    pub used_percent: u8,
+    /// The bytes that the server can still use. Unless `mntr` is allowed, the figure is rounded
+    /// down to a power of two.
+    pub free_bytes: u64,
+    /// The bytes in use; `None` unless `mntr` is allowed.
+    pub used_bytes: Option<u64>,
+}
+
+/// How often something has happened recently.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Recent {
+    /// The count in the last minute.
+    pub last_minute: u64,
+    /// The count in the last ten minutes.
+    pub last_10_minutes: u64,
+    /// The count in the last hour.
+    pub last_hour: u64,
+    /// The time since it last happened, if that was in the last hour.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub age_ms: Option<u64>,
+}
+
+/// A voter that is down, frozen or behind a firewall, as another voter sees it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct UnreachableVoter {
+    /// Its `myid`.
+    pub server_id: ServerId,
+    /// For how long its election port has not answered, so that the two cannot exchange votes.
+    pub election_port_ms: Option<u64>,
+    /// For how long connections to its quorum port have been neither accepted nor refused, so that
+    /// the reporting member could not follow it.
+    pub quorum_port_ms: Option<u64>,
+}
