@@ -11,6 +11,7 @@
 //! order of the snapshot), which changes only with the children.
 
 mod blobs;
+mod extremes;
 mod frozen;
 mod index;
 mod node;
@@ -29,6 +30,7 @@ use crate::path::cut_last;
 use crate::slab::Slab;
 use crate::{AclId, digest};
 use blobs::{Blob, Blobs};
+use extremes::Extremes;
 pub(crate) use frozen::FrozenView;
 use frozen::{Mutation, Views};
 use index::{Index, KeyHash};
@@ -88,6 +90,7 @@ pub struct Tree {
     views: Views,
     /// The views of the long reads in progress.
     read_views: ReadViews,
+    extremes: Extremes,
 }
 
 impl Tree {
@@ -114,6 +117,7 @@ impl Tree {
             last_parent: (String::new(), Tree::ROOT),
             views: Views::default(),
             read_views: ReadViews::default(),
+            extremes: Extremes::default(),
         };
         let root = NewNode {
             name: "",
@@ -421,7 +425,9 @@ impl Tree {
         self.len += 1;
         let blob = self.blobs.insert(new.name.as_bytes(), new.data);
         let node = self.new_node(blob, parent.0, new);
-        NodeId(self.nodes.insert(node))
+        let node = NodeId(self.nodes.insert(node));
+        self.extremes.note_sequence(node, new.stat.cversion);
+        node
     }
 
     /// Adds a child at the end of `parent`'s children, or returns `None` if the name is taken. The
@@ -483,7 +489,10 @@ impl Tree {
         self.len -= 1;
         self.blobs.release(blob);
         match stamp.record() {
-            Some(record) => self.records.release(record),
+            Some(record) => {
+                self.records.release(record);
+                self.extremes.forget(node);
+            }
             None => self.origins.release(stamp),
         }
         self.nodes.get_mut(node.0).blob = Blob::NONE;
@@ -520,6 +529,8 @@ impl Tree {
         let record = self.record_mut(node);
         change(&mut record.stat);
         record.digests = None;
+        let cversion = record.stat.cversion;
+        self.extremes.note_sequence(node, cversion);
     }
 
     /// The same; returns the node's [digest](Tree::digest) after it, and keeps what makes the next one cheap.
@@ -540,6 +551,8 @@ impl Tree {
         change(&mut record.stat);
         let whole = digest::finish(prefix, &record.stat);
         record.digests = NonZero::new(whole as u32).map(|whole| Digests { prefix, whole });
+        let cversion = record.stat.cversion;
+        self.extremes.note_sequence(node, cversion);
         whole
     }
 
@@ -565,16 +578,18 @@ impl Tree {
         if first == NONE {
             record.first_child = child;
             self.nodes.get_mut(child).prev = child;
-            return;
+        } else {
+            let last = std::mem::replace(&mut self.nodes.get_mut(first).prev, child);
+            self.nodes.get_mut(last).next = child;
+            self.nodes.get_mut(child).prev = last;
         }
-        let last = std::mem::replace(&mut self.nodes.get_mut(first).prev, child);
-        self.nodes.get_mut(last).next = child;
-        self.nodes.get_mut(child).prev = last;
+        self.count_linked(parent, NodeId(child));
     }
 
     /// Takes `node` out of its parent's children.
     fn unlink(&mut self, node: NodeId) {
         let Node { parent, next, prev, .. } = *self.node(node);
+        self.count_unlinked(NodeId(parent), node);
         let record = self.record_mut(NodeId(parent));
         record.children -= 1;
         let first = record.first_child;

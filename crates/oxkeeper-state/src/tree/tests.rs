@@ -179,3 +179,34 @@ fn every_node_is_found_whether_the_tree_grows_large_in_a_load_a_replay_or_later(
         assert!(tree.index.memory() < 12 * ALL as usize, "{}", tree.index.memory());
     }
 }
+
+#[test]
+fn the_size_of_a_large_child_list_follows_its_children() {
+    let mut tree = Tree::new(1);
+    let parent = tree.insert(Tree::ROOT, &new_node("queue", 1, 0)).unwrap();
+    for _ in 0..2 {
+        let add = |index| tree.insert(parent, &new_node(&format!("{index:06}"), 1, 0)).unwrap();
+        let children: Vec<_> = (0..1000).map(add).collect();
+        assert_eq!(tree.large_child_lists(10_000), [(parent, 10_000)]);
+        children[1..].iter().for_each(|child| tree.remove(*child));
+        assert_eq!((tree.large_child_lists(11), tree.child_list_bytes(parent)), (vec![], 10));
+        tree.remove(children[0]);
+    }
+    tree.insert(parent, &new_node(&"n".repeat(9000), 1, 0));
+    assert_eq!(tree.large_child_lists(0), [(parent, 9004)]);
+    tree.remove(parent);
+    assert_eq!(tree.large_child_lists(0), []);
+}
+
+#[test]
+fn a_high_sequence_counter_is_known_until_its_znode_is_deleted() {
+    let mut tree = Tree::new(1);
+    let [one, two] = ["a", "b"].map(|name| tree.insert(Tree::ROOT, &new_node(name, 1, 0)).unwrap());
+    tree.update_stat(one, |stat| stat.cversion = 1_999_999_999);
+    assert_eq!(tree.high_sequences(), []);
+    tree.update_stat(one, |stat| stat.cversion += 1);
+    tree.update_stat_digested(two, "/b", |stat| stat.cversion = i32::MAX);
+    assert_eq!(tree.high_sequences(), [(two, i32::MAX as u64), (one, 2_000_000_000)]);
+    tree.remove(two);
+    assert_eq!(tree.high_sequences().len(), 1);
+}
