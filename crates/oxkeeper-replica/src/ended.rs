@@ -10,7 +10,8 @@ use std::net::SocketAddr;
 use oxkeeper_proto::SessionId;
 use parking_lot::Mutex;
 
-/// Maximum number of sessions in the list.
+/// Maximum number of sessions in each of three groups: those that expired with ephemerals, the
+/// other expired ones, and the rest. A flood in one group displaces nothing in the others.
 pub const CAPACITY: usize = 1024;
 
 /// Why a session has ended.
@@ -102,16 +103,23 @@ impl EndedSession {
 
 /// The sessions that have ended recently. Its lock is never held during other work.
 #[derive(Debug, Default)]
-pub struct EndedSessions(Mutex<VecDeque<EndedSession>>);
+pub struct EndedSessions(Mutex<[VecDeque<EndedSession>; 3]>);
 
 impl EndedSessions {
-    /// Returns the sessions in the order in which this server saw them end.
+    /// Returns the sessions, ordered by the time of their end.
     pub fn read(&self) -> Vec<EndedSession> {
-        self.0.lock().iter().cloned().collect()
+        let mut sessions: Vec<_> = self.0.lock().iter().flatten().cloned().collect();
+        sessions.sort_by_key(|ended| ended.ended_ms);
+        sessions
     }
 
     pub(crate) fn push(&self, session: EndedSession) {
-        let mut sessions = self.0.lock();
+        let [with_ephemerals, expired, rest] = &mut *self.0.lock();
+        let sessions = match (session.reason, session.ephemerals) {
+            (Reason::Expired, Some(0)) => expired,
+            (Reason::Expired, _) => with_ephemerals,
+            (Reason::Closed | Reason::Dropped, _) => rest,
+        };
         if sessions.len() == CAPACITY {
             sessions.pop_front();
         }
@@ -120,7 +128,9 @@ impl EndedSessions {
 
     /// Removes the sessions that are alive after all, because their end was never committed.
     pub(crate) fn remove_alive(&self, is_alive: impl Fn(SessionId) -> bool) {
-        self.0.lock().retain(|ended| !is_alive(ended.session));
+        for sessions in self.0.lock().iter_mut() {
+            sessions.retain(|ended| !is_alive(ended.session));
+        }
     }
 }
 
@@ -163,5 +173,16 @@ mod tests {
             "The session expired after its timeout of 4000 ms; its last connection had ended 4200 \
              ms earlier: the client closed the connection."
         );
+    }
+
+    #[test]
+    fn a_flood_of_lesser_ends_displaces_no_graver_one() {
+        let ended = EndedSessions::default();
+        ended.push(EndedSession { ephemerals: Some(1), ..expired(1) });
+        (2..3000).for_each(|session| ended.push(expired(session)));
+        (3000..6000)
+            .for_each(|it| ended.push(EndedSession { reason: Reason::Closed, ..expired(it) }));
+        let kept: Vec<_> = ended.read().iter().map(|it| it.session).collect();
+        assert!(kept.contains(&1) && kept.contains(&2999) && kept.len() == 2 * CAPACITY + 1);
     }
 }

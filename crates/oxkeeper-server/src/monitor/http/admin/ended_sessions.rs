@@ -46,8 +46,6 @@ fn rows<S: Serializer>(sessions: &[EndedSession], serializer: S) -> Result<S::Ok
 
 /// Returns the sessions, oldest first. It waits for neither the replica nor the state.
 pub(super) async fn answer(server: Server, _: Query) -> Result<Ended, QueryError> {
-    let mut sessions = server.inspector.ended_sessions.read();
-    // Local sessions end by this server's clock, and global ones by the leader's.
-    sessions.sort_by_key(|ended| ended.ended_ms);
+    let sessions = server.inspector.ended_sessions.read();
     Ok(Ended { now_ms: server.inspector.now().wall_ms, sessions })
 }
