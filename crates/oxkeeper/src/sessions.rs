@@ -25,7 +25,7 @@ A session without an address has lost its connection, unless a note says that a 
 It expires after its timeout, and its ephemeral znodes are then deleted.
 
 Identities, child watches and --ended need Oxkeeper and the super user. Each server remembers the \
-last 1,024 sessions that ended since it started.
+last 1,024 closed sessions since it started, and at least as many expired ones.
 
 Columns:
   AGE      Age of the connection

@@ -51,7 +51,7 @@ pub async fn show(request: Request) -> Outcome {
         (true, true) => (
             StatusCode::NOT_FOUND,
             "No member reports this session",
-            "It is not among the open sessions, nor among the last 1,024 that each member has seen end.",
+            "It is not among the open sessions, nor among the ended ones that the members remember.",
         ),
         (true, false) => (
             StatusCode::NOT_FOUND,

@@ -134,7 +134,11 @@ pub async fn ended(request: Request) -> Outcome {
             [&it.id, &it.reason].into_iter().chain(&it.from).chain(it.identities.iter().flatten()),
         )
     };
-    let sessions: Vec<_> = ended.sessions.iter().filter(is_wanted).collect();
+    let mut sessions: Vec<_> = ended.sessions.iter().filter(is_wanted).collect();
+    if super::paging::PAGE_ROWS < sessions.len() {
+        // Routine closes must not push an expiry off the first page.
+        sessions.sort_by_key(|it| it.reason != "expired");
+    }
     let mut table = Table::new(&["Session", "Ended", "Client", "Reason", "Details", ">Ephemerals"]);
     for session in paging.rows(&sessions) {
         table.row([
@@ -149,7 +153,7 @@ pub async fn ended(request: Request) -> Outcome {
     let nothing = match ended.is_known {
         true => Block::empty(
             "No ended sessions",
-            "Each member remembers the last 1,024 since it started.",
+            "Each member remembers the last 1,024 of each kind since it started.",
         ),
         false => Block::empty("Unavailable", "No member has listed its ended sessions."),
     };
