@@ -15,6 +15,26 @@ pub static MEMORY: LazyLock<Option<u64>> = LazyLock::new(|| {
     limit.into_iter().chain(machine::total_memory()).min()
 });
 
+/// Returns the memory in use and its current limit, in bytes. Under the limit of a control group,
+/// the use includes the group's other processes and its tmpfs files, but not its page cache.
+pub fn usage() -> Option<(u64, u64)> {
+    let (resident, total) = (process::resident_bytes("self")?, machine::total_memory());
+    let group = control_group::own_memory().filter(|it| total.is_none_or(|total| it.limit < total));
+    let Some(group) = group else { return Some((resident, total?)) };
+    let stat = std::fs::read_to_string(group.directory.join("memory.stat")).unwrap_or_default();
+    Some((resident.max(unreclaimable_bytes(&stat)), group.limit))
+}
+
+/// Adds up the memory in a group's `memory.stat` that the kernel cannot simply drop.
+fn unreclaimable_bytes(stat: &str) -> u64 {
+    const KEYS: [&str; 5] =
+        ["active_anon", "inactive_anon", "unevictable", "sock", "slab_unreclaimable"];
+    // In version 1, only the keys with this prefix include the groups below.
+    let prefix = if stat.contains("total_active_anon ") { "total_" } else { "" };
+    let lines = stat.lines().filter_map(|line| line.strip_prefix(prefix)?.split_once(' '));
+    lines.filter(|(key, _)| KEYS.contains(key)).filter_map(|(_, it)| it.parse::<u64>().ok()).sum()
+}
+
 /// Whether this process uses less than two thirds of [`MEMORY`]. This covers the tree and all
 /// queues, however many members are slow. It reads from /proc, so call it only for a long queue.
 pub fn has_spare_memory() -> bool {
@@ -26,4 +46,16 @@ pub fn has_spare_memory() -> bool {
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
     last.take_if(|(at, _)| MEASUREMENT_LIFETIME <= at.elapsed());
     last.get_or_insert_with(measure).1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_cache_is_not_counted_as_use() {
+        let v1 = "active_anon 1\ntotal_cache 900\ntotal_active_anon 5\ntotal_inactive_anon 20\n";
+        let v2 = "anon 22\nfile 900\nsock 3\nactive_anon 2\ninactive_anon 20\nactive_file 900\n";
+        assert_eq!([v1, v2].map(unreclaimable_bytes), [25, 25]);
+    }
 }
