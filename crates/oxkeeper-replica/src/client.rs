@@ -77,6 +77,9 @@ pub struct Progress {
     pub paused: bool,
     /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,
+    /// Whether the reason for `close` is a session's request above `jute.maxbuffer`. That request
+    /// follows the consumed input.
+    pub is_oversized: bool,
     /// The number of reads that were answered immediately.
     pub reads: u64,
     /// A SASL token for the caller to evaluate. No input is taken until [`Client::on_login`] has

@@ -2,16 +2,22 @@
 //!
 //! The replica and the disk's threads record events, and monitoring reads them without asking the
 //! replica task. Entries never change, so a reader can ask only for those after the last one that
-//! it has seen. Two rules keep frequent kinds from displacing elections: their repetitions are
-//! combined into one entry, and they are the first to go if they fill over half of the history.
+//! it has seen. Two rules keep a flood from displacing graver events: repetitions are combined
+//! into one entry, and a full history drops by [`keep_gravest`].
 //! Source: `docs/spec/operations.md` 3.7.
 
-use std::collections::{BTreeMap, VecDeque};
+mod retention;
+mod subject;
+
+use std::collections::BTreeMap;
 
 use oxkeeper_proto::{Epoch, ServerId};
 use parking_lot::Mutex;
 
 use crate::Now;
+
+pub use retention::{gravity, keep_gravest};
+pub use subject::{MAX_PATH_BYTES, Subject};
 
 /// Maximum number of entries in the history.
 pub const CAPACITY: usize = 1024;
@@ -19,6 +25,11 @@ pub const CAPACITY: usize = 1024;
 const FIRST_WINDOW_MS: u64 = 1_000;
 /// The longest time over which repetitions are combined, in ms.
 const MAX_WINDOW_MS: u64 = 32_000;
+/// A burst is over, and is shown with its whole count, after a pause of this many ms.
+const BURST_PAUSE_MS: u64 = 3_000;
+/// Maximum number of paths whose events of one kind are combined separately at one time. Events
+/// about further paths are combined with each other.
+const MAX_PATHS: usize = 4;
 
 /// The kind of an event. The specification describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +50,9 @@ pub enum Kind {
     SlowFsync,
     SessionsExpired,
     ClientsDisconnected,
+    RequestTooLarge,
+    LargeChildList,
+    SequenceNearEnd,
 }
 
 /// How the repetitions of a frequent kind are combined.
@@ -69,6 +83,9 @@ impl Kind {
             Kind::SlowFsync => "slow_fsync",
             Kind::SessionsExpired => "sessions_expired",
             Kind::ClientsDisconnected => "clients_disconnected",
+            Kind::RequestTooLarge => "request_too_large",
+            Kind::LargeChildList => "large_child_list",
+            Kind::SequenceNearEnd => "sequence_near_end",
         }
     }
 
@@ -78,6 +95,7 @@ impl Kind {
             // Sessions end in many small steps, which belong into one entry.
             Kind::SessionsExpired | Kind::ClientsDisconnected => (FIRST_WINDOW_MS, 0),
             Kind::SlowFsync => (2 * FIRST_WINDOW_MS, 1),
+            Kind::RequestTooLarge | Kind::LargeChildList => (4 * FIRST_WINDOW_MS, 1),
             Kind::Snapshot | Kind::ElectionRetried => (MAX_WINDOW_MS / 2, 2),
             Kind::MemberJoined | Kind::MemberLost => (MAX_WINDOW_MS / 2, 3),
             Kind::ReadOnly => (MAX_WINDOW_MS / 2, 3),
@@ -87,14 +105,15 @@ impl Kind {
             | Kind::Following
             | Kind::Observing
             | Kind::MembershipChanged
+            | Kind::SequenceNearEnd
             | Kind::LeadershipTransfer => return None,
         };
         Some(Limit { window_ms, at_once })
     }
 }
 
-/// Something that has happened on this server. Its texts contain no znode paths, client addresses
-/// or identities, because they are shown without authorization.
+/// Something that has happened on this server. Only `subject` contains znode paths or client
+/// addresses, because the rest is shown without authorization.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     /// What has happened.
@@ -113,6 +132,10 @@ pub struct Event {
     pub duration_ms: Option<u64>,
     /// The number of sessions, clients or repetitions. Combined events have the sum.
     pub count: Option<u64>,
+    /// The size in bytes, or the sequence number. Combined events have the largest.
+    pub value: Option<u64>,
+    /// The znode and the client that `value` belongs to.
+    pub subject: Option<Box<Subject>>,
 }
 
 impl Event {
@@ -127,6 +150,8 @@ impl Event {
             peer: None,
             duration_ms: None,
             count: None,
+            value: None,
+            subject: None,
         }
     }
 
@@ -141,10 +166,26 @@ impl Event {
         Event { duration_ms: Some(duration_ms), ..Event::new(Kind::Snapshot, "Wrote a snapshot.") }
     }
 
-    /// Adds an `earlier` event of the same kind and peer. The details of this one are kept.
+    /// Creates an event about a znode or a client.
+    pub fn about(kind: Kind, message: String, value: u64, subject: Subject) -> Event {
+        Event { value: Some(value), subject: Some(Box::new(subject)), ..Event::new(kind, message) }
+    }
+
+    /// Returns `None` if this event always gets an entry of its own. That includes the reports about
+    /// a znode without a client, whose source limits their rate.
+    fn limit(&self) -> Option<Limit> {
+        self.kind.limit().filter(|_| self.subject.as_ref().is_none_or(|it| it.client.is_some()))
+    }
+
+    /// Adds an `earlier` event of the same kind. The details of the one with the larger value are
+    /// kept, or else those of this one.
     fn absorb(&mut self, earlier: &Event) {
-        self.count = Some(self.count.unwrap_or(1) + earlier.count.unwrap_or(1));
-        self.duration_ms = self.duration_ms.max(earlier.duration_ms);
+        let count = Some(self.count.unwrap_or(1) + earlier.count.unwrap_or(1));
+        let duration_ms = self.duration_ms.max(earlier.duration_ms);
+        if self.value < earlier.value {
+            self.clone_from(earlier);
+        }
+        (self.count, self.duration_ms) = (count, duration_ms);
     }
 
     /// Returns the message for an event whose count is above 1.
@@ -158,6 +199,9 @@ impl Event {
                 "{count} fsyncs of the transaction log were slow, and the longest took {} ms.",
                 self.duration_ms?
             ),
+            _ if self.value.is_some() => {
+                format!("{} This was the largest of {count} such requests.", self.message)
+            }
             _ => format!("{} ({count} times).", self.message.trim_end_matches('.')),
         })
     }
@@ -194,10 +238,18 @@ pub struct EventLog {
 
 #[derive(Debug, Default)]
 struct Inner {
-    entries: VecDeque<Entry>,
+    entries: Vec<Entry>,
     last_seq: u64,
-    /// The frequent kinds that have occurred lately, for each peer.
-    windows: BTreeMap<(Kind, Option<ServerId>), Window>,
+    /// The frequent kinds that have occurred lately.
+    windows: BTreeMap<Key, Window>,
+}
+
+/// Events are combined only if they agree in all of this.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    kind: Kind,
+    peer: Option<ServerId>,
+    path: Option<String>,
 }
 
 /// A period in which the repetitions of one kind are combined.
@@ -221,12 +273,15 @@ impl EventLog {
     }
 
     /// Records an event. A repetition of a frequent kind may appear later, combined with others.
-    pub fn record(&self, now: Now, mut event: Event) {
+    ///
+    /// Returns whether the event is worth a line in the log, which most repetitions are not.
+    pub fn record(&self, now: Now, mut event: Event) -> bool {
         let mut inner = self.inner.lock();
         inner.end_windows(now.mono_ms);
-        if let Some(Limit { window_ms, at_once }) = event.kind.limit() {
+        if let Some(Limit { window_ms, at_once }) = event.limit() {
             event.count.get_or_insert(1);
-            let window = inner.windows.entry((event.kind, event.peer)).or_insert(Window {
+            let key = inner.key_of(&event);
+            let window = inner.windows.entry(key).or_insert(Window {
                 end_ms: now.mono_ms + window_ms,
                 length_ms: window_ms,
                 at_once,
@@ -237,19 +292,26 @@ impl EventLog {
                 if let Some((_, earlier)) = &window.held {
                     event.absorb(earlier);
                 }
-                (window.held, window.is_busy) = (Some((now, event)), true);
-                return;
+                window.held = Some((now, event));
+                return !std::mem::replace(&mut window.is_busy, true);
             }
             window.at_once -= 1;
         }
         inner.release_held();
         inner.append(now, event);
+        true
     }
 
     /// Returns the entries whose `seq` is above `after`.
     pub fn read(&self, now: Now, after: u64) -> Events {
         let mut inner = self.inner.lock();
         inner.end_windows(now.mono_ms);
+        let is_over = |(at, event): &(Now, Event)| {
+            Some(1) < event.count && at.mono_ms + BURST_PAUSE_MS <= now.mono_ms
+        };
+        if inner.windows.values().filter_map(|window| window.held.as_ref()).any(is_over) {
+            inner.release_held();
+        }
         Events {
             started_ms: self.started_ms,
             dropped: inner.last_seq - inner.entries.len() as u64,
@@ -259,6 +321,14 @@ impl EventLog {
 }
 
 impl Inner {
+    fn key_of(&self, event: &Event) -> Key {
+        let path = event.subject.as_ref().and_then(|subject| subject.path.clone());
+        let key = Key { kind: event.kind, peer: event.peer, path };
+        let paths = self.windows.keys().filter(|it| it.kind == key.kind && it.path.is_some());
+        let has_space = paths.count() < MAX_PATHS || self.windows.contains_key(&key);
+        if has_space { key } else { Key { path: None, ..key } }
+    }
+
     /// Releases the held events if a window has ended, and replaces busy windows by longer ones.
     fn end_windows(&mut self, now_ms: u64) {
         if self.windows.values().any(|window| window.end_ms <= now_ms && window.held.is_some()) {
@@ -287,25 +357,11 @@ impl Inner {
         if let Some(message) = event.plural_message() {
             event.message = message;
         }
-        if self.entries.len() == CAPACITY {
-            let index = self.next_to_drop();
-            self.entries.remove(index);
-        }
         self.last_seq += 1;
-        self.entries.push_back(Entry { seq: self.last_seq, time_ms: at.wall_ms, event });
-    }
-
-    /// Returns the index of the oldest entry. If frequent kinds fill over half of the history,
-    /// returns that of the oldest entry of the most frequent one.
-    fn next_to_drop(&self) -> usize {
-        let kinds = || self.entries.iter().map(|entry| entry.event.kind);
-        let mut counts = BTreeMap::<Kind, usize>::new();
-        for kind in kinds().filter(|kind| kind.limit().is_some()) {
-            *counts.entry(kind).or_default() += 1;
-        }
-        let is_crowded = CAPACITY / 2 < counts.values().sum();
-        let most = counts.into_iter().max_by_key(|(_, count)| *count).filter(|_| is_crowded);
-        most.and_then(|(most, _)| kinds().position(|kind| kind == most)).unwrap_or(0)
+        self.entries.push(Entry { seq: self.last_seq, time_ms: at.wall_ms, event });
+        keep_gravest(&mut self.entries, CAPACITY, |Entry { event, .. }| {
+            (event.kind.name(), gravity(event.value, event.duration_ms, event.count))
+        });
     }
 }
 

@@ -26,6 +26,7 @@
 //! | [`events`], [`ended`] | recent elections and other events; recently ended sessions |
 //! | [`identities`] | the names of a client's identities, without secrets |
 //! | [`hot_paths`] | the busiest paths, sampled on request |
+//! | [`large_lists`] | reads of child lists near `jute.maxbuffer` |
 //! | [`audit`] | events for the audit log |
 //!
 //! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
@@ -40,6 +41,7 @@ pub mod histogram;
 pub mod hot_paths;
 pub mod identities;
 pub mod keeper;
+pub mod large_lists;
 mod lease;
 pub mod limits;
 pub mod lineage;

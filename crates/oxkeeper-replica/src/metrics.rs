@@ -104,10 +104,14 @@ metrics! {
         connection_revalidate_count,
         /// Requests refused because of `largeRequestMaxBytes`.
         large_requests_rejected,
+        /// Reads of a child list that is near or above `jute.maxbuffer`.
+        large_child_lists_total,
         /// Commits that came from a leader.
         learner_commit_received_count,
         /// Proposals that came from a leader.
         learner_proposal_received_count,
+        /// Requests above `jute.maxbuffer`.
+        oversized_requests_total,
         /// Writes and session requests that were prepared.
         prep_processor_request_queued,
         /// Proposals of this leader.
@@ -120,10 +124,14 @@ metrics! {
         revalidate_count,
         /// Connections closed because no session was made in time.
         sessionless_connections_expired,
+        /// Global and local sessions that expired while this server was serving.
+        sessions_expired_total,
         /// Sessions that this server expired.
         stale_sessions_expired,
         /// Requests that failed because they waited longer than `throttled_op_wait_time`.
         throttled_ops,
+        /// New epochs that this voter entered after it had lost its role without notice.
+        unplanned_elections_total,
         /// TLS handshakes of clients that failed.
         unsuccessful_handshake,
     }

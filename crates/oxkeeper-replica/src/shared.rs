@@ -15,6 +15,7 @@ use crate::client::budget::OutputBudget;
 use crate::client::statistics::{FrameSizes, Lengths};
 use crate::hot_paths::HotPaths;
 use crate::keeper::KeeperSettings;
+use crate::large_lists::LargeLists;
 use crate::lease::Lease;
 use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
 use crate::metrics::Metrics;
@@ -214,6 +215,8 @@ pub struct Shared {
     pub usage: Usage,
     /// Samples the paths of requests while an operator asks for the busiest ones.
     pub hot_paths: Arc<HotPaths>,
+    /// The reads of child lists near `jute.maxbuffer`.
+    pub large_lists: LargeLists,
     /// Limits how long sessions are served without contact with the ensemble.
     pub(crate) lease: Lease,
     /// When the server last began to serve clients, in monotonic ms.
@@ -266,6 +269,7 @@ impl Shared {
             activity: Activity::new(settings.activity),
             usage: Usage::new(seed),
             hot_paths: Arc::default(),
+            large_lists: LargeLists::default(),
             lease: Lease::unlimited(settings.tick_ms),
             settings,
             stats,

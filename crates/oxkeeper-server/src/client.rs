@@ -17,6 +17,7 @@
 //! | [`parked`] | holds the output of stalled clients, and stores equal replies once |
 //! | [`large_buffers`] | frees large output in steps |
 //! | [`liveness`] | keeps the session of a connection alive while it is held back |
+//! | [`oversized`] | names the operation and the path of a request above `jute.maxbuffer` |
 //! | [`close_reason`] | says why a connection ended |
 
 pub mod audit;
@@ -26,6 +27,7 @@ pub mod diagnostics;
 pub mod large_buffers;
 pub mod listeners;
 pub mod liveness;
+pub mod oversized;
 pub mod parked;
 pub mod port;
 pub mod recorder;

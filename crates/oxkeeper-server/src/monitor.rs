@@ -6,6 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`view`] | gathers the state of the server |
+//! | [`evidence`] | remembers the recent troubles that `oxst` reports |
 //! | [`four_letter`] | formats the answers to `srvr`, `mntr` and the other commands |
 //! | [`backup`] | describes the state of the continuous backup |
 //! | [`metrics`] | defines metrics and their Prometheus text format |
@@ -14,6 +15,7 @@
 
 pub mod admin_stats;
 pub mod backup;
+pub mod evidence;
 pub mod four_letter;
 pub mod http;
 pub mod metrics;

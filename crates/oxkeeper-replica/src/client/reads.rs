@@ -24,6 +24,7 @@ use super::stream::Stream;
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
 use crate::activity::CountReads;
+use crate::large_lists;
 use crate::shared::Shared;
 
 /// A read of a connection, and the server that answers it.
@@ -177,9 +178,19 @@ impl Inner {
         if served == Served::TooCostly {
             self.out.cancel_reservation();
         }
+        self.note_large_reply(request, bytes);
         self.out.settle(request.shared, bytes);
         self.stats.read_bytes += bytes as u64;
         (served, bytes)
+    }
+
+    /// Looks for large child lists in a reply. ClickHouse's client has no limit on their size.
+    #[inline]
+    fn note_large_reply(&self, request: ReadRequest<'_>, bytes: usize) {
+        let ReadRequest { client, shared, state, header, body } = request;
+        if large_lists::min_bytes(shared) <= bytes as u64 && self.dialect() == Dialect::ZooKeeper {
+            large_lists::note_read(shared, state, client, header.op, body);
+        }
     }
 
     pub(super) fn with_call<T>(
@@ -254,6 +265,7 @@ impl Inner {
                 let bytes = reply.len();
                 self.meter.note_read(shared, request.header.op, &reply);
                 self.out.put_long_reply(reply);
+                self.note_large_reply(request, bytes);
                 self.out.note_paced(bytes);
                 self.out.release_notifications(0);
                 self.out.settle(shared, bytes);

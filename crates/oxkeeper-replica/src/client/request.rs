@@ -108,6 +108,7 @@ impl Batch<'_> {
                     }
                 }
                 Err(len) => {
+                    progress.is_oversized = 0 < len && inner.phase == ConnectionPhase::Established;
                     progress.close = Some(format!(
                         "a message with advertised length of {len} is either malformed or larger \
                          than jute.maxbuffer={max_buffer}. Send smaller requests, or raise \

@@ -15,7 +15,9 @@ fn kinds(events: &Events) -> Vec<Kind> {
 #[test]
 fn the_last_1024_entries_are_kept_and_can_be_read_from_any_seq() {
     let log = EventLog::new(at(0));
-    (0..1100).for_each(|ms| log.record(at(ms), election()));
+    for ms in 0..1100 {
+        log.record(at(ms), election());
+    }
     let all = log.read(at(2000), 0);
     assert_eq!((all.started_ms, all.dropped, all.entries.len()), (1_000_000, 76, CAPACITY));
     assert_eq!(all.entries[0].seq, 77);
@@ -45,7 +47,9 @@ fn slow_fsyncs_are_combined_with_their_count_and_longest_duration() {
 #[test]
 fn a_disk_that_stays_slow_gets_about_two_entries_a_minute_and_loses_no_count() {
     let log = EventLog::new(at(0));
-    (0..36_000).for_each(|index| log.record(at(100 * index), Event::slow_fsync(100)));
+    for index in 0..36_000 {
+        log.record(at(100 * index), Event::slow_fsync(100));
+    }
     let entries = log.read(at(4_000_000), 0).entries;
     assert!((100..130).contains(&entries.len()), "{}", entries.len());
     assert_eq!(entries.iter().filter_map(|entry| entry.event.count).sum::<u64>(), 36_000);
@@ -71,7 +75,9 @@ fn held_events_precede_the_election_that_follows_them() {
 fn a_flapping_member_does_not_delay_the_events_of_another() {
     let log = EventLog::new(at(0));
     let lost = |peer| Event { peer: Some(peer), ..Event::new(Kind::MemberLost, "Lost a member.") };
-    (0..50).for_each(|ms| log.record(at(ms), lost(2)));
+    for ms in 0..50 {
+        log.record(at(ms), lost(2));
+    }
     log.record(at(60), lost(3));
     let entries = log.read(at(60), 0).entries;
     let found: Vec<_> = entries.iter().map(|it| (it.event.peer, it.event.count)).collect();
@@ -83,11 +89,57 @@ fn a_flapping_member_does_not_delay_the_events_of_another() {
 #[test]
 fn a_frequent_kind_displaces_neither_elections_nor_rare_kinds() {
     let log = EventLog::new(at(0));
-    (0..400).for_each(|ms| log.record(at(ms), election()));
+    for ms in 0..400 {
+        log.record(at(ms), election());
+    }
     log.record(at(400), Event::snapshot(5));
-    (1..1500).for_each(|minute| log.record(at(60_000 * minute), Event::slow_fsync(100)));
+    for minute in 1..1500 {
+        log.record(at(60_000 * minute), Event::slow_fsync(100));
+    }
     let events = log.read(at(60_000 * 1500), 0);
     let count = |kind| kinds(&events).into_iter().filter(|it| *it == kind).count();
     assert_eq!((count(Kind::ElectionStarted), count(Kind::Snapshot)), (400, 1));
     assert_eq!((events.entries.len(), events.dropped), (CAPACITY, 1900 - CAPACITY as u64));
+}
+
+fn expiries(count: u64) -> Event {
+    Event { count: Some(count), ..Event::new(Kind::SessionsExpired, "A session expired.") }
+}
+
+#[test]
+fn floods_leave_the_worst_event_of_their_kind_and_all_rare_ones() {
+    let log = EventLog::new(at(0));
+    log.record(at(0), expiries(500));
+    log.record(at(0), Event::slow_fsync(9000));
+    for minute in 1..1200 {
+        log.record(at(60_000 * minute), Event::slow_fsync(100));
+        log.record(at(60_000 * minute), election());
+    }
+    let entries = log.read(at(60_000 * 1200), 0).entries;
+    assert_eq!((entries[0].event.count, entries[1].event.duration_ms), (Some(500), Some(9000)));
+}
+
+#[test]
+fn a_long_burst_shows_its_whole_size_soon_after_its_end() {
+    let log = EventLog::new(at(0));
+    for step in 0..70 {
+        log.record(at(500 * step), expiries(10));
+    }
+    let entries = log.read(at(38_000), 0).entries;
+    assert_eq!(entries.iter().filter_map(|entry| entry.event.count).sum::<u64>(), 700);
+}
+
+#[test]
+fn requests_for_many_paths_are_combined_into_the_largest() {
+    let log = EventLog::new(at(0));
+    let client = Some((([127, 0, 0, 1], 1).into(), 1));
+    let logged = (0..1000).filter(|&index| {
+        let subject = Subject { client, ..Subject::znode(format!("/{index}").as_bytes()) };
+        let event = Event::about(Kind::RequestTooLarge, String::new(), index % 600, subject);
+        log.record(at(index), event)
+    });
+    assert_eq!(logged.count(), MAX_PATHS + 2);
+    let last = log.read(at(9000), 0).entries.pop().unwrap().event;
+    assert_eq!((last.count, last.value), (Some(995), Some(599)));
+    assert_eq!(last.subject.unwrap().path.unwrap(), "/599");
 }

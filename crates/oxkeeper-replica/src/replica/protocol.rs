@@ -110,7 +110,7 @@ impl Replica {
     ) {
         use oxkeeper_zab::Output as Z;
         if let Some(zab) = self.sequencer.zab() {
-            self.role_events.observe(now, zab, &zab_out);
+            self.role_events.observe(now, zab, &zab_out, &self.shared.metrics);
         }
         self.note_election(now);
         for output in zab_out.drain(..) {

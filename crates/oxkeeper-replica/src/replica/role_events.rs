@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, ServerSpec};
 use oxkeeper_proto::quorum::{PacketKind, ServerState};
+use oxkeeper_proto::{Epoch, ServerId};
 use oxkeeper_zab::{CloseReason, LinkId, Lost, Misbehaved, Output, PortRequest, SyncKind, Zab};
 
 use super::Now;
+use crate::Metrics;
 use crate::events::{Event, EventLog, Kind};
 
 /// The history of a server, and the state that is needed to notice what belongs into it.
@@ -29,6 +31,10 @@ pub(super) struct RoleEvents {
     members: Option<Arc<EnsembleConfig>>,
     /// Whether a reconfig has made this leader give up leadership.
     is_replaced: bool,
+    /// [`Zab::is_retiring`] at the last call.
+    was_retiring: bool,
+    /// The epoch in which this voter lost its role without notice, until it serves again.
+    failed_epoch: Option<Epoch>,
 }
 
 impl RoleEvents {
@@ -52,11 +58,13 @@ impl RoleEvents {
             learners: BTreeMap::new(),
             members: zab.map(|zab| zab.members().committed().clone()),
             is_replaced: false,
+            was_retiring: false,
+            failed_epoch: None,
         }
     }
 
     /// Records the events of one call of Zab, which has produced `outputs`.
-    pub fn observe(&mut self, now: Now, zab: &Zab, outputs: &[Output]) {
+    pub fn observe(&mut self, now: Now, zab: &Zab, outputs: &[Output], metrics: &Metrics) {
         let has_ended = self.ended_roles != zab.ended_roles();
         if !has_ended
             && zab.serving()
@@ -64,6 +72,10 @@ impl RoleEvents {
         {
             let duration_ms = Some(now.mono_ms.saturating_sub(since_ms));
             self.record(now, zab, Event { duration_ms, ..serving_event(zab) });
+            // A follower that returns to the same epoch has only rejoined its leader.
+            if self.failed_epoch.take().is_some_and(|epoch| epoch != zab.epoch()) {
+                metrics.unplanned_elections_total.fetch_add(1, Ordering::Relaxed);
+            }
         }
         for output in outputs {
             match output {
@@ -83,6 +95,7 @@ impl RoleEvents {
             self.role_ended(now, zab, lost);
         }
         (self.ended_roles, self.leader) = (zab.ended_roles(), zab.leader());
+        self.was_retiring = zab.is_retiring();
     }
 
     fn learner_joined(&mut self, now: Now, zab: &Zab, link: LinkId) {
@@ -127,6 +140,11 @@ impl RoleEvents {
             if is_replaced && *lost == Lost::NoQuorum { &Lost::MembersChanged } else { lost };
         let (leader, has_served) = (self.leader, self.election_since_ms.is_none());
         self.election_since_ms.get_or_insert(now.mono_ms);
+        // An observer master does not tell its observers why it closes their links.
+        if has_served && !self.was_retiring && !is_planned(lost) && zab.members().is_voter(self.me)
+        {
+            self.failed_epoch = Some(zab.epoch());
+        }
         if let Lost::HandedOver(to) = lost
             && leader == Some(self.me)
         {
@@ -146,6 +164,20 @@ impl RoleEvents {
     fn record(&self, now: Now, zab: &Zab, event: Event) {
         self.log.record(now, Event { epoch: Some(zab.epoch()), ..event });
     }
+}
+
+/// Whether a role has ended because of an operator or the protocol, and not because of a fault.
+fn is_planned(lost: &Lost) -> bool {
+    matches!(
+        lost,
+        Lost::HandedOver(_)
+            | Lost::SteppedDown
+            | Lost::MembersChanged
+            | Lost::Restored
+            | Lost::ZxidsUsedUp
+            | Lost::Recovering
+            | Lost::Overruled
+    )
 }
 
 fn election_message(zab: &Zab, me: ServerId) -> &'static str {

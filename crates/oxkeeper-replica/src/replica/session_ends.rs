@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::failover::is_move_record;
 use oxkeeper_proto::txn::{Payload, TxnHeader};
@@ -169,7 +170,7 @@ impl Replica {
             None if header.cxid == 0 => (Reason::Expired, last),
             _ => (Reason::Closed, requester.map(|client| describe(now, client, None))),
         };
-        self.session_ends.ended.push(EndedSession {
+        self.record_end(EndedSession {
             session,
             ended_ms: header.time_ms,
             reason,
@@ -188,7 +189,7 @@ impl Replica {
         reason: Reason,
     ) {
         let connection = self.take_last_connection(now, session);
-        self.session_ends.ended.push(EndedSession {
+        self.record_end(EndedSession {
             session,
             ended_ms: now.wall_ms,
             reason,
@@ -196,6 +197,14 @@ impl Replica {
             ephemerals: Some(0),
             connection,
         });
+    }
+
+    fn record_end(&self, ended: EndedSession) {
+        // A member that is catching up applies expiries of any age.
+        if ended.reason == Reason::Expired && self.is_serving() {
+            self.shared.metrics.sessions_expired_total.fetch_add(1, Ordering::Relaxed);
+        }
+        self.session_ends.ended.push(ended);
     }
 
     /// Records that all local sessions end, because this server closes all connections.

@@ -80,7 +80,7 @@ fn component(target: &str, as_in_3_4: bool) -> &str {
     let mut next = || parts.next().unwrap_or_default();
     let last = target.rsplit("::").next().unwrap_or(target);
     match (next(), next(), next()) {
-        ("server", "client", "port" | "connection" | "close_reason")
+        ("server", "client", "port" | "connection" | "close_reason" | "oversized")
         | ("server", "monitor", "view") => match as_in_3_4 {
             true => "NIOServerCnxn",
             false => "client",

@@ -51,6 +51,9 @@ pub enum CloseReason {
     /// operators.
     #[error("{0}")]
     Refused(String),
+    /// A request was above `jute.maxbuffer`, which has been logged already.
+    #[error("{0}")]
+    Oversized(String),
     /// The socket or the TLS handshake failed.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -86,7 +89,9 @@ impl CloseReason {
                 "Unable to read additional data from client, it probably closed the socket: \
                  address = /{peer}, session = {session:#x}"
             ),
-            CloseReason::CommandAnswered | CloseReason::ClosedByServer => {}
+            CloseReason::CommandAnswered
+            | CloseReason::ClosedByServer
+            | CloseReason::Oversized(_) => {}
             _ => tracing::warn!(
                 "Closing the connection of client /{peer} (session {session:#x}): {self}"
             ),

@@ -20,6 +20,7 @@ use super::close_reason::CloseReason;
 use super::diagnostics;
 use super::large_buffers;
 use super::liveness::{self, CheckTimer};
+use super::oversized::{self, Head};
 use super::parked::Reservation;
 use super::port::ClientPort;
 use super::socket::Socket;
@@ -192,12 +193,29 @@ impl<'a> Task<'a> {
             }
         }
         if let Some(reason) = progress.close {
+            if progress.is_oversized {
+                return Err(Box::pin(self.refuse_oversized(reason)).await);
+            }
             return Err(CloseReason::Refused(reason));
         }
         if let Some(token) = &mut progress.login {
             Box::pin(self.log_in(std::mem::take(token))).await;
         }
         Ok(progress)
+    }
+
+    /// Reports the request above `jute.maxbuffer` with which the input begins.
+    async fn refuse_oversized(&mut self, reason: String) -> CloseReason {
+        let has_wide_xids = self.client.has_wide_xids();
+        // Some clients send the length of a request in a packet of its own.
+        let read_head = async {
+            while !Head::of(&self.input, has_wide_xids).is_complete
+                && self.wait_for_input().await.is_ok()
+            {}
+        };
+        let _ = timeout(oversized::HEAD_LIMIT, read_head).await;
+        Head::of(&self.input, has_wide_xids).report(self.port, self.client, &reason);
+        CloseReason::Oversized(reason)
     }
 
     /// A token of the client's login.

@@ -13,6 +13,7 @@ use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::Id;
 use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::ended::Disconnect;
+use oxkeeper_replica::events::EventLog;
 use oxkeeper_replica::{Client, Service, Shared};
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
@@ -101,6 +102,7 @@ pub struct ClientPort {
     pub parked: Arc<Pool>,
     pub(super) recorder: Arc<Recorder>,
     pub(super) clock: Clock,
+    pub(super) events: Arc<EventLog>,
     limits: RwLock<ClientConfig>,
     pub(super) commands: Arc<dyn FourLetterCommands>,
     pub(super) identities: Identities,
@@ -128,6 +130,7 @@ impl ClientPort {
         clock: Clock,
         limits: ClientConfig,
         parked: Arc<Pool>,
+        events: Arc<EventLog>,
         (commands, identities): (Arc<dyn FourLetterCommands>, Identities),
     ) -> Arc<ClientPort> {
         Arc::new_cyclic(|me| ClientPort {
@@ -137,6 +140,7 @@ impl ClientPort {
             parked,
             recorder: Arc::default(),
             clock,
+            events,
             limits: RwLock::new(limits),
             commands,
             identities,

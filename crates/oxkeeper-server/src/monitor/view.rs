@@ -1,5 +1,6 @@
 //! Shows the running server to the four-letter words.
 
+use std::cell::OnceCell;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use oxkeeper_storage::names;
 use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Vote, Zab};
 use parking_lot::Mutex;
 
-use self::directories::Directories;
+use self::directories::{Directories, Disks};
 use self::identity::Identity;
 use crate::auth::security::Followed;
 use crate::base::clock::Clock;
@@ -34,6 +35,8 @@ use crate::driver::disk::DiskStats;
 use crate::driver::settings::new_sessions;
 use crate::driver::task::{Event, IoHandles};
 use crate::monitor::admin_stats::AdminStats;
+use crate::monitor::evidence::Windows;
+use crate::monitor::evidence::runs::Restarts;
 use crate::monitor::four_letter::report::{Details, Report};
 use crate::monitor::four_letter::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
@@ -45,6 +48,7 @@ use crate::quorum::election_links::PeerChecks;
 use crate::quorum::peers::Peers;
 
 mod directories;
+mod evidence;
 mod identity;
 mod listings;
 mod metrics;
@@ -88,6 +92,8 @@ pub struct Inspector {
     pub(super) ended_sessions: Arc<EndedSessions>,
     /// `None` on a standalone server.
     peer_checks: Option<Arc<PeerChecks>>,
+    pub(super) windows: Windows,
+    restarts: Restarts,
 }
 
 /// What only the replica knows.
@@ -167,12 +173,19 @@ impl Inspector {
             events: Arc::new(EventLog::new(clock.now())),
             ended_sessions: Arc::default(),
             peer_checks: None,
+            windows: Windows::default(),
+            restarts: Restarts::default(),
         }
     }
 
     /// Also shows the state of this backup.
     pub fn with_backup(self, backup: Option<Monitor>) -> Inspector {
         Inspector { backup, ..self }
+    }
+
+    /// Also shows these unplanned restarts.
+    pub fn with_restarts(self, restarts: Restarts) -> Inspector {
+        Inspector { restarts, ..self }
     }
 
     /// Also shows the events and ended sessions of `replica`, and which peers respond.
@@ -297,7 +310,7 @@ impl Inspector {
     }
 
     fn view<'a>(&'a self, port: &'a ClientPort, role: Role) -> View<'a> {
-        View { inspector: self, config: self.current_config(), port, role }
+        View { inspector: self, config: self.current_config(), port, role, disks: OnceCell::new() }
     }
 
     /// Moves the windows of all summaries on.
@@ -461,6 +474,7 @@ struct View<'a> {
     config: Arc<ServerConfig>,
     port: &'a ClientPort,
     role: Role,
+    disks: OnceCell<Disks>,
 }
 
 fn load(counter: &AtomicU64) -> u64 {
@@ -468,6 +482,11 @@ fn load(counter: &AtomicU64) -> u64 {
 }
 
 impl View<'_> {
+    /// Measures the data directories, once for each answer.
+    fn disks(&self) -> &Disks {
+        self.disks.get_or_init(|| self.inspector.directories.read())
+    }
+
     fn mode(&self) -> Mode {
         if self.role.service == Service::ReadOnly {
             return Mode::ReadOnly;
@@ -689,9 +708,14 @@ impl ServerView for View<'_> {
         self.port.shared.stats.reset();
         // Whoever scrapes counters relies on their going on.
         if !self.prometheus() {
+            // The recent counts must see the last values, and then the fall to 0.
+            let sample =
+                || self.inspector.windows.sample(&self.port.shared, self.inspector.clock.mono_ms());
+            sample();
             self.port.shared.metrics.reset();
             self.port.shared.activity.reset();
             self.inspector.disk.reset();
+            sample();
         }
     }
 

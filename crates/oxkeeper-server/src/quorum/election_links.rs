@@ -48,6 +48,7 @@ mod frames;
 mod handshake;
 mod link;
 mod liveness;
+mod reach;
 #[cfg(test)]
 mod tests;
 
@@ -56,6 +57,7 @@ pub use contacts::Contact;
 use contacts::{Contacts, Ends};
 use link::{Link, Setup};
 use liveness::MIN_TRUST;
+pub use reach::{PROBE_INTERVAL, Reach};
 
 /// Pause between two attempts to open the election port.
 const BIND_PAUSE: Duration = Duration::from_secs(1);
@@ -188,7 +190,9 @@ impl ElectionLinks {
             }
             forward(event);
         });
-        let actor = Actor::new(config, addresses, from_peers, mailbox.clone(), met.clone());
+        let reach = checks.reach.clone();
+        let actor = Actor::new(config, addresses, from_peers, mailbox.clone(), met.clone(), reach);
+        actor.track_voters();
         tokio::spawn(actor.run(commands, opening, listeners));
         Ok(ElectionLinks { me, met, mailbox, events, log, checks })
     }
@@ -230,6 +234,11 @@ impl ElectionLinks {
         self.tell(Command::Connect(peer, address));
     }
 
+    /// Probes the ports of the other voters once. `leader` is `None` outside a quorum.
+    pub fn probe_voters(&self, leader: Option<ServerId>) {
+        self.tell(Command::ProbeVoters(leader));
+    }
+
     /// The members are these from now on, or are about to be.
     pub fn change_members(&self, members: Membership) {
         self.tell(Command::Members(members));
@@ -260,6 +269,7 @@ enum Command {
     ConnectAll,
     Connect(ServerId, Option<HostPort>),
     Members(Membership),
+    ProbeVoters(Option<ServerId>),
     Accepted {
         socket: TcpStream,
         from: SocketAddr,
@@ -370,6 +380,7 @@ struct Actor {
     mailbox: mpsc::UnboundedSender<Command>,
     peers: BTreeMap<ServerId, Peer>,
     met: Met,
+    reach: Arc<Reach>,
     pending: PendingHandshakes,
     next_id: u64,
     next_nameless: ServerId,
@@ -383,6 +394,7 @@ impl Actor {
         events: Events,
         mailbox: mpsc::UnboundedSender<Command>,
         met: Met,
+        reach: Arc<Reach>,
     ) -> Actor {
         Actor {
             introduction: introduction(&config, &own),
@@ -394,6 +406,7 @@ impl Actor {
             mailbox,
             peers: BTreeMap::new(),
             met,
+            reach,
             pending: PendingHandshakes::new(MAX_HANDSHAKES),
             next_id: 0,
             next_nameless: -1,
@@ -439,6 +452,7 @@ impl Actor {
                 self.attempt_now(peer);
             }
             Command::Members(members) => self.change_members(members),
+            Command::ProbeVoters(leader) => self.probe_voters(leader),
             Command::Accepted { socket, from } => self.greet(socket, from),
             Command::Introduced { handshake, greeting } => {
                 self.pending.leave(handshake);
@@ -456,6 +470,7 @@ impl Actor {
     /// Connections stay, unless the other end has moved: then it is to be found at its new address.
     fn change_members(&mut self, members: Membership) {
         let before = std::mem::replace(&mut self.members, members);
+        self.track_voters();
         for (id, peer) in &mut self.peers {
             if election_addresses(&before, *id) != election_addresses(&self.members, *id) {
                 peer.announced.clear();

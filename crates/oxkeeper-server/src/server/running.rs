@@ -27,6 +27,7 @@ use crate::driver::founding::{Founding, connect_to_earlier_members};
 use crate::driver::settings;
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
 use crate::driver::writers::Writers;
+use crate::monitor::evidence::{self, runs::Runs};
 use crate::monitor::http::{Http, HttpAddresses};
 use crate::monitor::view::Inspector;
 use crate::net::listen::{self, BindError, IpStack, Purpose};
@@ -46,6 +47,7 @@ pub struct Running {
     /// Declared before the replica, so that it ends while the replica still answers it.
     pub(super) backup: Option<Service>,
     replica: ReplicaTask,
+    runs: Runs,
     /// Owns the threads for TLS handshakes.
     pub(super) transports: Transports,
 }
@@ -87,6 +89,7 @@ impl Running {
     fn accept(&self) {
         tokio::spawn(self.port.clone().reap_idle());
         tokio::spawn(self.port.clone().shrink_buffers());
+        tokio::spawn(evidence::gather(self.inspector.clone(), self.port.clone()));
         self.listeners.iter().for_each(|listeners| listeners.accept());
     }
 
@@ -103,6 +106,9 @@ impl Running {
         self.refuse_clients();
         resources.runtime().block_on(self.replica.stop());
         self.port.close_all();
+        if resources.lifecycle.failure().is_none() {
+            self.runs.end();
+        }
     }
 
     fn refuse_clients(&self) {
@@ -209,6 +215,7 @@ impl Prepared {
         }
 
         let backup = backup::start(&config, hold, (mailbox.clone(), disk.queue()), clock)?;
+        let runs = Runs::begin(&config.data.data_dir, clock.now().wall_ms);
         let inspector = Arc::new(
             Inspector::new(
                 config,
@@ -220,14 +227,23 @@ impl Prepared {
                 lifecycle.clone(),
             )
             .with_backup(backup.as_ref().map(Service::monitor))
+            .with_restarts(runs.restarts())
             .with_sources(node.replica(), election.as_ref().map(ElectionLinks::checks)),
         );
         let config = inspector.config();
         let identities = Identities::new(&config.security, transports.client_trust.clone());
         let (limits, commands) = (config.clients.clone(), inspector.clone());
         let parked = Pool::new(BufferLimits::of(config).parked());
-        let port =
-            ClientPort::new(shared, mailbox.clone(), clock, limits, parked, (commands, identities));
+        let events = node.replica().events().clone();
+        let port = ClientPort::new(
+            shared,
+            mailbox.clone(),
+            clock,
+            limits,
+            parked,
+            events,
+            (commands, identities),
+        );
         let listeners = |acceptor, address: &Option<HostPort>, sockets| {
             let (runtime, backlog) = (runtime.clone(), config.client_backlog);
             ClientListeners::new(
@@ -263,7 +279,17 @@ impl Prepared {
         };
         let replica = ReplicaTask::spawn(Driver::new(node, clock, io), mailbox, lifecycle.clone());
         http.show(inspector.clone(), port.clone(), queue);
-        Ok(Running { addresses, inspector, port, listeners, http, backup, replica, transports })
+        Ok(Running {
+            addresses,
+            inspector,
+            port,
+            listeners,
+            http,
+            backup,
+            replica,
+            runs,
+            transports,
+        })
     }
 }
 

@@ -185,7 +185,7 @@ commands! {
     "ended_sessions" false ask!(ended_sessions, Private, History),
     "environment" | "env" | "envi" false Look(show::environment),
     "ephemeral_page" true ask!(pages::ephemerals, Open, Page),
-    "events" false ask!(events, Open, History),
+    "events" false ask!(events, Graded, History),
     "get_trace_mask" | "gtmk" false Look(show::trace_mask),
     "hash" true Look(show::digests),
     "hot_paths" true ask!(hot_paths, Private, Sample),
@@ -379,7 +379,7 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
             }
             let is_authorized = match ask.access {
                 Access::Open => false,
-                Access::Graded => access::check_private(&running, &request).is_ok(),
+                Access::Graded => access::may_see_private(&running, &request),
                 Access::Private => true,
             };
             let Running { port, inspector, .. } = running;

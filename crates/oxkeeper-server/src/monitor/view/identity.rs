@@ -73,7 +73,7 @@ impl View<'_> {
         if !self.role.known {
             return None;
         }
-        let set_aside = list_set_aside(&self.inspector.config.data);
+        let set_aside = self.disks().set_aside.clone().unwrap_or_default();
         let me = self.inspector.config.quorum.as_ref().map(|quorum| quorum.me);
         let identity = &self.role.identity;
         let backup = self.inspector.backup.as_ref().map(crate::monitor::backup::report);
@@ -126,6 +126,7 @@ impl View<'_> {
         }
         details.backup_problems = (inspector.backup.as_ref())
             .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
+        details.evidence = Some(self.gather_evidence());
         details
     }
 }

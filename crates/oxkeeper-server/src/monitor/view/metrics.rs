@@ -32,7 +32,9 @@ impl View<'_> {
         self.by_namespace(&mut metrics);
         self.histograms(&mut metrics);
         self.holds(&mut metrics);
-        metrics.extend(self.inspector.directories.metrics());
+        metrics.extend(self.disks().metrics(self.config.quorum.is_some()));
+        self.evidence_metrics(&mut metrics);
+        self.failure_metrics(&mut metrics);
         if let Some(backup) = &self.inspector.backup {
             let status = backup.status();
             metrics.extend(backup_metrics(&status));

@@ -13,7 +13,7 @@ use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
 use parking_lot::{Condvar, Mutex};
 use tokio::runtime::Handle;
 
-use super::{ElectionConfig, ElectionEvent, handshake};
+use super::{ElectionConfig, ElectionEvent, Reach, handshake};
 
 /// Callers wait this long for a check, and then get the previous result. The commands of `oxkeeper`
 /// ask `zabstate` to find an AdminServer at the default port, and give up after 700 ms.
@@ -27,6 +27,8 @@ const REUSE: Duration = Duration::from_secs(1);
 
 /// The peers with an election connection, and the checks of whether they respond.
 pub struct PeerChecks {
+    /// The results of the periodic probes.
+    pub reach: Arc<Reach>,
     config: ElectionConfig,
     runtime: Handle,
     peers: Mutex<BTreeMap<ServerId, Peer>>,
@@ -62,12 +64,13 @@ impl Peer {
 impl PeerChecks {
     /// Creates the checks of a server. They run on the current runtime.
     pub(super) fn new(config: ElectionConfig) -> PeerChecks {
-        let (peers, finished) = Default::default();
-        PeerChecks { config, runtime: Handle::current(), peers, finished }
+        let (reach, peers, finished) = Default::default();
+        PeerChecks { reach, config, runtime: Handle::current(), peers, finished }
     }
 
     /// Follows the election connections, and notes which peers run Oxkeeper.
     pub(super) fn note(&self, event: &ElectionEvent) {
+        self.reach.note(event);
         let mut peers = self.peers.lock();
         match event {
             ElectionEvent::Link { peer, up: true } => drop(peers.insert(*peer, Peer::default())),

@@ -61,8 +61,18 @@ pub(super) async fn check(
     addresses: &[HostPort],
     limit: Duration,
 ) -> io::Result<()> {
+    check_at(config, addresses, None, limit).await
+}
+
+/// Like [`check`], but also tries `met_at` in place of a name that is unknown or stale.
+pub(super) async fn check_at(
+    config: &ElectionConfig,
+    addresses: &[HostPort],
+    met_at: Option<IpAddr>,
+    limit: Duration,
+) -> io::Result<()> {
     let check = async {
-        let (index, socket) = names::connect_known(addresses, None, limit).await?;
+        let (index, socket) = names::connect_known(addresses, met_at, limit).await?;
         set_options(&socket, config);
         let mut stream = config.access.secure(socket, &addresses[index].host, limit).await?;
         stream.shutdown().await?;

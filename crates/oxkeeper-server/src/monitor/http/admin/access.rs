@@ -2,6 +2,8 @@
 //!
 //! Source: `docs/spec/operations.md` 3.4.
 
+use std::time::Duration;
+
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
 use oxkeeper_proto::Acl;
@@ -63,6 +65,15 @@ pub(super) fn check_private(running: &Running, request: &Request) -> Result<(), 
              /. A world:anyone ACL does not grant this command",
         )
     })
+}
+
+/// Like [`check_private`], for an open command that must answer while the state is locked for long.
+pub(super) fn may_see_private(running: &Running, request: &Request) -> bool {
+    const LOCK_LIMIT: Duration = Duration::from_millis(100);
+    let Ok(ids) = identities(running, request) else { return false };
+    let is_readable = || running.port.shared.state.try_read_for(LOCK_LIMIT).is_some();
+    ids.iter().any(|id| id.scheme == "super")
+        || is_readable() && check_private(running, request).is_ok()
 }
 
 /// The server's settings without `skipACL`. Operators set that for the client port, which they may

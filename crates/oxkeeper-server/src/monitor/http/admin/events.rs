@@ -1,7 +1,7 @@
 //! The command `events`: the recent history of this server.
 
-use oxkeeper_proto::{Epoch, ServerId};
-use oxkeeper_replica::events::{Entry, Event, Events};
+use oxkeeper_proto::{Epoch, OpCode, ServerId};
+use oxkeeper_replica::events::{Entry, Event, Events, Subject};
 use serde::Serialize;
 
 use super::queries::{QueryError, Server, number};
@@ -28,13 +28,45 @@ struct Row {
     peer: Option<ServerId>,
     duration_ms: Option<u64>,
     count: Option<u64>,
+    #[serde(flatten)]
+    about: Option<About>,
 }
 
-impl From<Entry> for Row {
-    fn from(Entry { seq, time_ms, event }: Entry) -> Row {
-        let Event { kind, message, cause, epoch, leader, peer, duration_ms, count } = event;
-        let kind = kind.name();
-        Row { seq, time_ms, kind, message, cause, epoch, leader, peer, duration_ms, count }
+/// The further keys of an event about a znode or a client.
+#[derive(Serialize)]
+struct About {
+    value: Option<u64>,
+    operation: Option<&'static str>,
+    /// Whether the keys below are null because the caller is not authorized.
+    is_redacted: bool,
+    detail: Option<String>,
+    path: Option<String>,
+    client: Option<String>,
+    session: Option<String>,
+}
+
+impl About {
+    fn new(subject: &Subject, value: Option<u64>, is_authorized: bool) -> About {
+        let shown = is_authorized.then_some(subject);
+        let client = shown.and_then(|it| it.client);
+        About {
+            value,
+            operation: subject.operation.map(OpCode::name),
+            is_redacted: !is_authorized,
+            detail: shown.map(Subject::sentence),
+            path: shown.and_then(|it| it.path.clone()),
+            client: client.map(|(address, _)| address.to_string()),
+            session: client.map(|(_, session)| format!("{session:#x}")),
+        }
+    }
+}
+
+impl Row {
+    fn new(Entry { seq, time_ms, event }: Entry, is_authorized: bool) -> Row {
+        let Event { kind, message, cause, epoch, leader, peer, duration_ms, count, value, subject } =
+            event;
+        let (kind, about) = (kind.name(), subject.map(|it| About::new(&it, value, is_authorized)));
+        Row { seq, time_ms, kind, message, cause, epoch, leader, peer, duration_ms, count, about }
     }
 }
 
@@ -48,6 +80,6 @@ pub(super) async fn answer(server: Server, query: Query) -> Result<History, Quer
         now_ms: now.wall_ms,
         started_ms,
         dropped,
-        events: entries.into_iter().map(Row::from).collect(),
+        events: entries.into_iter().map(|entry| Row::new(entry, server.is_authorized)).collect(),
     })
 }

@@ -1,0 +1,86 @@
+//! Notices the reads of child lists that are near or above `jute.maxbuffer`.
+//!
+//! The server sends a list of any size, but a Java client drops its connection if a reply exceeds
+//! its own `jute.maxbuffer`. The server's setting is the best estimate of that limit.
+
+use std::sync::atomic::Ordering;
+
+use oxkeeper_proto::{OpCode, Reader};
+use oxkeeper_state::State;
+use parking_lot::Mutex;
+
+use crate::events::Subject;
+use crate::{Client, Shared};
+
+/// Maximum number of lists that wait for [`LargeLists::take`]. Reads of others are only counted.
+const MAX_WAITING: usize = 8;
+/// Maximum number of operations of a multiRead that are examined.
+const MAX_PARTS: usize = 256;
+
+/// Returns the size from which a child list counts as large: three quarters of `jute.maxbuffer`.
+#[inline]
+pub fn min_bytes(shared: &Shared) -> u64 {
+    (shared.settings.limits.max_buffer as u64 * 3).div_ceil(4)
+}
+
+/// The reads of one large child list.
+#[derive(Debug)]
+pub struct ListReads {
+    /// The parent znode, and the client that has read the largest list.
+    pub subject: Subject,
+    /// The largest size of the list.
+    pub bytes: u64,
+    /// The number of reads.
+    pub count: u64,
+}
+
+/// The reads that monitoring has not reported yet.
+#[derive(Debug, Default)]
+pub struct LargeLists(Mutex<Vec<ListReads>>);
+
+impl LargeLists {
+    /// Returns the reads since the last call.
+    pub fn take(&self) -> Vec<ListReads> {
+        std::mem::take(&mut self.0.lock())
+    }
+
+    fn add(&self, subject: Subject, bytes: u64) {
+        let mut waiting = self.0.lock();
+        if let Some(reads) = waiting.iter_mut().find(|it| it.subject.path == subject.path) {
+            reads.count += 1;
+            if reads.bytes < bytes {
+                (reads.subject, reads.bytes) = (subject, bytes);
+            }
+        } else if waiting.len() < MAX_WAITING {
+            waiting.push(ListReads { subject, bytes, count: 1 });
+        }
+    }
+}
+
+/// Records the large child lists that a request has read. Call it only after a large reply.
+#[cold]
+pub(crate) fn note_read(shared: &Shared, state: &State, client: &Client, op: i32, body: &[u8]) {
+    let (op, mut reader) = (OpCode::from_code(op), Reader::new(body));
+    let note = |path: &str| {
+        let bytes = state.tree.lookup(path).map_or(0, |node| state.tree.child_list_bytes(node));
+        if min_bytes(shared) <= bytes {
+            shared.metrics.large_child_lists_total.fetch_add(1, Ordering::Relaxed);
+            shared.large_lists.add(Subject::znode(path.as_bytes()).sent_by(client, op), bytes);
+        }
+    };
+    match op {
+        Some(OpCode::GetChildren | OpCode::GetChildren2) => {
+            reader.string().iter().for_each(|path| note(path));
+        }
+        Some(OpCode::MultiRead) => {
+            let parts = std::iter::from_fn(|| {
+                let (op, _done, _error) = (reader.int().ok()?, reader.bool(), reader.int());
+                let (path, _watch) = (reader.string().ok()?, reader.bool());
+                Some((op, path))
+            });
+            let lists = parts.take(MAX_PARTS).filter(|(op, _)| *op == OpCode::GetChildren.code());
+            lists.for_each(|(_, path)| note(&path));
+        }
+        _ => {}
+    }
+}

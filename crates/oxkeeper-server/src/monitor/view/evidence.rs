@@ -1,0 +1,105 @@
+//! Shows the server's resources and recent troubles, in `oxst` and as metrics.
+
+use std::collections::BTreeMap;
+
+use oxkeeper_config::report::{Evidence, UnreachableVoter, Usage};
+use oxkeeper_host::memory;
+use oxkeeper_proto::ErrorCode;
+use oxkeeper_replica::{large_lists, usage};
+
+use super::View;
+use crate::monitor::evidence::settings;
+use crate::monitor::metrics::{Metric, MetricValue};
+
+impl View<'_> {
+    pub(super) fn gather_evidence(&self) -> Evidence {
+        let (inspector, config, disks) = (self.inspector, &self.config, self.disks());
+        let (mut evidence, now) = (Evidence::default(), inspector.now());
+        evidence.uptime_ms = now.mono_ms;
+        inspector.windows.fill(&self.port.shared, now.mono_ms, &mut evidence);
+        evidence.unplanned_restarts = inspector.restarts.read(now.wall_ms);
+        evidence.unreachable_voters = self.unreachable_voters();
+
+        evidence.memory =
+            memory::usage().map(|(used, limit)| self.usage(used, limit.saturating_sub(used)));
+        [evidence.data_disk, evidence.log_disk] = [disks.data, disks.log]
+            .map(|space| space.map(|it| self.usage(it.used as u64, it.free as u64)));
+        evidence.disk_stalled_ms = Some(disks.pending.as_millis() as u64).filter(|ms| *ms > 0);
+
+        let (list_ratio, sequence) = self.extremes();
+        evidence.child_list_percent = list_ratio.map(|ratio| (100.0 * ratio) as u64);
+        evidence.sequence_numbers_left = sequence.map(|at| i32::MAX.abs_diff(at as i32));
+
+        let mut shared = settings::of_members(config);
+        if self.members().is_some_and(|members| members.is_voter(config.server_id())) {
+            shared.extend(settings::of_voters(config));
+        }
+        shared.extend(settings::of_backup(config).unwrap_or_default());
+        evidence.settings.extend(shared.into_iter().map(|(name, it)| (name.to_owned(), it)));
+        evidence
+    }
+
+    /// Adds the gauges of the evidence. Its counters and its disks are exported with the others.
+    pub(super) fn evidence_metrics(&self, metrics: &mut Vec<Metric>) {
+        let (list_ratio, sequence) = self.extremes();
+        metrics.push(Metric::new(
+            "child_list_max_ratio",
+            MetricValue::Real(list_ratio.unwrap_or(0.0)),
+        ));
+        let mut push = |name, value| metrics.push(Metric::integer(name, value));
+        push("sequence_counter_max", sequence.unwrap_or(0) as i64);
+        if let Some((used, limit)) = memory::usage() {
+            push("memory_used_bytes", used as i64);
+            push("memory_limit_bytes", limit as i64);
+        }
+        let restarts = self.inspector.restarts.read(self.inspector.now().wall_ms);
+        push("unplanned_restarts_last_hour", restarts.last_hour as i64);
+        push("unreachable_voters", self.unreachable_voters().len() as i64);
+        push("shared_settings_checksum", settings::checksum(&settings::of_members(&self.config)));
+        if let Some(backup) = settings::of_backup(&self.config) {
+            push("backup_settings_checksum", settings::checksum(&backup));
+        }
+    }
+
+    /// Adds the counters of failed requests.
+    pub(super) fn failure_metrics(&self, metrics: &mut Vec<Metric>) {
+        use ErrorCode::{BadArguments, NoAuth, QuotaExceeded};
+        let failures = self.port.shared.usage.failures();
+        metrics.push(Metric::counter("failed_requests_total", failures.total()));
+        // Prometheus sees the first burst of an error only if its series has begun at 0.
+        let usual = [BadArguments, NoAuth, QuotaExceeded].map(|error| (error.code(), 0));
+        let mut counts = BTreeMap::from(usual);
+        counts.extend(failures.iter());
+        for (code, count) in counts {
+            metrics.push(
+                Metric::counter("failed_requests_per_error", count).of(usage::error_name(code)),
+            );
+        }
+    }
+
+    fn unreachable_voters(&self) -> Vec<UnreachableVoter> {
+        self.inspector.peer_checks.as_ref().map(|it| it.reach.unreachable()).unwrap_or_default()
+    }
+
+    /// Returns the largest child list as a share of `jute.maxbuffer`, and the highest sequence
+    /// counter. Each is `None` while it is far from its limit.
+    fn extremes(&self) -> (Option<f64>, Option<u64>) {
+        let shared = &self.port.shared;
+        let limit = shared.settings.limits.max_buffer.max(1) as f64;
+        let tree = &shared.state.read().tree;
+        let lists = tree.large_child_lists(large_lists::min_bytes(shared));
+        let list_ratio = lists.first().map(|(_, bytes)| *bytes as f64 / limit);
+        (list_ratio, tree.high_sequences().first().map(|(_, counter)| *counter))
+    }
+
+    /// No setting turns `oxst` off, so it shows exact sizes only where `mntr` does.
+    fn usage(&self, used: u64, free: u64) -> Usage {
+        let (mut usage, total) = (Usage::default(), u128::from(used) + u128::from(free));
+        usage.used_percent = (100 * u128::from(used)).checked_div(total).unwrap_or(100) as u8;
+        (usage.free_bytes, usage.used_bytes) = match self.config.words.allows("mntr") {
+            true => (free, Some(used)),
+            false => (free.checked_ilog2().map_or(0, |bits| 1 << bits), None),
+        };
+        usage
+    }
+}
