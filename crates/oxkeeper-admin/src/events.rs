@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use oxkeeper_proto::ServerId;
+use oxkeeper_replica::events::{gravity, keep_gravest};
 use serde::{Deserialize, Serialize};
 
 use crate::ensemble::{Inspector, OwnCommand, QueryError, Server};
 use crate::problems::Problems;
 use crate::{join_all, now_ms};
 
-/// Maximum number of events in a [`History`]. The oldest are dropped first.
+/// Maximum number of events in a [`History`]. [`keep_gravest`] chooses them.
 const MAX_EVENTS: usize = 8192;
 /// Clocks that differ by more than this many milliseconds are reported as a problem.
 const MAX_SKEW_MS: i64 = 1000;
@@ -43,6 +44,28 @@ pub struct Event {
     pub duration_ms: Option<u64>,
     /// The number of things that the event stands for, such as expired sessions.
     pub count: Option<u64>,
+    /// The size of a request or a child list in bytes, or a sequence number.
+    pub value: Option<u64>,
+    /// The operation of the client's request, such as `setData`.
+    pub operation: Option<String>,
+    /// Whether the server has withheld the fields below, which need the super user.
+    #[serde(default)]
+    pub is_redacted: bool,
+    /// One sentence that names the znode and the client.
+    pub detail: Option<String>,
+    /// The path of the znode.
+    pub path: Option<String>,
+    /// The address of the client.
+    pub client: Option<String>,
+    /// The session of the client, in hexadecimal.
+    pub session: Option<String>,
+}
+
+impl Event {
+    /// Returns the figure by which events of one kind are compared. A larger one is graver.
+    pub fn gravity(&self) -> u64 {
+        gravity(self.value, self.duration_ms, self.count)
+    }
 }
 
 /// The state of one server at its last answer.
@@ -124,7 +147,7 @@ impl History {
         new.sort_by_key(|event| event.time_ms);
         self.events.extend(new.iter().cloned());
         self.events.sort_by_key(|event| event.time_ms);
-        self.events.drain(..self.events.len().saturating_sub(MAX_EVENTS));
+        keep_gravest(&mut self.events, MAX_EVENTS, |event| (&event.kind, event.gravity()));
         self.is_complete = problems.is_empty();
         self.problems = problems.sentences();
         self.problems.extend(self.skew());
@@ -162,8 +185,29 @@ async fn fetch(
 }
 
 async fn page_after(inspector: &Inspector, server: &Server, seq: u64) -> Result<Page, QueryError> {
+    let mut page = ask(inspector, server, OwnCommand::open("events"), seq).await?;
+    // An AdminServer gets the credentials only if it has withheld something. The client port may
+    // accept a login that HTTP cannot carry.
+    for admin in [server.admin.clone(), None] {
+        if server.admin.is_some() && page.events.iter().any(|event| event.is_redacted) {
+            let mut server = server.clone();
+            server.admin = admin;
+            page = ask(inspector, &server, OwnCommand::restricted("events"), seq)
+                .await
+                .unwrap_or(page);
+        }
+    }
+    Ok(page)
+}
+
+async fn ask(
+    inspector: &Inspector,
+    server: &Server,
+    command: OwnCommand,
+    seq: u64,
+) -> Result<Page, QueryError> {
     let before = now_ms();
-    let page = inspector.ask_own(server, &OwnCommand::open("events").with("after", seq)).await?;
+    let page = inspector.ask_own(server, &command.with("after", seq)).await?;
     Ok(Page { asked_ms: (before, now_ms()), ..page })
 }
 
@@ -219,5 +263,14 @@ mod tests {
         assert_eq!((history.sources["server 1"].skew_ms, history.problems.len()), (9000, 0));
         history.add(&servers(), vec![page(1, 5, &[]), page(1, 2505, &[])]);
         assert!(history.problems[0].starts_with("The clock of server 2 is 2.5 seconds ahead"));
+    }
+
+    #[test]
+    fn a_flood_of_one_kind_does_not_displace_another() {
+        let expiry = Event { kind: "sessions_expired".to_owned(), ..Event::default() };
+        let mut history = History { events: vec![expiry.clone()], ..History::default() };
+        let flood: Vec<_> = (1..=MAX_EVENTS as u64).map(|seq| (seq, seq as i64)).collect();
+        history.add(&servers(), vec![page(1, 5, &flood)]);
+        assert_eq!((history.events.len(), &history.events[0]), (MAX_EVENTS, &expiry));
     }
 }

@@ -23,9 +23,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const QUERIES_PER_DISCOVERY: usize = 30;
 
 const AFTER_HELP: &str = "\
-Each Oxkeeper server remembers its last 1,024 events since it started, and reports them also \
+Each Oxkeeper server remembers up to 1,024 events since it started, and reports them also \
 without a quorum. It needs an AdminServer, mntr in its 4lw.commands.whitelist, or the super user \
-(--auth, --jaas or --cert). Apache ZooKeeper records no events.
+(--auth, --jaas or --cert). Only the super user sees paths and clients. \
+Apache ZooKeeper records no events.
 
 Times are in UTC, by each server's own clock. With --follow, -o json prints one event per line.
 
@@ -117,10 +118,8 @@ async fn follow(
 }
 
 fn description(event: &Event) -> String {
-    match &event.cause {
-        Some(cause) => format!("{} {cause}", event.message),
-        None => event.message.clone(),
-    }
+    let sentences = [&event.message].into_iter().chain(&event.cause).chain(&event.detail);
+    sentences.map(String::as_str).collect::<Vec<_>>().join(" ")
 }
 
 fn line(event: &Event) -> String {
@@ -136,13 +135,18 @@ fn table(events: &[Event]) -> String {
     Table::new(&["TIME", "SERVER", "EVENT"], events.iter().map(row)).wrapped().text()
 }
 
-/// Returns the problems, and names the servers that have forgotten their earliest events.
+/// Returns the problems, and names the servers that have forgotten or withheld something.
 fn notes(history: &History) -> String {
     let forgetful = history.sources.iter().filter(|(_, source)| source.missed > 0);
     let forgotten = forgetful.map(|(name, source)| {
-        format!("The first {} events of {name} are no longer in its memory.", source.missed)
+        format!("{} earlier events of {name} are no longer in its memory.", source.missed)
     });
-    listing::notes(&history.problems.iter().cloned().chain(forgotten).collect::<Vec<_>>())
+    let mut notes: Vec<_> = history.problems.iter().cloned().chain(forgotten).collect();
+    if history.events.iter().any(|event| event.is_redacted) {
+        notes
+            .push("Paths and clients are shown only to the super user, and in the log.".to_owned());
+    }
+    listing::notes(&notes)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Shows events on Overview and Timeline.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use oxkeeper_admin::events::Event;
 
@@ -13,6 +13,8 @@ use crate::view::{Cell, Span, Tone, href};
 const CAUSE_OF_FIRST_ELECTION: &str = "The server has started.";
 /// A recurring event after a longer pause than this begins a new entry, in milliseconds.
 const FOLD_PAUSE_MS: i64 = 120_000;
+/// Maximum number of paths that get entries of their own, for each member and kind.
+const MAX_PATHS: usize = 3;
 
 /// Kinds that this release does not know are neutral.
 pub fn tone(event: &Event) -> Tone {
@@ -25,6 +27,9 @@ pub fn tone(event: &Event) -> Tone {
         | "slow_fsync"
         | "sessions_expired"
         | "read_only"
+        | "request_too_large"
+        | "large_child_list"
+        | "sequence_near_end"
         | "unknown"
         | ZNODES_DROPPED => Tone::Warning,
         "leading" | "serving" | "member_back" => Tone::Good,
@@ -42,18 +47,42 @@ pub fn is_routine(event: &Event) -> bool {
 
 /// Whether a lasting fault reports this kind of event again and again.
 fn recurs(event: &Event) -> bool {
-    matches!(event.kind.as_str(), "slow_fsync" | "sessions_expired" | "election_retried")
+    matches!(
+        event.kind.as_str(),
+        "slow_fsync"
+            | "sessions_expired"
+            | "election_retried"
+            | "request_too_large"
+            | "large_child_list"
+    )
 }
 
 /// The newest of a member's recurring events, and the number and the first time of the earlier ones.
 pub struct Folded<'a> {
     pub event: &'a Event,
     earlier: Option<(u64, i64)>,
+    /// The gravest of all these events.
+    worst: &'a Event,
+    /// The sum of their counts.
+    total: u64,
 }
 
 impl<'a> Folded<'a> {
     pub fn single(event: &'a Event) -> Folded<'a> {
-        Folded { event, earlier: None }
+        Folded { event, earlier: None, worst: event, total: event.count.unwrap_or(1) }
+    }
+
+    /// Describes all the events, with their total and their worst value.
+    fn message(&self) -> String {
+        let Folded { worst, total, .. } = self;
+        match (worst.kind.as_str(), worst.duration_ms) {
+            _ if self.earlier.is_none() => worst.message.clone(),
+            ("sessions_expired", _) => format!("{total} sessions expired."),
+            ("slow_fsync", Some(ms)) => format!(
+                "{total} fsyncs of the transaction log were slow, and the longest took {ms} ms."
+            ),
+            _ => format!("{} There were {total} such reports in all.", worst.message),
+        }
     }
 }
 
@@ -61,12 +90,23 @@ impl<'a> Folded<'a> {
 /// does not hide everything else. `events` are newest first.
 pub fn notable<'a>(events: impl IntoIterator<Item = &'a Event>) -> Vec<Folded<'a>> {
     let (mut folded, mut latest) = (Vec::<Folded<'_>>::new(), HashMap::new());
+    let mut paths = HashMap::<_, HashSet<_>>::new();
     for event in events.into_iter().filter(|event| !is_routine(event)) {
-        let key = (&event.server, &event.kind);
+        // The size of a child list and the reads of it are separate facts.
+        let source = (&event.server, &event.kind, event.operation.is_some());
+        let paths = paths.entry(source).or_default();
+        if paths.len() < MAX_PATHS {
+            paths.insert(&event.path);
+        }
+        let key = (source, paths.get(&event.path).copied());
         if let Some(run) = latest.get(&key).map(|at: &usize| &mut folded[*at]) {
             let (count, first_ms) = run.earlier.unwrap_or((0, run.event.time_ms));
             if first_ms - event.time_ms <= FOLD_PAUSE_MS {
                 run.earlier = Some((count + 1, event.time_ms));
+                run.total = run.total.saturating_add(event.count.unwrap_or(1));
+                if run.worst.gravity() < event.gravity() {
+                    run.worst = event;
+                }
                 continue;
             }
         }
@@ -91,7 +131,11 @@ pub fn entry(request: &Request, folded: &Folded<'_>, with_cause: bool) -> (Tone,
     if event.server != OBSERVER {
         spans.push(Span::strong(format!("{}: ", capitalized(&event.server))));
     }
-    spans.push(Span::plain(event.message.as_str()));
+    spans.push(Span::plain(folded.message()));
+    // Paths and clients bypass ACLs.
+    if let Some(detail) = folded.worst.detail.as_ref().filter(|_| request.is_admin()) {
+        spans.push(Span::plain(format!(" {detail}")));
+    }
     let next = match event.kind.as_str() {
         ZNODES_DROPPED => {
             Some(("See who deleted them", href("changes", &[("kind", "delete"), ("at", &at)])))
@@ -153,5 +197,20 @@ mod tests {
             shown,
             [(900, Some((2, 700_000))), (890, None), (880, None), (870, None), (100, None)]
         );
+    }
+
+    #[test]
+    fn folded_events_show_their_total_and_their_worst_value() {
+        let message = |kind: &str| {
+            let events = [(1, 110), (500, 9000), (2, 120)].map(|(count, ms)| Event {
+                kind: kind.to_owned(),
+                count: Some(count),
+                duration_ms: Some(ms),
+                ..Event::default()
+            });
+            notable(&events)[0].message()
+        };
+        assert_eq!(message("sessions_expired"), "503 sessions expired.");
+        assert!(message("slow_fsync").ends_with("the longest took 9000 ms."));
     }
 }

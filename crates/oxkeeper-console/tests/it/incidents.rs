@@ -195,3 +195,15 @@ async fn the_znodes_of_a_read_only_member_come_with_a_warning() {
     bob.until("data", |text| text.contains(warning)).await.expect(200);
     bob.get("locks").await.says(warning);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn only_an_admin_sees_the_path_of_an_event() {
+    let world = World::of(server(&[("jute.maxbuffer", "10000")]), |_| ()).await;
+    world.create("/crowded", "").await;
+    world.create(&format!("/crowded/{}", "n".repeat(8000)), "").await;
+    world.site.sign_in("ann").await.until("timeline", |text| text.contains("/crowded")).await;
+    let bob = world.site.sign_in("bob").await;
+    for page in ["", "timeline"] {
+        assert!(!bob.get(page).await.says("a list of children").html().contains("crowded"));
+    }
+}
