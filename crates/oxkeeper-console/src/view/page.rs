@@ -104,6 +104,8 @@ pub enum Block {
     Facts(Vec<(Text, Cell)>),
     /// Entries of a list, each with a tone, a short label and its text.
     Feed(Vec<(Tone, Span, Cell)>),
+    /// Like [`Block::Feed`], with the kind of each finding for the attribute `data-kind`.
+    Findings(Vec<(Option<&'static str>, (Tone, Span, Cell))>),
     Tiles(Vec<Tile>),
     /// Preformatted text; see [`Block::code`].
     Code(String),
