@@ -30,6 +30,14 @@ BUSY = {
     "log_thread_hold_seconds_max": "0.3x30",
     "num_alive_connections": "8000x30",
     "connection_rejected": "0x5 3x25",
+    "connection_drop_count": "0x30",
+    "op_count_total": "0+2400000x30",
+    "failed_requests_total": "0+2000x30",
+    "sessions_expired_total": "0+10x30",
+    "unplanned_elections_total": "0x5 1x25",
+    "unplanned_restarts_last_hour": "1x30",
+    "shared_settings_checksum": "7x60",
+    "backup_settings_checksum": "8x60",
     "open_file_descriptor_count": "8100x30",
     "max_file_descriptor_count": "65536x30",
     "znode_count": "10000000x30",
@@ -148,8 +156,18 @@ FAULTS = [
     ("DiskAlmostFull", {'disk_free_bytes key="log"': f"{GIB // 9}x30", 'disk_used_bytes key="log"': f"{GIB // 4}x30"}),
     ("DiskStalled", {"disk_probe_pending_seconds": "0+60x30"}),
     ("DiskStalled", {"log_thread_hold_seconds_max": "0+60x30"}),
-    ("ManyConnections", {"connection_rejected": "0+5x30"}),
+    ("ManyConnections ConnectionsRefused", {"connection_rejected": "0+5x30"}),
     ("ManyConnections", {"connection_rejected_total": "0+5x30"}),
+    ("ConnectionsRefused", {"connection_drop_count": "0x22 50x8"}),
+    ("Memory", {"memory_used_bytes": "90x30", "memory_limit_bytes": "100x30"}),
+    ("LinkBroken", {"unreachable_voters": "1x30"}),
+    ("RepeatedElections", {"unplanned_elections_total": "0x22 3x8"}),
+    ("RepeatedRestarts", {"unplanned_restarts_last_hour": "3x30"}),
+    ("SessionsExpiring", {"sessions_expired_total": "0x22 2000x8"}),
+    ("FailingRequests", {"failed_requests_total": "0+200000x30"}),
+    ("OversizedRequests", {"oversized_requests_total": "0x22 1x8"}),
+    ("LargeChildList", {"child_list_max_ratio": "0.8x30"}),
+    ("SequenceCounter", {"sequence_counter_max": "2100000000x30"}),
     ("ManyDescriptors", {"max_file_descriptor_count": "10000x30"}),
     ("ManyZnodes", {'memory_bytes key="tree"': f"{5 * GIB}x30"}),
     ("MuchData", {'memory_bytes key="tree"': f"{5 * GIB}x30", "approximate_data_size": f"{4 * GIB}x30"}),
@@ -160,6 +178,18 @@ FAULTS = [
 @pytest.mark.parametrize(("alerts", "fault"), FAULTS, ids=[alerts for alerts, _ in FAULTS])
 def test_the_fault_of_one_busy_host_raises_its_own_alerts(check, alerts, fault):
     check(ensemble(BUSY | LEADER, BUSY, BUSY | fault, namespace="a"), {"25m": alerts})
+
+
+@pytest.mark.parametrize("checksum", ["shared_settings_checksum", "backup_settings_checksum"])
+def test_settings_may_differ_for_the_time_of_a_rollout(check, checksum):
+    series = ensemble(BUSY | LEADER, BUSY, BUSY | {checksum: "9x60"}, namespace="a")
+    check(series, {"25m": "", "31m": "SettingsDiffer"})
+
+
+def test_a_member_that_is_down_is_no_broken_link(check):
+    peer = BUSY | {"unreachable_voters": "1x30"}
+    series = ensemble(peer | LEADER | {"synced_followers": "1x30"}, peer, {"up": "0x30"}, namespace="a")
+    check(series, {"25m": "MemberDown FollowerMissing"})
 
 
 def test_a_full_disk_is_still_reported_after_the_server_has_exited(check):

@@ -156,6 +156,38 @@ spec:
         summary: "{{ or $labels.pod $labels.instance }} took part in an election."
         description: This is normal while members restart. Otherwise look for a slow disk, a slow network or a failed node.
         runbook: docs/operations.md, "No quorum"
+    - alert: ZooKeeperLinkBroken
+      expr: unreachable_voters{job="zk"} > 0 and on (namespace) synced_followers{job="zk"} >= quorum_size{job="zk"} - 1
+      for: 1m
+      labels:
+        severity: warning
+      annotations:
+        summary: "{{ or $labels.pod $labels.instance }} cannot reach {{ $value }} other voters, so the next election may fail."
+        runbook: docs/operations.md, "Members cannot reach each other"
+    - alert: ZooKeeperRepeatedElections
+      expr: max by (namespace) (increase(unplanned_elections_total{job="zk"}[10m])) >= 3
+      labels:
+        severity: warning
+      annotations:
+        summary: "The ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} has repeatedly lost its leader."
+        runbook: docs/operations.md, "The leader keeps changing"
+    - alert: ZooKeeperRepeatedRestarts
+      expr: unplanned_restarts_last_hour{job="zk"} >= 3
+      labels:
+        severity: warning
+      annotations:
+        summary: "{{ or $labels.pod $labels.instance }} has started {{ $value }} times in an hour without an orderly stop."
+        runbook: docs/operations.md, "A member keeps restarting"
+    - alert: ZooKeeperSettingsDiffer
+      expr: |
+        max by (namespace) (shared_settings_checksum{job="zk"}) != min by (namespace) (shared_settings_checksum{job="zk"})
+          or max by (namespace) (backup_settings_checksum{job="zk"}) != min by (namespace) (backup_settings_checksum{job="zk"})
+      for: 30m
+      labels:
+        severity: warning
+      annotations:
+        summary: "The members of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} differ in a setting that they should share."
+        runbook: docs/operations.md, "Settings differ between members"
   - name: zookeeper-service
     rules:
     - alert: ZooKeeperSlowWrites
@@ -221,7 +253,9 @@ spec:
         summary: "{{ or $labels.pod $labels.instance }} writes snapshots for {{ $value | humanize }} ms of each second, and its writes are slow."
         runbook: docs/operations.md, "Writes are slow"
     - alert: ZooKeeperMemory
-      expr: jvm_memory_bytes_used{job="zk", area="heap"} / jvm_memory_bytes_max{job="zk", area="heap"} > 0.8
+      expr: |
+        jvm_memory_bytes_used{job="zk", area="heap"} / jvm_memory_bytes_max{job="zk", area="heap"} > 0.8
+          or ignoring (area) memory_used_bytes{job="zk"} / memory_limit_bytes{job="zk"} > 0.8
       for: 5m
       labels:
         severity: warning
@@ -279,6 +313,53 @@ spec:
         summary: "{{ $labels.persistentvolumeclaim }} has {{ $value | humanizePercentage }} free."
         description: A server that cannot write its log exits, and cannot start until there is free space.
         runbook: docs/operations.md, "A disk is full"
+    - alert: ZooKeeperSessionsExpiring
+      expr: |
+        (max by (namespace) (increase(sessions_expired_total{job="zk"}[10m])) >= 20)
+          >= 0.05 * sum by (namespace) (num_alive_connections{job="zk"})
+      labels:
+        severity: warning
+      annotations:
+        summary: "Many sessions of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} have expired."
+        runbook: docs/operations.md, "Sessions expire"
+    - alert: ZooKeeperConnectionsRefused
+      expr: |
+        increase(connection_rejected{job="zk"}[10m]) + increase(connection_drop_count{job="zk"}[10m]) >= 10
+          or increase(connection_rejected_total{job="zk"}[10m]) + increase(connection_drop_count_total{job="zk"}[10m]) >= 10
+      labels:
+        severity: warning
+      annotations:
+        summary: "{{ or $labels.pod $labels.instance }} has refused a burst of connections."
+        runbook: docs/operations.md, "Connections are refused"
+    - alert: ZooKeeperFailingRequests
+      expr: |
+        (increase(failed_requests_total{job="zk"}[10m]) >= 1000) >= 0.05 * increase(op_count_total{job="zk"}[10m])
+      labels:
+        severity: warning
+      annotations:
+        summary: "Many requests have failed on {{ or $labels.pod $labels.instance }}."
+        runbook: docs/operations.md, "Many requests fail"
+    - alert: ZooKeeperOversizedRequests
+      expr: increase(oversized_requests_total{job="zk"}[10m]) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: "{{ or $labels.pod $labels.instance }} has closed a connection because of a request above jute.maxbuffer."
+        runbook: docs/operations.md, "A request is too large"
+    - alert: ZooKeeperLargeChildList
+      expr: max by (namespace) (child_list_max_ratio{job="zk"}) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: "A child list of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} has reached {{ $value | humanizePercentage }} of jute.maxbuffer."
+        runbook: docs/operations.md, "A child list is too large"
+    - alert: ZooKeeperSequenceCounter
+      expr: max by (namespace) (sequence_counter_max{job="zk"}) > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: "A sequence counter of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} is near its end."
+        runbook: docs/operations.md, "A sequence counter is near its end"
   - name: zookeeper-backup
     interval: 15s
     rules:
