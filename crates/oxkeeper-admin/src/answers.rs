@@ -31,6 +31,8 @@ pub struct Summary {
     pub clients: Option<u64>,
     /// The number of requests in progress.
     pub outstanding: Option<u64>,
+    /// The number of packets that it has sent to clients.
+    pub sent: Option<u64>,
     /// The number of znodes.
     pub znodes: Option<u64>,
 }
@@ -48,6 +50,7 @@ impl Summary {
             version: field("Zookeeper version: ").map(version),
             clients: number("Connections: ").map(|count| count.saturating_sub(1)),
             outstanding: number("Outstanding: "),
+            sent: number("Sent: "),
             znodes: number("Node count: "),
         }
     }
@@ -64,6 +67,7 @@ impl Summary {
             version: answer.get("version").and_then(Value::as_str).map(version),
             clients: count("num_alive_client_connections"),
             outstanding: count("outstanding_requests"),
+            sent: count("packets_sent"),
             znodes: answer.get("node_count").and_then(Value::as_u64),
         }
     }

@@ -9,16 +9,11 @@ use serde::Serialize;
 
 use self::advice::{BEHIND, NOT_RESTORABLE};
 use crate::ensemble::{Ensemble, Server};
+use crate::problem::thresholds::{GAP_REPORTED_MS, MIN_OVERDUE_MS, OVERDUE_INTERVALS};
+use crate::problem::{Kind, Problem};
 use crate::report::{BackupReport, HexZxid};
 use crate::text::{join_names, name_list};
 
-/// An upload is overdue after this many intervals. An idle ensemble writes a manifest every 12,
-/// and a member that stands by reads it as often.
-const OVERDUE_INTERVALS: u64 = 36;
-/// No upload or verification counts as overdue before this time, in ms.
-const MIN_OVERDUE_MS: u64 = 60_000;
-/// A gap is reported as a problem for this long, in ms.
-const GAP_REPORTED_MS: u64 = 3_600_000;
 const SEE_MANUAL: &str = "See \"Backup and restore\" in the manual";
 
 /// The backup of an ensemble. Its fields are the keys of `backup` in `oxkeeper status -o json`.
@@ -190,25 +185,32 @@ impl Backup {
         )
     }
 
-    /// Returns the problems, each with the name of its server or with `ensemble`.
-    pub fn problems(&self) -> Vec<(String, String)> {
+    /// Returns the problems of the backup.
+    pub fn problems(&self) -> Vec<Problem> {
         let BackupReport { uptime_ms, interval_ms, verify_interval_ms, .. } = self.report;
         let limit_ms = interval_ms.saturating_mul(OVERDUE_INTERVALS).max(MIN_OVERDUE_MS);
         let mut found = Vec::new();
+        let mut add = |kind, text: String| found.push(Problem::of_ensemble(kind, text));
         let is_working = self.uploader.is_some() && self.upload_age_ms.is_some();
         for (name, reporters) in &self.reported {
             let reporters = join_names(reporters);
-            found.push(match name.as_str() {
-                NOT_RESTORABLE | BEHIND if is_working => format!(
-                    "the backup is being uploaded, but its current state is not confirmed by \
+            match name.as_str() {
+                NOT_RESTORABLE | BEHIND if is_working => add(
+                    Kind::BackupBehind,
+                    format!(
+                        "the backup is being uploaded, but its current state is not confirmed by \
                      {reporters}. Read the log there, and run `oxkeeper backup list` on that host"
+                    ),
                 ),
-                name => advice::describe(name, &reporters),
-            });
+                name => {
+                    let (kind, text) = advice::describe(name, &reporters);
+                    add(kind, text);
+                }
+            }
         }
-        found.dedup();
         if self.is_stopped {
-            found.push(
+            add(
+                Kind::BackupNoUploader,
                 "the backup has no uploader: no member that reports a backup is part of the \
                  quorum. Bring one back, and set oxkeeper.backup.url on every member. See \"The \
                  backup has no uploader\" in the manual"
@@ -220,46 +222,62 @@ impl Backup {
             // After a start, the server needs a moment to catch up.
             _ if uptime_ms <= limit_ms => {}
             Some(ms) if ms <= limit_ms => {}
-            Some(ms) => found.push(format!(
-                "the backup is stale: the writes of the last {} cannot be restored. Read the logs \
+            Some(ms) => add(
+                Kind::BackupBehind,
+                format!(
+                    "the backup is stale: the writes of the last {} cannot be restored. Read the logs \
                  of the members",
-                duration(ms)
-            )),
-            None => found.push(format!(
-                "the backup has no restorable upload {} after the start. Read the logs of the \
+                    duration(ms)
+                ),
+            ),
+            None => add(
+                Kind::BackupNotRestorable,
+                format!(
+                    "the backup has no restorable upload {} after the start. Read the logs of the \
                  members",
-                duration(uptime_ms)
-            )),
+                    duration(uptime_ms)
+                ),
+            ),
         }
         if let Some(ms) = self.gap_age_ms.filter(|ms| *ms < GAP_REPORTED_MS) {
-            found.push(format!(
-                "the backup restarted after a gap {} ago, so some time before that cannot be \
+            add(
+                Kind::BackupGap,
+                format!(
+                    "the backup restarted after a gap {} ago, so some time before that cannot be \
                  restored. Run `oxkeeper backup list` to see the ranges",
-                duration(ms)
-            ));
+                    duration(ms)
+                ),
+            );
         }
         if self.damaged_chains > 0 {
-            found.push(format!(
-                "the backup has {}. Run `oxkeeper backup verify --all` to name the objects. \
+            add(
+                Kind::BackupDamaged,
+                format!(
+                    "the backup has {}. Run `oxkeeper backup verify --all` to name the objects. \
                  {SEE_MANUAL}",
-                plain_count(self.damaged_chains as usize, "damaged chain")
-            ));
+                    plain_count(self.damaged_chains as usize, "damaged chain")
+                ),
+            );
         }
         let unverified_ms = self.verification_age_ms.or(self.snapshot_age_ms);
         if let (Some(ms), Some(every_ms)) = (unverified_ms, verify_interval_ms)
             && ms > every_ms.saturating_mul(2).saturating_add(limit_ms)
             && uptime_ms > limit_ms
         {
-            found.push(format!(
-                "the backup has not been verified for {}. Read the log of the uploading member, \
+            add(
+                Kind::BackupNotVerified,
+                format!(
+                    "the backup has not been verified for {}. Read the log of the uploading member, \
                  or run `oxkeeper backup verify`",
-                duration(ms)
-            ));
+                    duration(ms)
+                ),
+            );
         }
-        let failing = self.failing.iter().map(|name| {
-            (name.clone(), format!("its backup is failing. Its log has the cause. {SEE_MANUAL}"))
-        });
-        failing.chain(found.into_iter().map(|text| ("ensemble".to_owned(), text))).collect()
+        found.dedup();
+        let text = format!("its backup is failing. Its log has the cause. {SEE_MANUAL}");
+        let problem = Problem::of_ensemble(Kind::BackupFailing, text);
+        let failing = |name: &String| Problem { member: Some(name.clone()), ..problem.clone() };
+        self.failing.iter().map(failing).chain(found).collect()
     }
 }
 
@@ -341,7 +359,7 @@ mod tests {
         for name in [NOT_RESTORABLE, BEHIND, "history_lost", "of_a_later_release"] {
             let failing = BackupReport { failing: true, ..standby() };
             let found = of([member(1, healthy(), &[]), member(2, failing, &[name])]);
-            let (_, text) = &found.problems()[1];
+            let Problem { text, .. } = &found.problems()[1];
             assert!(text.starts_with("the backup ") && text.contains("server 2"), "{text}");
             assert_eq!(found.upload_age_ms, Some(3000));
         }
@@ -351,7 +369,7 @@ mod tests {
     fn a_backup_whose_only_member_has_left_the_quorum_has_no_uploader() {
         let mut leader = Server::default();
         leader.summary.mode = Some(Mode::Leader);
-        assert!(of([leader, member(2, standby(), &[])]).problems()[0].1.contains("no uploader"));
+        assert!(of([leader, member(2, standby(), &[])]).problems()[0].text.contains("no uploader"));
     }
 
     #[test]
@@ -384,7 +402,7 @@ mod tests {
         ] {
             let problems = backup(&[report]).unwrap().problems();
             assert!(
-                matches!(&problems[..], [(_, text)] if text.contains(expected)),
+                matches!(&problems[..], [Problem { text, .. }] if text.contains(expected)),
                 "{problems:?}"
             );
         }

@@ -3,31 +3,31 @@
 //! A counter that only grows is reported only if each event is a fault in itself, such as a digest
 //! mismatch. Otherwise one slow minute would raise an alarm until the next restart.
 
-use oxkeeper_host::units::plain_count;
+use oxkeeper_host::units::duration;
 use oxkeeper_proto::Zxid;
 
 use crate::answers::Phase;
 use crate::ensemble::{Ensemble, Server, Unreachable};
 use crate::health::{State, voters_in};
+use crate::problem::thresholds::MAX_LAG;
+use crate::problem::{Kind, Problem, Severity};
 use crate::situation::{Situation, refuses_leader};
 
+mod agreement;
+pub(crate) mod bursts;
 mod identity;
+mod limits;
+mod links;
+mod metrics;
+#[cfg(test)]
+mod outlook_tests;
+mod resources;
 
 pub use identity::ensembles;
 pub(crate) use identity::ensembles_among;
+pub use links::broken_links;
+pub use resources::{free_disk_bytes, fsync_p99};
 
-/// Transactions that a member may lack that the leader had before. A busy follower has a few on their way.
-const MAX_LAG: u64 = 1000;
-/// The highest p99 fsync latency that is not reported, in ms.
-const SLOW_FSYNC_MS: f64 = 100.0;
-/// The longest wait for a disk that is not reported, in seconds, as in `ZooKeeperDiskStalled`.
-const STALLED_DISK_S: f64 = 10.0;
-/// Requests that wait. Above `globalOutstandingLimit`, by default 1000, servers stop to read from clients.
-const MANY_OUTSTANDING: u64 = 500;
-/// Share of the descriptors that may be in use.
-const FULL: f64 = 0.85;
-/// Days that a certificate should last.
-const SHORT_LIFE_DAYS: f64 = 14.0;
 /// The advice for every digest mismatch.
 const SEE_DIGESTS: &str = "See \"Digests do not match\" in the manual";
 
@@ -41,24 +41,60 @@ pub fn lag(server: &Server, leader: Option<&Server>) -> Option<u64> {
     })
 }
 
-/// Returns all problems, each with the name of its server or with `ensemble`.
-pub fn diagnose(ensemble: &Ensemble) -> Vec<(String, String)> {
-    let mut found = Vec::new();
-    let situation = Situation::of(ensemble.config.as_ref(), &ensemble.servers);
-    found.extend(situation.map(|situation| ("ensemble".to_owned(), situation.advice)));
-    for server in ensemble.servers.iter().filter(|server| server.is_known()) {
-        let texts = of_server(server, ensemble);
-        found.extend(texts.into_iter().map(|text| (server.name(), text)));
+/// Returns all problems and warnings except those of the backup.
+pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
+    let servers = &ensemble.servers;
+    let situation = Situation::of(ensemble.config.as_ref(), servers);
+    let mut found = Vec::from_iter(situation.map(|it| Problem::of_ensemble(it.kind, it.advice)));
+    for server in servers.iter().filter(|server| server.is_known()) {
+        found.extend(why_unavailable(server, servers));
+        if let Some(lag) = lag(server, ensemble.leader()).filter(|lag| MAX_LAG < *lag) {
+            let text =
+                format!("is {lag} transactions behind the leader. Check its disk and network");
+            found.push(Problem::of(server, Kind::Lagging, text));
+        }
+        found.extend(metrics::problems(server));
+        found.extend(resources::slow_disk(server));
     }
-    found.extend(missing_followers(ensemble).map(|text| ("ensemble".to_owned(), text)));
+    found.extend(
+        missing_followers(ensemble).map(|text| Problem::of_ensemble(Kind::FollowerMissing, text)),
+    );
     found.extend(identity::digests(ensemble));
+    found.extend(outlook(servers));
     found
 }
 
-/// Joins a problem from [`diagnose`] and the name of its server into one line.
-pub fn describe(whose: &str, what: &str) -> String {
-    let separator = if what.starts_with("is ") { " " } else { ": " };
-    format!("{whose}{separator}{what}")
+/// Returns the part of [`diagnose`] that concerns what is about to happen, and what just did. It
+/// needs no member list, and no other answers than those to `srvr` and `oxst`.
+pub fn outlook(servers: &[Server]) -> Vec<Problem> {
+    let mut found = links::problems(servers);
+    found.extend(bursts::elections(servers));
+    for server in servers {
+        found.extend(threats(server));
+        found.extend(last_known(server));
+        found.extend(bursts::of_clients(server));
+    }
+    found.extend(bursts::expired_sessions(servers));
+    found.extend(limits::problems(servers));
+    found.extend(agreement::problems(servers));
+    found
+}
+
+/// Returns the signs that a running member may soon fail by itself.
+pub(crate) fn threats(server: &Server) -> Vec<Problem> {
+    let mut found = resources::problems(server);
+    found.extend(bursts::restarts(server));
+    found
+}
+
+/// Repeats the last threats to a member that no longer answers, since they may explain why.
+fn last_known(server: &Server) -> Vec<Problem> {
+    let Some(last) = &server.tracked.last_known else { return Vec::new() };
+    let label = |Problem { kind, text, .. }| {
+        let text = format!("last known state, {} ago: {text}", duration(last.age_ms));
+        Problem::of(server, kind, text).rated(Severity::Warning)
+    };
+    threats(&last.server).into_iter().map(label).collect()
 }
 
 /// Reports followers that the leader misses, if they are among those that could not be asked.
@@ -75,11 +111,16 @@ fn missing_followers(ensemble: &Ensemble) -> Option<String> {
 /// Says why `server` is not serving, or why that is unknown. `servers` are all that were asked.
 ///
 /// Returns `None` for a server that is serving, and for one without a known address.
-pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<String> {
-    match &server.unreachable {
-        Some(refused @ Unreachable::Refused) => return Some(format!("no answer: {refused}")),
-        Some(reason) => return Some(format!("could not be asked: {reason}")),
-        None => {}
+pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
+    if let Some(reason) = &server.unreachable {
+        let kind = match reason {
+            Unreachable::Refused => Kind::MemberDown,
+            Unreachable::Certificate(_) | Unreachable::Tls(_) => Kind::TlsFailure,
+            Unreachable::PlaintextRejected => Kind::ConnectionClosed,
+            _ => Kind::MemberUnreachable,
+        };
+        let state = if kind == Kind::MemberDown { "no answer" } else { "could not be asked" };
+        return Some(Problem::of(server, kind, format!("{state}: {reason}")));
     }
     if let Some(why) = identity::why_not_serving(server) {
         return Some(why);
@@ -129,101 +170,12 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<String> {
              has leaderServes=no"
         }
     };
-    Some(why.to_owned())
-}
-
-fn of_server(server: &Server, ensemble: &Ensemble) -> Vec<String> {
-    let mut found = Vec::from_iter(why_unavailable(server, &ensemble.servers));
-    if let Some(lag) = lag(server, ensemble.leader()).filter(|lag| MAX_LAG < *lag) {
-        found.push(format!("is {lag} transactions behind the leader. Check its disk and network"));
-    }
-    found.extend(of_metrics(server));
-    found
-}
-
-fn of_metrics(server: &Server) -> Vec<String> {
-    let metrics = &server.metrics;
-    let count = |name| metrics.count(name).filter(|count| *count > 0);
-    let mut found = Vec::new();
-    let outstanding = count("outstanding_requests").or(server.summary.outstanding);
-    if let Some(waiting) = outstanding.filter(|waiting| MANY_OUTSTANDING < *waiting) {
-        found.push(format!(
-            "{waiting} requests are outstanding, so it may be overloaded. Find the busiest \
-             clients with `oxkeeper top`"
-        ));
-    }
-    if let Some(ms) = fsync_p99(server).filter(|ms| SLOW_FSYNC_MS < *ms) {
-        found.push(format!(
-            "its disk is slow: the p99 fsync latency is {ms:.0} ms. Give the transaction log \
-             (dataLogDir) a faster or dedicated disk"
-        ));
-    }
-    // An fsync that never returns is in no latency figure.
-    let waits = ["log_thread_hold_seconds_max", "disk_probe_pending_seconds"];
-    let longest = waits.into_iter().filter_map(|name| metrics.number(name)).reduce(f64::max);
-    if let Some(seconds) = longest.filter(|seconds| STALLED_DISK_S < *seconds) {
-        found.push(format!(
-            "its disk has stalled for {seconds:.0} s within the last minute. See \"Writes are \
-             slow\" in the manual"
-        ));
-    }
-    let report = server.report.as_ref();
-    if count("lost_tail").is_some() || report.is_some_and(|report| report.lost_tail) {
-        found.push(
-            "acknowledged transactions are missing from the end of its log. It cannot vote until \
-             it has synchronized with a leader. Check its disk"
-                .to_owned(),
-        );
-    }
-    // Apache's servers also count some when they join under writes, and never forget them.
-    // The mismatches of a server that gives a report are described by `identity::digests`.
-    let is_unreported = server.is_ours() && report.is_none();
-    if let Some(times) = count("digest_mismatches_count").filter(|_| is_unreported) {
-        found.push(format!(
-            "its data differs from the leader's: {times} digest mismatches since it started. \
-             {SEE_DIGESTS}"
-        ));
-    }
-    if let Some(times) = count("unrecoverable_error_count") {
-        found.push(format!(
-            "has had {}. Read its log",
-            plain_count(times as usize, "unrecoverable error")
-        ));
-    }
-    let open = metrics.number("open_file_descriptor_count");
-    if let (Some(open), Some(most)) = (open, metrics.number("max_file_descriptor_count"))
-        && most * FULL < open
-    {
-        found.push(format!(
-            "{open:.0} of {most:.0} file descriptors are in use. At the limit, clients cannot \
-             connect. Raise the limit (ulimit -n, LimitNOFILE)"
-        ));
-    }
-    if let Some(files) = count("tls_files_refused") {
-        found.push(format!(
-            "could not load {}, and still uses the old certificates. Its log gives the reason",
-            plain_count(files as usize, "changed TLS file")
-        ));
-    }
-    if let Some(seconds) = metrics.number("tls_certificate_seconds_left") {
-        let days = seconds / 86400.0;
-        if seconds <= 0.0 {
-            found.push(
-                "a certificate has expired, and peers that verify it will refuse to connect. \
-                 Renew it"
-                    .to_owned(),
-            );
-        } else if days < SHORT_LIFE_DAYS {
-            found.push(format!("a certificate expires in {days:.1} days. Renew it"));
-        }
-    }
-    found
-}
-
-/// Returns the p99 fsync latency of the transaction log, in ms.
-pub fn fsync_p99(server: &Server) -> Option<f64> {
-    let p99 = |summary| server.metrics.p99(summary);
-    p99("fsynctime").or_else(|| p99("sync_processor_queue_flush_time_ms"))
+    let kind = match others_serve {
+        _ if refuses_leader(server, servers) => Kind::RefusedLeader,
+        true => Kind::MemberNotServing,
+        false => Kind::NoQuorum,
+    };
+    Some(Problem::of(server, kind, why))
 }
 
 #[cfg(test)]
@@ -252,7 +204,7 @@ mod tests {
     fn said(server: Server) -> Vec<String> {
         let leader = self::server(1, "leader", Zxid::new(5, 0x800), "");
         let ensemble = Ensemble { config: None, servers: vec![leader, server] };
-        diagnose(&ensemble).into_iter().map(|(whose, text)| format!("{whose} {text}")).collect()
+        diagnose(&ensemble).into_iter().map(|it| format!("{} {}", it.subject(), it.text)).collect()
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! longer than [`Inspector::limit`]. The module `discovery` finds the client addresses.
 //! If the whitelist lacks a command, the module `super_user` asks with the credentials instead.
 
+mod catch_up;
 mod discovery;
 mod leader;
 mod outsiders;
@@ -257,7 +258,8 @@ impl Inspector {
             (server.admin, server.phase) = (admin, phase);
         }
         let asked = servers.into_iter().map(|server| self.clone().examine(server));
-        Ensemble { config: found.config.clone(), servers: join_all(asked).await }
+        self.let_catch_up(Ensemble { config: found.config.clone(), servers: join_all(asked).await })
+            .await
     }
 
     /// Asks all servers that were `found` for their role, in parallel.

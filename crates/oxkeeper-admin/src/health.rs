@@ -4,15 +4,18 @@
 //! apart from "it could not be asked". A timeout, a failed TLS handshake, a name that does not
 //! resolve and a missing address all leave the state of a server unknown.
 
+mod tolerance;
+
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use serde::Serialize;
 
 use crate::answers::Mode;
-use crate::diagnosis::{describe, why_unavailable};
+use crate::diagnosis::why_unavailable;
 use crate::ensemble::{Server, Unreachable};
-use crate::situation::{Kind, Situation};
+use crate::problem::Kind;
+use crate::situation::Situation;
 use crate::text::server_list;
 
 /// What is known about one server.
@@ -66,6 +69,18 @@ impl Health {
     /// Judges `servers`. Without `config` they are only those that the user has named, so the
     /// ensemble may have more members.
     pub fn of(config: Option<&EnsembleConfig>, servers: &[Server]) -> Health {
+        let health = Health::as_reported(config, servers);
+        let is_reassuring = health.availability == Availability::Serving
+            && Situation::of(config, servers).is_none();
+        match config.filter(|_| is_reassuring).and_then(|config| doubt(config, servers)) {
+            Some(summary) => Health { availability: Availability::Unknown, summary },
+            None => health,
+        }
+    }
+
+    /// Like [`Health::of`], but believes a member that reports a quorum while others time out. This
+    /// is for a caller that has just opened a session, which needs a quorum.
+    pub(crate) fn as_reported(config: Option<&EnsembleConfig>, servers: &[Server]) -> Health {
         let (availability, summary) = match config {
             Some(config) => of_members(config, servers),
             None => of_named(servers),
@@ -97,7 +112,7 @@ pub(crate) fn any_serves(servers: &[Server]) -> bool {
 /// Returns one line for each of `servers` that is not serving or could not be asked, with the
 /// reason.
 pub fn reasons(servers: &[Server]) -> Vec<String> {
-    let line = |server: &Server| Some(describe(&server.name(), &why_unavailable(server, servers)?));
+    let line = |server: &Server| Some(why_unavailable(server, servers)?.to_string());
     servers.iter().filter_map(line).collect()
 }
 
@@ -135,7 +150,10 @@ fn of_members(config: &EnsembleConfig, servers: &[Server]) -> (Availability, Str
         };
     }
     if unknown.is_empty() {
-        return (Availability::Serving, format!("{count} serve: {}.", tolerance(config, &up)));
+        return (
+            Availability::Serving,
+            format!("{count} serve{}.", tolerance::describe(config, servers, &up)),
+        );
     }
     let unknown = server_list(&unknown);
     match witness {
@@ -153,18 +171,29 @@ fn of_members(config: &EnsembleConfig, servers: &[Server]) -> (Availability, Str
     }
 }
 
-/// Says how many of the participants `up`, which are a quorum, may fail.
-fn tolerance(config: &EnsembleConfig, up: &[ServerId]) -> &'static str {
-    let survives = |one: ServerId, two: ServerId| {
-        config.is_quorum(|id| id != one && id != two && up.contains(&id))
-    };
-    if up.iter().all(|one| up.iter().all(|two| survives(*one, *two))) {
-        "any two of them may fail"
-    } else if up.iter().all(|id| survives(*id, *id)) {
-        "any one of them may fail"
-    } else {
-        "if one more fails, the ensemble loses its quorum"
+/// Says why a reported quorum may be gone. A member keeps reporting its quorum for several seconds
+/// after its leader or most of its peers have frozen.
+fn doubt(config: &EnsembleConfig, servers: &[Server]) -> Option<String> {
+    let member = |id| servers.iter().find(|server| server.id == Some(id));
+    let why = |id| member(id)?.unreachable.as_ref();
+    let times_out = |id| matches!(why(id), Some(Unreachable::Timeout(_)));
+    if !config.is_quorum(|id| !times_out(id) && why(id) != Some(&Unreachable::Refused)) {
+        let text = "A member still reports a quorum, but too few answer to confirm it. The others \
+                    are frozen or cut off, or cannot be reached from this host.";
+        return Some(text.to_owned());
     }
+    if servers.iter().any(Server::leads) {
+        return None;
+    }
+    // Apache ZooKeeper does not name its leader, which must then be one of the silent members.
+    let named = servers.iter().filter(|it| it.serves()).find_map(|it| it.reported().leader);
+    let candidates =
+        named.map_or_else(|| voters_in(config, servers, &[State::Unknown]), |id| vec![id]);
+    (!candidates.is_empty() && candidates.into_iter().all(times_out)).then(|| {
+        "The followers still report a quorum, but their leader does not answer. It is frozen, so \
+         that writes wait for an election, or it cannot be reached from this host."
+            .to_owned()
+    })
 }
 
 fn of_named(servers: &[Server]) -> (Availability, String) {
@@ -234,13 +263,14 @@ mod tests {
     use super::*;
     use crate::report::Report;
 
-    /// One server for each letter: Serving, Not serving, Down, Timeout, or ? for no address.
+    /// One server for each letter: Leader, Serving, Not serving, Down, Timeout, ? for no address.
     fn servers(letters: &str) -> Vec<Server> {
         let server = |(id, letter)| {
             let mut server = Server { id: Some(id), ..Server::default() };
             server.address = (letter != '?').then(|| HostPort { host: "zk".into(), port: 2181 });
             match letter {
                 'S' => server.summary.mode = Some(Mode::Follower),
+                'L' => server.summary.mode = Some(Mode::Leader),
                 'D' => server.unreachable = Some(Unreachable::Refused),
                 'T' => server.unreachable = Some(Unreachable::Timeout(Duration::from_secs(2))),
                 _ => {}
@@ -262,9 +292,11 @@ mod tests {
             ("SSS", Serving, "3 of 3 participants serve: any one of them may fail."),
             ("SSSSS", Serving, "any two of them may fail."),
             ("SSD", Serving, "if one more fails"),
-            ("STT", Serving, "the state of servers 2 and 3 is unknown"),
+            ("STT", Unknown, "too few answer to confirm it"),
+            ("SST", Unknown, "their leader does not answer"),
+            ("LST", Serving, "the state of server 3 is unknown"),
             ("S??", Serving, "has a quorum"),
-            ("SDT", Serving, "the state of server 3 is unknown"),
+            ("SDT", Unknown, "too few answer to confirm it"),
             ("SDD", Unknown, "server 1 still reports a quorum"),
             ("NTT", Unknown, "could not be asked"),
             ("NDT", NotServing, "no quorum"),

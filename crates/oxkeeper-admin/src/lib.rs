@@ -14,6 +14,8 @@
 //! | [`answers`], [`report`] | parses the answers of both into the same types |
 //! | [`health`] | decides whether an ensemble is serving, or whether that is unknown |
 //! | [`diagnosis`], [`status`] | finds what is wrong with an ensemble |
+//! | [`problem`] | the kinds of findings, their runbooks and their thresholds |
+//! | [`tracker`] | adds what only repeated looks show: trends, and the last state of a dead member |
 //! | [`situation`] | recognizes a split, a cut-off leader and members that have lost their data |
 //! | [`backup`] | summarizes the state of the continuous backup |
 //! | [`activity`] | measures request rates by operation, path and client |
@@ -54,6 +56,7 @@ pub mod locks;
 pub mod membership;
 pub mod migrate;
 pub mod peers;
+pub mod problem;
 mod problems;
 pub mod recover;
 pub mod reload;
@@ -64,6 +67,7 @@ pub mod situation;
 pub mod sizes;
 pub mod status;
 pub mod text;
+pub mod tracker;
 
 pub use finding::{Finding, Level};
 pub use oxkeeper_common::{Error, ErrorKind, join_all, now_ms};

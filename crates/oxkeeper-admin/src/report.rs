@@ -2,7 +2,8 @@
 
 use oxkeeper_config::report as wire;
 pub use oxkeeper_config::report::{
-    BackupReport, COMMAND, DigestMismatches, ForeignMember, HexZxid, SetAside,
+    BackupReport, COMMAND, DigestMismatches, Evidence, ForeignMember, HexZxid, Recent, SetAside,
+    UnreachableVoter, Usage,
 };
 use oxkeeper_proto::ServerId;
 
@@ -36,6 +37,7 @@ pub struct Report {
     pub expiry_delay_ms: Option<u64>,
     pub non_members: Vec<ServerId>,
     pub memory_bytes: Option<u64>,
+    pub evidence: Option<Evidence>,
     pub backup_problems: Option<Vec<String>>,
 }
 
@@ -67,6 +69,7 @@ impl Report {
             expiry_delay_ms: details.expiry_delay_ms,
             non_members: details.non_members,
             memory_bytes: details.memory_bytes,
+            evidence: details.evidence,
             backup_problems: details.backup_problems,
         })
     }

@@ -39,7 +39,9 @@ impl Differences {
         let answers = inspector.ask_all(servers, &SETTINGS).await;
         let (mut problems, mut all) = (Problems::default(), Vec::new());
         for (server, answer) in servers.iter().zip(answers) {
-            all.extend(problems.take("the settings", server, answer).map(|it| (server.name(), it)));
+            let mut settings = shared(server);
+            settings.extend(problems.take("the settings", server, answer).unwrap_or_default());
+            all.push((server.name(), settings));
         }
         Differences { problems: problems.sentences(), ..Differences::of(&all) }
     }
@@ -58,6 +60,21 @@ impl Differences {
         let settings = by_name.into_iter();
         let settings = settings.map(|(name, values)| Difference { name: name.clone(), values });
         Differences { settings: settings.collect(), compared, problems: Vec::new() }
+    }
+}
+
+/// Returns the settings of `server` that should be equal on all members. Those of a server without
+/// evidence come from `conf`, of which only the values that Apache ZooKeeper shares are used.
+pub(crate) fn shared(server: &Server) -> Settings {
+    const IN_CONF: [&str; 5] =
+        ["tickTime", "initLimit", "syncLimit", "minSessionTimeout", "maxSessionTimeout"];
+    let number = |name: &str| {
+        let value: i64 = server.tracked.settings.get(name)?.parse().ok()?;
+        Some((name.to_owned(), value.to_string()))
+    };
+    match server.evidence() {
+        Some(evidence) => evidence.settings.clone(),
+        None => IN_CONF.into_iter().filter_map(number).collect(),
     }
 }
 

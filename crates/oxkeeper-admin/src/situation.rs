@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use serde::Serialize;
 
 use crate::answers::{Mode, Phase};
 use crate::diagnosis::ensembles_among;
 use crate::ensemble::{Server, Unreachable};
 use crate::health::{State, voters_in};
+use crate::problem::Kind;
 use crate::text::{name_list, server_list};
 
 const SEE_LEADERS: &str = "See \"Two leaders, or a leader that is cut off\" in the manual";
@@ -21,30 +21,11 @@ const SEE_MAJORITY: &str = "See \"A majority has lost its data\" in the manual";
 /// The advice for members that refuse each other.
 pub(crate) const SEE_SPLIT: &str = "See \"Members belong to different ensembles\" in the manual";
 
-/// The kind of a [`Situation`]. It is the key `situation` of `oxkeeper status -o json`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Kind {
-    /// The servers have different ensemble ids, or one of them is standalone.
-    Split,
-    /// Several servers lead, and each may have a quorum.
-    TwoLeaders,
-    /// A server still reports that it leads, but no quorum follows it.
-    CutOffLeader,
-    /// A member has a newer history than the leader, and does not follow it.
-    RefusedLeader,
-    /// So many members are empty that the others are no quorum.
-    LostMajority,
-    /// No server is serving, and some members are empty.
-    EmptyMembers,
-}
-
 /// A state of the whole ensemble that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Situation {
-    /// The kind of the situation.
+    /// The kind of the problem. It is the key `situation` of `oxkeeper status -o json`.
     pub kind: Kind,
     /// The conclusion, in whole sentences.
     pub summary: String,

@@ -7,8 +7,9 @@ use crate::backup::{self, Backup};
 use crate::diagnosis::{diagnose, ensembles, fsync_p99, lag};
 use crate::ensemble::{Ensemble, Server, unknown_addresses};
 use crate::health::{Availability, Health, State, any_serves, voters_in};
+use crate::problem::{Kind, Problem};
 use crate::report::SetAside;
-use crate::situation::{Kind, Situation};
+use crate::situation::Situation;
 use crate::text::server_list;
 
 /// The status of an ensemble. Its fields are keys of `oxkeeper status -o json`.
@@ -24,8 +25,11 @@ pub struct Status {
     pub servers: Vec<Row>,
     /// The servers that follow the leader without being members. They are not in `servers`.
     pub non_members: Vec<Row>,
-    /// Everything that an operator should act on.
+    /// Everything that an operator should act on now.
     pub problems: Vec<Problem>,
+    /// The findings that are over or not urgent. They are apart, because scripts wait for
+    /// `problems` to be empty.
+    pub warnings: Vec<Problem>,
     /// Notes that are not problems, such as how to get the values that are missing.
     pub hints: Vec<String>,
     /// Whether a standalone server was found.
@@ -57,15 +61,6 @@ impl Overview {
             Situation::of(ensemble.config.as_ref(), &ensemble.servers).map(|it| it.kind);
         Overview { health, situation, status: Status::of(ensemble), backup: Backup::of(ensemble) }
     }
-}
-
-/// One problem of a server or of the whole ensemble.
-#[derive(Debug, Serialize)]
-pub struct Problem {
-    /// The name of the server, or `ensemble`.
-    pub of: String,
-    /// The description of the problem.
-    pub text: String,
 }
 
 /// The status of one server. A field is `None` if the server does not report it.
@@ -109,12 +104,16 @@ pub struct Row {
 }
 
 impl Status {
+    /// Returns the problems, followed by the warnings.
+    pub fn findings(&self) -> impl Iterator<Item = &Problem> {
+        self.problems.iter().chain(&self.warnings)
+    }
+
     /// Summarizes and diagnoses an inspected ensemble.
     pub fn of(ensemble: &Ensemble) -> Status {
-        // These are not part of `diagnose`, because they must not hold up work on the members.
         let of_backup = Backup::of(ensemble).map(|backup| backup.problems()).unwrap_or_default();
-        let problems =
-            diagnose(ensemble).into_iter().chain(of_backup).map(|(of, text)| Problem { of, text });
+        let (problems, warnings) =
+            diagnose(ensemble).into_iter().chain(of_backup).partition(Problem::is_urgent);
         let servers = &ensemble.servers;
         let config = ensemble.config.as_ref();
         let config =
@@ -128,7 +127,8 @@ impl Status {
                 .map(|server| Row::of(server, ensemble.leader()))
                 .collect(),
             non_members: non_member_rows(ensemble),
-            problems: problems.collect(),
+            problems,
+            warnings,
             hints: hints(ensemble),
             is_standalone: ensemble
                 .servers

@@ -2,7 +2,6 @@
 
 mod observed;
 mod samples;
-mod verdict;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use oxkeeper_admin::events::{Event, History};
 use oxkeeper_admin::peers::Peers;
 use oxkeeper_admin::settings::Differences;
 use oxkeeper_admin::status::Overview;
+use oxkeeper_admin::tracker::Tracker;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
@@ -125,11 +125,12 @@ impl Monitor {
     pub async fn run(&self) {
         self.discover().await;
         let polling = async {
+            let mut tracker = Tracker::default();
             let mut ticks = interval(POLL_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 ticks.tick().await;
-                let snapshot = self.poll(self.latest().as_deref()).await;
+                let snapshot = self.poll(self.latest().as_deref(), &mut tracker).await;
                 self.latest.send_replace(Some(Arc::new(snapshot)));
             }
         };
@@ -184,7 +185,7 @@ impl Monitor {
         *known = found;
     }
 
-    async fn poll(&self, before: Option<&Snapshot>) -> Snapshot {
+    async fn poll(&self, before: Option<&Snapshot>, tracker: &mut Tracker) -> Snapshot {
         let inspector = &self.inspector;
         let members = self.members.lock().clone();
         // Whatever else listens on the default AdminServer port must not get a request every poll.
@@ -198,8 +199,11 @@ impl Monitor {
         };
         let mut history = before.map(|it| it.history.clone()).unwrap_or_default();
         let named = with_distinct_names(&ensemble).servers;
-        let (peers, new_events) =
-            tokio::join!(Peers::ask(inspector, &named), history.update(inspector, &named));
+        let (peers, new_events, ()) = tokio::join!(
+            Peers::ask(inspector, &named),
+            history.update(inspector, &named),
+            tracker.update(inspector, &mut ensemble)
+        );
         if ensemble.config.is_none() {
             self.complete(&mut ensemble, &peers);
         }
@@ -212,7 +216,7 @@ impl Monitor {
             &with_distinct_names(&ensemble),
             samples.back().map(|it| &**it),
         )));
-        let (overview, settings) = (verdict::overview(&ensemble), self.settings.lock().clone());
+        let (overview, settings) = (Overview::of(&ensemble), self.settings.lock().clone());
         let mut now = Snapshot {
             read_ms,
             ensemble,

@@ -10,6 +10,7 @@ use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::health::{self, Health};
 use oxkeeper_admin::report::SetAside;
 use oxkeeper_admin::status::{Overview, Row, Status};
+use oxkeeper_admin::tracker::Tracker;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, output, terminal};
 use oxkeeper_host::units::{parse_timeout, short_size, size};
 
@@ -28,7 +29,7 @@ Problems are listed below the table, marked with !. A server that could not be a
 TLS, DNS or an unknown port) is reported as unknown, not as down.
 
 Exit codes:
-  0  The ensemble is serving, and no problem was found
+  0  The ensemble is serving, and no problem was found; there may be warnings
   1  The ensemble is serving, but there is a problem
   2  The arguments are wrong
   3  No serving server was found: they are down, have no quorum, or could not be asked
@@ -66,7 +67,8 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
             None => {
                 let activity = Activity::start("Querying the servers");
                 let mut found = inspector.find().await;
-                let ensemble = inspector.look_with_outsiders(&mut found).await;
+                let mut ensemble = inspector.look_with_outsiders(&mut found).await;
+                Tracker::once(&inspector, &mut ensemble).await;
                 let overview = summarize(&ensemble, is_default_address);
                 drop(activity);
                 print(&overview, args.output);
@@ -96,7 +98,7 @@ async fn watch(
 ) -> ExitCode {
     let is_terminal = std::io::stdout().is_terminal();
     let mut activity = Some(Activity::start("Querying the servers"));
-    let mut found = Ensemble::default();
+    let (mut found, mut tracker) = (Ensemble::default(), Tracker::default());
     loop {
         // Without a quorum the member list cannot be read, and the last one is still the best.
         let again = inspector.find().await;
@@ -104,10 +106,11 @@ async fn watch(
             found = again;
         }
         for refresh in 0..REFRESHES_PER_DISCOVERY {
-            let ensemble = match refresh {
+            let mut ensemble = match refresh {
                 0 => inspector.look_with_outsiders(&mut found).await,
                 _ => inspector.look_settled(&mut found).await,
             };
+            tracker.update(inspector, &mut ensemble).await;
             let overview = summarize(&ensemble, is_default_address);
             drop(activity.take());
             if is_terminal && !format.is_json() {
@@ -224,7 +227,10 @@ impl std::fmt::Display for Table<'_> {
             writeln!(f, "{}", backup.summary())?;
         }
         for problem in &status.problems {
-            writeln!(f, "! {}", oxkeeper_admin::diagnosis::describe(&problem.of, &problem.text))?;
+            writeln!(f, "! {problem}")?;
+        }
+        for warning in &status.warnings {
+            writeln!(f, "Warning: {warning}")?;
         }
         for note in status.servers.iter().flat_map(set_aside_notes) {
             writeln!(f, "{note}")?;

@@ -19,13 +19,14 @@ fn srvr_tells_what_a_server_is() {
         version: Some("3.9.5".to_owned()),
         clients: Some(1),
         outstanding: Some(0),
+        sent: Some(58),
         znodes: Some(9),
     };
     assert_eq!(summary, expected);
     let server_stats = json(
         r#"{"version":"3.9.5-293c895a8d966a3ecb92872be4a1daf87d725da2, built on 2026","read_only":false,
             "server_stats":{"server_state":"leader","outstanding_requests":0,"last_processed_zxid":4294967323,
-            "num_alive_client_connections":1},"node_count":9,"error":null}"#,
+            "packets_sent":58,"num_alive_client_connections":1},"node_count":9,"error":null}"#,
     );
     assert_eq!(Summary::of_json(&server_stats), expected);
     let idle = "This ZooKeeper instance is not currently serving requests\n";

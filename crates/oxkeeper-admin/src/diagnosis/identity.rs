@@ -7,6 +7,7 @@ use oxkeeper_proto::ServerId;
 use super::SEE_DIGESTS;
 use crate::answers::{Mode, Phase};
 use crate::ensemble::{Ensemble, Server};
+use crate::problem::{Kind, Problem};
 use crate::report::DigestMismatches;
 use crate::situation::SEE_SPLIT;
 use crate::text::server_list;
@@ -33,35 +34,37 @@ pub(crate) fn ensembles_among(servers: &[Server]) -> BTreeMap<&str, Vec<ServerId
 }
 
 /// Why a member does not serve, if the reason is a recovery or another ensemble.
-pub fn why_not_serving(server: &Server) -> Option<String> {
+pub fn why_not_serving(server: &Server) -> Option<Problem> {
     let report = server.report.as_ref().filter(|report| !report.in_quorum)?;
     if !report.refused_without_id.is_empty() {
-        return Some(format!(
+        let text = format!(
             "does not serve: its recovery cannot overrule the ensemble led by {}, which has no \
              ensemble id. Stop the servers of that ensemble, move their version-2 directories \
              away, and start them one at a time",
             server_list(&report.refused_without_id)
-        ));
+        );
+        return Some(Problem::of(server, Kind::RecoveryPending, text));
     }
     if report.overruled {
         let text = "does not serve yet: `oxkeeper recover` was run on another member. This server \
                     will set its own data aside and copy that member's";
-        return Some(text.to_owned());
+        return Some(Problem::of(server, Kind::RecoveryPending, text));
     }
     if report.recovering {
         let text = "does not serve yet: a recovery from its data (`oxkeeper recover`) is in \
                     progress. Start a majority of the members to finish it";
-        return Some(text.to_owned());
+        return Some(Problem::of(server, Kind::RecoveryPending, text));
     }
     let refused: Vec<_> = report.foreign_members.iter().map(|member| member.server_id).collect();
     let electing = report.phase == Some(Phase::Election);
     (electing && !refused.is_empty()).then(|| {
-        format!(
+        let text = format!(
             "does not serve: it refuses {} because of a different ensemble id. If this member has \
              the data that you need, run `oxkeeper recover` on it; otherwise replace its data. \
              {SEE_SPLIT}",
             server_list(&refused)
-        )
+        );
+        Problem::of(server, Kind::Split, text)
     })
 }
 
@@ -69,7 +72,7 @@ pub fn why_not_serving(server: &Server) -> Option<String> {
 ///
 /// A learner compares its tree with the leader's, so a leader with a wrong tree reports nothing
 /// while all its followers do. The leader is named in that case.
-pub fn digests(ensemble: &Ensemble) -> Vec<(String, String)> {
+pub fn digests(ensemble: &Ensemble) -> Vec<Problem> {
     fn mismatches(server: &Server) -> Option<&DigestMismatches> {
         server.report.as_ref()?.digest_mismatches.as_ref()
     }
@@ -88,7 +91,7 @@ pub fn digests(ensemble: &Ensemble) -> Vec<(String, String)> {
              digest mismatches with it. {SEE_DIGESTS}",
             server_list(&ids)
         );
-        return vec![(leader.name(), text)];
+        return vec![Problem::of(leader, Kind::DigestMismatch, text)];
     }
     let describe = |server: &Server| {
         let DigestMismatches { count, first_zxid, .. } = mismatches(server)?;
@@ -97,7 +100,7 @@ pub fn digests(ensemble: &Ensemble) -> Vec<(String, String)> {
             true => format!("its data differs from the leader's: {found}. {SEE_DIGESTS}"),
             false => format!("its data differed from an earlier leader's: {found}. {SEE_DIGESTS}"),
         };
-        Some((server.name(), text))
+        Some(Problem::of(server, Kind::DigestMismatch, text))
     };
     ensemble.servers.iter().filter_map(describe).collect()
 }
@@ -139,7 +142,7 @@ mod tests {
 
     fn said(servers: Vec<Server>) -> Vec<String> {
         let found = diagnose(&Ensemble { config: None, servers });
-        found.into_iter().map(|(whose, text)| format!("{whose}: {text}")).collect()
+        found.iter().map(ToString::to_string).collect()
     }
 
     #[test]

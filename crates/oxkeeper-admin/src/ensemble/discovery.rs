@@ -72,7 +72,7 @@ impl Inspector {
     pub async fn find(self: &Arc<Self>) -> Ensemble {
         let named = &self.connect.servers;
         let addresses = match self.first_serving(named.clone()).await {
-            Some((_, mode)) if mode == Mode::Standalone => self.named_once().await,
+            Some((_, Mode::Standalone)) => self.named_once().await,
             Some((first, _)) => match self.config(&first).await {
                 Some(config) => return self.members(config, first).await,
                 None => named.clone(),

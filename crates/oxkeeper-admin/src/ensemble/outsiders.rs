@@ -11,7 +11,8 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 use super::{Ensemble, Inspector, Server};
 use crate::answers::Mode;
 use crate::join_all;
-use crate::situation::{Kind, Situation, refuses_leader};
+use crate::problem::Kind;
+use crate::situation::{Situation, refuses_leader};
 
 /// The time that an election gets to finish between two looks.
 const SETTLE_TIME: Duration = Duration::from_millis(300);

@@ -12,7 +12,9 @@ use oxkeeper_proto::ServerId;
 use crate::admin_server::Admin;
 use crate::answers::{Metrics, Mode, Phase, Summary};
 use crate::four_letter::{self, Refusal};
-use crate::report::Report;
+use crate::problem::thresholds::MANY_OUTSTANDING;
+use crate::report::{Evidence, Report};
+use crate::tracker::Tracked;
 
 /// The reason why a server gave no answer at its client port.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,6 +90,10 @@ pub struct Server {
     pub phase: Option<Phase>,
     /// Its resident memory in bytes, or the used heap of a JVM on another machine.
     pub memory: Option<u64>,
+    /// Whether it had many outstanding requests, and was seen to answer them in time.
+    pub has_cleared_backlog: bool,
+    /// The additions of a [`Tracker`](crate::tracker::Tracker). They are empty without one.
+    pub tracked: Tracked,
 }
 
 /// Is this the version of one of our servers?
@@ -125,6 +131,17 @@ impl Server {
     pub fn reported(&self) -> &Report {
         static EMPTY: LazyLock<Report> = LazyLock::new(Report::default);
         self.report.as_ref().unwrap_or(&EMPTY)
+    }
+
+    /// Returns its resources and recent troubles; `None` from Apache ZooKeeper and up to 0.3.0.
+    pub fn evidence(&self) -> Option<&Evidence> {
+        self.reported().evidence.as_ref()
+    }
+
+    /// Returns the number of outstanding requests, if they are many and not known to be answered.
+    pub(crate) fn backlog(&self) -> Option<u64> {
+        let waiting = self.metrics.count("outstanding_requests").max(self.summary.outstanding)?;
+        (MANY_OUTSTANDING < waiting && !self.has_cleared_backlog).then_some(waiting)
     }
 
     /// The `Mode` of `srvr`; `None` if the server does not serve.

@@ -47,7 +47,7 @@ impl Inspector {
         }
     }
 
-    pub(super) fn has_login_or_auth(&self) -> bool {
+    pub(crate) fn has_login_or_auth(&self) -> bool {
         self.access.has_login() || !self.access.auths().is_empty()
     }
 }

@@ -1,6 +1,7 @@
 //! Against servers of a few lines: they answer what a test wants, nonsense, or nothing.
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -125,4 +126,20 @@ async fn a_port_that_closes_without_an_answer_is_not_a_server_without_clients() 
     let found = inspector.look(&inspector.find().await).await;
     let connections = inspector.ask(&found.servers[0], &CONNECTIONS).await;
     assert_eq!(connections, Err(Unreachable::PlaintextRejected.into()));
+}
+
+#[tokio::test]
+async fn many_outstanding_requests_are_a_backlog_only_if_they_are_not_answered() {
+    for (step, backlog) in [(5000, None), (1, Some(2000))] {
+        let sent = AtomicU64::new(0);
+        let address = server(move |_| {
+            let sent = sent.fetch_add(step, Ordering::Relaxed);
+            Some(SRVR.replace("Outstanding: 0", &format!("Sent: {sent}\nOutstanding: 2000")))
+        })
+        .await;
+        let hasty = Arc::into_inner(inspector(&address, Vec::new())).unwrap();
+        let inspector = Arc::new(Inspector { limit: Duration::from_secs(20), ..hasty });
+        let seen = inspector.look_at_client_ports(&inspector.find().await).await;
+        assert_eq!(seen.servers[0].backlog(), backlog);
+    }
 }

@@ -44,7 +44,7 @@ impl View {
 
     /// Returns whether the members are serving, and how many more may fail.
     pub fn health(&self) -> Health {
-        Health::of(Some(&self.config), &self.servers)
+        Health::as_reported(Some(&self.config), &self.servers)
     }
 
     fn members(&self) -> impl Iterator<Item = Member<'_>> {
@@ -58,7 +58,7 @@ impl View {
             address: server.address.as_ref().map(ToString::to_string),
             configured_address: spec.client.as_ref().map(ToString::to_string),
             peer_addresses: peer_addresses(spec),
-            problem: why_unavailable(server, &self.servers),
+            problem: why_unavailable(server, &self.servers).map(|problem| problem.text),
         })
     }
 }

@@ -11,9 +11,9 @@ use oxkeeper_host::units::{plain_count, short_size};
 
 use super::versions;
 use crate::answers::Mode;
-use crate::diagnosis::describe;
 use crate::diagnosis::diagnose;
 use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, Server, configured_addresses};
+use crate::problem::Problem;
 use crate::recover::local_address;
 use crate::{Finding, Level, text};
 
@@ -36,9 +36,20 @@ pub fn connect_string(config: &ServerConfig, is_tls: bool) -> Option<String> {
     Some(all.join(","))
 }
 
+/// Returns the diagnosis as findings. Those that do not stand in the way are only notes, because
+/// even a warning changes the exit code on which a migration script waits.
+pub(super) fn member_findings(ensemble: &Ensemble, remedy: &str) -> Vec<Finding> {
+    let finding = |problem: Problem| match problem.blocks_restarts() {
+        true => Finding::problem("members", problem.to_string(), remedy),
+        false => Finding::ok("note", format!("{problem}. This does not hold up the migration")),
+    };
+    diagnose(ensemble).into_iter().map(finding).collect()
+}
+
 /// Explains why no server of `ensemble` serves, with the answer of each.
 pub fn why_none_serves(ensemble: &Ensemble) -> String {
-    let reasons = diagnose(ensemble).into_iter().map(|(whose, what)| describe(&whose, &what));
+    let reasons =
+        diagnose(ensemble).into_iter().filter(Problem::is_urgent).map(|it| it.to_string());
     let leader = ensemble.leader().filter(|leader| leader.leads_without_clients());
     let leader =
         leader.map(|it| format!("{} leads, but accepts no clients (leaderServes=no)", it.name()));
@@ -145,11 +156,8 @@ pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Ve
     found.extend(
         by_version.iter().map(|(version, names)| versions::judge(version, &names.join(", "))),
     );
-    for (whose, what) in diagnose(ensemble) {
-        let remedy =
-            "fix this first: while one member is being replaced, all others must be healthy";
-        found.push(Finding::problem("members", describe(&whose, &what), remedy));
-    }
+    let remedy = "fix this first: while one member is being replaced, all others must be healthy";
+    found.extend(member_findings(ensemble, remedy));
     let znodes = ensemble.servers.iter().filter_map(|server| server.summary.znodes).max();
     let bytes =
         ensemble.servers.iter().filter_map(|server| server.metrics.count("approximate_data_size"));

@@ -13,12 +13,13 @@ use oxkeeper_live_tree::compare::{self, Compared, Depth, Hasher, Side};
 use oxkeeper_proto::Zxid;
 use serde::{Deserialize, Serialize};
 
-use super::readiness::{unknown_members, unread_membership, why_none_serves};
+use super::readiness::{member_findings, unknown_members, unread_membership, why_none_serves};
 use crate::answers::SessionId;
-use crate::diagnosis::describe;
 use crate::diagnosis::{diagnose, lag};
 use crate::ensemble::{DIGESTS, DUMP, Ensemble, Inspector, Server, Unreachable};
 use crate::join_all;
+use crate::problem::Problem;
+use crate::tracker::Tracker;
 use crate::{Error, Finding};
 
 /// Options of [`verify`].
@@ -48,10 +49,7 @@ pub async fn verify(
     let is_complete = unknown.is_none();
     let mut found = vec![unknown.unwrap_or_else(|| members(&ensemble))];
     found.extend(unread_membership(&ensemble));
-    for (whose, what) in diagnose(&ensemble) {
-        let remedy = "fix this before you replace another member";
-        found.push(Finding::problem("members", describe(&whose, &what), remedy));
-    }
+    found.extend(member_findings(&ensemble, "fix this before you replace another member"));
     if !ensemble.serves() || !is_complete {
         return Ok(found);
     }
@@ -78,15 +76,16 @@ async fn settled(
 ) -> Ensemble {
     let start = Instant::now();
     loop {
-        let ensemble = inspector.look(&inspector.find().await).await;
-        let faults = diagnose(&ensemble);
-        if (ensemble.servers.iter().any(Server::is_working) && faults.is_empty())
+        let mut ensemble = inspector.look(&inspector.find().await).await;
+        Tracker::once(inspector, &mut ensemble).await;
+        let fault = diagnose(&ensemble).into_iter().find(Problem::blocks_restarts);
+        if (ensemble.servers.iter().any(Server::is_working) && fault.is_none())
             || wait <= start.elapsed()
         {
             return ensemble;
         }
-        if let Some((whose, what)) = faults.first() {
-            progress(&format!("Waiting up to {wait:?} for {whose}: {what}"));
+        if let Some(fault) = fault {
+            progress(&format!("Waiting up to {wait:?} for {}: {}", fault.subject(), fault.text));
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }

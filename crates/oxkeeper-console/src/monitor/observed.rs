@@ -37,7 +37,7 @@ pub fn extend(before: &Snapshot, now: &Snapshot) -> Vec<Event> {
             (None, Some(why)) => add(
                 "member_silent",
                 format!("{name} stopped answering."),
-                Some(sentence(&why.to_string())),
+                Some(with_last_findings(&why.to_string(), old, before)),
             ),
             (Some(_), None) => add("member_back", format!("{name} answers again."), None),
             _ => {}
@@ -79,6 +79,13 @@ pub fn extend(before: &Snapshot, now: &Snapshot) -> Vec<Event> {
     }
     events.drain(..events.len().saturating_sub(MAX_EVENTS));
     events
+}
+
+/// Adds the last findings of a member to the reason for its silence, so that they outlast a restart.
+fn with_last_findings(reason: &str, server: &Server, before: &Snapshot) -> String {
+    let own = before.overview.status.findings().filter(|it| it.subject() == server.name());
+    let last = own.map(|it| format!(" Last known state: {}", sentence(&it.to_string())));
+    sentence(reason) + &String::from_iter(last)
 }
 
 fn event(kind: &str, time_ms: i64) -> Event {

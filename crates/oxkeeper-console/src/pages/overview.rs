@@ -7,6 +7,7 @@ mod members;
 
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::health::{Availability, State};
+use oxkeeper_admin::problem::Problem;
 use oxkeeper_admin::text::name_list;
 
 use super::events;
@@ -24,7 +25,7 @@ pub async fn show(request: Request) -> Outcome {
     let now = request.app.monitor.current().await;
     // Several findings need the room more than the drawing does.
     let status = &now.overview.status;
-    let width = if status.problems.len() + status.hints.len() > 1 { 5 } else { 4 };
+    let width = if status.findings().count() + status.hints.len() > 1 { 5 } else { 4 };
     let page = Page { banner: Some(banner(&now)), ..Page::new("Overview") }
         .live()
         .stack(8 - width, [links::panel(&now)])
@@ -37,12 +38,14 @@ pub async fn show(request: Request) -> Outcome {
 
 /// The ensemble's health in a word or two, for the header of every page.
 pub fn health_badge(now: &Snapshot) -> (Tone, Text) {
+    let status = &now.overview.status;
     let (tone, word) = match now.overview.health.availability {
         Availability::NotServing => (Tone::Bad, "Not serving"),
         Availability::Unknown => (Tone::Bad, "State unknown"),
         Availability::Serving if now.overview.situation.is_some() => (Tone::Bad, "Needs action"),
-        Availability::Serving if !findings::problems(now).is_empty() => (Tone::Warning, "Degraded"),
+        Availability::Serving if !status.problems.is_empty() => (Tone::Warning, "Degraded"),
         Availability::Serving if !unasked(now).is_empty() => (Tone::Warning, "Partly known"),
+        Availability::Serving if !status.warnings.is_empty() => (Tone::Warning, "Has warnings"),
         Availability::Serving => (Tone::Good, "Healthy"),
     };
     (tone, word.into())
@@ -55,6 +58,7 @@ fn unasked(now: &Snapshot) -> Vec<&Server> {
 
 fn banner(now: &Snapshot) -> Banner {
     let (health, tone) = (&now.overview.health, health_badge(now).0);
+    let status = &now.overview.status;
     let group = |state: State, one: &str, many: &str| {
         let is_in = |it: &&Server| State::of(it) == state && it.is_known();
         let servers: Vec<_> = now.ensemble.servers.iter().filter(is_in).collect();
@@ -72,13 +76,17 @@ fn banner(now: &Snapshot) -> Banner {
             "The ensemble needs an operator".to_owned()
         }
         (Availability::Serving, _) if tone == Tone::Good => "The ensemble is healthy".to_owned(),
-        (Availability::Serving, "") => match (idle, &findings::problems(now)[..]) {
+        (Availability::Serving, "") => match (idle, &status.problems[..]) {
             (Some(idle), _) => format!("The ensemble is serving, but {idle}"),
+            (None, []) if unasked(now).is_empty() => format!(
+                "The ensemble is healthy, but has {}",
+                count(status.warnings.len() as u64, "warning")
+            ),
             (None, []) => format!(
                 "The ensemble is serving, but {} could not be asked",
                 name_list(&unasked(now))
             ),
-            (None, [(of, _)]) if of != "ensemble" => {
+            (None, [Problem { member: Some(of), .. }]) => {
                 format!("The ensemble is serving, but {of} has a problem")
             }
             (None, all) => {

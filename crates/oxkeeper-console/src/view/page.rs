@@ -102,10 +102,10 @@ pub enum Block {
     Empty(Text, Vec<Span>),
     Table(Table),
     Facts(Vec<(Text, Cell)>),
-    /// Entries of a list, each with a tone, a short label and its text.
-    Feed(Vec<(Tone, Span, Cell)>),
+    /// A list of labelled entries.
+    Feed(Vec<FeedEntry>),
     /// Like [`Block::Feed`], with the kind of each finding for the attribute `data-kind`.
-    Findings(Vec<(Option<&'static str>, (Tone, Span, Cell))>),
+    Findings(Vec<(Option<&'static str>, FeedEntry)>),
     Tiles(Vec<Tile>),
     /// Preformatted text; see [`Block::code`].
     Code(String),
@@ -118,6 +118,9 @@ pub enum Block {
     /// A caption, and links to other pages of a list or to other forms of a value.
     Links(Text, Vec<Link>),
 }
+
+/// The tone, the short label and the text of an entry in a list.
+type FeedEntry = (Tone, Span, Cell);
 
 impl Block {
     /// Shows text with its own line breaks and tabs, and other control characters as escapes.

@@ -28,7 +28,7 @@ async fn with_two_of_three_members_stopped_a_user_signs_in_and_overview_names_th
     ensemble.stop(2).unwrap();
     let names_them = |text: &str| text.contains("not serving: servers 1 and 3 are down");
     let (stopped, bob) = (Instant::now(), site.sign_in("bob").await);
-    bob.until("", names_them).await.expect(200);
+    bob.until("", names_them).await.expect(200).says("Last known state");
     assert!(stopped.elapsed() < NOTICE_LIMIT);
     bob.get("data").await.expect(503).says("does not answer");
 

@@ -23,6 +23,9 @@ pub struct Observation {
     pub certificate: Option<Check>,
     /// The state of the backup, if the spec asks for one.
     pub backup: Option<Check>,
+    /// The problems that `oxkeeper status` would show, if any. No plan waits for them to end,
+    /// because a rollout is often their cure.
+    pub problems: Option<Check>,
     /// The latest point that can be restored, if a member reports one.
     pub restorable: Option<BackupStatus>,
 }

@@ -43,6 +43,7 @@ pub fn status(
         ("VolumesReady", failures.expansion.clone().or_else(|| Some(volumes::check(&view)))),
         ("CertificateValid", seen.certificate.clone()),
         ("BackupReady", seen.backup.clone()),
+        ("NoProblems", seen.problems.clone()),
     ];
     let conditions: Vec<_> = (checks.into_iter())
         .filter_map(|(kind, check)| {

@@ -2,6 +2,7 @@
 
 use oxkeeper_admin::backup::Backup;
 use oxkeeper_admin::ensemble::Ensemble;
+use oxkeeper_admin::problem::Problem;
 use oxkeeper_operator_core::api::BackupStatus;
 use oxkeeper_operator_core::model::{Check, Seconds, timestamp};
 use oxkeeper_operator_core::render::Names;
@@ -60,9 +61,9 @@ fn check(backup: Option<&Backup>) -> Check {
     let Some(backup) = backup else {
         return Check::unknown("NoReport", "No member that answers has the backup settings yet.");
     };
-    let sentence = |(source, problem): (String, String)| match problem.strip_prefix("the ") {
+    let sentence = |problem: Problem| match problem.text.strip_prefix("the ") {
         Some(rest) => format!("The {rest}."),
-        None => format!("{source}: {problem}."),
+        None => format!("{problem}."),
     };
     let problems: Vec<_> = backup.problems().into_iter().map(sentence).collect();
     match backup.timeline.filter(|_| backup.upload_age_ms.is_some()) {

@@ -18,6 +18,7 @@ mod console;
 mod execute;
 mod members;
 mod observe;
+mod outlook;
 mod stateful_set;
 mod supporting;
 mod tasks;

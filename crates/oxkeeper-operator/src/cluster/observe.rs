@@ -66,6 +66,7 @@ impl Worker {
         let secrets = certificate::Secrets::load(&self.objects, cluster, &pass.members).await?;
         members::ask_all(&mut pass.members, &mut seen.pods, &secrets, &mut self.memory.accepted)
             .await;
+        seen.problems = super::outlook::check(&pass.members);
         seen.certificate =
             certificate::check(cluster, &secrets, &pass.members, &mut self.memory.renewal).await;
         backup::observe(&self.objects, pass).await

@@ -18,6 +18,7 @@ fn ensemble() -> Ensemble {
             version: Some("3.9.5".to_owned()),
             clients: Some(4),
             outstanding: Some(0),
+            sent: None,
             znodes: Some(9),
         },
         metrics: Metrics::of_text("zk_watch_count\t2\nzk_cnt_fsynctime\t9\nzk_max_fsynctime\t11\n"),

@@ -324,7 +324,9 @@ groups:
       runbook: docs/operations.md, "Connections are refused"
   - alert: ZooKeeperFailingRequests
     expr: |
-      (increase(failed_requests_total{job="zk"}[10m]) >= 1000) >= 0.05 * increase(op_count_total{job="zk"}[10m])
+      (sum without (key) (increase(
+          failed_requests_per_error{job="zk", key!~"NoNode|NodeExists|BadVersion|NotEmpty|NoWatcher"}[10m])) >= 1000)
+        >= 0.05 * increase(op_count_total{job="zk"}[10m])
     labels:
       severity: warning
     annotations:

@@ -1,9 +1,8 @@
 //! The grounds on which Overview calls an ensemble healthy. A check without data is left out.
 
 use oxkeeper_admin::answers::Mode;
-use oxkeeper_admin::diagnosis::lag;
+use oxkeeper_admin::diagnosis::{free_disk_bytes, lag};
 
-use super::members::{disk, mean_fsync_ms};
 use crate::monitor::Snapshot;
 use crate::view::format::{count, duration, millis, size};
 use crate::view::{Cell, Span, Tone};
@@ -18,9 +17,8 @@ pub fn passed(now: &Snapshot) -> Vec<(Tone, Span, Cell)> {
         0 => "The members are up to date.".to_owned(),
         _ => format!("The largest lag is {}.", count(most, "transaction")),
     });
-    let fsync =
-        servers.iter().filter_map(|server| mean_fsync_ms(now, &server.name())).reduce(f64::max);
-    let free = servers.iter().filter_map(disk).map(|(free, _)| free).min();
+    let fsync = servers.iter().filter_map(|server| server.tracked.mean_fsync_ms).reduce(f64::max);
+    let free = servers.iter().filter_map(free_disk_bytes).min();
     let settings = now.settings.as_ref().map(|read| &read.value);
     let are_same = settings.is_some_and(|it| {
         it.settings.is_empty() && it.problems.is_empty() && !it.compared.is_empty()

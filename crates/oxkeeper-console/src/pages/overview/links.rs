@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_admin::answers::Mode;
+use oxkeeper_admin::diagnosis::broken_links;
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::health::State;
 use oxkeeper_admin::text::name_list;
@@ -24,10 +25,10 @@ pub fn role(server: &Server) -> (Tone, &str) {
 }
 
 pub fn panel(now: &Snapshot) -> Panel {
-    let (servers, problems) = (&now.ensemble.servers, super::findings::problems(now));
+    let (servers, problems) = (&now.ensemble.servers, &now.overview.status.problems);
     let node = |server: &Server| {
         let (mut tone, role) = role(server);
-        if problems.iter().any(|(of, _)| *of == server.name()) {
+        if problems.iter().any(|problem| problem.subject() == server.name()) {
             tone = tone.max(Tone::Warning);
         }
         let id = server.id.map_or_else(
@@ -48,11 +49,13 @@ fn reach(now: &Snapshot, one: &Server, two: &Server) -> Reach {
         let view = now.peers.servers.iter().find(|view| view.id.is_some() && view.id == from.id)?;
         Some(view.reachable.contains(&to.id?))
     };
+    let is_this = |link: &[_; 2]| link.iter().all(|id| [one.id, two.id].contains(&Some(*id)));
     let has_leader = now.ensemble.leader().is_some_and(|it| [one.id, two.id].contains(&it.id));
     let is_observer = |it: &Server| it.mode() == Some(Mode::Observer);
     match (says(one, two), says(two, one)) {
         _ if has_repeated_ids(now) => Reach::Unknown,
         _ if [one, two].map(State::of).contains(&State::Down) => Reach::Broken,
+        _ if broken_links(&now.ensemble.servers).iter().any(is_this) => Reach::Broken,
         // Observers need no connection to each other, or to a follower.
         (Some(false), _) | (_, Some(false)) if is_observer(one) || is_observer(two) => {
             Reach::Unneeded

@@ -1,42 +1,31 @@
 //! The table of the members, and the settings in which they differ.
 
-use oxkeeper_admin::diagnosis::lag;
+use oxkeeper_admin::diagnosis::{free_disk_bytes, lag};
 use oxkeeper_admin::ensemble::Server;
+use oxkeeper_admin::problem::Kind;
 use oxkeeper_admin::text::name_list;
+use oxkeeper_admin::tracker::LastKnown;
 
-use super::findings::{LOW_DISK_SHARE, SLOW_FSYNC_MS};
 use super::links::role;
-use crate::monitor::{Snapshot, Timing};
+use crate::monitor::Snapshot;
 use crate::request::Request;
-use crate::view::format::{capitalized, duration, grouped, millis, size};
+use crate::view::format::{capitalized, count, duration, grouped, millis, size};
 use crate::view::{Block, Cell, Panel, Span, Table, Tone};
 
-/// The time over which the fsync latency is averaged, in milliseconds.
-const FSYNC_WINDOW_MS: i64 = 20_000;
-/// A certificate that expires sooner than this is marked, in seconds. `oxkeeper status` agrees.
-const SHORT_LIFE_S: f64 = 14.0 * 86_400.0;
-/// A larger lag is marked. `oxkeeper status` agrees.
-const MAX_LAG: u64 = 1000;
-
-/// The mean latency of the recent fsyncs of the member `name`.
-pub fn mean_fsync_ms(now: &Snapshot, name: &str) -> Option<f64> {
-    now.samples.back()?.member(name)?.fsyncs?;
-    Timing::mean_ms(now.recent(FSYNC_WINDOW_MS).filter_map(|sample| sample.member(name)?.fsyncs))
+/// Shows a figure of `server`, and marks it if the server has a finding of one of these kinds.
+fn figure(now: &Snapshot, server: &Server, kinds: &[Kind], text: String) -> Cell {
+    let (name, mut findings) = (server.name(), now.overview.status.findings());
+    Cell::warn_if(findings.any(|it| it.subject() == name && kinds.contains(&it.kind)), text)
 }
 
-/// The free bytes and the free share of the fuller of a server's two disks.
-pub fn disk(server: &Server) -> Option<(u64, f64)> {
-    let of_disk = |disk: &str| {
-        let read = |name: &str| {
-            let metrics = &server.metrics;
-            metrics
-                .count(&format!("{disk}_{name}"))
-                .or_else(|| metrics.count(&format!("{name}{{key=\"{disk}\"}}")))
-        };
-        let (free, used) = (read("disk_free_bytes")?, read("disk_used_bytes")?);
-        Some((free, free as f64 / (free as f64 + used as f64).max(1.0)))
-    };
-    ["data", "log"].into_iter().filter_map(of_disk).min_by(|one, two| one.1.total_cmp(&two.1))
+/// Describes the last figures of a member that gives none now.
+fn last_known(LastKnown { age_ms, server }: &LastKnown) -> String {
+    let mut facts = vec![server.role().to_owned()];
+    facts.extend(server.summary.zxid.map(|zxid| format!("zxid {zxid}")));
+    facts.extend(server.summary.clients.map(|clients| count(clients, "connection")));
+    facts.extend(free_disk_bytes(server).map(|free| format!("{} of free disk", size(free))));
+    facts.extend(server.memory.map(|bytes| format!("{} of memory", size(bytes))));
+    format!("Last known state, {} ago: {}.", duration(*age_ms), facts.join(", "))
 }
 
 pub fn panel(request: &Request, now: &Snapshot) -> Panel {
@@ -68,14 +57,17 @@ pub fn panel(request: &Request, now: &Snapshot) -> Panel {
                 }
                 None => (2, "Its figures are unknown, because it has not answered."),
             };
+            let why = server.tracked.last_known.as_ref().map_or_else(|| why.to_owned(), last_known);
             table.row(row.into_iter().take(known).chain([Span::muted(why).into()]));
             continue;
         }
         row.extend(has_certificates.then(|| {
             Cell::known(seconds_left(server), |left| match left {
                 ..=0.0 => Span::badge(Tone::Bad, "expired").into(),
-                _ => Cell::warn_if(
-                    left < SHORT_LIFE_S,
+                _ => figure(
+                    now,
+                    server,
+                    &[Kind::CertificateExpiry],
                     format!("{} left", duration((left * 1000.0) as u64)),
                 ),
             })
@@ -120,13 +112,13 @@ fn cells(now: &Snapshot, server: &Server) -> Vec<Cell> {
     let lag = match role {
         "leader" | "standalone" => Span::muted("0").into(),
         _ => Cell::known(lag(server, now.ensemble.leader()), |lag| {
-            Cell::warn_if(lag > MAX_LAG, grouped(lag))
+            figure(now, server, &[Kind::Lagging], grouped(lag))
         }),
     };
     let is_measured = now.samples.back().and_then(|sample| sample.member(&name)?.fsyncs).is_some();
-    let fsync = match mean_fsync_ms(now, &name) {
+    let fsync = match server.tracked.mean_fsync_ms {
         None if is_measured => Span::muted("no writes").into(),
-        mean => Cell::known(mean, |ms| Cell::warn_if(ms >= SLOW_FSYNC_MS, millis(ms))),
+        mean => Cell::known(mean, |ms| figure(now, server, &[Kind::SlowDisk], millis(ms))),
     };
     vec![
         member.into(),
@@ -135,10 +127,10 @@ fn cells(now: &Snapshot, server: &Server) -> Vec<Cell> {
         lag,
         Cell::known(server.summary.clients, grouped),
         fsync,
-        Cell::known(disk(server), |(free, share)| {
-            Cell::warn_if(share < LOW_DISK_SHARE, size(free))
+        Cell::known(free_disk_bytes(server), |free| {
+            figure(now, server, &[Kind::DiskLow, Kind::DiskFull], size(free))
         }),
-        Cell::known(server.memory, size),
+        Cell::known(server.memory, |bytes| figure(now, server, &[Kind::MemoryFull], size(bytes))),
     ]
 }
 

@@ -1,0 +1,89 @@
+//! Findings from the current metrics of one server.
+
+use oxkeeper_host::units::plain_count;
+
+use super::SEE_DIGESTS;
+use crate::ensemble::Server;
+use crate::problem::thresholds::{CERTIFICATE_DAYS, DESCRIPTORS_PERCENT};
+use crate::problem::{Kind, Problem};
+
+pub(super) fn problems(server: &Server) -> Vec<Problem> {
+    let metrics = &server.metrics;
+    let count = |name| metrics.count(name).filter(|count| *count > 0);
+    let mut found = Vec::new();
+    let mut add = |kind, text: String| found.push(Problem::of(server, kind, text));
+    if let Some(waiting) = server.backlog() {
+        add(
+            Kind::Overloaded,
+            format!(
+                "{waiting} requests are outstanding, so it may be overloaded. Find the busiest \
+             clients with `oxkeeper top`"
+            ),
+        );
+    }
+    let report = server.report.as_ref();
+    if count("lost_tail").is_some() || report.is_some_and(|report| report.lost_tail) {
+        add(
+            Kind::LostTail,
+            "acknowledged transactions are missing from the end of its log. It cannot vote until \
+             it has synchronized with a leader. Check its disk"
+                .to_owned(),
+        );
+    }
+    // Apache's servers also count some when they join under writes, and never forget them.
+    // The mismatches of a server that gives a report are described by `identity::digests`.
+    let is_unreported = server.is_ours() && report.is_none();
+    if let Some(times) = count("digest_mismatches_count").filter(|_| is_unreported) {
+        add(
+            Kind::DigestMismatch,
+            format!(
+                "its data differs from the leader's: {times} digest mismatches since it started. \
+             {SEE_DIGESTS}"
+            ),
+        );
+    }
+    if let Some(times) = count("unrecoverable_error_count") {
+        add(
+            Kind::UnrecoverableError,
+            format!("has had {}. Read its log", plain_count(times as usize, "unrecoverable error")),
+        );
+    }
+    let open = metrics.number("open_file_descriptor_count");
+    if let (Some(open), Some(most)) = (open, metrics.number("max_file_descriptor_count"))
+        && most * f64::from(DESCRIPTORS_PERCENT) < open * 100.0
+    {
+        add(
+            Kind::Descriptors,
+            format!(
+                "{open:.0} of {most:.0} file descriptors are in use. At the limit, clients cannot \
+             connect. Raise the limit (ulimit -n, LimitNOFILE)"
+            ),
+        );
+    }
+    if let Some(files) = count("tls_files_refused") {
+        add(
+            Kind::CertificateRefused,
+            format!(
+                "could not load {}, and still uses the old certificates. Its log gives the reason",
+                plain_count(files as usize, "changed TLS file")
+            ),
+        );
+    }
+    if let Some(seconds) = metrics.number("tls_certificate_seconds_left") {
+        let days = seconds / 86400.0;
+        if seconds <= 0.0 {
+            add(
+                Kind::CertificateExpiry,
+                "a certificate has expired, and peers that verify it will refuse to connect. \
+                 Renew it"
+                    .to_owned(),
+            );
+        } else if days < CERTIFICATE_DAYS {
+            add(
+                Kind::CertificateExpiry,
+                format!("a certificate expires in {days:.1} days. Renew it"),
+            );
+        }
+    }
+    found
+}

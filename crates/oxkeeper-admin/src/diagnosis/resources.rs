@@ -1,0 +1,129 @@
+//! Findings about the memory and the disks of one server.
+
+use oxkeeper_host::units::size;
+
+use crate::ensemble::Server;
+use crate::problem::thresholds::{
+    DISK_AMPLE_BYTES, DISK_AMPLE_PERCENT, DISK_FULL_BYTES, DISK_FULL_PERCENT, DISK_LOW_PERCENT,
+    MEMORY_PERCENT, MIN_FSYNCS, SLOW_FSYNC_MS, STALLED_DISK_S, VERY_SLOW_FSYNC_MS,
+};
+use crate::problem::{Kind, Problem, Severity};
+use crate::report::Usage;
+
+/// Reports memory and disks that are nearly full, and a disk that does not answer.
+pub(super) fn problems(server: &Server) -> Vec<Problem> {
+    let mut found = Vec::from_iter(stalled_disk(server));
+    found.extend(memory(server));
+    let [data, log] = disks(server);
+    let on = |name, usage: Option<Usage>| space(server, name, usage?);
+    // Both directories are usually on one disk.
+    if on("disk", data) == on("disk", log) {
+        found.extend(on("disk", data));
+    } else {
+        found.extend(on("data disk", data).into_iter().chain(on("log disk", log)));
+    }
+    found
+}
+
+fn memory(server: &Server) -> Option<Problem> {
+    let usage = server.evidence()?.memory.filter(|it| it.used_percent >= MEMORY_PERCENT)?;
+    let text = format!(
+        "its memory is nearly full: {}. At the limit, the process is killed. Raise the limit, or \
+         find what grows with `oxkeeper sizes` and `oxkeeper watches`",
+        figures(usage)
+    );
+    Some(Problem::of(server, Kind::MemoryFull, text))
+}
+
+fn space(server: &Server, disk: &str, usage: Usage) -> Option<Problem> {
+    let Usage { used_percent, free_bytes, .. } = usage;
+    let is_full = used_percent >= DISK_FULL_PERCENT || free_bytes < DISK_FULL_BYTES;
+    if !is_full && used_percent < DISK_LOW_PERCENT {
+        return None;
+    }
+    let is_urgent = is_full && free_bytes < DISK_AMPLE_BYTES && used_percent >= DISK_AMPLE_PERCENT;
+    let text = format!(
+        "its {disk} is {}: {}. A server exits if it cannot write. Remove old files with `oxkeeper \
+         purge`, or enlarge the disk",
+        if is_urgent { "nearly full" } else { "low on space" },
+        figures(usage)
+    );
+    let kind = if is_full { Kind::DiskFull } else { Kind::DiskLow };
+    Some(Problem::of(server, kind, text).rated(Severity::problem_if(is_urgent)))
+}
+
+/// Leaves out the free space if the server has rounded it.
+fn figures(usage: Usage) -> String {
+    let free = usage.used_bytes.map(|_| format!(", and {} are free", size(usage.free_bytes)));
+    format!("{}% is used{}", usage.used_percent, free.unwrap_or_default())
+}
+
+/// Returns the usage of the data disk and the log disk. The metrics come first, because they are
+/// never rounded, and release 0.3.0 has nothing else.
+fn disks(server: &Server) -> [Option<Usage>; 2] {
+    let measured = |disk: &str| {
+        let read = |name: &str| {
+            let names = [format!("{disk}_{name}"), format!("{name}{{key=\"{disk}\"}}")];
+            names.iter().find_map(|name| server.metrics.count(name))
+        };
+        let (free, used) = (read("disk_free_bytes")?, read("disk_used_bytes")?);
+        let percent = used.saturating_mul(100).checked_div(used.saturating_add(free))?;
+        let mut usage = Usage::default();
+        (usage.used_percent, usage.free_bytes, usage.used_bytes) =
+            (percent as u8, free, Some(used));
+        Some(usage)
+    };
+    [
+        measured("data").or_else(|| server.evidence()?.data_disk),
+        measured("log").or_else(|| server.evidence()?.log_disk),
+    ]
+}
+
+/// Returns the free space of the fuller of a server's disks, if it is known exactly.
+pub fn free_disk_bytes(server: &Server) -> Option<u64> {
+    let exact = disks(server).into_iter().flatten().filter(|it| it.used_bytes.is_some());
+    exact.max_by_key(|it| it.used_percent).map(|it| it.free_bytes)
+}
+
+/// Finds an fsync that does not return, which is in no latency figure.
+fn stalled_disk(server: &Server) -> Option<Problem> {
+    let waits = ["log_thread_hold_seconds_max", "disk_probe_pending_seconds"];
+    let reported = server.evidence().and_then(|it| it.disk_stalled_ms).map(|ms| ms as f64 / 1000.0);
+    let waits = waits.into_iter().filter_map(|name| server.metrics.number(name)).chain(reported);
+    let seconds = waits.reduce(f64::max).filter(|seconds| STALLED_DISK_S < *seconds)?;
+    let text = format!(
+        "its disk has stalled for {seconds:.0} s within the last minute. See \"Writes are slow\" \
+         in the manual"
+    );
+    Some(Problem::of(server, Kind::StalledDisk, text))
+}
+
+/// Judges the fsync latency. The p99 may cover all the time since the start, so it is slow both to
+/// rise and to fall, and the recent fsyncs decide if there were enough.
+pub(super) fn slow_disk(server: &Server) -> Option<Problem> {
+    let recent = server
+        .tracked
+        .mean_fsync_ms
+        .filter(|ms| server.tracked.fsyncs >= MIN_FSYNCS || *ms >= VERY_SLOW_FSYNC_MS);
+    let is_urgent = recent.is_none_or(|ms| SLOW_FSYNC_MS < ms);
+    let finding = match (fsync_p99(server).filter(|ms| SLOW_FSYNC_MS < *ms), recent) {
+        (Some(p99), Some(ms)) if !is_urgent => format!(
+            "has been slow: the p99 fsync latency is {p99:.0} ms, and the recent mean {ms:.0} ms"
+        ),
+        (Some(p99), _) => format!("is slow: the p99 fsync latency is {p99:.0} ms"),
+        (None, Some(ms)) if is_urgent => {
+            format!("is slow: an fsync now takes {ms:.0} ms on average")
+        }
+        (None, _) => return None,
+    };
+    let text = format!(
+        "its disk {finding}. Give the transaction log (dataLogDir) a faster or dedicated disk"
+    );
+    Some(Problem::of(server, Kind::SlowDisk, text).rated(Severity::problem_if(is_urgent)))
+}
+
+/// Returns the p99 fsync latency of the transaction log, in ms.
+pub fn fsync_p99(server: &Server) -> Option<f64> {
+    let p99 = |summary| server.metrics.p99(summary);
+    p99("fsynctime").or_else(|| p99("sync_processor_queue_flush_time_ms"))
+}
