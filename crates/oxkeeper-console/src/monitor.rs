@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use oxkeeper_admin::ensemble::{Ensemble, Inspector, Unreachable};
+use oxkeeper_admin::ensemble::{Ensemble, Inspector, Unreachable, settled};
 use oxkeeper_admin::events::{Event, History};
 use oxkeeper_admin::peers::Peers;
 use oxkeeper_admin::settings::Differences;
@@ -194,8 +194,8 @@ impl Monitor {
                 it.ensemble.servers.iter().any(|it| it.admin.is_some() || it.unreachable.is_some())
             });
         let mut ensemble = match may_have_admins || !inspector.admins.is_empty() {
-            true => inspector.look(&members).await,
-            false => inspector.look_at_client_ports(&members).await,
+            true => settled(|| inspector.look(&members)).await,
+            false => settled(|| inspector.look_at_client_ports(&members)).await,
         };
         let mut history = before.map(|it| it.history.clone()).unwrap_or_default();
         let named = with_distinct_names(&ensemble).servers;

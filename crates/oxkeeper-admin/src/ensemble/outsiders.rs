@@ -17,6 +17,24 @@ use crate::situation::{Situation, refuses_leader};
 /// The time that an election gets to finish between two looks.
 const SETTLE_TIME: Duration = Duration::from_millis(300);
 
+/// Returns the result of `look`, but looks again before it shows a dispute about the leader, because
+/// answers from before and after an ordinary election seem to be one.
+pub async fn settled<F: Future<Output = Ensemble>>(mut look: impl FnMut() -> F) -> Ensemble {
+    let seen = look().await;
+    if !matches!(
+        situation(&seen),
+        Some(Kind::TwoLeaders | Kind::CutOffLeader | Kind::RefusedLeader)
+    ) {
+        return seen;
+    }
+    tokio::time::sleep(SETTLE_TIME).await;
+    look().await
+}
+
+fn situation(seen: &Ensemble) -> Option<Kind> {
+    Situation::of(seen.config.as_ref(), &seen.servers).map(|situation| situation.kind)
+}
+
 impl Inspector {
     /// As [`Inspector::look`], but also looks for servers that the member list does not have.
     /// They are appended to `found`, and to the result.
@@ -72,19 +90,16 @@ impl Inspector {
         }
     }
 
-    /// As [`Inspector::look`], but looks again before it shows a dispute about the leader, because
-    /// answers from before and after an ordinary election seem to be one. It also shows a standalone
-    /// server only once, however many of the named addresses lead to it.
+    /// As [`Inspector::look`], but [`settled`]. It also shows a standalone server only once, however
+    /// many of the named addresses lead to it.
     pub async fn look_settled(self: &Arc<Self>, found: &mut Ensemble) -> Ensemble {
-        let seen = self.look(found).await;
-        match Situation::of(seen.config.as_ref(), &seen.servers).map(|situation| situation.kind) {
-            Some(Kind::TwoLeaders | Kind::CutOffLeader | Kind::RefusedLeader) => {
-                tokio::time::sleep(SETTLE_TIME).await;
+        let seen = settled(|| self.look(found)).await;
+        match situation(&seen) {
+            Some(Kind::Split) if found.config.is_none() && remove_aliases(found).await => {
+                self.look(found).await
             }
-            Some(Kind::Split) if found.config.is_none() && remove_aliases(found).await => {}
-            _ => return seen,
+            _ => seen,
         }
-        self.look(found).await
     }
 
     /// Returns the servers on the side of `server`, or none if it is a member on the side of `seen`.

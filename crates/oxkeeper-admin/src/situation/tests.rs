@@ -2,7 +2,7 @@ use oxkeeper_client::HostPort;
 use oxkeeper_proto::Zxid;
 
 use super::*;
-use crate::ensemble::Ensemble;
+use crate::ensemble::{Ensemble, settled};
 use crate::report::{HexZxid, Report};
 use crate::status::Overview;
 
@@ -98,4 +98,12 @@ fn a_follower_reveals_a_leader_that_cannot_be_asked() {
         found.servers[2].report.as_mut().unwrap().leader,
     ) = (Some(1), Some(5));
     assert_eq!(Overview::of(&found).situation, Some(Kind::TwoLeaders));
+}
+
+#[tokio::test]
+async fn answers_from_both_sides_of_a_leadership_transfer_are_no_split() {
+    let mut looks =
+        ["leader 1 a, leader 2 a, follower 2 a", "down, leader 2 a, follower 2 a"].into_iter();
+    let seen = settled(|| std::future::ready(ensemble(looks.next().unwrap()))).await;
+    assert_eq!(Overview::of(&seen).situation, None);
 }
