@@ -630,10 +630,6 @@ impl ServerView for View<'_> {
         snapshots.max()
     }
 
-    fn uptime_ms(&self) -> u64 {
-        self.inspector.uptime_ms(self.port)
-    }
-
     fn digests(&self) -> Vec<(Zxid, u64)> {
         self.port.shared.state.read().past_digests().collect()
     }

@@ -264,6 +264,18 @@ async fn private_commands_need_the_super_user_and_open_ones_follow_mntr() {
         assert!(is_denied(server.query(Some("alice:password"), name).await), "{name}");
     }
     assert!(is_denied(server.query(None, "configuration").await));
+    for name in [
+        "activity",
+        "connections",
+        "session_page",
+        "ephemeral_page",
+        "watch_count_page",
+        "watch_page",
+    ] {
+        assert!(is_denied(server.query(None, name).await), "{name}");
+        let last = format!("{name}?from={}", u128::MAX);
+        assert_eq!(server.get_as(None, &last).0, 200, "{name}");
+    }
     assert_eq!(server.query(Some(SUPER), "configuration").await.unwrap()["tick_time"], 100);
     assert_eq!(server.query(None, "events?after=0").await.unwrap()["events"][0]["seq"], 1);
     assert_eq!(server.query(None, "zabstate").await.unwrap()["members"], json!([]));

@@ -94,10 +94,6 @@ pub trait ServerView {
     fn last_snapshot(&self) -> Option<(Zxid, i64)> {
         None
     }
-    /// How long the server serves in its present role, in ms.
-    fn uptime_ms(&self) -> u64 {
-        0
-    }
     /// For `dump`.
     fn dump(&self) -> Dump;
     /// The sorted paths of the data and exists watches of each connection's session; for `wchc`.

@@ -15,7 +15,6 @@ use serde::Serialize;
 
 use super::queries::{QueryError, Server, blocking, number};
 use super::show::Query;
-use super::subtree_sizes::path_parameter;
 use super::watchers::session_parameter;
 
 /// The number of entries that one step visits under the locks.
@@ -71,7 +70,7 @@ impl Wanted {
         let from = number(query, "from", 0..=Cursor::MAX, 0)?;
         Ok(Wanted {
             session: session_parameter(query)?,
-            top: path_parameter(query)?.map(str::to_owned),
+            top: query.get("path").cloned(),
             from: query.contains_key("from").then_some(from),
             limit: number(query, "limit", 1..=usize::MAX, MAX_ROWS)?.min(MAX_ROWS),
         })
