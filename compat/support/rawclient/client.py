@@ -71,11 +71,11 @@ class Client:
     notifications that no test has taken yet.
     """
 
-    def __init__(self, address, wait_s=10.0):
+    def __init__(self, address, wait_s=10.0, source=None):
         self.address = address
         self.wait_s = wait_s
         try:
-            self.sock = socket.create_connection(address, timeout=wait_s)
+            self.sock = socket.create_connection(address, timeout=wait_s, source_address=source)
         except (BrokenPipeError, ConnectionResetError) as error:
             # A server that closes what it has just accepted may be faster than our connect.
             raise Closed(str(error)) from error

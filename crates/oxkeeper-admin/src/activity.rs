@@ -3,6 +3,8 @@
 //! Our AdminServer has them by operation, top-level znode and client (`activity`). Of other servers the metrics tell
 //! some: reads and writes, requests of each connection, and at Apache's also by top-level znode.
 
+mod causes;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,13 +13,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::timeout;
 
+use self::causes::Causes;
+pub use self::causes::{ErrorRate, HerdRate, HostRate};
 use crate::admin_server::Answer;
 use crate::answers::{Connection, Metrics, Mode, SessionId, session_id};
-use crate::ensemble::{CONNECTIONS, Inspector, METRICS, QueryError, Server};
+use crate::ensemble::{CONNECTIONS, Inspector, METRICS, OwnCommand, QueryError, Server};
 use crate::join_all;
 
 /// Request counts or rates. A field is `None` if the server does not count it separately.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Counts<N> {
     /// Requests of all kinds.
     pub requests: N,
@@ -42,6 +46,10 @@ pub struct Client {
     pub outstanding: u64,
     /// The number of its watches, if the server reports it.
     pub watches: Option<u64>,
+    /// The number of its ephemeral znodes, if the server reports it.
+    pub ephemerals: Option<u64>,
+    /// Its failed requests by the name of the error, if the server counts them.
+    pub errors: Option<BTreeMap<String, u64>>,
     /// Its identities, such as `digest:alice`. Oxkeeper reports them to the super user.
     pub identities: Option<Vec<String>>,
 }
@@ -55,6 +63,10 @@ pub struct Activity {
     pub paths: BTreeMap<String, Counts<u64>>,
     /// Requests by session.
     pub clients: BTreeMap<SessionId, Client>,
+    /// Whether this is the answer to Oxkeeper's `activity`, which counts each session's watches.
+    pub(crate) is_own: bool,
+    /// The hosts, errors and herds, if the server counts them.
+    causes: Option<Causes>,
     /// Why `operations` and `paths` are missing.
     pub operations_error: Option<QueryError>,
     /// Why `clients` is missing.
@@ -76,12 +88,19 @@ impl Counts<u64> {
     fn of_json(value: &Value) -> Counts<u64> {
         let count = |name| value.get(name).and_then(Value::as_u64);
         Counts {
-            requests: count("reads").unwrap_or(0) + count("writes").unwrap_or(0),
+            requests: count("requests")
+                .unwrap_or(count("reads").unwrap_or(0) + count("writes").unwrap_or(0)),
             reads: count("reads"),
             writes: count("writes"),
             read_bytes: count("read_bytes"),
             written_bytes: count("written_bytes"),
         }
+    }
+
+    /// Like [`Self::rate`], but with the requests that are neither reads nor writes, such as syncs.
+    fn rate_of_all(&self, earlier: Option<&Counts<u64>>, seconds: f64) -> Counts<f64> {
+        let requests = grown(self.requests, earlier.map_or(0, |it| it.requests)) as f64 / seconds;
+        Counts { requests, ..self.rate(earlier, seconds) }
     }
 
     /// What has come since `earlier`, a second. Who was not there has counted from nothing; what was not told then says
@@ -138,16 +157,17 @@ fn grown(now: u64, before: u64) -> u64 {
 }
 
 impl Activity {
-    /// Asks all servers. The results are in their order.
+    /// Asks all servers. The results are in their order. With a `session`, they may lack the others.
     ///
     /// Every member counts all writes by path, as it applies them, so one of them tells: the leader, if it can.
     pub async fn ask_all(
         inspector: &Arc<Inspector>,
         servers: &[Server],
+        session: Option<SessionId>,
     ) -> Vec<Result<Activity, QueryError>> {
         let ask = |server: &Server| {
             let (inspector, server) = (inspector.clone(), server.clone());
-            async move { Activity::ask(&inspector, &server).await }
+            async move { Activity::ask(&inspector, &server, session).await }
         };
         let mut all = join_all(servers.iter().map(ask)).await;
         let leads = servers.iter().position(|server| server.mode() == Some(Mode::Leader));
@@ -160,25 +180,34 @@ impl Activity {
         }
         for (server, activity) in servers.iter().zip(&mut all) {
             if server.leads_without_clients() && activity.is_err() {
-                *activity = Ok(Activity::default());
+                *activity = Ok(Activity { causes: Some(Causes::default()), ..Activity::default() });
             }
         }
         all
     }
 
-    async fn ask(inspector: &Inspector, server: &Server) -> Result<Activity, QueryError> {
-        let of_admin = Activity::ask_admin(inspector, server).await;
+    async fn ask(
+        inspector: &Inspector,
+        server: &Server,
+        session: Option<SessionId>,
+    ) -> Result<Activity, QueryError> {
+        let command = OwnCommand::open("activity");
+        let command = session.into_iter().fold(command, |it, id| it.with("session", id));
+        let of_admin = Activity::ask_admin(inspector, server, &command.to_string()).await;
         if let Some(activity) = of_admin.as_ref().filter(|activity| activity.has_identities()) {
             return Ok(activity.clone());
         }
         // The client port may accept a login that HTTP cannot carry, and then adds the identities.
-        if let Ok(Ok(Some(answer))) =
-            timeout(inspector.limit, inspector.query(server, "activity")).await
-        {
-            return Ok(Activity::of_json(&answer));
-        }
         if let Some(activity) = of_admin {
-            return Ok(activity);
+            let text = command.to_string();
+            return Ok(match timeout(inspector.limit, inspector.query(server, &text)).await {
+                Ok(Ok(Some(answer))) => Activity::of_json(&answer),
+                _ => activity,
+            });
+        }
+        let client_port = Server { admin: None, ..server.clone() };
+        if let Ok(answer) = inspector.ask_own(&client_port, &command).await {
+            return Ok(Activity::of_json(&answer));
         }
         let (metrics, connections) =
             tokio::join!(inspector.ask(server, &METRICS), inspector.ask(server, &CONNECTIONS));
@@ -193,16 +222,22 @@ impl Activity {
     }
 
     /// Asks the AdminServer, with the password if it may be sent there.
-    async fn ask_admin(inspector: &Inspector, server: &Server) -> Option<Activity> {
+    async fn ask_admin(inspector: &Inspector, server: &Server, command: &str) -> Option<Activity> {
         let admin = server.admin.as_ref().filter(|_| !server.is_apache())?;
         let access = inspector.admin_access();
         if admin.password_proof(&access).is_some() {
-            let asked = admin.get_authorized(&access, "activity");
+            let asked = admin.get_authorized(&access, command);
             if let Ok(answer) = timeout(inspector.limit, asked).await.ok()? {
                 return Some(Activity::of_json(&answer));
             }
         }
-        Some(Activity::of_json(&inspector.ask_admin(admin, "activity").await.ok()?))
+        Some(Activity::of_json(&inspector.ask_admin(admin, command).await.ok()?))
+    }
+
+    /// Returns the rates of a client since this sample. A new connection counts from zero.
+    fn rate_of(&self, id: SessionId, now: &Client, seconds: f64) -> Counts<f64> {
+        let before = self.clients.get(&id).filter(|before| before.from == now.from);
+        now.counts.rate_of_all(before.map(|it| &it.counts), seconds)
     }
 
     /// Whether no client's identities are unknown.
@@ -220,6 +255,8 @@ impl Activity {
                 counts: Counts::of_json(value),
                 outstanding: count("outstanding").unwrap_or(0),
                 watches: count("watches"),
+                ephemerals: count("ephemerals"),
+                errors: value.get("errors").and_then(|it| BTreeMap::deserialize(it).ok()),
                 identities: value.get("identities").and_then(|it| Vec::deserialize(it).ok()),
             };
             Some((session_id(value.get("session")?.as_str()?)?, client))
@@ -232,6 +269,8 @@ impl Activity {
                 .filter_map(|value| Some((text(value, "path")?, Counts::of_json(value))))
                 .collect(),
             clients: list("clients").filter_map(client).collect(),
+            is_own: true,
+            causes: Causes::of_json(answer),
             ..Activity::default()
         }
     }
@@ -261,6 +300,8 @@ impl Activity {
                 counts,
                 outstanding,
                 watches: None,
+                ephemerals: None,
+                errors: None,
                 identities: None,
             };
             Some((connection.session?, client))
@@ -300,6 +341,18 @@ pub struct Rates {
     pub clients: Vec<ClientRate>,
     /// Whether the clients of every server are listed.
     pub has_all_clients: bool,
+    /// Rates by host, busiest first.
+    pub hosts: Vec<HostRate>,
+    /// The requests per second that belong to none of `hosts`, if they are a notable part of all.
+    pub unattributed: Option<f64>,
+    /// Failing requests by error, most frequent first.
+    pub errors: Vec<ErrorRate>,
+    /// The writers whose changes notify several watchers, by falling number of notifications.
+    pub herds: Vec<HerdRate>,
+    /// Whether every server has counted short connections, errors and herds.
+    pub has_all_causes: bool,
+    /// Sentences that say what `hosts`, `errors` and `herds` leave out.
+    pub caveats: Vec<String>,
     /// One sentence for each kind of figure that is missing, with the servers and the reason.
     pub problems: Vec<String>,
 }
@@ -326,7 +379,7 @@ pub struct ClientRate {
 impl Sample {
     /// Reads the counters of all `servers`.
     pub async fn take(inspector: &Arc<Inspector>, servers: &[Server]) -> Sample {
-        let activities = Activity::ask_all(inspector, servers).await;
+        let activities = Activity::ask_all(inspector, servers, None).await;
         let servers = servers.iter().map(Server::name).zip(activities).collect();
         Sample { at: Instant::now(), servers }
     }
@@ -336,7 +389,7 @@ impl Sample {
         let seconds = (self.at - earlier.at).as_secs_f64().max(0.001);
         let mut rates = Rates { seconds, told: (0, self.servers.len()), ..Rates::default() };
         let mut missing: BTreeMap<(&str, String), Vec<&str>> = BTreeMap::new();
-        let mut with_clients = 0;
+        let (mut with_clients, mut intervals) = (0, Vec::new());
         for (name, now) in &self.servers {
             let Some((_, before)) = earlier.servers.iter().find(|(other, _)| other == name) else {
                 let why = now.as_ref().err().map(QueryError::to_string);
@@ -355,6 +408,7 @@ impl Sample {
                 }
             };
             rates.told.0 += 1;
+            intervals.push(causes::Interval { server: name, now, before });
             match now.operations_error.as_ref().or(before.operations_error.as_ref()) {
                 Some(why) => note("operations", why),
                 None => rates.add_operations(now, before),
@@ -367,6 +421,7 @@ impl Sample {
                 }
             }
         }
+        rates.add_causes(&intervals);
         rates.has_all_clients = with_clients == self.servers.len();
         for ((what, why), names) in missing {
             rates.problems.push(format!("Cannot show the {what} of {}: {why}.", names.join(", ")));
@@ -390,11 +445,10 @@ impl Rates {
 
     fn add_clients(&mut self, server: &str, now: &Activity, before: &Activity) {
         for (id, client) in &now.clients {
-            let before = before.clients.get(id).map(|client| &client.counts);
             self.clients.push(ClientRate {
                 session: format!("{id:#x}"),
                 from: client.from.clone(),
-                counts: client.counts.rate(before, self.seconds),
+                counts: before.rate_of(*id, client, self.seconds),
                 outstanding: client.outstanding,
                 watches: client.watches,
                 server: server.to_owned(),

@@ -47,6 +47,16 @@ pub struct HotPath {
     pub clients: Vec<HotClient>,
 }
 
+impl HotPath {
+    /// The busiest client and its share of the path's requests, unless that is below a tenth.
+    /// Otherwise one lasting session would be blamed for the requests of many short ones.
+    pub fn main_client(&self) -> Option<(&HotClient, f64)> {
+        let client = self.clients.first()?;
+        let share = (client.requests / self.counts.requests).min(1.0);
+        (share >= 0.1).then_some((client, share))
+    }
+}
+
 /// The busiest paths during one sample.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct HotPaths {

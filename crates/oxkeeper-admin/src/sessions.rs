@@ -1,65 +1,27 @@
 //! Lists the sessions of an ensemble, with their connections, ephemeral znodes and watches.
 
 mod ended;
+mod ephemerals;
+mod pages;
+mod selection;
 mod watches;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use oxkeeper_live_tree::path::contains;
 use serde::{Serialize, Serializer};
 
 pub use self::ended::{Ended, EndedSession};
+pub use self::ephemerals::open_sessions;
+pub use self::pages::lists_in_pages;
+pub use self::selection::{Detail, Positions, Selection};
 pub use self::watches::Watch;
 use crate::activity::Activity;
-use crate::answers::{Connection, Dump, Mode, SessionId};
-use crate::ensemble::{CONNECTIONS, DUMP, Ensemble, Inspector, QueryError, SETTINGS, Server};
-use crate::now_ms;
+use crate::answers::{Connection, Mode, SessionId};
+use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, OwnCommand, QueryError, SETTINGS, Server};
 use crate::problems::Problems;
 use crate::settings::Settings;
-
-/// The parts of the session list that a caller needs. Connections are always listed.
-#[derive(Clone, Debug, Default)]
-pub struct Selection {
-    /// Only this session.
-    pub session: Option<SessionId>,
-    /// Only the ephemeral znodes and the watches at or below this path.
-    pub path: Option<String>,
-    /// Whether to list ephemeral znodes, and sessions without a connection.
-    pub ephemerals: bool,
-    /// Whether to list watches.
-    pub watches: bool,
-    /// Maximum number of watches to take from one server. With `None`, all are listed.
-    pub max_watches: Option<usize>,
-    /// Whether to add each connection's identities, traffic and number of watches.
-    pub details: bool,
-}
-
-impl Selection {
-    /// Everything about all sessions.
-    pub fn all() -> Selection {
-        Selection { ephemerals: true, watches: true, ..Selection::connections() }
-    }
-
-    /// Only the connections with their details, which is cheap for the servers.
-    pub fn connections() -> Selection {
-        Selection { details: true, ..Selection::default() }
-    }
-
-    /// Everything about one session.
-    pub fn session(id: SessionId) -> Selection {
-        Selection { session: Some(id), ..Selection::all() }
-    }
-
-    /// The connections, and the watches at or below `path`.
-    pub fn watches_below(path: &str) -> Selection {
-        Selection { path: Some(path.to_owned()), watches: true, ..Selection::default() }
-    }
-
-    fn has_path(&self, path: &str) -> bool {
-        self.path.as_deref().is_none_or(|top| contains(top, path))
-    }
-}
+use crate::{join_all, now_ms};
 
 /// One session. A field is `None` if no server reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -82,6 +44,10 @@ pub struct Session {
     pub bytes: Option<u64>,
     /// The abbreviation of the last operation, such as `GETD`.
     pub last_operation: Option<String>,
+    /// The failed requests on this connection, by the name of the error.
+    pub errors: Option<BTreeMap<String, u64>>,
+    /// The number of all its ephemeral znodes.
+    pub ephemeral_count: Option<u64>,
     /// The paths of its ephemeral znodes.
     pub ephemerals: Vec<String>,
     /// The paths that it watches, each once.
@@ -104,10 +70,13 @@ pub struct Clients {
     pub has_connections: bool,
     /// Whether every member has, so that a session without an address has no connection.
     pub has_all_connections: bool,
-    /// Whether any server has listed the ephemeral znodes.
+    /// Whether any server has counted the ephemeral znodes.
     pub has_ephemerals: bool,
-    /// Whether any server has listed its watches.
+    /// Whether any server has counted or listed its watches.
     pub has_watches: bool,
+    /// Where the lists of a single session continue, if [`Selection::limit`] has ended them.
+    #[serde(skip)]
+    pub next: Positions,
     /// The sentences of `problems` that say that a server's whole list is missing or cut off.
     pub gaps: Vec<String>,
     /// The `gaps`, and then the details that servers do not give: identities and child watches.
@@ -147,11 +116,11 @@ impl Clients {
         // Apache ZooKeeper's `cons` lists only the connections of the port that was asked.
         let mut by_port = servers.clone();
         by_port.retain(|server| server.is_apache() && server.admin.is_none());
-        let (connections, watches, dumps, activities, settings) = tokio::join!(
-            inspector.ask_all(&servers, &CONNECTIONS),
-            watches::ask_all(inspector, if wanted.watches { &servers[..] } else { &[] }, wanted),
-            inspector.ask_all(if wanted.ephemerals { all } else { &[] }, &DUMP),
-            Activity::ask_all(inspector, &ours),
+        let (mut gaps, mut details) = (Problems::default(), Problems::default());
+        let (connections, owners, activities, settings) = tokio::join!(
+            connections(inspector, &servers, wanted.only_session()),
+            ephemerals::ask(inspector, all, wanted, &mut gaps),
+            Activity::ask_all(inspector, &ours, wanted.only_session()),
             inspector.ask_all(&by_port, &SETTINGS),
         );
         let has_all_ports = settings.iter().all(|it| it.as_ref().is_ok_and(has_one_client_port));
@@ -162,18 +131,15 @@ impl Clients {
             has_all_connections: has_all_ports
                 && !lacks_members
                 && connections.iter().all(Result::is_ok),
-            has_ephemerals: dumps.iter().any(Result::is_ok),
-            has_watches: watches.iter().any(Result::is_ok),
+            has_ephemerals: owners.is_some(),
             ..Clients::default()
         };
-        let (mut gaps, mut details) = (Problems::default(), Problems::default());
-        let dump = fullest(all, dumps, &mut gaps);
-        for (id, timeout_ms) in dump.sessions {
-            clients.session(id).timeout_ms = timeout_ms;
-        }
-        for (id, mut paths) in dump.ephemerals {
-            paths.retain(|path| wanted.has_path(path));
-            clients.session(id).ephemerals = paths;
+        let owners = owners.unwrap_or_default();
+        clients.next.ephemerals = owners.next;
+        for (id, owner) in owners.sessions {
+            let session = clients.session(id);
+            (session.timeout_ms, session.ephemerals) = (owner.timeout_ms, owner.paths);
+            session.ephemeral_count = Some(owner.count);
         }
         for (server, answer) in servers.iter().zip(connections) {
             let connections = gaps.take("the connections", server, answer);
@@ -182,26 +148,42 @@ impl Clients {
             }
             clients.add_connections(server, connections.unwrap_or_default());
         }
-        for (server, answer) in servers.iter().zip(watches) {
-            let Some(list) = gaps.take("the watches", server, answer) else { continue };
-            if let Some(reason) = list.cut_off {
-                gaps.add("all watches", server, reason);
-            }
-            if let Some(reason) = list.lacks_kinds {
-                details.add("the child watches", server, reason);
-            }
-            for (id, watch) in list.watches {
-                clients.session(id).watch_kinds.push(watch);
-            }
-        }
+        let mut counted = Vec::new();
         for (server, activity) in ours.iter().zip(activities) {
-            if activity.is_ok_and(|activity| !clients.add_details(activity)) {
+            let Ok(activity) = activity else { continue };
+            counted.extend(activity.is_own.then(|| server.name()));
+            if !clients.add_details(activity) {
                 details.add("the client identities", server, QueryError::NeedsSuperUser);
             }
         }
-        clients.sessions.retain(|id, _| wanted.session.is_none_or(|wanted| wanted == *id));
+        let mut watched = servers.clone();
+        watched.retain(|server| match wanted.watches {
+            Detail::Nothing => false,
+            Detail::Count if counted.contains(&server.name()) => false,
+            _ => wanted.only_session().is_none_or(|id| clients.may_be_at(id, server)),
+        });
+        clients.has_watches = match wanted.watches {
+            Detail::Nothing => false,
+            Detail::Count => watched.is_empty() || !counted.is_empty(),
+            Detail::List => watched.is_empty(),
+        };
+        let lists = watches::ask_all(inspector, &watched, wanted).await;
+        for (server, answer) in watched.iter().zip(lists) {
+            let Some(list) = gaps.take("the watches", server, answer) else { continue };
+            if let Some(reason) = &list.cut_off {
+                gaps.add("all watches", server, reason);
+            }
+            if let Some(reason) = &list.lacks_kinds {
+                details.add("the child watches", server, reason);
+            }
+            clients.add_watches(server, list);
+        }
+        clients.sessions.retain(|id, _| wanted.has_session(*id));
         for session in clients.sessions.values_mut() {
+            session.ephemeral_count =
+                session.ephemeral_count.or(clients.has_ephemerals.then_some(0));
             session.watch_kinds.sort();
+            session.watch_kinds.dedup();
             session.watches = session.watch_kinds.iter().map(|watch| watch.path.clone()).collect();
             session.watches.dedup();
         }
@@ -219,6 +201,30 @@ impl Clients {
     fn session(&mut self, id: SessionId) -> &mut Session {
         let new = || Session { id: format!("{id:#x}"), ..Session::default() };
         self.sessions.entry(id).or_insert_with(new)
+    }
+
+    /// Whether `server` may have the connection of a session, and therefore its watches.
+    fn may_be_at(&self, id: SessionId, server: &Server) -> bool {
+        match self.sessions.get(&id).and_then(|session| session.server.as_ref()) {
+            Some(name) => *name == server.name(),
+            None => !self.has_all_connections,
+        }
+    }
+
+    fn add_watches(&mut self, server: &Server, list: watches::List) {
+        self.has_watches = true;
+        self.next.watches = self.next.watches.take().or(list.next);
+        for (id, watch) in list.watches {
+            self.session(id).watch_kinds.push(watch);
+        }
+        let Some(counts) = list.counts else { return };
+        for (id, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
+            self.session(id).watch_count.get_or_insert(count);
+        }
+        let name = Some(server.name());
+        for session in self.sessions.values_mut().filter(|session| session.server == name) {
+            session.watch_count.get_or_insert(0);
+        }
     }
 
     fn add_connections(&mut self, server: &Server, connections: Vec<Connection>) {
@@ -241,7 +247,7 @@ impl Clients {
         let has_identities = activity.has_identities();
         for (id, client) in activity.clients {
             if let Some(session) = self.sessions.get_mut(&id) {
-                session.bytes = client.counts.bytes();
+                (session.bytes, session.errors) = (client.counts.bytes(), client.errors);
                 (session.watch_count, session.identities) = (client.watches, client.identities);
             }
         }
@@ -249,22 +255,25 @@ impl Clients {
     }
 }
 
-/// Returns the most complete dump. Every server has all ephemeral znodes, so one answer is enough,
-/// but only the leader knows all sessions.
-fn fullest<'a>(
-    servers: &'a [Server],
-    dumps: Vec<Result<Dump, QueryError>>,
-    gaps: &mut Problems<'a>,
-) -> Dump {
-    let is_missing = dumps.iter().all(Result::is_err);
-    let mut best = Dump::default();
-    for (server, dump) in servers.iter().zip(dumps) {
-        let leads = matches!(server.mode(), Some(Mode::Leader | Mode::Standalone));
-        match dump {
-            Ok(dump) if leads || best == Dump::default() => best = dump,
-            Err(reason) if is_missing => gaps.add("the ephemeral znodes", server, reason),
-            _ => {}
-        }
+/// Asks all servers for their connections. Those that can send only the one of `session`.
+async fn connections(
+    inspector: &Arc<Inspector>,
+    servers: &[Server],
+    session: Option<SessionId>,
+) -> Vec<Result<Vec<Connection>, QueryError>> {
+    let Some(id) = session else { return inspector.ask_all(servers, &CONNECTIONS).await };
+    let mut asked = Vec::new();
+    for server in servers {
+        let (inspector, server) = (inspector.clone(), server.clone());
+        asked.push(async move {
+            let command = OwnCommand::open("connections").with("session", id);
+            match pages::ask(&inspector, &server, &command).await {
+                Err(error) if pages::allows_fallback(&error) => {
+                    inspector.ask(&server, &CONNECTIONS).await
+                }
+                answer => Ok(Connection::all_of_json(&answer?)),
+            }
+        });
     }
-    best
+    join_all(asked).await
 }

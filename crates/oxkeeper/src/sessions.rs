@@ -5,10 +5,12 @@ mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::Args;
 use oxkeeper_admin::answers::SessionId;
-use oxkeeper_admin::sessions::{Clients, Selection, Session, host};
+use oxkeeper_admin::ensemble::{Ensemble, Inspector};
+use oxkeeper_admin::sessions::{Clients, Detail, Selection, Session, host, lists_in_pages};
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};
 use oxkeeper_host::units::{duration, plain_count, short_size};
@@ -101,20 +103,64 @@ impl Filter {
         let Some(wanted) = &self.from else { return true };
         from.is_some_and(|from| from == wanted || host(from) == wanted)
     }
+
+    fn has_session(&self, session: &Session) -> bool {
+        let mut paths = session.ephemerals.iter().chain(&session.watches);
+        self.has_address(session.from.as_deref())
+            && (self.path.is_none() || paths.any(|path| self.has_path(path)))
+    }
+
+    /// Returns the least that the servers must send to decide [`Self::has_session`].
+    fn selection(&self) -> Selection {
+        let detail = if self.path.is_some() { Detail::List } else { Detail::Count };
+        Selection {
+            sessions: self.session.map(|id| [id].into()),
+            path: self.path.clone(),
+            ephemerals: detail,
+            watches: detail,
+            ..Selection::connections()
+        }
+    }
+
+    /// Limits `wanted` to the matching sessions if it would list the paths of all the others too.
+    async fn narrow(
+        &self,
+        wanted: &mut Selection,
+        inspector: &Arc<Inspector>,
+        ensemble: &Ensemble,
+    ) {
+        let lists_all = wanted.sessions.is_none()
+            && wanted.path.is_none()
+            && [wanted.ephemerals, wanted.watches].contains(&Detail::List);
+        let is_selective = self.path.is_some() || self.from.is_some();
+        if lists_all && is_selective && lists_in_pages(inspector, &ensemble.servers).await {
+            let mut found = Clients::ask(inspector, ensemble, &self.selection()).await;
+            found.sessions.retain(|_, session| self.has_session(session));
+            wanted.sessions = found.gaps.is_empty().then(|| found.sessions.into_keys().collect());
+        }
+    }
 }
 
 /// Asks all servers. Fails if none gives the list, because an empty table would claim that there
 /// are no sessions. JSON output is still an array then.
-fn collect(ask: &AskArgs, format: OutputArgs, wanted: &Selection) -> Result<Clients, Failure> {
+fn collect(
+    ask: &AskArgs,
+    format: OutputArgs,
+    filter: &Filter,
+    mut wanted: Selection,
+) -> Result<Clients, Failure> {
     let inspector = ask.or_auth(super_auth).inspector()?;
     let activity = Activity::start("Querying the servers");
     let clients = block_on(async {
-        let clients = Clients::ask(&inspector, &listing::serving(&inspector).await?, wanted).await;
+        let ensemble = listing::serving(&inspector).await?;
+        filter.narrow(&mut wanted, &inspector, &ensemble).await;
+        let clients = Clients::ask(&inspector, &ensemble, &wanted).await;
+        let wants_sessions = wanted.ephemerals != Detail::Nothing;
         let has_sessions = clients.has_connections || clients.has_ephemerals;
-        if clients.has_watches || (has_sessions && wanted.ephemerals) {
+        if clients.has_watches || (has_sessions && wants_sessions) {
             return Ok(clients);
         }
-        let what = if wanted.ephemerals { "sessions" } else { "watches" };
+        let what = if wants_sessions { "sessions" } else { "watches" };
         let failure = Failure::new(format!("the servers are serving, but none lists its {what}"));
         Err(failure.hint(clients.gaps.join("\n")))
     })?;
@@ -131,6 +177,14 @@ fn print(result: &str, gaps: &[String], problems: &[String], format: OutputArgs)
     let all: Vec<_> = gaps.iter().chain(others).cloned().collect();
     let heading = if gaps.is_empty() { "" } else { "This list is incomplete:\n" };
     listing::print(result, &format!("{heading}{}", listing::notes(&all)), format, gaps.is_empty())
+}
+
+fn ephemeral_count(session: &Session) -> usize {
+    session.ephemeral_count.unwrap_or(0) as usize
+}
+
+fn watch_count(session: &Session) -> usize {
+    session.watch_kinds.len().max(session.watch_count.unwrap_or(0) as usize)
 }
 
 /// Formats a number of ephemeral znodes and one of watches, each as `-` if it is unknown.
@@ -150,17 +204,21 @@ pub fn sessions(args: &SessionsArgs) -> Result<ExitCode, Failure> {
     if args.ended {
         return ended::run(args);
     }
-    let wanted = Selection { session: args.filter.session, ..Selection::all() };
-    let mut clients = collect(&args.ask, args.output, &wanted)?;
     let filter = &args.filter;
-    clients.sessions.retain(|_, session| {
-        let mut paths = session.ephemerals.iter().chain(&session.watches);
-        filter.has_address(session.from.as_deref())
-            && (filter.path.is_none() || paths.any(|path| filter.has_path(path)))
-    });
+    let mut wanted = filter.selection();
+    if args.output.is_json() {
+        // JSON has all the paths of each matching session.
+        (wanted.path, wanted.ephemerals, wanted.watches) = (None, Detail::List, Detail::List);
+    } else if filter.session.is_some() {
+        (wanted.ephemerals, wanted.watches) = (Detail::List, Detail::List);
+    } else if filter.long {
+        wanted.ephemerals = Detail::List;
+    }
+    let mut clients = collect(&args.ask, args.output, filter, wanted)?;
+    clients.sessions.retain(|_, session| filter.has_session(session));
     let mut sessions: Vec<_> = clients.sessions.values().collect();
     sessions.sort_by_key(|session| {
-        std::cmp::Reverse((session.watch_kinds.len(), session.ephemerals.len(), session.requests))
+        std::cmp::Reverse((watch_count(session), ephemeral_count(session), session.requests))
     });
     let result = match (args.output.is_json(), args.by_host) {
         (true, _) => output::json(&sessions),
@@ -201,8 +259,7 @@ fn session_table(clients: &Clients, sessions: &[&Session], filter: &Filter) -> S
         ">BYTES",
     ];
     let row = |session: &&Session| {
-        let [ephemerals, watches] =
-            counts(clients, session.ephemerals.len(), session.watch_kinds.len());
+        let [ephemerals, watches] = counts(clients, ephemeral_count(session), watch_count(session));
         let first = vec![
             session.id.clone(),
             output::or_dash(session.from.as_ref()),
@@ -230,8 +287,8 @@ fn totals(clients: &Clients, sessions: &[&Session]) -> String {
     let mut text = format!("\n{}", plain_count(sessions.len(), "session"));
     for (is_known, before, count, noun) in [
         (clients.has_connections, " from", hosts.len(), "host"),
-        (clients.has_ephemerals, ",", sum(|session| session.ephemerals.len()), "ephemeral znode"),
-        (clients.has_watches, ",", sum(|session| session.watch_kinds.len()), "watch"),
+        (clients.has_ephemerals, ",", sum(ephemeral_count), "ephemeral znode"),
+        (clients.has_watches, ",", sum(watch_count), "watch"),
     ] {
         if is_known {
             text += &format!("{before} {}", plain_count(count, noun));
@@ -246,8 +303,8 @@ fn hosts(clients: &Clients, sessions: &[&Session]) -> String {
         let sums = hosts.entry(session.from.as_deref().map_or("-", host)).or_default();
         let own = [
             1,
-            session.ephemerals.len(),
-            session.watch_kinds.len(),
+            ephemeral_count(session),
+            watch_count(session),
             session.requests.unwrap_or(0) as usize,
             session.outstanding.unwrap_or(0) as usize,
         ];

@@ -1,19 +1,20 @@
 //! `oxkeeper top`: request rates by operation, top-level znode and client.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use oxkeeper_admin::activity::{ClientRate, Counts, Rates, Sample};
+use oxkeeper_admin::activity::{ClientRate, Counts, ErrorRate, HerdRate, HostRate, Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, Table, block_on, output, terminal};
-use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
+use oxkeeper_host::units::{parse_timeout, short_size};
 
 use crate::status::{NOT_SERVING, require_serving};
 
+mod causes;
+mod csv;
 mod hot_paths;
 mod screen;
 
@@ -21,8 +22,10 @@ mod screen;
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
 
 const AFTER_HELP: &str = "\
-All figures are per second, except WAITING (outstanding requests) and WATCHES. READ and WRITTEN \
-are bytes. The path * stands for all paths that are not listed.
+All figures are per second, except SESSIONS, WAITING (outstanding requests) and WATCHES. READ and \
+WRITTEN are bytes. The path * stands for all paths that are not listed. A host includes its \
+connections that have ended. Failing requests, and writers that notify many watchers, get tables \
+of their own.
 
 Oxkeeper reports all figures to the super user (--auth, --jaas or --cert), and through its \
 AdminServer. Otherwise, and for Apache ZooKeeper, the four-letter commands mntr and cons provide \
@@ -110,9 +113,12 @@ impl Sort {
 
     /// Returns the columns that a narrow terminal may leave out, the least important first.
     fn optional_columns(self) -> impl Iterator<Item = &'static str> {
-        ["WRITTEN", "READ", "WATCHES", "WAITING", "SESSION", "WRITES", "READS", "REQUESTS"]
-            .into_iter()
-            .filter(move |heading| !self.headings().contains(heading))
+        [
+            "WRITTEN", "READ", "WATCHES", "WAITING", "SESSION", "SESSIONS", "CONNECTS", "WRITES",
+            "READS", "REQUESTS",
+        ]
+        .into_iter()
+        .filter(move |heading| !self.headings().contains(heading))
     }
 
     fn of(self, counts: &Counts<f64>) -> f64 {
@@ -163,7 +169,7 @@ fn once(
         let hint = format!("{}\n{HOW_TO_ENABLE}", rates.problems.join("\n"));
         return Err(Failure { code: NOT_SERVING, ..failure.hint(hint) });
     }
-    let view = View::of(&rates, sort, false);
+    let view = View::of(&rates, sort);
     output::print(&match format {
         Output::Json => output::json(&rates),
         Output::Csv => view.csv(),
@@ -181,6 +187,11 @@ struct View {
     operations: Vec<(String, f64)>,
     paths: Vec<(String, Counts<f64>)>,
     clients: Vec<ClientRate>,
+    hosts: Vec<HostRate>,
+    errors: Vec<ErrorRate>,
+    herds: Vec<HerdRate>,
+    /// Sentences that say what the tables leave out.
+    caveats: Vec<String>,
     sort: Sort,
     /// False if the client table would be empty only because servers do not list their clients.
     shows_clients: bool,
@@ -188,18 +199,30 @@ struct View {
 }
 
 impl View {
-    fn of(rates: &Rates, sort: Sort, by_host: bool) -> View {
+    fn of(rates: &Rates, sort: Sort) -> View {
         let mut operations: Vec<_> = rates.operations.clone().into_iter().collect();
         operations.retain(|(_, rate)| *rate > 0.0);
         operations.sort_by(|one, two| two.1.total_cmp(&one.1));
         let mut paths: Vec<_> = rates.paths.clone().into_iter().collect();
         paths.retain(|(_, counts)| counts.requests > 0.0);
         paths.sort_by(|one, two| sort.of(&two.1).total_cmp(&sort.of(&one.1)));
-        let mut clients = if by_host { hosts(&rates.clients) } else { rates.clients.clone() };
+        let mut clients = rates.clients.clone();
         clients.sort_by(|one, two| sort.of(&two.counts).total_cmp(&sort.of(&one.counts)));
         let shows_clients = rates.has_all_clients || !clients.is_empty();
         let problems = rates.problems.clone();
-        View { told: rates.told, operations, paths, clients, sort, shows_clients, problems }
+        View {
+            told: rates.told,
+            operations,
+            paths,
+            clients,
+            hosts: causes::hosts(rates, sort),
+            errors: rates.errors.clone(),
+            herds: rates.herds.clone(),
+            caveats: rates.caveats.iter().cloned().chain(rates.unlisted_sessions()).collect(),
+            sort,
+            shows_clients,
+            problems,
+        }
     }
 
     /// One line for all of it.
@@ -231,11 +254,16 @@ impl View {
 
     fn text(&self) -> String {
         let mut text = format!("{}\n", self.summary());
-        if !self.paths.is_empty() {
-            text += &format!("\n{}", self.path_table(usize::MAX).text());
-        }
-        if self.shows_clients {
-            text += &format!("\n{}", self.client_table(usize::MAX).text());
+        for (is_shown, table) in [
+            (!self.paths.is_empty(), self.path_table(usize::MAX)),
+            (!self.hosts.is_empty(), self.host_table(usize::MAX)),
+            (!self.errors.is_empty(), self.error_table(usize::MAX)),
+            (!self.herds.is_empty(), self.herd_table(usize::MAX)),
+            (self.shows_clients, self.client_table(usize::MAX)),
+        ] {
+            if is_shown {
+                text += &format!("\n{}", table.text());
+            }
         }
         text + &self.missing_note()
     }
@@ -249,33 +277,11 @@ impl View {
             ),
             _ => String::new(),
         };
-        self.problems.iter().fold(servers, |text, problem| format!("{text}! {problem}\n"))
+        self.problems
+            .iter()
+            .chain(&self.caveats)
+            .fold(servers, |text, problem| format!("{text}! {problem}\n"))
     }
-
-    /// All lines in one table; a field that is not known is empty.
-    fn csv(&self) -> String {
-        let mut text = CSV_HEADER.to_owned();
-        for (name, rate) in &self.operations {
-            text +=
-                &csv_line("operation", name, "", &Counts { requests: *rate, ..Counts::default() });
-        }
-        for (path, counts) in &self.paths {
-            text += &csv_line("path", path, "", counts);
-        }
-        for client in &self.clients {
-            text += &csv_line("client", &client.session, &client.from, &client.counts);
-        }
-        text
-    }
-}
-
-const CSV_HEADER: &str = "kind,name,address,requests,reads,writes,read_bytes,written_bytes\n";
-
-fn csv_line(kind: &str, name: &str, address: &str, counts: &Counts<f64>) -> String {
-    let field = |value: Option<f64>| value.map_or(String::new(), |value| format!("{value:.3}"));
-    let Counts { requests, reads, writes, read_bytes, written_bytes } = *counts;
-    let numbers = [Some(requests), reads, writes, read_bytes, written_bytes];
-    format!("{kind},{},{address},{}\n", quoted(name), numbers.map(field).join(","))
 }
 
 const PATH_HEADER: [&str; 6] = ["PATH", ">REQUESTS", ">READS", ">WRITES", ">READ", ">WRITTEN"];
@@ -317,35 +323,6 @@ fn number(rate: f64) -> String {
     }
 }
 
-fn quoted(text: &str) -> String {
-    match text.contains([',', '"', '\n', '\r']) {
-        true => format!("\"{}\"", text.replace('"', "\"\"")),
-        false => text.to_owned(),
-    }
-}
-
-/// Clients of one host as one.
-fn hosts(clients: &[ClientRate]) -> Vec<ClientRate> {
-    let mut hosts: BTreeMap<&str, (usize, ClientRate)> = BTreeMap::new();
-    for client in clients {
-        let host = client.from.rsplit_once(':').map_or(&*client.from, |(host, _)| host);
-        match hosts.get_mut(host) {
-            None => {
-                let client = ClientRate { from: host.to_owned(), ..client.clone() };
-                hosts.insert(host, (1, client));
-            }
-            Some((count, all)) => {
-                *count += 1;
-                all.counts.add(&client.counts);
-                all.outstanding += client.outstanding;
-                all.watches = all.watches.zip(client.watches).map(|(one, two)| one + two);
-            }
-        }
-    }
-    let named = |(count, client)| ClientRate { session: plain_count(count, "session"), ..client };
-    hosts.into_values().map(named).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -379,19 +356,27 @@ mod tests {
                 client("0x1", "10.0.0.1:5", counts(100.0, 1.0)),
                 client("0x2", "10.0.0.1:6", counts(10.0, 2.5)),
             ],
+            hosts: vec![HostRate {
+                host: "10.0.0.1".to_owned(),
+                counts: counts(110.0, 3.5),
+                sessions: 2,
+                ..HostRate::default()
+            }],
+            unattributed: Some(900.0),
+            ..Rates::default()
         }
     }
 
     #[test]
     fn what_asks_for_most_comes_first() {
-        let first = |sort| View::of(&rates(), sort, false).paths[0].0.clone();
+        let first = |sort| View::of(&rates(), sort).paths[0].0.clone();
         assert_eq!((first(Sort::Reads), first(Sort::Writes)), ("/a".to_owned(), "/b,c".to_owned()));
     }
 
     #[test]
     fn a_look_is_a_table_that_says_who_is_missing() {
         assert_eq!(
-            View::of(&rates(), Sort::Requests, true).text(),
+            View::of(&rates(), Sort::Requests).text(),
             "\
 Requests per second: get_data 110
 
@@ -399,8 +384,13 @@ PATH  REQUESTS  READS  WRITES  READ  WRITTEN
 /a         101    100     1.0  2.0K        5
 /b,c        12     10     2.5  2.0K        5
 
-CLIENT    SESSION     REQUESTS  READS  WRITES  READ  WRITTEN  WAITING  WATCHES
-10.0.0.1  2 sessions       114    110     3.5  4.0K       10        2        4
+HOST      SESSIONS  CONNECTS  REQUESTS  READS  WRITES  READ  WRITTEN  WAITING  WATCHES
+unknown          -         -       900      -       -     -        -        -        -
+10.0.0.1         2         -       114    110     3.5  2.0K        5        0        -
+
+CLIENT      SESSION  REQUESTS  READS  WRITES  READ  WRITTEN  WAITING  WATCHES
+10.0.0.1:5  0x1           101    100     1.0  2.0K        5        1        2
+10.0.0.1:6  0x2            12     10     2.5  2.0K        5        1        2
 ! The rates of 1 of 3 servers are missing. Run `oxkeeper status` to see why.
 "
         );
@@ -408,7 +398,7 @@ CLIENT    SESSION     REQUESTS  READS  WRITES  READ  WRITTEN  WAITING  WATCHES
 
     #[test]
     fn a_comma_in_a_name_is_none_of_the_table() {
-        let csv = View::of(&rates(), Sort::Requests, false).csv();
+        let csv = View::of(&rates(), Sort::Requests).csv();
         assert!(csv.contains("\npath,\"/b,c\",,12.500,10.000,2.500,2048.000,5.000\n"), "{csv}");
         assert!(csv.contains("\nclient,0x2,10.0.0.1:6,"), "{csv}");
     }

@@ -1,10 +1,13 @@
-//! Lists the watches of a server with `watchers`, or else with `wchc`, which omits child watches.
+//! Counts or lists the watches of a server: in pages if it can, or else with `watchers`, or else
+//! with `wchc`, which omits child watches.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Selection;
+use super::pages::{self, Page, Range, allows_fallback};
+use super::{Detail, Selection};
 use crate::answers::{SessionId, session_id};
 use crate::ensemble::{Inspector, OwnCommand, QueryError, Server, WATCHES};
 use crate::join_all;
@@ -23,7 +26,12 @@ pub struct Watch {
 }
 
 /// The watches of one server.
+#[derive(Default)]
 pub(super) struct List {
+    /// The number of all watches of each session that has any, if that is known.
+    pub counts: Option<BTreeMap<SessionId, u64>>,
+    /// The position of the next watches, if the list ends early and can be continued.
+    pub next: Option<String>,
     pub watches: Vec<(SessionId, Watch)>,
     /// Why the list has neither kinds nor child watches, if that is so.
     pub lacks_kinds: Option<String>,
@@ -64,16 +72,76 @@ async fn ask(
     server: Server,
     wanted: Selection,
 ) -> Result<List, QueryError> {
-    let limit = wanted.max_watches.unwrap_or(MAX_WATCHES_WITH_KINDS);
+    match in_pages(&inspector, &server, &wanted).await {
+        Err(error) if allows_fallback(&error) => at_once(&inspector, &server, &wanted).await,
+        result => result,
+    }
+}
+
+async fn in_pages(
+    inspector: &Inspector,
+    server: &Server,
+    wanted: &Selection,
+) -> Result<List, QueryError> {
+    let mut counts = BTreeMap::new();
+    let command = OwnCommand::open("watch_count_page");
+    pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
+        counts.insert(id, row.watches);
+    })
+    .await?;
+    let mut list = List { counts: Some(counts), ..List::default() };
+    if wanted.watches == Detail::List {
+        let (server, command) = match authorized(inspector, server).await {
+            Ok(server) => (server, OwnCommand::restricted("watch_page")),
+            Err(reason) => {
+                list.lacks_kinds = Some(reason.to_string());
+                (server.clone(), OwnCommand::open("watch_page"))
+            }
+        };
+        let range = wanted.range(&wanted.from.watches);
+        list.next = pages::list(inspector, &server, command, (wanted, range), |id, row| {
+            list.watches.push((id, Watch { path: row.path, kind: row.kind }));
+        })
+        .await?;
+        if list.next.is_some() && wanted.only_session().is_none() {
+            let listed = list.watches.len();
+            list.cut_off =
+                Some(format!("the list ends after {listed}. Select a path or a session"));
+        }
+    }
+    Ok(list)
+}
+
+/// Returns `server` as it must be asked to show all kinds of watches. Its client port may accept a
+/// login that HTTP cannot carry.
+async fn authorized(inspector: &Inspector, server: &Server) -> Result<Server, QueryError> {
+    let probe = OwnCommand::restricted("watch_page").with("session", 0);
+    let mut server = server.clone();
+    while !pages::ask::<Page>(inspector, &server, &probe).await?.has_kinds {
+        server
+            .admin
+            .take()
+            .filter(|_| server.address.is_some())
+            .ok_or(QueryError::NeedsSuperUser)?;
+    }
+    Ok(server)
+}
+
+async fn at_once(
+    inspector: &Inspector,
+    server: &Server,
+    wanted: &Selection,
+) -> Result<List, QueryError> {
+    let limit = wanted.limit.unwrap_or(MAX_WATCHES_WITH_KINDS);
     let mut command = OwnCommand::restricted("watchers").with("limit", limit);
     if let Some(path) = &wanted.path {
         command = command.with("path", path);
     }
-    if let Some(id) = wanted.session {
+    if let Some(id) = wanted.only_session() {
         command = command.with("session", format!("{id:#x}"));
     }
-    let reason = match inspector.ask_own::<Watchers>(&server, &command).await {
-        Ok(answer) if answer.truncated && wanted.max_watches.is_none() => {
+    let reason = match inspector.ask_own::<Watchers>(server, &command).await {
+        Ok(answer) if answer.truncated && wanted.limit.is_none() => {
             format!("{} watches are too many to list with their kinds", answer.total)
         }
         Ok(answer) => {
@@ -81,21 +149,22 @@ async fn ask(
             let watches = answer.watches.into_iter().filter_map(|Entry { path, session, kind }| {
                 Some((session_id(&session)?, Watch { path, kind: Some(kind) }))
             });
-            return Ok(List { watches: watches.collect(), lacks_kinds: None, cut_off });
+            return Ok(List { watches: watches.collect(), cut_off, ..List::default() });
         }
         Err(reason) => reason.to_string(),
     };
-    let mut watches = Vec::new();
-    for (id, paths) in inspector.ask(&server, &WATCHES).await? {
-        if wanted.session.is_none_or(|wanted| wanted == id) {
+    let (mut watches, mut counts) = (Vec::new(), BTreeMap::new());
+    for (id, paths) in inspector.ask(server, &WATCHES).await? {
+        counts.insert(id, paths.len() as u64);
+        if wanted.watches == Detail::List && wanted.has_session(id) {
             let paths = paths.into_iter().filter(|path| wanted.has_path(path));
             watches.extend(paths.map(|path| (id, Watch { path, kind: None })));
         }
     }
-    let limit = wanted.max_watches.unwrap_or(usize::MAX);
+    let limit = wanted.limit.unwrap_or(usize::MAX);
     let cut_off = (watches.len() > limit).then(|| cut_off(limit, watches.len()));
     watches.truncate(limit);
-    Ok(List { watches, lacks_kinds: Some(reason), cut_off })
+    Ok(List { watches, lacks_kinds: Some(reason), cut_off, counts: Some(counts), next: None })
 }
 
 fn cut_off(listed: usize, total: usize) -> String {

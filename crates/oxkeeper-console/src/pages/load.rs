@@ -1,11 +1,9 @@
-//! The page Load: request rates by path, session, host and operation.
+//! The page Load: request rates by path, session, host, operation and error, and watch herds.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use oxkeeper_admin::activity::{ClientRate, Counts, Rates};
+use oxkeeper_admin::activity::{ClientRate, Rates};
 use oxkeeper_admin::hot_paths::{HotPath, HotPaths};
-use oxkeeper_admin::sessions::host;
 
 use super::lists;
 use crate::request::{Outcome, Request};
@@ -14,7 +12,7 @@ use crate::view::{Block, Cell, Link, Page, Panel, Span, Table, href};
 
 /// The lengths of a sample that the page offers, in seconds.
 const SECONDS: [u64; 3] = [2, 10, 30];
-/// The number of sessions, and of hosts, that are shown.
+/// The number of sessions, hosts or herds that are shown.
 const TOP_ROWS: usize = 10;
 
 pub async fn show(request: Request) -> Outcome {
@@ -39,7 +37,14 @@ pub async fn show(request: Request) -> Outcome {
             hot,
             rates,
         ))
-        .stack(7, [sessions(panel("sessions", "Busiest sessions", ""), rates)])
+        .stack(
+            7,
+            [
+                sessions(panel("sessions", "Busiest sessions", ""), rates),
+                errors(panel("errors", "Failing requests", ""), rates),
+                herds(panel("herds", "Watch herds", ""), rates),
+            ],
+        )
         .stack(
             5,
             [
@@ -72,15 +77,15 @@ fn paths(panel: Panel, hot: &HotPaths, rates: &Rates) -> Panel {
         ">Bytes",
         "Busiest client",
     ]);
-    for HotPath { path, counts, share, clients, .. } in hot.paths.iter().filter(is_certain) {
+    for row @ HotPath { path, counts, share, clients, .. } in hot.paths.iter().filter(is_certain) {
         // A path with `*` stands for many siblings, so it links to their parent.
         let parent =
             path.find('*').map_or(&path[..], |at| oxkeeper_live_tree::path::parent(&path[..=at]));
         let name = Span::code(path.as_str());
         let name =
             if parent.starts_with('/') { name.to(href("data", &[("path", parent)])) } else { name };
-        let client = Cell::known(clients.first(), |client| {
-            let part = (100.0 * client.requests / counts.requests).min(100.0);
+        let client = Cell::known(row.main_client(), |(client, share)| {
+            let part = 100.0 * share;
             let from = Span::code(client.from.as_deref().unwrap_or(&client.session));
             let known = rates.clients.iter().find(|it| it.session == client.session);
             let identity =
@@ -88,6 +93,7 @@ fn paths(panel: Panel, hot: &HotPaths, rates: &Rates) -> Panel {
             let details = format!(" {part:.0}%{}", identity.unwrap_or_default());
             vec![from.to(href("session", &[("id", &client.session)])), Span::muted(details)]
         });
+        let is_spread = row.main_client().is_none() && !clients.is_empty();
         table.row([
             name.into(),
             Cell::from(format!("{}%", number(100.0 * share))).bar(*share, 1.0),
@@ -95,7 +101,7 @@ fn paths(panel: Panel, hot: &HotPaths, rates: &Rates) -> Panel {
             Cell::known(counts.reads, number),
             Cell::known(counts.writes, number),
             Cell::known(counts.bytes(), byte_rate),
-            client,
+            if is_spread { Span::muted("many sessions").into() } else { client },
         ]);
     }
     let empty = match hot.paths.is_empty() {
@@ -119,6 +125,7 @@ fn sessions(panel: Panel, rates: &Rates) -> Panel {
         rates.clients.iter().filter(|it| it.counts.requests > 0.0).collect();
     clients.sort_by(|one, two| two.counts.requests.total_cmp(&one.counts.requests));
     let total: f64 = clients.iter().map(|client| client.counts.requests).sum();
+    let total = total.max(rates.operations.values().sum());
     let mut table =
         Table::new(&["Session", "Client", ">Requests", ">Writes", ">Bytes", ">Waiting"]);
     for client in clients.iter().take(TOP_ROWS) {
@@ -134,30 +141,83 @@ fn sessions(panel: Panel, rates: &Rates) -> Panel {
         ]);
     }
     let lacks_details = clients.iter().any(|client| client.counts.writes.is_none());
-    let mut panel = panel.problems(&rates.problems).table_or(table, nothing(rates.has_all_clients));
+    let unlisted = rates.unlisted_sessions();
+    let empty = match unlisted {
+        Some(_) => Block::empty("No busy session is still connected", "See the hosts."),
+        None => nothing(rates.has_all_clients),
+    };
+    let mut panel = panel.problems(&rates.problems).problems(unlisted).table_or(table, empty);
     if lacks_details {
         panel.push(Block::footnote("Writes and bytes by session are unavailable: they need Oxkeeper, with its AdminServer or the super user"));
     }
     panel
 }
 
+fn host_link(host: &str) -> Span {
+    Span::code(host).to(href("sessions", &[("filter", host)]))
+}
+
 fn hosts(panel: Panel, rates: &Rates) -> Panel {
-    let mut by_host: BTreeMap<&str, (u64, Counts<f64>)> = BTreeMap::new();
-    for client in &rates.clients {
-        let (sessions, counts) = by_host.entry(host(&client.from)).or_default();
-        *sessions += 1;
-        counts.add(&client.counts);
+    let mut rows = Vec::new();
+    for host in &rates.hosts {
+        let mut details = format!(" · {}", count(host.sessions, "session"));
+        if let Some(connects) = host.connects.filter(|it| *it > 0.0) {
+            details += &format!(" · {} connects per second", number(connects));
+        }
+        rows.push((vec![host_link(&host.host), Span::muted(details)], host.counts.requests));
     }
-    let mut hosts = Vec::from_iter(by_host);
-    hosts.sort_by(|one, two| two.1.1.requests.total_cmp(&one.1.1.requests));
-    let total: f64 = hosts.iter().map(|(_, (_, counts))| counts.requests).sum();
+    rows.extend(rates.unattributed.map(|rate| (vec![Span::plain("Unknown hosts")], rate)));
+    rows.sort_by(|one, two| two.1.total_cmp(&one.1));
+    let total: f64 = rows.iter().map(|(_, rate)| rate).sum();
     let mut table = Table::new(&["Host", ">Requests"]);
-    for (host, (sessions, counts)) in hosts.into_iter().take(TOP_ROWS) {
-        let link = Span::code(host).to(href("sessions", &[("filter", host)]));
-        let name = vec![link, Span::muted(format!(" · {}", count(sessions, "session")))];
-        table.row([name.into(), Cell::from(number(counts.requests)).bar(counts.requests, total)]);
+    for (name, rate) in rows.into_iter().take(TOP_ROWS) {
+        table.row([name.into(), Cell::from(number(rate)).bar(rate, total)]);
     }
-    panel.table_or(table, nothing(rates.has_all_clients))
+    panel.problems(&rates.caveats).table_or(table, nothing(rates.has_all_clients))
+}
+
+/// Completes a panel whose figures only some servers may count.
+fn counted(panel: Panel, table: Table, rates: &Rates, explanation: &str) -> Panel {
+    match rates.has_all_causes {
+        true => panel.table_or(table, Block::empty("None during the sample", explanation)),
+        false => panel
+            .table_or(table, Block::empty("None reported", explanation))
+            .with(Block::footnote("Not every member has reported these figures")),
+    }
+}
+
+fn errors(panel: Panel, rates: &Rates) -> Panel {
+    let mut table = Table::new(&["Error", ">Requests", "Host with the most"]);
+    for error in &rates.errors {
+        let share = Span::muted(format!(" {:.0}%", 100.0 * error.host_share));
+        table.row([
+            Span::code(error.error.as_str()).into(),
+            number(error.requests).into(),
+            Cell::known(error.host.as_deref(), |host| vec![host_link(host), share]),
+        ]);
+    }
+    counted(panel, table, rates, "Requests that are answered with an error appear here.")
+}
+
+fn herds(panel: Panel, rates: &Rates) -> Panel {
+    let mut table = Table::new(&["Writer", "Path", ">Notifications"]);
+    for herd in rates.herds.iter().take(TOP_ROWS) {
+        let writer = Cell::known(herd.from.as_deref(), |from| match &herd.session {
+            Some(id) => Cell::from(Span::code(from).to(href("session", &[("id", id)]))).note(id),
+            None => Cell::from(Span::code(from)).note("connections that have ended"),
+        });
+        let mut path = Cell::known(herd.path.as_deref(), Span::znode);
+        if herd.other_paths > 0 {
+            path = path.note(format!("and {} more", grouped(herd.other_paths as u64)));
+        }
+        table.row([writer, path, number(herd.notifications).into()]);
+    }
+    counted(
+        panel,
+        table,
+        rates,
+        "Writers whose changes notify several clients of one member appear here.",
+    )
 }
 
 fn operations(panel: Panel, rates: &Rates) -> Panel {

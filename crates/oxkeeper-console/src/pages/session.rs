@@ -1,14 +1,16 @@
 //! The page of one session: its client and what it holds, or why it has ended.
 
+use std::collections::BTreeMap;
+
 use hyper::StatusCode;
-use oxkeeper_admin::sessions::{Clients, EndedSession, Selection, Session};
+use oxkeeper_admin::sessions::{Clients, EndedSession, Positions, Selection, Session};
 
 use super::lists;
 use super::paging::PAGE_ROWS;
-use super::sessions::{MAX_WATCHES, client, connection, kind, reason};
+use super::sessions::{client, connection, kind, reason};
 use crate::request::{Outcome, Problem, Request};
 use crate::view::format::{ago, date_time, duration, grouped, size};
-use crate::view::{Block, Cell, Page, Panel, Span, Table};
+use crate::view::{Block, Cell, Link, Page, Panel, Span, Table, href};
 
 pub async fn show(request: Request) -> Outcome {
     let id = request
@@ -21,9 +23,11 @@ pub async fn show(request: Request) -> Outcome {
     let name = format!("{id:#x}");
     let page = Page::new(format!("Session {name}"));
     let command = format!("oxkeeper sessions --session {name}");
+    let position = |name| Ok::<_, Problem>(request.number::<u128>(name)?.map(|it| it.to_string()));
+    let from = Positions { ephemerals: position("ephemerals")?, watches: position("watches")? };
     let list = lists::clients(
         &request.app,
-        &Selection { max_watches: Some(MAX_WATCHES), ..Selection::session(id) },
+        &Selection { limit: Some(PAGE_ROWS), from: from.clone(), ..Selection::session(id) },
     )
     .await;
     if let Some(session) = list.value.sessions.get(&id) {
@@ -34,8 +38,8 @@ pub async fn show(request: Request) -> Outcome {
         let watches_panel = panel("watches", "Watches")
             .source(list.read_ms, format!("oxkeeper watches --session {name}"));
         let held = [
-            ephemerals(panel("ephemerals", "Ephemeral znodes"), &list.value, session),
-            watches(watches_panel, &list.value, session),
+            ephemerals(panel("ephemerals", "Ephemeral znodes"), &list.value, session, &from),
+            watches(watches_panel, &list.value, session, &from),
         ];
         return Ok(page.subtitle("This session is open").stack(5, [facts]).stack(7, held).into());
     }
@@ -75,10 +79,16 @@ fn facts(clients: &Clients, session: &Session) -> Block {
         ("Connected for", Cell::known(session.age_ms, duration)),
         ("Timeout", Cell::known(session.timeout_ms, duration)),
         ("Requests", Cell::known(session.requests, grouped)),
+        ("Failed requests", Cell::known(session.errors.as_ref(), failures)),
         ("Waiting requests", Cell::known(session.outstanding, grouped)),
         ("Traffic", Cell::known(session.bytes, size)),
         ("Last operation", Cell::known(session.last_operation.clone(), Span::code)),
     ])
+}
+
+fn failures(errors: &BTreeMap<String, u64>) -> Cell {
+    let each = errors.iter().map(|(name, count)| format!("{} {name}", grouped(*count)));
+    Cell::from(grouped(errors.values().sum::<u64>())).note(Vec::from_iter(each).join(", "))
 }
 
 fn end(session: &EndedSession) -> Block {
@@ -94,48 +104,70 @@ fn end(session: &EndedSession) -> Block {
     ])
 }
 
-fn ephemerals(panel: Panel, clients: &Clients, session: &Session) -> Panel {
+fn ephemerals(panel: Panel, clients: &Clients, session: &Session, from: &Positions) -> Panel {
     let mut table = Table::new(&["Path"]);
-    session
-        .ephemerals
-        .iter()
-        .take(PAGE_ROWS)
-        .for_each(|path| table.row([Span::znode(path).into()]));
-    finish(
+    session.ephemerals.iter().for_each(|path| table.row([Span::znode(path).into()]));
+    let part = Part {
+        name: "ephemerals",
+        is_known: clients.has_ephemerals,
+        shown: session.ephemerals.len() as u64,
+        total: session.ephemeral_count.unwrap_or(0),
+        is_first: from.ephemerals.is_none(),
+        next: clients.next.ephemerals.as_deref(),
+    };
+    part.finish(
         panel,
         table,
-        session.ephemerals.len(),
-        clients.has_ephemerals,
+        session,
         "The locks and registrations of this session would appear here.",
     )
 }
 
-fn watches(panel: Panel, clients: &Clients, session: &Session) -> Panel {
+fn watches(panel: Panel, clients: &Clients, session: &Session, from: &Positions) -> Panel {
     let mut table = Table::new(&["Path", "Kind"]);
-    for watch in session.watch_kinds.iter().take(PAGE_ROWS) {
+    for watch in &session.watch_kinds {
         table.row([Span::znode(&watch.path).into(), kind(watch.kind.as_deref())]);
     }
-    finish(
-        panel,
-        table,
-        session.watch_kinds.len(),
+    let part = Part {
+        name: "watches",
         // Only the member with the connection knows them.
-        clients.has_watches && clients.gaps.is_empty() || session.watch_count == Some(0),
-        "The paths that this session watches would appear here.",
-    )
+        is_known: clients.has_watches && clients.gaps.is_empty() || session.watch_count == Some(0),
+        shown: session.watch_kinds.len() as u64,
+        total: session.watch_count.unwrap_or(0),
+        is_first: from.watches.is_none(),
+        next: clients.next.watches.as_deref(),
+    };
+    part.finish(panel, table, session, "The paths that this session watches would appear here.")
 }
 
-fn finish(panel: Panel, table: Table, total: usize, is_known: bool, explanation: &str) -> Panel {
-    let nothing = match is_known {
-        true => Block::empty("None", explanation),
-        false => Block::empty("Unavailable", "No member has listed them."),
-    };
-    let mut panel = panel.table_or(table, nothing);
-    if total > PAGE_ROWS {
-        panel.push(Block::footnote(&format!(
-            "These are the first {PAGE_ROWS} of {}. The command lists all",
-            grouped(total as u64)
-        )));
+/// The part of a session's list that the page shows.
+struct Part<'a> {
+    /// The parameter that holds the position in this list.
+    name: &'static str,
+    is_known: bool,
+    shown: u64,
+    total: u64,
+    is_first: bool,
+    next: Option<&'a str>,
+}
+
+impl Part<'_> {
+    fn finish(self, panel: Panel, table: Table, session: &Session, explanation: &str) -> Panel {
+        let nothing = match self.is_known {
+            true if self.total == 0 => Block::empty("None", explanation),
+            true => Block::empty("None listed", explanation),
+            false => Block::empty("Unavailable", "No member has listed them."),
+        };
+        let id = ("id", session.id.as_str());
+        let first = (!self.is_first).then(|| Link::new("First", href("session", &[id])));
+        let next =
+            self.next.map(|next| Link::new("Next", href("session", &[id, (self.name, next)])));
+        let links: Vec<_> = first.into_iter().chain(next).collect();
+        let mut panel = panel.table_or(table, nothing);
+        if self.shown < self.total || !links.is_empty() {
+            let caption = format!("{} of {} are shown", grouped(self.shown), grouped(self.total));
+            panel.push(Block::Links(caption.into(), links));
+        }
+        panel
     }
-    panel
 }

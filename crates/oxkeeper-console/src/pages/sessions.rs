@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use oxkeeper_admin::sessions::{Clients, EndedSession, Selection, Session};
+use oxkeeper_admin::sessions::{Clients, Detail, EndedSession, Selection, Session};
 
 use super::data::path_form;
 use super::lists;
@@ -13,7 +13,7 @@ use crate::view::format::{duration, grouped, quote, time};
 use crate::view::{Block, Cell, Field, Form, Link, Page, Panel, Span, Table, Tone};
 
 /// Maximum number of watches that one page takes from each member.
-pub const MAX_WATCHES: usize = 10_000;
+const MAX_WATCHES: usize = 10_000;
 /// The number of sessions that are named for one watched path.
 const NAMED_WATCHERS: usize = 3;
 
@@ -57,9 +57,11 @@ pub fn reason(session: &EndedSession) -> Span {
 }
 
 pub async fn open(request: Request) -> Outcome {
-    let list =
-        lists::clients(&request.app, &Selection { ephemerals: true, ..Selection::connections() })
-            .await;
+    let list = lists::clients(
+        &request.app,
+        &Selection { ephemerals: Detail::Count, ..Selection::connections() },
+    )
+    .await;
     let (clients, filter, paging) = (&list.value, request.get("filter"), Paging::of(&request)?);
     let is_wanted = |it: &&Session| {
         matches(filter, [&it.id].into_iter().chain(&it.from).chain(it.identities.iter().flatten()))
@@ -67,7 +69,7 @@ pub async fn open(request: Request) -> Outcome {
     let mut sessions: Vec<_> = clients.sessions.values().filter(is_wanted).collect();
     let order = request.get("order");
     sessions.sort_by_key(|session| match order {
-        "ephemerals" => Reverse(session.ephemerals.len() as u64),
+        "ephemerals" => Reverse(session.ephemeral_count.unwrap_or(0)),
         "watches" => Reverse(session.watch_count.unwrap_or(0)),
         "newest" => Reverse(u64::MAX - session.age_ms.map_or(u64::MAX, i64::unsigned_abs)),
         _ => Reverse(session.requests.unwrap_or(0)),
@@ -90,7 +92,7 @@ pub async fn open(request: Request) -> Outcome {
             Cell::known(session.server.clone(), Span::plain),
             Cell::known(session.age_ms, duration),
             Cell::known(session.timeout_ms, duration),
-            Cell::known(clients.has_ephemerals.then_some(session.ephemerals.len() as u64), grouped),
+            Cell::known(session.ephemeral_count, grouped),
             Cell::known(session.watch_count, grouped),
             Cell::known(session.requests, grouped),
         ]);
@@ -170,7 +172,7 @@ pub async fn ended(request: Request) -> Outcome {
 
 pub async fn watches(request: Request) -> Outcome {
     let (path, paging) = (request.path()?, Paging::of(&request)?);
-    let wanted = Selection { max_watches: Some(MAX_WATCHES), ..Selection::watches_below(path) };
+    let wanted = Selection { limit: Some(MAX_WATCHES), ..Selection::watches_below(path) };
     let list = lists::clients(&request.app, &wanted).await;
     let mut watchers: BTreeMap<_, Vec<&Session>> = BTreeMap::new();
     for session in list.value.sessions.values() {

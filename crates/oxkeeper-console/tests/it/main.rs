@@ -15,6 +15,7 @@ mod markup;
 mod options;
 mod permissions;
 mod relay;
+mod sessions;
 mod sign_in;
 mod site;
 mod writes;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use clap::Args;
-use oxkeeper_admin::sessions::{Clients, Selection};
+use oxkeeper_admin::sessions::{Clients, Detail, Selection};
 use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, Table, output};
 use oxkeeper_host::units::plain_count;
 use serde::Serialize;
@@ -59,10 +59,13 @@ struct Watcher {
 
 /// Runs `oxkeeper watches`.
 pub fn watches(args: &WatchesArgs) -> Result<ExitCode, Failure> {
-    let Filter { path, session, .. } = &args.filter;
-    let (path, session) = (path.clone(), *session);
-    let wanted = Selection { path, session, watches: true, ..Selection::default() };
-    let clients = collect(&args.ask, args.output, &wanted)?;
+    let wanted = Selection {
+        ephemerals: Detail::Nothing,
+        watches: Detail::List,
+        details: false,
+        ..args.filter.selection()
+    };
+    let clients = collect(&args.ask, args.output, &args.filter, wanted)?;
     let watched = watched(&clients, &args.filter);
     let result = match args.output.is_json() {
         true => output::json(&watched),

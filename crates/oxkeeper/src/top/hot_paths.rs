@@ -8,7 +8,7 @@ use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_admin::hot_paths::{HotPath, HotPaths, MAX_SECONDS};
 use oxkeeper_cli_common::{Activity, Failure, Table, block_on, output, terminal};
 
-use super::{CSV_HEADER, Output, Sort, TopArgs, cells, csv_line, number};
+use super::{Output, Sort, TopArgs, cells, csv, number};
 use crate::listing;
 
 /// The duration of the sample without `--every`.
@@ -42,8 +42,8 @@ pub fn run(
     output::print(&match format {
         Output::Json => output::json(&hot),
         Output::Csv => {
-            let lines = hot.paths.iter().map(|it| csv_line("path", &it.path, "", &it.counts));
-            lines.fold(CSV_HEADER.to_owned(), |text, line| text + &line)
+            let lines = hot.paths.iter().map(|it| csv::line("path", &it.path, "", &it.counts));
+            lines.fold(csv::HEADER.to_owned(), |text, line| text + &line)
         }
         Output::Text => text(&hot, args.sort) + &terminal::fit(&notes),
     });
@@ -63,7 +63,12 @@ fn text(hot: &HotPaths, sort: Sort) -> String {
         return summary;
     }
     let row = |path: &HotPath| {
-        let client = path.clients.first().map(|it| it.from.as_ref().unwrap_or(&it.session));
+        let client = match path.main_client() {
+            Some((it, share)) => {
+                Some(format!("{} ({:.0}%)", it.from.as_ref().unwrap_or(&it.session), 100.0 * share))
+            }
+            None => path.clients.first().map(|_| "many sessions".to_owned()),
+        };
         let first = [path.path.clone(), format!("{:.1}%", path.share * 100.0)];
         first.into_iter().chain(cells(&path.counts)).chain([output::or_dash(client)]).collect()
     };

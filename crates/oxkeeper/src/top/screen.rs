@@ -26,6 +26,9 @@ const TICK: Duration = Duration::from_millis(100);
 /// After so many looks it is asked again who belongs to the ensemble.
 const LOOKS: usize = 30;
 
+/// The number of errors, and of herds, that are shown.
+const CAUSE_ROWS: usize = 2;
+
 /// Shows it until somebody ends it.
 pub fn run(inspector: Arc<Inspector>, every: Duration, sort: Sort) -> Result<ExitCode, Failure> {
     if !std::io::stdout().is_terminal() {
@@ -141,11 +144,13 @@ impl Screen {
             frame.render_widget(Line::from("Querying the servers …"), frame.area());
             return;
         };
-        let view = View::of(rates, self.sort, self.by_host);
+        let view = View::of(rates, self.sort);
+        let [of_errors, of_herds] = [view.errors.len(), view.herds.len()]
+            .map(|rows| if rows == 0 { 0 } else { rows.min(CAUSE_ROWS) as u16 + 2 });
         // Znodes get no more than they need, and half of the lines at most.
         let of_paths = match view.paths.len() as u16 {
             0 => 0,
-            count => (count + 2).min(frame.area().height / 2),
+            count => (count + 2).min(frame.area().height.saturating_sub(of_errors + of_herds) / 2),
         };
         let note = view.missing_note();
         // Wrapping at words can take one line more than the length suggests.
@@ -155,18 +160,24 @@ impl Screen {
             Constraint::Length(2),
             Constraint::Length((note_height as u16).min(frame.area().height / 3)),
             Constraint::Length(of_paths),
+            Constraint::Length(of_errors),
+            Constraint::Length(of_herds),
             Constraint::Min(2),
             Constraint::Length(1),
         ];
-        let [top, notes, paths, clients, bottom] = Layout::vertical(parts).areas(frame.area());
+        let [top, notes, paths, errors, herds, clients, bottom] =
+            Layout::vertical(parts).areas(frame.area());
         let (told, all) = view.told;
         let still = if self.stands_still { ", paused" } else { "" };
         let head = format!("{told} of {all} servers report{still}. {}", view.summary());
         frame.render_widget(Paragraph::new(head).wrap(Wrap { trim: true }), top);
         frame.render_widget(Paragraph::new(note).wrap(Wrap { trim: true }), notes);
         self.table(frame, paths, view.path_table(paths.height.saturating_sub(2).into()));
+        self.table(frame, errors, view.error_table(CAUSE_ROWS));
+        self.table(frame, herds, view.herd_table(CAUSE_ROWS));
         if view.shows_clients {
-            self.table(frame, clients, view.client_table(clients.height.saturating_sub(2).into()));
+            let table = if self.by_host { View::host_table } else { View::client_table };
+            self.table(frame, clients, table(&view, clients.height.saturating_sub(2).into()));
         }
         frame.render_widget(Line::from(keys).style(Modifier::DIM), bottom);
     }

@@ -1,0 +1,121 @@
+//! Lists the sessions of an ensemble with their ephemeral znodes, which any one member knows.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::pages::{self, Range, allows_fallback};
+use super::{Detail, Selection};
+use crate::answers::{Dump, SessionId};
+use crate::ensemble::{DUMP, Inspector, OwnCommand, QueryError, Server, Unreachable};
+use crate::problems::Problems;
+
+#[derive(Default)]
+pub(super) struct Owner {
+    pub timeout_ms: Option<i64>,
+    /// The number of all its ephemerals.
+    pub count: u64,
+    /// The selected ephemerals.
+    pub paths: Vec<String>,
+}
+
+#[derive(Default)]
+pub(super) struct Owners {
+    pub sessions: BTreeMap<SessionId, Owner>,
+    /// The position of the next ephemerals, if the list ends early.
+    pub next: Option<String>,
+}
+
+/// Returns the ids of all open sessions, or `None` if no member lists them.
+pub async fn open_sessions(
+    inspector: &Inspector,
+    servers: &[Server],
+) -> Option<BTreeSet<SessionId>> {
+    let wanted = Selection { ephemerals: Detail::Count, ..Selection::default() };
+    let owners = ask(inspector, servers, &wanted, &mut Problems::default()).await?;
+    Some(owners.sessions.into_keys().collect())
+}
+
+/// Asks one member after the other until one answers. `dump` is the last resort.
+pub(super) async fn ask<'a>(
+    inspector: &Inspector,
+    servers: &'a [Server],
+    wanted: &Selection,
+    gaps: &mut Problems<'a>,
+) -> Option<Owners> {
+    if wanted.ephemerals == Detail::Nothing {
+        return None;
+    }
+    // The leader is never behind, and only its `dump` has all sessions.
+    let mut servers = Vec::from_iter(servers);
+    servers.sort_by_key(|server| (!server.leads(), !server.is_working()));
+    let mut errors = Vec::new();
+    for server in servers {
+        match in_pages(inspector, server, wanted).await {
+            Ok(owners) => return Some(owners),
+            Err(error) => errors.push((server, error)),
+        }
+    }
+    for index in 0..errors.len() {
+        let (server, error) = &mut errors[index];
+        if !allows_fallback(error) {
+            continue;
+        }
+        *error = match inspector.ask(server, &DUMP).await {
+            Ok(dump) => return Some(of_dump(dump, wanted)),
+            Err(error) => error,
+        };
+        // A list that is too long for one member would only burden the others too.
+        if server.is_working() && matches!(error, QueryError::Unreachable(Unreachable::Timeout(_)))
+        {
+            errors.truncate(index + 1);
+            break;
+        }
+    }
+    errors.sort_by_key(|(server, _)| server.id);
+    errors.into_iter().for_each(|(server, error)| gaps.add("the ephemeral znodes", server, error));
+    None
+}
+
+async fn in_pages(
+    inspector: &Inspector,
+    server: &Server,
+    wanted: &Selection,
+) -> Result<Owners, QueryError> {
+    let (mut sessions, mut next) = (BTreeMap::new(), None);
+    let command = OwnCommand::open("session_page");
+    pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
+        let owner = Owner { timeout_ms: row.timeout_ms, count: row.ephemerals, paths: Vec::new() };
+        sessions.insert(id, owner);
+    })
+    .await?;
+    if wanted.ephemerals == Detail::List {
+        let (command, range) =
+            (OwnCommand::open("ephemeral_page"), wanted.range(&wanted.from.ephemerals));
+        next = pages::list(inspector, server, command, (wanted, range), |id, row| {
+            sessions.entry(id).or_default().paths.push(row.path);
+        })
+        .await?;
+    }
+    for Owner { count, paths, .. } in sessions.values_mut() {
+        // An ephemeral that was created during the listing is not counted, and may appear twice.
+        paths.sort_unstable();
+        paths.dedup();
+        *count = (*count).max(paths.len() as u64);
+    }
+    Ok(Owners { sessions, next })
+}
+
+fn of_dump(dump: Dump, wanted: &Selection) -> Owners {
+    let mut owners = Owners::default();
+    for (id, timeout_ms) in dump.sessions {
+        owners.sessions.entry(id).or_default().timeout_ms = timeout_ms;
+    }
+    for (id, paths) in dump.ephemerals {
+        let owner = owners.sessions.entry(id).or_default();
+        owner.count = paths.len() as u64;
+        if wanted.ephemerals == Detail::List {
+            let paths = paths.into_iter().filter(|path| wanted.has_path(path));
+            owner.paths = paths.take(wanted.limit.unwrap_or(usize::MAX)).collect();
+        }
+    }
+    owners
+}
