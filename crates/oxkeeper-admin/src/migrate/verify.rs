@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::readiness::{member_findings, unknown_members, unread_membership, why_none_serves};
 use crate::answers::SessionId;
 use crate::diagnosis::{diagnose, lag};
-use crate::ensemble::{DIGESTS, DUMP, Ensemble, Inspector, Server, Unreachable};
+use crate::ensemble::{DIGESTS, Ensemble, Inspector, Server, Unreachable};
 use crate::join_all;
 use crate::problem::Problem;
 use crate::tracker::Tracker;
@@ -278,18 +278,14 @@ async fn sessions(
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         Err(error) => return Err(failed(&error)),
     };
-    let dumps = inspector.ask_all(&ensemble.servers, &DUMP).await;
-    let is_told = dumps.iter().any(Result::is_ok);
-    let now: BTreeSet<SessionId> =
-        dumps.into_iter().flatten().flat_map(|dump| dump.sessions.into_keys()).collect();
-    if !is_told {
+    let Some(now) = crate::sessions::open_sessions(inspector, &ensemble.servers).await else {
         return Ok(Finding::warning(
             OF,
             "sessions were not checked, because no member lists them",
             "add dump to 4lw.commands.whitelist, name an AdminServer with --admin, or leave out \
              --sessions",
         ));
-    }
+    };
     let text =
         serde_json::to_vec(&SavedSessions { sessions: now.clone() }).expect("these are numbers");
     fs::write(file, text).map_err(|error| failed(&error))?;
