@@ -14,6 +14,10 @@ use crate::znodes::{REPLY_LIMIT, explain};
 
 /// Above this many children, the user must ask for the list.
 const ASK_ABOVE: i32 = 100_000;
+/// The user must also ask for a list that is estimated at more bytes than this.
+const ASK_ABOVE_BYTES: usize = 4 << 20;
+/// Above this many children, the size of the list is estimated from some of their names.
+const ESTIMATE_ABOVE: i32 = 2000;
 /// The filter is offered for more children than this.
 const FILTER_ABOVE: i32 = 15;
 
@@ -38,8 +42,14 @@ pub async fn panel(
     let listed: Option<i64> = request.number("listed")?.map(|ms: i64| ms.min(now_ms()));
     let (lists, account) = (&request.app.children, request.login().account.key());
     let is_cached = lists.cached(&account, path, stat, 0).is_some();
-    if stat.num_children > ASK_ABOVE && listed.is_none() && !is_cached {
-        return Ok(preview(panel, client, path, stat).await);
+    if stat.num_children > ESTIMATE_ABOVE && listed.is_none() && !is_cached {
+        let names = some_names(client, path).await;
+        let mean =
+            |names: &[String]| names.iter().map(String::len).sum::<usize>() / names.len().max(1);
+        let bytes = names.as_deref().map_or(0, mean).saturating_mul(stat.num_children as usize);
+        if stat.num_children > ASK_ABOVE || bytes > ASK_ABOVE_BYTES {
+            return Ok(preview(panel, client, path, stat, names).await);
+        }
     }
     let list = match lists.get(client, &account, path, stat, listed.unwrap_or(0)).await {
         Ok(list) => list,
@@ -69,8 +79,24 @@ pub async fn panel(
     Ok(panel.table_or(table(client, path, &names).await, nothing).with(links))
 }
 
+/// Returns the sorted names of some children, if the server can send a part of the list.
+async fn some_names(client: &Client, path: &str) -> Option<Vec<String>> {
+    let paths = client.list_recursive(path, PAGE_ROWS as u32).within(REPLY_LIMIT).await.ok()?;
+    let prefix = join(path, "");
+    let names = paths.iter().filter_map(|child| child.strip_prefix(&prefix));
+    let mut names: Vec<_> = names.filter(|name| !name.contains('/')).map(str::to_owned).collect();
+    names.sort_unstable();
+    Some(names)
+}
+
 /// Asks before a very long list is fetched, and shows some names if the server can send a part.
-async fn preview(mut panel: Panel, client: &Client, path: &str, stat: &Stat) -> Panel {
+async fn preview(
+    mut panel: Panel,
+    client: &Client,
+    path: &str,
+    stat: &Stat,
+    names: Option<Vec<String>>,
+) -> Panel {
     let children = grouped(stat.num_children.unsigned_abs().into());
     let warning = format!(
         "This znode has {children} children. A server can only send all their names at once, which \
@@ -79,13 +105,9 @@ async fn preview(mut panel: Panel, client: &Client, path: &str, stat: &Stat) -> 
     let all = href("data", &[("path", path), ("listed", "0")]);
     panel.push(Block::notice(Tone::Warning, &warning));
     panel.push(Block::buttons(vec![Link::new(format!("List all {children} children"), all)]));
-    let Ok(paths) = client.list_recursive(path, PAGE_ROWS as u32).within(REPLY_LIMIT).await else {
+    let Some(names) = names else {
         return panel.with(Block::footnote("A preview is unavailable, because it needs Oxkeeper."));
     };
-    let prefix = join(path, "");
-    let names = paths.iter().filter_map(|child| child.strip_prefix(&prefix));
-    let mut names: Vec<_> = names.filter(|name| !name.contains('/')).map(str::to_owned).collect();
-    names.sort_unstable();
     let caption = format!(
         "This preview shows {} from anywhere in the list",
         count(names.len() as u64, "name")
