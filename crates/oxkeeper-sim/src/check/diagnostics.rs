@@ -71,12 +71,13 @@ fn size_of(tree: &Tree, top: NodeId) -> Size {
 
 /// Checks each session's count of ephemerals against a walk of the tree.
 fn recount_ephemerals(state: &State) -> Result<(), String> {
-    let mut found = BTreeMap::new();
-    state.tree.visit_below(Tree::ROOT, |node| {
+    let (mut found, mut unvisited) = (BTreeMap::new(), vec![Tree::ROOT]);
+    while let Some(node) = unvisited.pop() {
+        unvisited.extend(state.tree.children(node).map(|(child, _)| child));
         if let OwnerKind::Ephemeral(session) = state.tree.owner_kind(node) {
             *found.entry(session).or_default() += 1;
         }
-    });
+    }
     let counted = BTreeMap::from_iter(state.sessions_with_ephemerals());
     if counted != found {
         return Err(format!("the sessions count the ephemerals {counted:?}, but own {found:?}"));
