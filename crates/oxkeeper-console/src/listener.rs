@@ -1,18 +1,15 @@
 //! Accepts HTTP and HTTPS connections, bounded in number and in idle time.
 
-use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use oxkeeper_host::listener::{self, Limits};
 use oxkeeper_security::tls::{Reload, Scope, ServerTls, TlsError, TlsSettings};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
@@ -49,28 +46,23 @@ pub fn load_tls(files: &Tls) -> Result<Arc<ServerTls>, Error> {
 
 /// Serves browsers until the future is dropped, which also closes their connections.
 pub async fn serve(app: &Arc<App>, listener: TcpListener, tls: Option<Arc<ServerTls>>) {
-    let accept = async {
-        let mut tasks = JoinSet::new();
-        let mut open: VecDeque<AbortHandle> = VecDeque::new();
-        loop {
-            let Ok((socket, from)) = listener.accept().await else {
-                // The process may be out of file descriptors for a moment.
-                sleep(Duration::from_millis(100)).await;
-                continue;
-            };
-            while tasks.try_join_next().is_some() {}
-            open.retain(|task| !task.is_finished());
-            if open.len() >= MAX_CONNECTIONS {
-                open.pop_front().inspect(AbortHandle::abort);
-            }
-            open.push_back(tasks.spawn(connection(
-                app.clone(),
-                socket,
-                from.ip().to_canonical(),
-                tls.clone(),
-            )));
-        }
+    let limits = Limits {
+        connections: || MAX_CONNECTIONS,
+        idle: Some(IDLE_LIMIT),
+        buffer_bytes: MAX_HEAD_BYTES,
+        keep_alive: true,
     };
+    let open = |socket, from: SocketAddr| {
+        let (app, tls) = (app.clone(), tls.clone());
+        // If the browser closes the connection, the page that is being built is dropped, which
+        // cancels a search or a walk.
+        let service = service_fn(move |request| {
+            let app = app.clone();
+            async move { Ok::<_, Infallible>(gate::answer(app, from.ip(), request).await) }
+        });
+        Some(async move { Some((handshake(socket, tls).await?, service)) })
+    };
+    let accept = listener::serve(listener, limits, drop, open);
     tokio::join!(accept, follow_renewals(app, tls.as_deref()));
 }
 
@@ -91,28 +83,13 @@ async fn follow_renewals(app: &App, tls: Option<&ServerTls>) {
     }
 }
 
-async fn connection(app: Arc<App>, socket: TcpStream, from: IpAddr, tls: Option<Arc<ServerTls>>) {
-    let _ = socket.set_nodelay(true);
-    let Some(tls) = tls else { return requests(app, socket, from).await };
-    if let Ok(Ok(stream)) =
-        timeout(IDLE_LIMIT, TlsAcceptor::from(tls.config()).accept(socket)).await
-    {
-        requests(app, stream, from).await;
-    }
-}
+/// A connection with or without TLS.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
 
-/// Answers the requests of one connection. If the browser closes it, the page that is being built
-/// is dropped, which cancels a search or a walk.
-async fn requests(app: Arc<App>, stream: impl AsyncRead + AsyncWrite + Unpin, from: IpAddr) {
-    let service = service_fn(|request| {
-        let app = app.clone();
-        async move { Ok::<_, Infallible>(gate::answer(app, from, request).await) }
-    });
-    // An error here is the browser's, such as a connection that was closed early.
-    let _ = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(IDLE_LIMIT)
-        .max_buf_size(MAX_HEAD_BYTES)
-        .serve_connection(TokioIo::new(stream), service)
-        .await;
+impl<T: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for T {}
+
+async fn handshake(socket: TcpStream, tls: Option<Arc<ServerTls>>) -> Option<impl Stream> {
+    let Some(tls) = tls else { return Some(Box::new(socket) as Box<dyn Stream>) };
+    let stream = timeout(IDLE_LIMIT, TlsAcceptor::from(tls.config()).accept(socket)).await;
+    Some(Box::new(stream.ok()?.ok()?))
 }

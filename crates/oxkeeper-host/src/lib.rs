@@ -6,6 +6,7 @@
 //! | [`control_group`] | finds the memory limit of a container or a systemd unit |
 //! | [`heap`] | tunes the allocator |
 //! | `http` | sends one HTTP GET; needs the feature `http` |
+//! | `listener` | accepts and bounds HTTP connections; needs the feature `http` |
 //! | [`machine`] | reads the memory of the machine |
 //! | [`memory`] | tells whether this process has memory to spare |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
@@ -20,6 +21,8 @@ pub mod control_group;
 pub mod heap;
 #[cfg(feature = "http")]
 pub mod http;
+#[cfg(feature = "http")]
+pub mod listener;
 pub mod machine;
 pub mod memory;
 pub mod port_owner;

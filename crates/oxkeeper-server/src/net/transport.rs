@@ -51,6 +51,25 @@ impl Refusals {
         Refusals { purpose, logged: None, skipped: 0 }
     }
 
+    /// Whether a connection of a peer or an HTTP client leaves the file descriptors that are
+    /// reserved for the disk. Logs the refusal if it does not.
+    pub fn admits(&mut self, socket: &TcpStream, from: SocketAddr) -> bool {
+        let limit = FileLimit::current();
+        let admits = limit.admits(PortKind::Internal, socket);
+        if !admits {
+            self.log(format_args!("/{from} was refused because of {limit}"));
+        }
+        admits
+    }
+
+    /// Logs a failed accept.
+    pub fn log_error(&mut self, error: &io::Error) {
+        match error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()) {
+            true => self.log(format_args!("{}", FileLimit::current())),
+            false => self.log(format_args!("{error}")),
+        }
+    }
+
     /// Logs one refusal, or only counts it if another was logged recently.
     pub fn log(&mut self, reason: fmt::Arguments<'_>) {
         if self.logged.is_some_and(|logged| logged.elapsed() < LOG_REFUSALS_EVERY) {
@@ -66,7 +85,7 @@ impl Refusals {
     }
 }
 
-/// Accepts connections to a port for peers or HTTP for ever, and refuses those that would take the
+/// Accepts connections to a port for peers for ever, and refuses those that would take the
 /// file descriptors reserved for the disk. `admit` must not wait.
 pub async fn accept(
     listener: TcpListener,
@@ -75,10 +94,8 @@ pub async fn accept(
 ) {
     let mut refusals = Refusals::new(purpose);
     let admit = |socket, from| {
-        let limit = FileLimit::current();
-        match limit.admits(PortKind::Internal, &socket) {
-            true => admit(socket, from),
-            false => refusals.log(format_args!("/{from} was refused because of {limit}")),
+        if refusals.admits(&socket, from) {
+            admit(socket, from);
         }
     };
     accept_all(listener, purpose, admit).await;
@@ -101,10 +118,7 @@ pub async fn accept_all(
             }
             Err(error) => {
                 // Descriptors exhausted, most likely: others may be closed meanwhile.
-                match error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()) {
-                    true => failures.log(format_args!("{}", FileLimit::current())),
-                    false => failures.log(format_args!("{error}")),
-                }
+                failures.log_error(&error);
                 sleep(Duration::from_millis(100)).await;
             }
         }

@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use axum::{Extension, Router};
-use hyper::server::conn::http1;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use oxkeeper_host::listener::{self, Limits};
 use tokio::net::TcpListener;
 
 use super::admin::Caller;
-use crate::net::transport::{self, Acceptor, PendingHandshakes};
+use crate::net::descriptors::FileLimit;
+use crate::net::transport::{Acceptor, Refusals};
 
 /// Connections at once. One more, and the oldest is closed: silent connections must not keep a health
 /// check out.
@@ -28,36 +28,26 @@ pub(super) async fn serve(
     routes: Router,
     idle_limit: Duration,
 ) {
-    let mut open = PendingHandshakes::new(MAX_CONNECTIONS);
-    let mut next = 0;
-    let admit = |socket, from: SocketAddr| {
+    let limits = Limits {
+        connections: || MAX_CONNECTIONS.min(FileLimit::current().max_unidentified()),
+        idle: Some(idle_limit).filter(|limit| !limit.is_zero()),
+        buffer_bytes: BUFFER,
+        keep_alive: true,
+    };
+    let (mut refusals, mut failures) = (Refusals::new("HTTP"), Refusals::new("HTTP"));
+    let open = |socket, from: SocketAddr| {
         let (acceptor, routes) = (acceptor.clone(), routes.clone());
-        let connection = async move {
-            let stream = match acceptor.enter(socket).await {
-                Ok(stream) => stream,
-                Err(error) => {
-                    return tracing::debug!(
-                        "Cannot accept the HTTP connection from {from}: {error}"
-                    );
-                }
-            };
+        refusals.admits(&socket, from).then_some(async move {
+            let log =
+                |error| tracing::debug!("Cannot accept the HTTP connection from {from}: {error}");
+            let stream = acceptor.enter(socket).await.map_err(log).ok()?;
             let caller = Caller {
                 address: from.ip(),
                 certificates: stream.certificates(),
                 secure: !stream.is_plain(),
             };
-            let routes = routes.layer(Extension(caller));
-            let connection = http1::Builder::new()
-                .timer(TokioTimer::new())
-                .header_read_timeout(Some(idle_limit).filter(|limit| !limit.is_zero()))
-                .max_buf_size(BUFFER)
-                .serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
-            if let Err(error) = connection.await {
-                tracing::debug!("The HTTP connection from {from} failed: {error}");
-            }
-        };
-        open.enter(next, tokio::spawn(connection).abort_handle());
-        next += 1;
+            Some((stream, TowerToHyperService::new(routes.layer(Extension(caller)))))
+        })
     };
-    transport::accept(listener, "HTTP", admit).await;
+    listener::serve(listener, limits, |error| failures.log_error(&error), open).await;
 }
