@@ -75,6 +75,11 @@ pub trait Presenter: Send + Sync {
     /// Selects JSON or text for the next command. `None` selects the shell's default.
     fn select_json(&self, _json: Option<bool>) {}
 
+    /// Whether the current command prints JSON.
+    fn is_json(&self) -> bool {
+        false
+    }
+
     /// Says what the command is doing. The message appears only if the work takes long.
     fn progress(&self, _message: &str) {}
 

@@ -1,19 +1,40 @@
 //! `watch`: every change as it happens, with the data before and after.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use oxkeeper_client::{Error, ErrorCode, Event, EventKind, Stat, State};
 use oxkeeper_live_tree::bulk::known;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::short;
 use crate::fail::{Done, Fail, unless};
-use crate::format::{verb, verb_text};
+use crate::format::{data_value, verb, verb_text};
 use crate::run::Run;
 
-/// Data in few words, by path.
-type Seen = BTreeMap<String, String>;
+/// The last known data of each path.
+type Seen = BTreeMap<String, Data>;
+
+/// The data of one znode, as far as the output needs it.
+#[derive(Clone, PartialEq)]
+struct Data {
+    preview: String,
+    /// Reveals a change after the end of the preview.
+    hash: u64,
+    /// The key and the whole value. Only JSON output keeps them in memory.
+    whole: Option<(&'static str, Value)>,
+}
+
+impl Data {
+    fn new(run: &Run<'_>, data: Option<&[u8]>) -> Data {
+        Data {
+            preview: short(data),
+            hash: BuildHasherDefault::<DefaultHasher>::new().hash_one(data),
+            whole: run.show.is_json().then(|| data_value(data)),
+        }
+    }
+}
 
 /// Shows changes until Ctrl-C or the end of the session.
 pub async fn run(run: &Run<'_>) -> Done {
@@ -99,8 +120,8 @@ async fn catch_up(run: &Run<'_>, top: &str, mut seen: Seen) -> Result<Seen, Fail
 struct Change<'a> {
     verb: &'static str,
     path: &'a str,
-    before: Option<String>,
-    after: Option<String>,
+    before: Option<Data>,
+    after: Option<Data>,
     /// -1: not known.
     zxid: i64,
 }
@@ -108,7 +129,9 @@ struct Change<'a> {
 impl Change<'_> {
     fn show(&self, run: &Run<'_>) -> Done {
         let now: DateTime<Utc> = Utc::now();
-        let values = match (&self.before, &self.after) {
+        let [before, after] =
+            [&self.before, &self.after].map(|data| data.as_ref().map(|data| &data.preview));
+        let values = match (before, after) {
             (Some(before), Some(after)) if before != after => format!("  {before} -> {after}"),
             (_, Some(after)) => format!("  {after}"),
             (Some(before), None) => format!("  {before}"),
@@ -116,19 +139,24 @@ impl Change<'_> {
         };
         let (verb, path) = (self.verb, self.path);
         let text = format!("{} {} {path}{values}", now.format("%H:%M:%S%.3f"), verb_text(verb));
-        let value = json!({
+        let mut value = json!({
             "time": now.to_rfc3339_opts(SecondsFormat::Millis, true), "event": verb, "path": path,
-            "before": self.before, "after": self.after,
+            "before": before, "after": after,
             "zxid": (self.zxid >= 0).then(|| format!("{:#x}", self.zxid)),
         });
+        for (prefix, data) in [("before_", &self.before), ("", &self.after)] {
+            if let Some((key, whole)) = data.as_ref().and_then(|data| data.whole.clone()) {
+                value[format!("{prefix}{key}")] = whole;
+            }
+        }
         run.row(value, text)
     }
 }
 
-async fn read(run: &Run<'_>, path: &str) -> Result<Option<String>, Fail> {
+async fn read(run: &Run<'_>, path: &str) -> Result<Option<Data>, Fail> {
     let answer = run.wait(path, run.client.get_data(path, false)).await;
     match unless(ErrorCode::NoNode, answer) {
-        Ok(found) => Ok(found.map(|(data, _)| short(data.as_deref()))),
+        Ok(found) => Ok(found.map(|(data, _)| Data::new(run, data.as_deref()))),
         Err(fail) if fail.is(ErrorCode::NoAuth) => Ok(None),
         // What happened meanwhile is found out when the connection is back.
         Err(Fail::Refused(Error::ConnectionLoss(_), _)) => Ok(None),
@@ -145,7 +173,7 @@ async fn look(run: &Run<'_>, top: &str) -> Result<Seen, Fail> {
     let ask = |path: &String| run.client.get_data(path, false);
     let take = |path: String, answer: Result<(Option<Vec<u8>>, Stat), _>| -> Done {
         if let Some((data, _)) = known(&path, answer, &mut Vec::new())? {
-            seen.insert(path, short(data.as_deref()));
+            seen.insert(path, Data::new(run, data.as_deref()));
         }
         Ok(())
     };

@@ -57,10 +57,6 @@ impl Plain {
         }
     }
 
-    fn is_json(&self) -> bool {
-        self.json.load(Ordering::Relaxed)
-    }
-
     fn activity(&self) -> MutexGuard<'_, Option<Activity>> {
         self.activity.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -264,6 +260,10 @@ impl Presenter for Plain {
             None => errln!("{text}"),
         }
         failure.code
+    }
+
+    fn is_json(&self) -> bool {
+        self.json.load(Ordering::Relaxed)
     }
 
     fn select_json(&self, json: Option<bool>) {
