@@ -35,7 +35,9 @@ pub fn wrap(text: &str, width: usize) -> String {
 }
 
 fn wrap_line(line: &str, width: usize) -> String {
-    if display_width(line) <= width {
+    // A line break inside a quoted path would make the copied command name another znode.
+    let has_quoted_path = line.contains('`') && (line.contains(" '/") || line.contains("$(printf"));
+    if display_width(line) <= width || has_quoted_path {
         return line.to_owned();
     }
     let last_column = line.rfind("  ").map_or(0, |at| at + 2);
@@ -61,6 +63,12 @@ mod tests {
             wrap("Codes:\n  3  No server was found with --auth-file\n", 38),
             "Codes:\n  3  No server was found with\n     --auth-file\n"
         );
+    }
+
+    #[test]
+    fn a_command_with_a_quoted_path_stays_on_one_line() {
+        let line = "Run `oxkeeper locks '/a name with many spaces in it'`.";
+        assert_eq!(wrap(line, 30), line);
     }
 
     #[test]

@@ -8,7 +8,7 @@ mod quoting;
 mod tasks;
 
 pub use error::{Error, ErrorKind};
-pub use quoting::{quote, shell_word};
+pub use quoting::{quote, quote_literal, shell_word};
 #[cfg(feature = "tasks")]
 pub use tasks::join_all;
 

@@ -29,6 +29,16 @@ pub fn words(line: &str, dialect: Dialect) -> Result<Vec<String>, &'static str> 
     Ok(words)
 }
 
+/// Writes a command for a hint. It works inside this shell and after `oxkeeper shell`. If only a
+/// POSIX shell can read the quoted path, the command begins with `oxkeeper shell`.
+pub fn suggestion(command: &str, path: &str) -> String {
+    let word = oxkeeper_common::quote(path);
+    match words(&word, Dialect::Plain).is_ok_and(|words| words == [path]) {
+        true => format!("{command} {word}"),
+        false => format!("oxkeeper shell {command} {word}"),
+    }
+}
+
 /// What is wrong with a line that ends within quotes.
 const OPEN: &str = "a quote is still open at the end of the input. Add the closing quote";
 

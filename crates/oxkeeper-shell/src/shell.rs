@@ -133,7 +133,10 @@ impl Shell {
         match self.chroot() {
             Some(chroot) if path == "/" && self.dialect == Dialect::Plain => Fail::advice(
                 format!("the chroot {chroot} in the connect string does not exist"),
-                format!("Connect without the chroot, and run `create -p {chroot}`."),
+                format!(
+                    "Connect without the chroot, and run `{}`.",
+                    crate::line::suggestion("create -p", chroot)
+                ),
             ),
             _ => fail,
         }

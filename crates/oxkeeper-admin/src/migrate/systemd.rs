@@ -102,7 +102,8 @@ fn for_member(template: &str, member: &Member) -> String {
 /// The arguments in `ExecStart=` that run a server with the file `config`.
 fn arguments(config: &Path) -> String {
     // systemd expands `%` and `$` also between quotes.
-    let word = |text: &str| quote(text).replace('%', "%%").replace('$', "$$");
+    let word =
+        |text: &str| oxkeeper_common::quote_literal(text).replace('%', "%%").replace('$', "$$");
     let directory = word(&config.parent().unwrap_or(Path::new("/")).to_string_lossy());
     let name = config.file_name().filter(|name| *name != "zoo.cfg");
     let name = name.map(|name| format!(" {}", word(&name.to_string_lossy()))).unwrap_or_default();

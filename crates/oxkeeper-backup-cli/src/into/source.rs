@@ -153,7 +153,7 @@ fn find(tree: &Tree, report: &Report<'_>, chroot: &str) -> Result<NodeId, Failur
             "" => String::new(),
             chroot => format!("--path is relative to the chroot {} in --into. ", field(chroot)),
         };
-        let history = format!("oxkeeper backup history {}", quote(&path));
+        let history = format!("oxkeeper backup history {}", quote(&report.path));
         return Err(Failure::new(format!("{path} does not exist in the backup at zxid {zxid}"))
             .hint(format!(
                 "{chroot}Run `{history}` to see when it existed, and choose such a point with \

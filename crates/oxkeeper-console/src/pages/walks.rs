@@ -118,9 +118,11 @@ pub async fn search(request: Request) -> Outcome {
         ]);
     }
     let pattern = if text.contains(['*', '?']) { text.to_owned() } else { format!("*{text}*") };
-    let mut command = format!("{} {}", shell("find", path), quote(&pattern));
+    // Text that begins with a dash must not be taken for an option.
+    let (find, option) = if text.starts_with('-') { ("find --", "-d=") } else { ("find", "-d ") };
+    let mut command = format!("{} {}", shell(find, path), quote(&pattern));
     if in_data {
-        command += &format!("; {}", shell(&format!("find -d {}", quote(text)), path));
+        command += &format!("; {}", shell(&format!("find {option}{}", quote(text)), path));
     }
     let panel = panel
         .source(now_ms(), command)

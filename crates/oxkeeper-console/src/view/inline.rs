@@ -93,16 +93,33 @@ impl Span {
     }
 
     /// Splits a message at its backticks, which our messages put around commands.
+    /// A backtick inside a word or inside a command's quotes is part of a name, and stays.
     pub fn message(message: &str) -> Vec<Span> {
-        if !message.matches('`').count().is_multiple_of(2) {
-            return vec![Span::plain(message)];
+        let (mut spans, mut done) = (Vec::new(), 0);
+        for (at, _) in message.match_indices('`') {
+            if at < done || !(at == 0 || message[..at].ends_with([' ', '(', '\n'])) {
+                continue;
+            }
+            let Some(command) = command_at(&message[at + 1..]) else { break };
+            spans.extend([Span::plain(&message[done..at]), Span::code(command)]);
+            done = at + command.len() + 2;
         }
-        let span = |(index, part): (usize, &str)| match index % 2 {
-            0 => Span::plain(part),
-            _ => Span::code(part),
-        };
-        message.split('`').enumerate().map(span).collect()
+        spans.push(Span::plain(&message[done..]));
+        spans
     }
+}
+
+/// Returns `text` up to the first backtick outside a shell's single quotes.
+fn command_at(text: &str) -> Option<&str> {
+    let mut is_quoted = false;
+    for (at, letter) in text.char_indices() {
+        match letter {
+            '`' if !is_quoted => return Some(&text[..at]),
+            '\'' if is_quoted || !text[..at].ends_with('\\') => is_quoted = !is_quoted,
+            _ => {}
+        }
+    }
+    None
 }
 
 /// Returns the address of a page, relative to the base path. Empty parameters are left out.
@@ -121,6 +138,13 @@ pub fn href(route: &str, parameters: &[(&str, &str)]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_backticks_of_a_name_stay_in_a_message() {
+        let spans = Span::message(r"/a`b` is full. Run `ls '/a`b`'\''c'`.");
+        let texts = Vec::from_iter(spans.iter().map(|span| span.text.to_string()));
+        assert_eq!(texts, ["/a`b` is full. Run ", r"ls '/a`b`'\''c'", "."]);
+    }
 
     #[test]
     fn a_parameter_cannot_add_another() {

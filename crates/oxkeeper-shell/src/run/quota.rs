@@ -201,7 +201,8 @@ impl Run<'_> {
 
 /// The hint for a quota that would overlap with the quota of `other`.
 fn nested(other: &str) -> String {
-    format!("Quotas cannot be nested. `delquota {other}` removes the other one.")
+    let command = crate::line::suggestion("delquota", other);
+    format!("Quotas cannot be nested. `{command}` removes the other one.")
 }
 
 fn node(path: &str) -> String {
