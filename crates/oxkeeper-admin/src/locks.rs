@@ -1,53 +1,48 @@
 //! Shows who holds a lock and who waits for it.
 //!
-//! Servers know nothing about locks. Clients agree that the sequential ephemeral child with the
-//! lowest number holds the lock, and this module applies the same rule.
+//! Servers know nothing about locks. This module applies the rules of the clients' recipes to the
+//! names of znodes, and names no holder where the names do not show one.
 
 mod discover;
-mod names;
+mod holders;
+mod read;
 
-use std::time::Duration;
-
-use oxkeeper_client::{Client, Error, ErrorCode, Stat};
-use oxkeeper_live_tree::path::{join, parent};
+use oxkeeper_client::Stat;
+use oxkeeper_live_tree::path::join;
+pub use oxkeeper_state::locks::Rank;
+pub use oxkeeper_state::locks::names::{Mode, Recipe};
+use oxkeeper_state::locks::{COUNTER_NEAR_END, names};
 use serde::Serialize;
-use tokio::time::timeout;
 
 pub use self::discover::{Discovered, Found, discover, discover_by_walk};
-pub use self::names::{Mode, Recipe};
 use crate::answers::session_id;
 use crate::sessions::Clients;
-
-/// The children of a znode that has more than this many are not listed.
-const MAX_CHILDREN: i32 = 100_000;
-/// The search for contenders ends after this many persistent children, as in a queue of work items.
-const MAX_PERSISTENT: usize = 1000;
-/// Longer data is not fetched. Recipes store a host name or an id.
-const MAX_DATA_BYTES: i32 = 1024;
-/// The number of children that are requested together.
-const BATCH: usize = 256;
-/// Maximum duration of [`Queue::read`].
-const TIME_LIMIT: Duration = Duration::from_secs(30);
 
 /// One znode of a queue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Contender {
     /// The name of the znode.
     pub name: String,
-    /// The number at the end of the name.
+    /// The path of the znode. The contenders of a semaphore have two different parents.
+    pub path: String,
+    /// The number at the end of the name, or 0 if it has none.
     pub sequence: i32,
     /// The recipe that the name belongs to.
     pub recipe: Recipe,
     /// Whether it wants the lock alone.
     pub mode: Mode,
-    /// Whether it holds the lock, or leads. Otherwise it waits.
+    /// Whether it holds the lock, or leads.
     pub holds: bool,
+    /// Whether it waits. Both this and `holds` are false if the layout shows neither.
+    pub waits: bool,
     /// The Unix time in milliseconds at which it joined the queue, unless its ACL hides that.
     pub since_ms: Option<i64>,
     /// The owner's session id in hexadecimal, unless the znode is persistent or unreadable.
     pub session: Option<String>,
     /// Its data, if that is UTF-8 of between 1 and 1,024 bytes. It often names the host.
     pub data: Option<String>,
+    /// The size of its data, which tells empty data from data that is left out.
+    pub data_bytes: Option<i32>,
     /// Whether the owner has a connection. It is `None` before [`Queue::add_connections`], and if
     /// a member that might have the connection did not answer.
     pub is_connected: Option<bool>,
@@ -57,6 +52,8 @@ pub struct Contender {
     pub server: Option<String>,
     /// The identities of the connection.
     pub identities: Option<Vec<String>>,
+    #[serde(skip)]
+    czxid: Option<i64>,
 }
 
 /// The contenders for one lock, semaphore or leadership.
@@ -75,136 +72,34 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Reads the first `limit` contenders below `path`. The server enforces ACLs.
-    ///
-    /// # Errors
-    ///
-    /// Fails if `path` cannot be listed, if the connection is lost, or after 30 seconds.
-    pub async fn read(client: &Client, path: &str, limit: usize) -> Result<Queue, Error> {
-        let read = async {
-            let mut queue = Queue::list(client, path, limit).await?;
-            queue.check_last_lease(client).await;
-            Ok(queue)
-        };
-        timeout(TIME_LIMIT, read).await.unwrap_or(Err(Error::Timeout))
+    fn new(path: &str) -> Queue {
+        let (contenders, problems) = Default::default();
+        Queue { path: path.to_owned(), recipe: Recipe::Inferred, contenders, omitted: 0, problems }
     }
 
-    async fn list(client: &Client, path: &str, limit: usize) -> Result<Queue, Error> {
-        let stat = client.exists(path, false).await?.ok_or(Error::Refused(ErrorCode::NoNode))?;
-        let (contenders, problems) = (Vec::new(), Vec::new());
-        let recipe = Recipe::Inferred;
-        let mut queue = Queue { path: path.to_owned(), recipe, contenders, omitted: 0, problems };
-        if stat.num_children > MAX_CHILDREN {
-            queue.omitted = stat.num_children as usize;
-            queue.problems.push(format!(
-                "The {} children of {path} were not listed, because the limit is {MAX_CHILDREN}.",
-                stat.num_children
-            ));
-            return Ok(queue);
-        }
-        let names = names::in_order(client.get_children(path, false).await?);
-        let (mut rest, mut persistent) = (&names[..], 0);
-        while !rest.is_empty() && queue.contenders.len() < limit && persistent < MAX_PERSISTENT {
-            let count = rest.len().min(BATCH).min(limit - queue.contenders.len());
-            persistent += queue.examine(client, &rest[..count]).await?;
-            rest = &rest[count..];
-        }
-        queue.omitted = rest.len();
-        if persistent >= MAX_PERSISTENT && !rest.is_empty() {
-            queue.problems.push(format!(
-                "The search for contenders stopped after {persistent} persistent children, so \
-                 {path} is probably not a lock."
-            ));
-        }
-        queue.conclude();
-        Ok(queue)
+    /// Returns the contenders that are known to hold it.
+    pub fn holders(&self) -> impl Iterator<Item = &Contender> {
+        self.contenders.iter().filter(|it| it.holds)
     }
 
-    /// Adds the contenders among `names`, and returns the number of other persistent znodes.
-    async fn examine(&mut self, client: &Client, names: &[(i32, String)]) -> Result<usize, Error> {
-        let mut stats = Vec::new();
-        for (_, name) in names {
-            stats.push(client.exists(&join(&self.path, name), false));
-        }
-        let (mut found, mut persistent) = (Vec::new(), 0);
-        for ((sequence, name), reply) in names.iter().zip(stats) {
-            let stat = match reply.await {
-                Ok(None) => continue,
-                Ok(stat) => stat,
-                Err(Error::Refused(ErrorCode::NoAuth)) => None,
-                Err(error) => return Err(error),
-            };
-            let contender = Contender::new(name, *sequence, stat);
-            // Recipes go by names, so a persistent znode with such a name blocks the lock too.
-            if contender.is_persistent() && contender.recipe == Recipe::Inferred {
-                persistent += 1;
-                continue;
-            }
-            let has_data = stat.is_some_and(|it| (1..=MAX_DATA_BYTES).contains(&it.data_length));
-            let data = has_data.then(|| client.get_data(&join(&self.path, name), false));
-            found.push((contender, data));
-        }
-        for (mut contender, data) in found {
-            if let Some(reply) = data {
-                contender.data = match reply.await {
-                    Ok((data, _)) => data.and_then(|data| String::from_utf8(data).ok()),
-                    Err(Error::Refused(ErrorCode::NoNode)) => continue,
-                    Err(Error::Refused(ErrorCode::NoAuth)) => None,
-                    Err(error) => return Err(error),
-                };
-            }
-            self.contenders.push(contender);
-        }
-        Ok(persistent)
+    /// Returns the contenders that are known to wait.
+    pub fn waiters(&self) -> impl Iterator<Item = &Contender> {
+        self.contenders.iter().filter(|it| it.waits)
     }
 
-    /// Marks the holders, and notes what is unusual about the contenders.
-    fn conclude(&mut self) {
-        let Some(first) = self.contenders.first() else { return };
-        if self.contenders.iter().all(|other| other.recipe == first.recipe) {
-            self.recipe = first.recipe;
-        }
-        let readers = self.contenders.iter().take_while(|it| it.mode == Mode::Shared).count();
-        let last = self.contenders[readers.max(1) - 1].sequence;
-        // A Curator writer that also takes the read lock gives both znodes the same number.
-        let is_twin =
-            |it: &&Contender| it.sequence == last && it.recipe == Recipe::CuratorReadWriteLock;
-        let twins = self.contenders[readers.max(1)..].iter().take_while(is_twin).count();
-        self.contenders[..readers.max(1) + twins].iter_mut().for_each(|holder| holder.holds = true);
-        let all = &self.contenders;
-        if let Some(stuck) = all.iter().find(|it| it.is_persistent()) {
-            self.problems.push(format!(
-                "{} is persistent, so it keeps its place until a client deletes it.",
-                join(&self.path, &stuck.name)
-            ));
-        }
-        if all.iter().any(|it| it.since_ms.is_none()) {
-            let problem = "ACLs do not allow this session to read the owners of some contenders.";
-            self.problems.push(problem.to_owned());
-        }
-        if all.iter().any(|it| it.sequence < 0) {
-            self.problems.push(format!(
-                "The sequence counter of {} has wrapped. The contenders are shown in the order of \
-                 their creation, but clients that compare the names may choose another holder.",
-                self.path
-            ));
-        }
+    /// Whether each contender is known to hold or to wait.
+    pub fn is_certain(&self) -> bool {
+        self.contenders.iter().all(|it| it.holds || it.waits)
     }
 
-    /// Corrects the newest lease of a Curator semaphore. A client creates its lease before one is
-    /// free, and holds the mutex `locks` next to `leases` for as long as it waits.
-    async fn check_last_lease(&mut self, client: &Client) {
-        if self.recipe != Recipe::CuratorSemaphore || self.omitted > 0 {
-            return;
-        }
-        let mutex = Queue::list(client, &join(parent(&self.path), "locks"), 1).await;
-        if let (Ok(mutex), Some(lease)) = (mutex, self.contenders.last_mut())
-            && let Some(holder) = mutex.contenders.first()
-            && holder.session.is_some()
-            && holder.session == lease.session
-            && holder.since_ms <= lease.since_ms
-        {
-            lease.holds = false;
+    /// Says what the names of the contenders show, and what they do not.
+    pub fn explanation(&self) -> String {
+        match self.recipe {
+            Recipe::Inferred => "The names do not follow one known recipe, so no holder is named. This may be a lock, an election or a service registry.".to_owned(),
+            Recipe::ServiceRegistry => "The names are those of a service registry, so no holder is named.".to_owned(),
+            Recipe::Role => "The owner of this ephemeral znode has the role. Standby clients have no znode here, so they are not shown.".to_owned(),
+            Recipe::HiveLock => "The names are those of Hive. A blocked query deletes its znode and tries again later, so it is rarely shown.".to_owned(),
+            recipe => format!("The names are those of this recipe: {}.", recipe.label()),
         }
     }
 
@@ -234,16 +129,40 @@ impl Queue {
     }
 }
 
+/// Describes the sequence counter of `path`, if it is near or at its end.
+fn counter_problem(path: &str, counter: i32) -> Option<String> {
+    let state = match counter {
+        ..COUNTER_NEAR_END => return None,
+        i32::MAX => "has reached its end, so".to_owned(),
+        _ => format!("has at most {} numbers left. After that,", i32::MAX - counter),
+    };
+    Some(format!(
+        "The sequence counter of {path} {state} two clients can get the same number and hold a \
+         lock together. To reset it, delete the parent of the sequential znodes while it has no \
+         children, and create it again."
+    ))
+}
+
 impl Contender {
-    fn new(name: &str, sequence: i32, stat: Option<Stat>) -> Contender {
-        let (recipe, mode) = names::recognize(names::split(name).map_or(name, |parts| parts.0));
+    fn new(parent: &str, name: &str, stat: Option<Stat>) -> Contender {
+        let ((recipe, mode), sequence) = match names::split(name) {
+            Some((prefix, sequence)) => (names::recognize(prefix), sequence),
+            None if stat.is_some_and(|it| it.ephemeral_owner != 0) && names::is_role(name) => {
+                ((Recipe::Role, Mode::Exclusive), 0)
+            }
+            None => ((Recipe::Inferred, Mode::Exclusive), 0),
+        };
         let owner = stat.map(|stat| stat.ephemeral_owner).filter(|owner| *owner != 0);
         Contender {
             name: name.to_owned(),
             sequence,
             recipe,
             mode,
+            path: join(parent, name),
             holds: false,
+            waits: false,
+            data_bytes: stat.map(|stat| stat.data_length),
+            czxid: stat.map(|stat| stat.czxid),
             since_ms: stat.map(|stat| stat.ctime),
             session: owner.map(|owner| format!("{owner:#x}")),
             data: None,
@@ -251,6 +170,16 @@ impl Contender {
             from: None,
             server: None,
             identities: None,
+        }
+    }
+
+    /// Returns one word for what it does.
+    pub fn state(&self) -> &'static str {
+        match self.recipe {
+            _ if self.holds => "holds",
+            _ if self.waits => "waits",
+            Recipe::ServiceRegistry => "registered",
+            _ => "unknown",
         }
     }
 
@@ -268,7 +197,7 @@ mod tests {
     fn queue(prefixes: &[&str]) -> Queue {
         let contender = |(prefix, number): (&&str, i32)| {
             let stat = Stat { ephemeral_owner: number.into(), ..Stat::default() };
-            Contender::new(&format!("{prefix}{number:010}"), number, Some(stat))
+            Contender::new("/l", &format!("{prefix}{number:010}"), Some(stat))
         };
         let contenders = prefixes.iter().zip(1..).map(contender).collect();
         let (path, recipe, problems) = ("/l".to_owned(), Recipe::Inferred, Vec::new());
@@ -295,6 +224,33 @@ mod tests {
             queue.conclude();
             let holds = queue.contenders.iter().map(|it| it.holds);
             assert_eq!(Vec::from_iter(holds), [true, true, false], "{prefixes:?}");
+        }
+    }
+
+    #[test]
+    fn only_known_layouts_have_holders() {
+        for (prefixes, expected) in [
+            (["LOCK-SHARED-", "LOCK-SHARED-", "LOCK-EXCLUSIVE-"], ["holds", "holds", "waits"]),
+            (["member_"; 3], ["registered"; 3]),
+            (["worker-"; 3], ["unknown"; 3]),
+            (["a__lock__", "lock-", "lock-"], ["unknown"; 3]),
+        ] {
+            assert_eq!(
+                Vec::from_iter(queue(&prefixes).contenders.iter().map(Contender::state)),
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn at_the_end_of_the_counter_all_of_kazoo_hold_and_others_are_unknown() {
+        for (prefix, expected) in
+            [("a__lock__", "holds"), ("lock-", "unknown"), ("__WRIT__", "unknown")]
+        {
+            let mut queue = queue(&[prefix; 2]);
+            queue.contenders.iter_mut().for_each(|it| it.sequence = i32::MAX);
+            queue.conclude();
+            assert!(queue.contenders.iter().all(|it| it.state() == expected), "{queue:?}");
         }
     }
 

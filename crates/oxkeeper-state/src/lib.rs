@@ -22,6 +22,7 @@
 //! | [`ending`] | large sessions that end in steps, and the reads that must wait for them |
 //! | [`quota`] | usage and limits |
 //! | [`page`] | long listings, in bounded steps |
+//! | [`locks`] | the layouts of lock recipes, and a bounded search for them |
 //! | [`path`] | which paths are legal |
 //! | [`targets`] | the paths that a request names |
 //!
@@ -39,6 +40,7 @@ pub mod ending;
 mod exactness;
 mod free_slots;
 pub mod load;
+pub mod locks;
 pub mod owner;
 pub mod page;
 pub mod path;

@@ -92,5 +92,8 @@ pub async fn ended(app: &App) -> Arc<Timed<Ended>> {
 /// Finds all lock queues, regardless of ACLs.
 pub async fn locks(app: &App) -> Arc<Timed<Discovered>> {
     let now = app.monitor.current().await;
-    app.lists.locks.get("", MAX_AGE, discover(&app.options.inspector, &now.ensemble.servers)).await
+    app.lists
+        .locks
+        .get("", MAX_AGE, discover(&app.options.inspector, &now.ensemble.servers, "/"))
+        .await
 }

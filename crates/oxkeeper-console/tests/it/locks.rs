@@ -29,14 +29,28 @@ async fn a_contender_that_is_newer_than_the_shared_list_of_connections_has_its_a
 async fn a_stuck_lock_is_listed_among_many_longer_queues_and_older_elections() {
     let world = World::start(|_| ()).await;
     for (top, name, locks, contenders) in
-        [("/election", "n_", 50, 2), ("/stuck", "lock-", 1, 2), ("/busy", "lock-", 60, 3)]
+        [("/election", "n_", 50, 2), ("/stuck", "lock-", 1, 2), ("/busy", "lock-", 210, 3)]
     {
         for number in 0..locks {
             world.create(&format!("{top}{number}"), "").await;
             contend(&world, &format!("{top}{number}/{name}"), contenders).await;
         }
     }
-    world.site.sign_in("ann").await.get("locks").await.says("/stuck0").says("50 of 111 queues");
+    let ann = world.site.sign_in("ann").await;
+    ann.get("locks").await.says("/stuck0").says("1 to 200 of 261").lacks("/election0");
+    ann.get("locks?page=2").await.says("/election0").lacks("/stuck0");
+}
+
+#[tokio::test]
+async fn only_a_certain_holder_comes_with_the_advice_to_stop_it() {
+    let world = World::start(|_| ()).await;
+    let ann = world.site.sign_in("ann").await;
+    for (name, is_lock) in [("member_", false), ("worker-", false), ("lock-", true)] {
+        world.create(&format!("/{name}"), "").await;
+        contend(&world, &format!("/{name}/{name}"), 2).await;
+        let text = ann.get(&format!("locks?path=/{name}")).await.expect(200).words();
+        assert_eq!([text.contains("holds"), text.contains("stop the")], [is_lock; 2], "{text}");
+    }
 }
 
 #[tokio::test]

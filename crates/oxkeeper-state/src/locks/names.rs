@@ -1,9 +1,9 @@
 //! Recognizes the names that lock and election recipes give their znodes.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The recipe that a contender's name belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Recipe {
     /// Curator's `InterProcessMutex`, which its `LeaderSelector` uses too.
@@ -20,7 +20,16 @@ pub enum Recipe {
     PlainLock,
     /// The leader election of ZooKeeper's own recipes.
     PlainElection,
-    /// An unknown name. The first contender is assumed to hold the lock.
+    /// kazoo's `Semaphore`.
+    KazooSemaphore,
+    /// Hive's locks on tables and partitions.
+    HiveLock,
+    /// A role that belongs to the owner of one plain ephemeral znode.
+    Role,
+    /// The instances of a service, which do not wait for each other.
+    ServiceRegistry,
+    /// Unknown or mixed names, which do not show a holder.
+    #[serde(other)]
     Inferred,
 }
 
@@ -35,8 +44,22 @@ impl Recipe {
             Recipe::KazooLock => "kazoo lock or election",
             Recipe::PlainLock => "lock recipe",
             Recipe::PlainElection => "election recipe",
-            Recipe::Inferred => "inferred",
+            Recipe::KazooSemaphore => "kazoo semaphore",
+            Recipe::HiveLock => "Hive lock",
+            Recipe::Role => "role",
+            Recipe::ServiceRegistry => "service registry",
+            Recipe::Inferred => "unknown",
         }
+    }
+
+    /// Whether the layout shows who holds it.
+    pub fn has_holders(self) -> bool {
+        !matches!(self, Recipe::ServiceRegistry | Recipe::Inferred)
+    }
+
+    /// Whether this is certainly an election, in which a long wait is normal.
+    pub fn is_election(self) -> bool {
+        matches!(self, Recipe::CuratorLeaderLatch | Recipe::PlainElection)
     }
 }
 
@@ -64,7 +87,11 @@ impl Mode {
 ///
 /// The number is formatted as `%010d`, and is negative after the parent's counter has wrapped. Most
 /// prefixes end in `-` themselves, so a `-` before ten digits is a sign only after a separator.
-pub(super) fn split(name: &str) -> Option<(&str, i32)> {
+pub fn split(name: &str) -> Option<(&str, i32)> {
+    // A random name can end in ten digits by chance.
+    if is_kazoo_lease(name) {
+        return None;
+    }
     let (prefix, digits) = name.split_at_checked(name.len().checked_sub(10)?)?;
     if !digits.strip_prefix('-').unwrap_or(digits).bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
@@ -79,7 +106,7 @@ pub(super) fn split(name: &str) -> Option<(&str, i32)> {
 }
 
 /// Returns the recipe and the mode of a name without its number.
-pub(super) fn recognize(prefix: &str) -> (Recipe, Mode) {
+pub fn recognize(prefix: &str) -> (Recipe, Mode) {
     // Curator puts `_c_`, a UUID and `-` before its names.
     const UUID_LENGTH: usize = 36;
     let curator = prefix.strip_prefix("_c_").and_then(|rest| rest.get(UUID_LENGTH..));
@@ -94,12 +121,54 @@ pub(super) fn recognize(prefix: &str) -> (Recipe, Mode) {
         _ if ends("__WRIT__") => (Recipe::CuratorReadWriteLock, Mode::Exclusive),
         _ if prefix.ends_with("__lock__") => (Recipe::KazooLock, Mode::Exclusive),
         _ if prefix.ends_with("__rlock__") => (Recipe::KazooLock, Mode::Shared),
-        _ if ends("read-") => (Recipe::PlainLock, Mode::Shared),
+        _ if prefix == "LOCK-SHARED-" => (Recipe::HiveLock, Mode::Shared),
+        _ if prefix == "LOCK-EXCLUSIVE-" => (Recipe::HiveLock, Mode::Exclusive),
+        // Finagle's server sets, and HiveServer2.
+        _ if ends("member_") || prefix.ends_with(";sequence=") => {
+            (Recipe::ServiceRegistry, Mode::Shared)
+        }
+        // Accumulo.
+        _ if prefix.starts_with("zlock#") => (Recipe::PlainLock, Mode::Exclusive),
+        _ if ends("read-") || ends("read-lock-") || ends("shared-lock-") => {
+            (Recipe::PlainLock, Mode::Shared)
+        }
         _ if ends("lock-") || ends("write-") || is_write_lock(prefix) => {
             (Recipe::PlainLock, Mode::Exclusive)
         }
         _ if ends("n_") => (Recipe::PlainElection, Mode::Exclusive),
         _ => (Recipe::Inferred, Mode::Exclusive),
+    }
+}
+
+/// Whether `name` has the form of a lease of kazoo's semaphore: a random UUID without dashes.
+pub fn is_kazoo_lease(name: &str) -> bool {
+    name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Whether an ephemeral znode of this name stands for a role. The first three names are those of
+/// Hadoop, Kafka and HBase.
+pub fn is_role(name: &str) -> bool {
+    let names = ["ActiveStandbyElectorLock", "controller", "master", "leader", "lock"];
+    names.iter().any(|role| name.eq_ignore_ascii_case(role))
+}
+
+/// Returns the recipe and the name of the leases' parent, if `name` may be a semaphore's inner
+/// mutex. The two znodes are siblings.
+pub fn leases_beside(name: &str) -> Option<(Recipe, &str)> {
+    match name {
+        "locks" => Some((Recipe::CuratorSemaphore, "leases")),
+        _ => Some((
+            Recipe::KazooSemaphore,
+            name.strip_suffix("-__lock__").filter(|rest| !matches!(*rest, "" | "." | ".."))?,
+        )),
+    }
+}
+
+/// Returns the name of the inner mutex of a semaphore whose leases are the children of `name`.
+pub fn mutex_beside(recipe: Recipe, name: &str) -> String {
+    match recipe {
+        Recipe::CuratorSemaphore => "locks".to_owned(),
+        _ => format!("{name}-__lock__"),
     }
 }
 
@@ -110,7 +179,7 @@ fn is_write_lock(prefix: &str) -> bool {
 }
 
 /// Returns the sequential names with their numbers, in the order of their creation.
-pub(super) fn in_order(names: Vec<String>) -> Vec<(i32, String)> {
+pub fn in_order(names: Vec<String>) -> Vec<(i32, String)> {
     let numbered = names.into_iter().filter_map(|name| Some((split(&name)?.1, name)));
     let mut numbered: Vec<_> = numbered.collect();
     numbered.sort_unstable();

@@ -1,0 +1,209 @@
+//! Reads the znodes of one lock, semaphore or role with an ordinary session.
+
+use std::time::Duration;
+
+use oxkeeper_client::{Client, Error, ErrorCode, Stat};
+use oxkeeper_live_tree::path::{join, parent};
+use oxkeeper_state::locks::names;
+use tokio::time::timeout;
+
+use super::{Contender, Queue, Recipe, counter_problem};
+
+/// The children of a znode that has more than this many are not listed.
+const MAX_CHILDREN: i32 = 100_000;
+/// The search for contenders ends after this many persistent children, as in a queue of work items.
+const MAX_PERSISTENT: usize = 1000;
+/// Longer data is not fetched. Recipes store a host name or an id.
+const MAX_DATA_BYTES: i32 = 1024;
+/// The number of children that are requested together.
+const BATCH: usize = 256;
+/// Maximum duration of [`Queue::read`].
+const TIME_LIMIT: Duration = Duration::from_secs(30);
+
+impl Queue {
+    /// Reads the first `limit` contenders of the lock that `path` is, or is a part of. The server
+    /// enforces ACLs.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `path` cannot be listed, if the connection is lost, or after 30 seconds.
+    pub async fn read(client: &Client, path: &str, limit: usize) -> Result<Queue, Error> {
+        timeout(TIME_LIMIT, Queue::resolve(client, path, limit))
+            .await
+            .unwrap_or(Err(Error::Timeout))
+    }
+
+    async fn resolve(client: &Client, mut path: &str, limit: usize) -> Result<Queue, Error> {
+        if stat(client, path).await?.ephemeral_owner != 0 {
+            let mut alone = Queue::new(parent(path));
+            alone.examine(client, &[name(path).to_owned()]).await?;
+            alone.conclude();
+            if matches!(alone.recipe, Recipe::Role | Recipe::Inferred)
+                && !names::is_kazoo_lease(name(path))
+            {
+                return Ok(Queue { path: path.to_owned(), ..alone });
+            }
+            // Only its siblings show whether a contender holds the lock.
+            path = parent(path);
+        }
+        let queue = Queue::list(client, path, limit).await?;
+        let Some(mut semaphore) = queue.semaphore(client, limit).await? else { return Ok(queue) };
+        semaphore.omitted += semaphore.contenders.len().saturating_sub(limit);
+        semaphore.contenders.truncate(limit);
+        Ok(Queue { path: queue.path, ..semaphore })
+    }
+
+    /// Reads the whole semaphore, if this is the list of its leases, its mutex or their parent.
+    async fn semaphore(&self, client: &Client, limit: usize) -> Result<Option<Queue>, Error> {
+        let beside = |path: &str, name: &str| join(parent(path), name);
+        let is_empty = self.contenders.is_empty();
+        let is_mutex = is_empty || matches!(self.recipe, Recipe::KazooLock | Recipe::CuratorMutex);
+        let own = if self.recipe == Recipe::CuratorSemaphore {
+            self.recipe
+        } else {
+            Recipe::KazooSemaphore
+        };
+        let places = [
+            names::leases_beside(name(&self.path))
+                .filter(|_| is_mutex)
+                .map(|(recipe, leases)| (recipe, beside(&self.path, leases))),
+            Some((own, self.path.clone())),
+            is_empty.then(|| (Recipe::CuratorSemaphore, join(&self.path, "leases"))),
+        ];
+        for (recipe, path) in places.into_iter().flatten() {
+            let leases = match path == self.path {
+                true => Ok(self.clone()),
+                false => Queue::list(client, &path, limit).await,
+            };
+            let mut leases = match leases {
+                Ok(leases) if leases.are_leases_of(recipe) => leases,
+                Err(Error::Refused(ErrorCode::NoAuth)) if !is_empty => {
+                    let mut unknown = self.clone();
+                    unknown.contenders.iter_mut().for_each(|it| it.holds = false);
+                    unknown.problems.push(format!(
+                        "This may be the inner mutex of a semaphore, but ACLs hide {path}."
+                    ));
+                    return Ok(Some(unknown));
+                }
+                Ok(_) | Err(Error::Refused(ErrorCode::NoNode | ErrorCode::NoAuth)) => continue,
+                Err(error) => return Err(error),
+            };
+            let path = beside(&path, &names::mutex_beside(recipe, name(&path)));
+            let mutex = match Queue::list(client, &path, limit).await {
+                Ok(mutex) => Some(mutex),
+                // kazoo's mutex stays, but Curator's is a container that goes when it is empty.
+                Err(Error::Refused(ErrorCode::NoNode)) if recipe == Recipe::KazooSemaphore => {
+                    continue;
+                }
+                Err(Error::Refused(ErrorCode::NoNode)) => Some(Queue::new(&path)),
+                Err(Error::Refused(ErrorCode::NoAuth)) => None,
+                Err(error) => return Err(error),
+            };
+            leases.add_inner_mutex(recipe, mutex);
+            return Ok(Some(leases));
+        }
+        Ok(None)
+    }
+
+    fn are_leases_of(&self, recipe: Recipe) -> bool {
+        match recipe {
+            Recipe::KazooSemaphore => {
+                self.contenders.iter().all(|it| names::is_kazoo_lease(&it.name))
+            }
+            _ => self.recipe == recipe,
+        }
+    }
+
+    /// Reads the sequential children of `path`, or its ephemeral children if none is sequential.
+    async fn list(client: &Client, path: &str, limit: usize) -> Result<Queue, Error> {
+        let (stat, mut queue) = (stat(client, path).await?, Queue::new(path));
+        // A client's cversion counts creates and deletes, and the counter only the creates.
+        let counter = stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2;
+        queue.problems.extend(counter_problem(path, counter.cast_signed()));
+        if stat.num_children > MAX_CHILDREN {
+            queue.omitted = stat.num_children as usize;
+            queue.problems.push(format!(
+                "The {} children of {path} were not listed, because the limit is {MAX_CHILDREN}.",
+                stat.num_children
+            ));
+            return Ok(queue);
+        }
+        let mut names = client.get_children(path, false).await?;
+        if names.iter().any(|name| names::split(name).is_some()) {
+            names = names::in_order(names).into_iter().map(|(_, name)| name).collect();
+        } else {
+            names.sort_unstable();
+        }
+        let (mut rest, mut persistent) = (&names[..], 0);
+        while !rest.is_empty() && queue.contenders.len() < limit && persistent < MAX_PERSISTENT {
+            let count = rest.len().min(BATCH).min(limit - queue.contenders.len());
+            persistent += queue.examine(client, &rest[..count]).await?;
+            rest = &rest[count..];
+        }
+        queue.omitted = rest.len();
+        if persistent >= MAX_PERSISTENT && !rest.is_empty() {
+            queue.problems.push(format!(
+                "The search for contenders stopped after {persistent} persistent children, so \
+                 {path} is probably not a lock."
+            ));
+        }
+        queue.conclude();
+        Ok(queue)
+    }
+
+    /// Adds the contenders among `names`, and returns the number of other persistent znodes.
+    async fn examine(&mut self, client: &Client, names: &[String]) -> Result<usize, Error> {
+        let mut stats = Vec::new();
+        for name in names {
+            stats.push(client.exists(&join(&self.path, name), false));
+        }
+        let (mut found, mut persistent) = (Vec::new(), 0);
+        for (name, reply) in names.iter().zip(stats) {
+            let stat = match reply.await {
+                Ok(None) => continue,
+                Ok(stat) => stat,
+                // Nothing suggests that a hidden znode with an ordinary name is ephemeral.
+                Err(Error::Refused(ErrorCode::NoAuth))
+                    if names::split(name).is_none()
+                        && !names::is_kazoo_lease(name)
+                        && !names::is_role(name) =>
+                {
+                    persistent += 1;
+                    continue;
+                }
+                Err(Error::Refused(ErrorCode::NoAuth)) => None,
+                Err(error) => return Err(error),
+            };
+            let contender = Contender::new(&self.path, name, stat);
+            // Recipes go by names, so a persistent znode with such a name blocks the lock too.
+            if contender.is_persistent() && !contender.recipe.has_holders() {
+                persistent += 1;
+                continue;
+            }
+            let has_data = stat.is_some_and(|it| (1..=MAX_DATA_BYTES).contains(&it.data_length));
+            let data = has_data.then(|| client.get_data(&join(&self.path, name), false));
+            found.push((contender, data));
+        }
+        for (mut contender, data) in found {
+            if let Some(reply) = data {
+                contender.data = match reply.await {
+                    Ok((data, _)) => data.and_then(|data| String::from_utf8(data).ok()),
+                    Err(Error::Refused(ErrorCode::NoNode)) => continue,
+                    Err(Error::Refused(ErrorCode::NoAuth)) => None,
+                    Err(error) => return Err(error),
+                };
+            }
+            self.contenders.push(contender);
+        }
+        Ok(persistent)
+    }
+}
+
+async fn stat(client: &Client, path: &str) -> Result<Stat, Error> {
+    client.exists(path, false).await?.ok_or(Error::Refused(ErrorCode::NoNode))
+}
+
+/// Returns the last name of a path.
+pub(super) fn name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or_default()
+}

@@ -1,0 +1,13 @@
+//! Recognizes the layouts of lock recipes, for diagnostics only.
+//!
+//! The server's search and the tools' fallback for other servers share these rules.
+
+pub mod names;
+mod scan;
+mod tally;
+
+pub use scan::{Listed, Listing, LockScan, MAX_LISTED};
+pub use tally::{Rank, Summary, Tally};
+
+/// A sequence counter from this value on is near its end, which is `i32::MAX`.
+pub const COUNTER_NEAR_END: i32 = 2_000_000_000;
