@@ -79,6 +79,11 @@ impl Times {
         found.map_or(0, |bucket| end(bucket + 1))
     }
 
+    /// Returns the upper bound in microseconds and the count of each bucket that is not empty.
+    pub fn buckets(&self) -> Vec<(u64, u64)> {
+        (1..=BUCKETS).map(end).zip(self.buckets).filter(|(_, count)| *count > 0).collect()
+    }
+
     /// For each power of two, returns the bound in seconds and the number of durations up to it.
     pub fn cumulative(&self) -> impl Iterator<Item = (f64, u64)> + '_ {
         (2..=OCTAVES).map(|octaves| {

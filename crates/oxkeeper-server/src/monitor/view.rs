@@ -71,7 +71,7 @@ pub struct Inspector {
     /// `config` with the changes that reloads have applied.
     current_config: Mutex<Arc<ServerConfig>>,
     mailbox: Arc<Mailbox<Event>>,
-    disk: Arc<DiskStats>,
+    pub(super) disk: Arc<DiskStats>,
     clock: Clock,
     certificates: Vec<Arc<Followed>>,
     admin: Arc<AdminStats>,

@@ -11,7 +11,9 @@ mod ended_sessions;
 mod events;
 mod hot_paths;
 mod json;
+mod latencies;
 mod listing;
+mod locks;
 mod oxsu;
 mod pages;
 mod queries;
@@ -103,6 +105,7 @@ struct Ask {
 /// The callers that may run an asynchronous command on the AdminServer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Access {
+    /// The answer shows no more than the open commands of Apache ZooKeeper, such as `dump`.
     Open,
     /// Everybody gets an answer, and an authorized caller gets more details.
     Graded,
@@ -192,7 +195,9 @@ commands! {
     "initial_configuration" | "icfg" true Look(show::initial_configuration),
     "is_read_only" | "isro" true Look(show::read_only),
     "last_snapshot" | "lsnp" true Look(show::last_snapshot),
+    "latencies" false ask!(latencies, Open, History),
     "leader" | "lead" true Look(show::leader),
+    "locks" true ask!(locks, Open, Walk),
     "monitor" | "mntr" true Look(show::monitor),
     "observer_connection_stat_reset" | "orst" true Look(show::reset_observers),
     "observers" | "obsr" true Look(show::observers),

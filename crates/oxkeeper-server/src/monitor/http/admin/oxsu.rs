@@ -28,6 +28,8 @@ const DIAGNOSTICS: &[(&str, &[Word])] = &[
     ("events", &[Word::Mntr]),
     ("hash", &[]),
     ("hot_paths", &[]),
+    ("latencies", &[Word::Mntr]),
+    ("locks", &[Word::Dump]),
     ("monitor", &[]),
     ("session_page", &[Word::Dump]),
     ("subtree_sizes", &[]),

@@ -12,9 +12,9 @@ use super::queries::{QueryError, Server, number};
 use super::show::Query;
 
 /// The work of one step under the state's lock. A znode takes two to four units.
-const STEP_WORK: usize = 8192;
+pub(super) const STEP_WORK: usize = 8192;
 /// The pause after a step, in which a waiting writer can wake up and take the lock.
-const PAUSE: Duration = Duration::from_micros(50);
+pub(super) const PAUSE: Duration = Duration::from_micros(50);
 /// Maximum number of children by each measure. A larger `limit` is lowered to this.
 const MAX_LISTED: usize = 10_000;
 
