@@ -1,6 +1,7 @@
 //! Polls the members for all browsers together, so that more browsers cause no more requests.
 
 mod observed;
+pub mod percentiles;
 mod samples;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -94,6 +95,7 @@ pub struct Monitor {
     settings: Mutex<Option<Arc<Timed<Differences>>>>,
     /// Asks for the member list to be read again now.
     members_changed: Notify,
+    histograms: percentiles::Histograms,
 }
 
 impl Monitor {
@@ -106,6 +108,7 @@ impl Monitor {
             members,
             settings,
             members_changed: Notify::new(),
+            histograms: percentiles::Histograms::default(),
         }
     }
 
@@ -199,9 +202,10 @@ impl Monitor {
         };
         let mut history = before.map(|it| it.history.clone()).unwrap_or_default();
         let named = with_distinct_names(&ensemble).servers;
-        let (peers, new_events, ()) = tokio::join!(
+        let (peers, new_events, p99, ()) = tokio::join!(
             Peers::ask(inspector, &named),
             history.update(inspector, &named),
+            self.histograms.poll(inspector, &named),
             tracker.update(inspector, &mut ensemble)
         );
         if ensemble.config.is_none() {
@@ -211,11 +215,10 @@ impl Monitor {
         let mut samples = before.map(|it| it.samples.clone()).unwrap_or_default();
         // Samples from the future remain after the clock was set back.
         samples.retain(|sample| (0..=KEPT_MS).contains(&(read_ms - sample.time_ms)));
-        samples.push_back(Arc::new(Sample::new(
-            read_ms,
-            &with_distinct_names(&ensemble),
-            samples.back().map(|it| &**it),
-        )));
+        samples.push_back(Arc::new(
+            Sample::new(read_ms, &with_distinct_names(&ensemble), samples.back().map(|it| &**it))
+                .with_p99(&p99),
+        ));
         let (overview, settings) = (Overview::of(&ensemble), self.settings.lock().clone());
         let mut now = Snapshot {
             read_ms,

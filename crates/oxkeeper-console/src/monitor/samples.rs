@@ -1,9 +1,13 @@
 //! The figures of one poll. Rates and latencies cover the time since the poll before it.
 
+use std::collections::BTreeMap;
+
 use oxkeeper_admin::answers::Metrics;
 use oxkeeper_admin::diagnosis::lag;
 use oxkeeper_admin::ensemble::{Ensemble, Server};
 use oxkeeper_proto::Zxid;
+
+use super::percentiles::{self, P99s};
 
 /// A number of operations, and the milliseconds that they have taken together.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -48,6 +52,14 @@ pub struct Figures {
     pub requests_per_second: Option<f64>,
     pub clients: Option<f64>,
     pub lag: Option<f64>,
+    pub p99: P99s,
+    pub memory_bytes: Option<f64>,
+    /// The used part of the fuller of its two disks.
+    pub disk_percent: Option<f64>,
+    pub watches: Option<f64>,
+    pub errors_per_second: Option<f64>,
+    /// The failed requests since the member started.
+    errors: Option<u64>,
     /// The reads, writes and fsyncs since the member started.
     totals: [Option<Timing>; 3],
 }
@@ -66,6 +78,8 @@ impl Figures {
         ];
         let totals = names.map(|(in_us, in_ms)| Timing::read(&server.metrics, in_us, in_ms));
         let [reads, writes, fsyncs] = [0, 1, 2].map(|at| totals[at]?.since(before?.totals[at]?));
+        let errors = server.metrics.count("failed_requests_total");
+        let new_errors = before.and_then(|before| errors?.checked_sub(before.errors?));
         Figures {
             name: server.name(),
             reads,
@@ -76,9 +90,27 @@ impl Figures {
                 .map(|(reads, writes)| (reads.count + writes.count) / seconds),
             clients: server.summary.clients.map(|count| count as f64),
             lag: lag(server, leader).map(|count| count as f64),
+            p99: percentiles::reported(&server.metrics),
+            memory_bytes: server.memory.map(|bytes| bytes as f64),
+            disk_percent: disk_percent(server),
+            watches: server.metrics.number("watch_count"),
+            errors_per_second: new_errors.map(|count| count as f64 / seconds),
+            errors,
             totals,
         }
     }
+}
+
+fn disk_percent(server: &Server) -> Option<f64> {
+    let of_disk = |disk: &str| {
+        let read = |name: &str| {
+            let names = [format!("{disk}_{name}"), format!("{name}{{key=\"{disk}\"}}")];
+            names.iter().find_map(|name| server.metrics.number(name))
+        };
+        let (free, used) = (read("disk_free_bytes")?, read("disk_used_bytes")?);
+        Some(100.0 * used / (free + used).max(1.0))
+    };
+    ["data", "log"].into_iter().filter_map(of_disk).reduce(f64::max)
 }
 
 #[derive(Clone, Debug, Default)]
@@ -122,6 +154,14 @@ impl Sample {
             lasting_znodes: newest.and_then(lasting),
             zxid,
         }
+    }
+
+    /// Replaces the percentiles that members report by those that were measured for this poll.
+    pub fn with_p99(mut self, measured: &BTreeMap<String, P99s>) -> Sample {
+        for member in &mut self.members {
+            member.p99 = *measured.get(&member.name).unwrap_or(&member.p99);
+        }
+        self
     }
 
     /// The numbers of znodes at `before` and now. They include ephemeral znodes only if neither

@@ -3,6 +3,7 @@
 use oxkeeper_admin::events::Event;
 
 use super::events;
+use crate::monitor::percentiles::Period;
 use crate::monitor::{Figures, KEPT_MS, Sample, Snapshot, Timing};
 use crate::request::{Outcome, Problem, Request};
 use crate::view::format::{clock, millis, number, time};
@@ -14,8 +15,12 @@ const RANGES: [(i64, &str); 3] = [(5, "5 min"), (15, "15 min"), (60, "1 hour")];
 const MAX_EVENTS: usize = 40;
 /// Maximum number of events that are marked in a graph.
 const MAX_MARKS: usize = 80;
-/// The title of the only graph that marks slow fsyncs. They are too frequent to mark everywhere.
-const FSYNC_CHART: &str = "Mean fsync latency";
+/// The periods that a p99 can cover, as the title of its graph names them.
+const PERIODS: [(Period, &str); 3] = [
+    (Period::Poll, "per sample"),
+    (Period::Window, "in the member's sliding window"),
+    (Period::Lifetime, "since the member's start or reset"),
+];
 
 pub async fn show(request: Request) -> Outcome {
     let now = request.app.monitor.current().await;
@@ -118,39 +123,64 @@ fn graphs(now: &Snapshot, window: Window) -> Panel {
         name,
         points: now.samples.iter().map(|sample| (sample.time_ms, figure(sample))).collect(),
     };
-    let by_member = |figure: fn(&Figures) -> Option<f64>| {
+    let by_member = |figure: &dyn Fn(&Figures) -> Option<f64>| {
         let names = now.ensemble.servers.iter().map(|server| server.name());
         Vec::from_iter(
             names.map(|name| series(name.clone(), &|sample| figure(sample.member(&name)?))),
         )
     };
     let overall = |figure: fn(&Sample) -> Option<f64>| vec![series("ensemble".to_owned(), &figure)];
+    // Each graph has a title, its lines and its format. A mean also has the index of its p99.
     let charts = [
         (
             "Mean write latency",
-            by_member(|it| Timing::mean_ms(it.writes)),
+            by_member(&|it| Timing::mean_ms(it.writes)),
             millis as fn(f64) -> String,
+            Some(1),
         ),
-        (FSYNC_CHART, by_member(|it| Timing::mean_ms(it.fsyncs)), millis),
-        ("Requests per second", by_member(|it| it.requests_per_second), number),
-        ("Znodes", overall(|it| it.znodes), number),
-        ("Transactions per second", overall(|it| it.transactions_per_second), number),
-        ("Connections", by_member(|it| it.clients), number),
-        ("Mean read latency", by_member(|it| Timing::mean_ms(it.reads)), millis),
-        ("Lag in transactions", by_member(|it| it.lag), number),
+        ("Mean fsync latency", by_member(&|it| Timing::mean_ms(it.fsyncs)), millis, Some(2)),
+        ("Mean read latency", by_member(&|it| Timing::mean_ms(it.reads)), millis, Some(0)),
+        ("Requests per second", by_member(&|it| it.requests_per_second), number, None),
+        ("Errors per second", by_member(&|it| it.errors_per_second), number, None),
+        (
+            "Memory in MiB",
+            by_member(&|it| Some(it.memory_bytes? / f64::from(1 << 20))),
+            number,
+            None,
+        ),
+        (
+            "Disk space used",
+            by_member(&|it| it.disk_percent),
+            |it| format!("{} %", number(it)),
+            None,
+        ),
+        ("Znodes", overall(|it| it.znodes), number, None),
+        ("Watches", by_member(&|it| it.watches), number, None),
+        ("Transactions per second", overall(|it| it.transactions_per_second), number, None),
+        ("Connections", by_member(&|it| it.clients), number, None),
+        ("Lag in transactions", by_member(&|it| it.lag), number, None),
     ];
     let title = format!("From {} to {}", time(window.from_ms), clock(window.to_ms));
     let (mut panel, mut missing) =
         (Panel::new("graphs", title).source(now.read_ms, "oxkeeper metrics"), Vec::new());
-    for (title, series, format) in charts {
-        match Chart::new(title, window, &series, format, &marks(title == FSYNC_CHART)) {
+    for (title, series, format, p99) in charts {
+        // Slow fsyncs are too frequent to mark in every graph.
+        let marks = marks(title.contains("fsync"));
+        match Chart::new(title, window, &series, format, &marks) {
             Some(chart) => panel.push(Block::Chart(Box::new(chart))),
             None => missing.push(title.to_lowercase()),
+        }
+        let Some(at): Option<usize> = p99 else { continue };
+        for (period, words) in PERIODS {
+            let series = by_member(&|it| Some(it.p99[at].filter(|p99| p99.0 == period)?.1));
+            let title = format!("{} {words}", title.replace("Mean", "p99"));
+            let chart = Chart::new(&title, window, &series, format, &marks);
+            panel.blocks.extend(chart.map(|chart| Block::Chart(Box::new(chart))));
         }
     }
     let since = now.samples.front().map_or(now.read_ms, |sample| sample.time_ms);
     let kept = format!(
-        "Triangles mark events. The console keeps an hour of samples, and has them since {}.",
+        "Triangles mark events. Each point is the highest of the samples that it stands for. A sample covers the time since the poll before it, and its p99 is up to 25 % too high. The console keeps an hour of samples, and has them since {}.",
         time(since)
     );
     if panel.blocks.is_empty() {
@@ -168,7 +198,9 @@ fn graphs(now: &Snapshot, window: Window) -> Panel {
         true => {
             "These need `mntr` in `4lw.commands.whitelist`, an AdminServer, or the super user of Oxkeeper."
         }
-        false => "They appear when there are such requests.",
+        false => {
+            "Latencies appear when there are such requests. Apache ZooKeeper does not report disk space or failed requests."
+        }
     };
     let missing = Some(missing.join(", "))
         .filter(|it| !it.is_empty())

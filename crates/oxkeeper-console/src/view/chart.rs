@@ -96,7 +96,8 @@ impl Chart {
         let peaks: Vec<_> = series.iter().map(|it| window.peaks(&it.points, MAX_POINTS)).collect();
         let top = round_up(peaks.iter().flatten().filter_map(|point| point.1).reduce(f64::max)?);
         let line = |(series, points): (&Series, &Vec<(i64, Option<f64>)>)| {
-            let latest = points.last().and_then(|point| point.1);
+            let latest =
+                series.points.iter().rfind(|it| window.contains(it.0)).and_then(|point| point.1);
             Line {
                 name: series.name.as_str().into(),
                 path: path(window, points, top),

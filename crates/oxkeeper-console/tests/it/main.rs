@@ -8,6 +8,7 @@ mod browser;
 mod credentials;
 mod editor;
 mod gate;
+mod graphs;
 mod html;
 mod incidents;
 mod locks;
