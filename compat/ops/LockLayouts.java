@@ -33,8 +33,10 @@ public final class LockLayouts {
                 InterProcessReadWriteLock lock = new InterProcessReadWriteLock(client, "/rw");
                 if (kind.equals("lease")) {
                     new InterProcessSemaphoreV2(client, "/pool", 2).acquire();
+                } else if (kind.equals("read")) {
+                    lock.readLock().acquire();
                 } else {
-                    (kind.equals("read") ? lock.readLock() : lock.writeLock()).acquire();
+                    lock.writeLock().acquire();
                 }
                 return holders.add(session);
             };

@@ -4,6 +4,7 @@ import threading
 from pathlib import Path
 
 import pytest
+from kazoo.security import make_digest_acl
 
 from compat.availability import curator
 from compat.ops.shapes import APACHE, OURS, Layout, Shape, Site
@@ -76,6 +77,9 @@ def test_roles_have_a_holder_and_registries_have_none(server, locks, clients):
     ]:
         queue = locks(path)
         assert queue["contenders"] and holders_and_waiters(queue) == [[session_of(client)] * holders, []], path
+    for path in ("/stray/host", "/stray-__lock__/a__lock__0000000000"):
+        client.create(path, ephemeral=True, makepath=True)
+    assert [it["name"] for it in locks("/stray-__lock__")["contenders"] if it["holds"]] == ["host"]
     assert [it["path"] for it in locks(last)["contenders"] if it["waits"]] == [last]
 
 
@@ -97,3 +101,12 @@ def test_curator_agrees_on_its_holders(server, locks, clients, tmp_path):
         assert [(it["path"], it["contenders"]) for it in locks()["queues"]] == [("/pool/leases", 4), ("/rw", 4)]
     finally:
         program.end()
+
+
+@pytest.mark.parametrize("server", ["walk"], indirect=True)
+def test_the_search_reveals_nothing_unless_dump_is_allowed(server, run, clients):
+    owner = clients.open(server)
+    owner.create("/closed/secret/lock-", ephemeral=True, sequence=True, makepath=True)
+    owner.set_acls("/closed", [make_digest_acl("owner", "password", all=True)])
+    result = run("locks", "-c", server.address)
+    assert result.code == 1 and "secret" not in result.output, result

@@ -94,13 +94,25 @@ impl Queue {
 
     /// Says what the names of the contenders show, and what they do not.
     pub fn explanation(&self) -> String {
-        match self.recipe {
-            Recipe::Inferred => "The names do not follow one known recipe, so no holder is named. This may be a lock, an election or a service registry.".to_owned(),
-            Recipe::ServiceRegistry => "The names are those of a service registry, so no holder is named.".to_owned(),
-            Recipe::Role => "The owner of this ephemeral znode has the role. Standby clients have no znode here, so they are not shown.".to_owned(),
-            Recipe::HiveLock => "The names are those of Hive. A blocked query deletes its znode and tries again later, so it is rarely shown.".to_owned(),
-            recipe => format!("The names are those of this recipe: {}.", recipe.label()),
-        }
+        let text = match self.recipe {
+            Recipe::Inferred => {
+                "The names do not follow one known recipe, so no holder is named. This may be a \
+                 lock, an election or a service registry."
+            }
+            Recipe::ServiceRegistry => {
+                "The names are those of a service registry, so no holder is named."
+            }
+            Recipe::Role => {
+                "The name is that of a role, which belongs to the owner of this ephemeral znode. \
+                 Standby clients have no znode here, so they are not shown."
+            }
+            Recipe::HiveLock => {
+                "The names are those of Hive. A blocked query deletes its znode and tries again \
+                 later, so it is rarely shown."
+            }
+            recipe => return format!("The names are those of this recipe: {}.", recipe.label()),
+        };
+        text.to_owned()
     }
 
     /// Adds each owner's connection, and reports the holders that have none. Ask for `clients`
@@ -252,6 +264,13 @@ mod tests {
             queue.conclude();
             assert!(queue.contenders.iter().all(|it| it.state() == expected), "{queue:?}");
         }
+    }
+
+    #[test]
+    fn a_counter_is_reported_before_its_end() {
+        assert_eq!(counter_problem("/l", COUNTER_NEAR_END - 1), None);
+        assert!(counter_problem("/l", i32::MAX - 5).unwrap().contains("5 numbers left"));
+        assert!(counter_problem("/l", i32::MAX).unwrap().contains("has reached its end"));
     }
 
     #[test]

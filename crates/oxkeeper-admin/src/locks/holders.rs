@@ -8,7 +8,7 @@ impl Queue {
         let all = &self.contenders;
         let Some(first) = all.first() else { return };
         // Beside other ephemeral znodes, a name such as `master` may be that of a host.
-        let is_doubtful = first.recipe == Recipe::Role && all.len() > 1;
+        let is_doubtful = first.recipe == Recipe::Role && all.len() + self.omitted > 1;
         if !is_doubtful && all.iter().all(|other| other.recipe == first.recipe) {
             self.recipe = first.recipe;
         }

@@ -107,9 +107,8 @@ impl Queue {
 
     fn are_leases_of(&self, recipe: Recipe) -> bool {
         match recipe {
-            Recipe::KazooSemaphore => {
-                self.contenders.iter().all(|it| names::is_kazoo_lease(&it.name))
-            }
+            // kazoo counts every child as a lease, whatever its name.
+            Recipe::KazooSemaphore => self.recipe == Recipe::Inferred,
             _ => self.recipe == recipe,
         }
     }
