@@ -9,5 +9,6 @@ mod tally;
 pub use scan::{Listed, Listing, LockScan, MAX_LISTED};
 pub use tally::{Rank, Summary, Tally};
 
-/// A sequence counter from this value on is near its end, which is `i32::MAX`.
+/// A sequence counter from this value on is near its end, which is `i32::MAX`. At 1,000 creations a
+/// second, the remaining numbers last for 40 hours.
 pub const COUNTER_NEAR_END: i32 = 2_000_000_000;

@@ -8,10 +8,8 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use super::{NodeId, Tree};
+use crate::locks::COUNTER_NEAR_END;
 
-/// A sequence counter is near its end from this value. At 1,000 creations a second, the remaining
-/// numbers last for 40 hours.
-const HIGH_SEQUENCE: i32 = 2_000_000_000;
 /// The size of a child list is kept once it seems to have this many bytes. Most lists never do, so
 /// they cost no memory.
 const MIN_LIST_BYTES: u64 = 2048;
@@ -31,7 +29,7 @@ impl Extremes {
     /// Takes note of the stored cversion of `node`, which never falls.
     #[inline]
     pub fn note_sequence(&mut self, node: NodeId, cversion: i32) {
-        if HIGH_SEQUENCE <= cversion {
+        if COUNTER_NEAR_END <= cversion {
             self.high_sequences.insert(node);
         }
     }
