@@ -95,7 +95,8 @@ fn stalled_disk(server: &Server) -> Option<Problem> {
         "its disk has stalled for {seconds:.0} s within the last minute. See \"Writes are slow\" \
          in the manual"
     );
-    Some(Problem::of(server, Kind::StalledDisk, text))
+    let is_over = server.evidence().is_some() && reported.is_none();
+    Some(Problem::of(server, Kind::StalledDisk, text).rated(Severity::problem_if(!is_over)))
 }
 
 /// Judges the fsync latency. The p99 may cover all the time since the start, so it is slow both to

@@ -21,7 +21,7 @@ pub struct Evidence {
     pub data_disk: Option<Usage>,
     /// The file system of the transaction log.
     pub log_disk: Option<Usage>,
-    /// For how long the disks have not answered a measurement. Their figures are older than that.
+    /// For how long a log write or a measurement of the disks has been waiting, if a second or more.
     pub disk_stalled_ms: Option<u64>,
     /// The new epochs that this voter entered after it had lost its leader or its quorum without
     /// notice. Several members count the same election.

@@ -1,7 +1,7 @@
 //! Measures how long the log thread is occupied with one batch of work.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use oxkeeper_replica::metrics::RecentMax;
 
@@ -41,6 +41,11 @@ impl LongestHold {
     /// Returns the longest hold, in microseconds.
     pub fn read_us(&self) -> u64 {
         self.read_at(self.now_us())
+    }
+
+    /// Returns the duration of the hold in progress, or zero.
+    pub fn in_progress(&self) -> Duration {
+        Duration::from_micros(self.now_us().saturating_sub(self.begun_us.load(Ordering::Acquire)))
     }
 
     /// Forgets the holds that have ended.

@@ -24,7 +24,8 @@ impl View<'_> {
             memory::usage().map(|(used, limit)| self.usage(used, limit.saturating_sub(used)));
         [evidence.data_disk, evidence.log_disk] = [disks.data, disks.log]
             .map(|space| space.map(|it| self.usage(it.used as u64, it.free as u64)));
-        evidence.disk_stalled_ms = Some(disks.pending.as_millis() as u64).filter(|ms| *ms > 0);
+        let stalled = disks.pending.max(inspector.disk.log_thread_hold.in_progress());
+        evidence.disk_stalled_ms = (stalled.as_secs() > 0).then_some(stalled.as_millis() as u64);
 
         let (list_ratio, sequence) = self.extremes();
         evidence.child_list_percent = list_ratio.map(|ratio| (100.0 * ratio) as u64);
