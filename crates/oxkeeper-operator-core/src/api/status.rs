@@ -26,7 +26,7 @@ pub struct ClusterStatus {
     /// The latest point that can be restored. It is kept while no member reports one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
-    /// Available, AllMembersReady, UpToDate and VolumesReady, and with TLS or a backup also CertificateValid or BackupReady.
+    /// Available, AllMembersReady, UpToDate and VolumesReady, and with TLS or a backup also CertificateValid or BackupReady. NoProblems is listed only while it is false.
     pub conditions: Vec<Condition>,
 }
 

@@ -1847,7 +1847,8 @@ spec:
                   - lastTransitionTime
                 description: >-
                   Available, AllMembersReady, UpToDate and VolumesReady, and with TLS or a backup
-                  also CertificateValid or BackupReady.
+                  also CertificateValid or BackupReady. NoProblems is listed only while it is
+                  false.
             description: What the operator last observed.
         x-kubernetes-validations:
         - message: >-
