@@ -88,7 +88,11 @@ impl World<'_> {
             }
             if link.established {
                 let is_punctual = self.now <= link.sent_at + client.timeout_us() / 3;
-                return is_punctual.then_some(link.server);
+                // A client that does not read cannot notice a close, and so does not reconnect.
+                let served = self.servers[link.server].process.as_ref()?.clients.get(&link.conn);
+                let ignores_close = self.faults.stalled_reader.0 == link.conn
+                    && served.is_some_and(|it| it.client.is_closing());
+                return (is_punctual && !ignores_close).then_some(link.server);
             }
         }
         let dialed = client.bystander.as_ref().filter(|_| self.now < self.plan.work_end);
