@@ -482,7 +482,7 @@ impl World<'_> {
         }
         let mut node = process.node.take().expect("no step is under way");
         let mailbox = std::mem::take(&mut process.mailbox);
-        self.follow_mail(server, &mailbox);
+        self.follow_mail(server, node.replica().zab(), &mailbox);
         for mail in mailbox {
             self.tell(|world| world.tell_mail(server, &mail));
             self.backups.follow_request(server, node.replica().restored(), &mail);

@@ -254,7 +254,7 @@ impl World<'_> {
     }
 
     /// A server is about to handle this: what a leader learns of its sessions from it.
-    pub fn follow_mail(&mut self, server: usize, mails: &[Mail]) {
+    pub fn follow_mail(&mut self, server: usize, zab: Option<&Zab>, mails: &[Mail]) {
         let incarnation = self.servers[server].incarnation;
         let now_ms = self.clocks(server).mono_ms;
         let Some(process) = &mut self.servers[server].process else { return };
@@ -290,7 +290,9 @@ impl World<'_> {
                             _ if packet.kind == DEADLINES
                                 && packet.data.as_ref().is_some_and(|it| !it.is_empty()) =>
                             {
-                                former = self.conns.get(link).map(|conn| conn.nodes[0]);
+                                // The network forgets a closed link before its last packets are read.
+                                let sender = zab.and_then(|zab| zab.learner(*link));
+                                former = sender.map(|it| it.server as usize - 1);
                             }
                             _ if is_probe(packet) => lives.probe_arrives(*link, server, now_ms),
                             Some(PacketKind::Revalidate) => {
