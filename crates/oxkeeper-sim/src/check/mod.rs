@@ -347,16 +347,12 @@ impl World<'_> {
         if held_clients && serving && process.clients.values().any(|it| !it.client.is_closing()) {
             self.summary.count_event("clients held through an election");
         }
-        if before.state != ServerState::Looking
-            && seen.state == ServerState::Looking
-            && let Some(lost) = loss
-        {
+        let begins_election =
+            before.state != ServerState::Looking && seen.state == ServerState::Looking;
+        if begins_election && let Some(lost) = loss {
             self.summary.count_loss(lost);
             if lost == health::LEADER_GIVEN_UP {
                 process.lease.left_silent_leader(self.plan.sync_limit_us());
-            }
-            if !health::AFTER_A_PAUSE.contains(&lost) {
-                self.excuse_outage();
             }
             // A leader waits only for voters, so a burst may overrun the queues of other learners.
             if before.serving && self.checks.members.newest().is_voter(server as ServerId + 1) {
@@ -371,6 +367,11 @@ impl World<'_> {
                 let quiet = self.now + self.plan.quiet_within_us();
                 self.plan.give_up = self.plan.give_up.max(quiet);
             }
+        }
+        // A reconfig can replace the leader without an election.
+        let has_lost_role = begins_election || before.serving && !serving;
+        if has_lost_role && loss.is_some_and(|lost| !health::AFTER_A_PAUSE.contains(&lost)) {
+            self.excuse_outage();
         }
         self.trace.mix(&[self.now, server as u64, zxid.0 as u64, digest]);
         // The new members of a server that is still standalone have no part in its history.
