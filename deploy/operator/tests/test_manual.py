@@ -28,7 +28,8 @@ def test_the_api_server_accepts_every_resource(namespace):
 
 
 def test_the_reasons_of_failed_checks_are_explained():
-    sources = [*ROOT.glob("crates/oxkeeper-operator-core/src/plan/*.rs"), *ROOT.glob("crates/oxkeeper-operator/src/**/*.rs")]
+    patterns = ["crates/oxkeeper-operator-core/src/plan/*.rs", "crates/oxkeeper-operator/src/**/*.rs"]
+    sources = [source for pattern in patterns for source in ROOT.glob(pattern)]
     code = "".join(source.read_text().split("mod tests {")[0] for source in sources if source.stem != "tests")
     reasons = set(re.findall(r'(?:Check::fail|Check::unknown|Step::wait|Step::act)\([^";]*"([A-Z]\w+)"', code))
     manual = (MANUAL / "recovery.md").read_text() + (MANUAL / "znodes.md").read_text()
