@@ -227,8 +227,11 @@ impl Lives {
     /// need not.
     pub fn serves_no_more(&mut self, server: usize) {
         let ended: Vec<_> = self.heard.extract_if(.., |_, heard| heard.server == server).collect();
-        for (_, heard) in ended.into_iter().filter(|(_, heard)| heard.news) {
-            self.asks(server, heard.incarnation, heard.session);
+        for (_, heard) in ended.into_iter().filter(|(_, heard)| heard.news || !heard.ended) {
+            // The first report may repeat a held client, even if that has disconnected meanwhile.
+            let reports = if heard.news { 0 } else { ANSWERED_AFTER };
+            let asked = Asked { session: heard.session, reports, until_ms: 0 };
+            self.asked.entry((server, heard.incarnation)).or_default().push(asked);
         }
         for (_, report) in self.relayed.get_mut(&server).into_iter().flatten() {
             report.repeated.append(&mut report.news);
