@@ -9,6 +9,7 @@ import os
 import shutil
 import socket
 import struct
+import time
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,7 +18,7 @@ from compat.availability import bulk, memory_limit
 from compat.availability.grey import network
 from compat.availability.servers import LIMIT_S, leader_of, slow_disk
 from compat.diagnosis.scene import Scene
-from compat.support import rawclient
+from compat.support import harness, rawclient
 from compat.support.commands import oxkeeper
 from compat.support.measure import memory_mib
 from compat.support.rawclient import ops
@@ -79,6 +80,24 @@ def crash_loop(scene: Scene) -> Steps:
         scene.follower.start().wait_serving(LIMIT_S)
 
 
+def flapping_follower(scene: Scene) -> Steps:
+    scene.configure({"syncLimit": 2})
+    while True:
+        yield
+        scene.follower.pause()
+        time.sleep(6)
+        scene.follower.resume()
+        scene.client(sync=True).close()
+
+
+def wrong_quorum_port(scene: Scene) -> Steps:
+    yield
+    scene.follower.stop()
+    text = scene.follower.config_text()
+    scene.follower.config.write_text(text.replace(f":{scene.other.quorum_port}:", f":{harness.free_port()}:"))
+    scene.follower.start(write_config=False).wait_serving(LIMIT_S)
+
+
 def full_memory(scene: Scene) -> Steps:
     parent = memory_limit.own_cgroup()
     assert parent, "this incident needs the memory controller of cgroup v1"
@@ -114,6 +133,12 @@ def full_log_disk(scene: Scene) -> Steps:
     _fill(disk, 0.97)
 
 
+def no_inodes(scene: Scene) -> Steps:
+    yield
+    disk = os.statvfs(scene.follower.data)
+    network.run("mount", "-n", "-o", f"remount,nr_inodes={disk.f_files - disk.f_ffree + 4}", str(scene.follower.data))
+
+
 def _delayed_disk(scene: Scene, seconds: float) -> Steps:
     disk = slow_disk(scene.follower)
     yield
@@ -135,7 +160,9 @@ def stalled_disk(scene: Scene) -> Steps:
 def expiring_sessions(scene: Scene) -> Steps:
     yield
     for _ in range(100):
-        scene.client(timeout_ms=4000).drop()
+        client = scene.client(timeout_ms=4000)
+        client.call(*ops.create("/worker-", flags=ops.EPHEMERAL_SEQUENTIAL)).ok()
+        client.drop()
 
 
 def connection_leak(scene: Scene) -> Steps:

@@ -163,6 +163,7 @@ FAULTS = [
     ("Memory", {"memory_used_bytes": "90x30", "memory_limit_bytes": "100x30"}),
     ("LinkBroken", {"unreachable_voters": "1x30"}),
     ("RepeatedElections", {"unplanned_elections_total": "0x22 3x8"}),
+    ("RepeatedRejoins", {"unplanned_rejoins_total": "0+1x30"}),
     ("RepeatedRestarts", {"unplanned_restarts_last_hour": "3x30"}),
     ("SessionsExpiring", {"sessions_expired_total": "0x22 2000x8"}),
     ("FailingRequests", {'failed_requests_per_error key="NoAuth"': "0+200000x30"}),

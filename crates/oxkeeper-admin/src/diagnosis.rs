@@ -69,6 +69,7 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
 pub fn outlook(servers: &[Server]) -> Vec<Problem> {
     let mut found = links::problems(servers);
     found.extend(bursts::elections(servers));
+    found.extend(bursts::scattered_restarts(servers));
     for server in servers {
         found.extend(threats(server));
         found.extend(last_known(server));
@@ -84,6 +85,7 @@ pub fn outlook(servers: &[Server]) -> Vec<Problem> {
 pub(crate) fn threats(server: &Server) -> Vec<Problem> {
     let mut found = resources::problems(server);
     found.extend(bursts::restarts(server));
+    found.extend(bursts::rejoins(server));
     found
 }
 
@@ -143,6 +145,9 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
             "does not serve: it is empty, and is waiting for a quorum to elect a leader"
         }
         (Some(_), _) => "is cut off from the quorum, and serves read-only clients with old data",
+        _ if server.id.is_some() && server.reported().leader == server.id => {
+            "does not serve yet: it was elected, and waits for followers on its quorum port"
+        }
         (_, Some(Phase::Synchronization)) => {
             "does not serve yet: it is synchronizing with the leader"
         }

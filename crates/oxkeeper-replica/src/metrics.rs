@@ -126,12 +126,16 @@ metrics! {
         sessionless_connections_expired,
         /// Global and local sessions that expired while this server was serving.
         sessions_expired_total,
+        /// Those of the expired sessions that had ephemeral znodes.
+        sessions_expired_with_ephemerals_total,
         /// Sessions that this server expired.
         stale_sessions_expired,
         /// Requests that failed because they waited longer than `throttled_op_wait_time`.
         throttled_ops,
         /// New epochs that this voter entered after it had lost its role without notice.
         unplanned_elections_total,
+        /// Returns of this voter to the epoch in which it had lost its role without notice.
+        unplanned_rejoins_total,
         /// TLS handshakes of clients that failed.
         unsuccessful_handshake,
     }

@@ -91,6 +91,29 @@ pub(super) fn restarts(server: &Server) -> Option<Problem> {
     Some(Problem::of(server, Kind::RepeatedRestarts, text).rated(burst.severity))
 }
 
+/// Reports crashes that are spread over the members. Each also erases a count of elections.
+pub(super) fn scattered_restarts(servers: &[Server]) -> Option<Problem> {
+    let counts =
+        servers.iter().filter_map(|it| Some(it.evidence()?.unplanned_restarts.last_10_minutes));
+    let total = counts.clone().fold(0, u64::saturating_add);
+    let text = format!(
+        "the members had {total} restarts without an orderly stop in the last 10 minutes. Read \
+         their logs, and look for out-of-memory kills"
+    );
+    (counts.max()? < RESTARTS && RESTARTS <= total)
+        .then(|| Problem::of_ensemble(Kind::RepeatedRestarts, text).rated(Severity::Warning))
+}
+
+pub(super) fn rejoins(server: &Server) -> Option<Problem> {
+    let burst = Burst::of_failures(server.evidence()?.unplanned_rejoins, RESTARTS)?;
+    let text = format!(
+        "it has repeatedly dropped out of the quorum: {burst}. Look for the causes in `oxkeeper \
+         events` or its log"
+    );
+    Some(Problem::of(server, Kind::RepeatedRejoins, text).rated(burst.severity))
+}
+
+/// Reports expired sessions. Members count only their own local sessions, so there may be more.
 pub(super) fn expired_sessions(servers: &[Server]) -> Option<Problem> {
     let clients = servers.iter().filter_map(|it| it.summary.clients).fold(0, u64::saturating_add);
     let thresholds = [scaled(EXPIRED_SESSIONS, clients); 2];
@@ -98,9 +121,13 @@ pub(super) fn expired_sessions(servers: &[Server]) -> Option<Problem> {
         |it: &Server| it.evidence().map_or(it.tracked.expired_sessions, |it| it.expired_sessions);
     let burst = servers.iter().filter_map(|it| Burst::of_clients(expired(it), thresholds)).max()?;
     let text = format!(
-        "many sessions have expired: {burst}. Look for them in `oxkeeper sessions --ended` or the logs"
+        "many sessions have expired: at least {burst}. Look for them in `oxkeeper sessions \
+         --ended` or the logs"
     );
-    Some(Problem::of_ensemble(Kind::ExpiredSessions, text).rated(burst.severity))
+    // Scripts often exit without closing a session, which harms nobody if it has no ephemerals.
+    let owners = servers.iter().filter_map(|it| Some(it.evidence()?.expired_owners.last_minute));
+    let severity = burst.severity.min(Severity::problem_if(owners.max() != Some(0)));
+    Some(Problem::of_ensemble(Kind::ExpiredSessions, text).rated(severity))
 }
 
 /// Reports the connections and requests that one server has turned down.

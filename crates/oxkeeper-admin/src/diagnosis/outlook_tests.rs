@@ -64,10 +64,14 @@ fn evidence_gives_a_kind_and_a_severity() {
         ("unplanned_elections", recent(3, 3, 30), "repeated-elections!!"),
         ("unplanned_elections", recent(1, 9, 50), "repeated-elections!!"),
         ("unplanned_elections", recent(0, 9, 70), "repeated-elections"),
+        ("free_inodes", json!(16), ""),
+        ("free_inodes", json!(0), "disk-full!"),
+        ("unplanned_rejoins", recent(2, 2, 5), ""),
+        ("unplanned_rejoins", recent(3, 3, 5), "repeated-rejoins!!"),
         ("unplanned_restarts", recent(3, 3, 5), "repeated-restarts!!"),
         ("unplanned_restarts", recent(1, 3, 5), "repeated-restarts"),
         ("expired_sessions", recent(5, 19, 1), ""),
-        ("expired_sessions", recent(50, 50, 1), "expired-sessions!"),
+        ("expired_sessions", recent(50, 50, 1), "expired-sessions"),
         ("expired_sessions", recent(50, 50, 20), "expired-sessions"),
         ("refused_connections", recent(50, 50, 1), "refused-connections!"),
         ("failed_requests", recent(5000, 5000, 1), "failing-requests!"),
@@ -79,6 +83,33 @@ fn evidence_gives_a_kind_and_a_severity() {
         ("settings", json!({"tickTime": "3000", "other": "1"}), "settings-differ"),
     ] {
         assert_eq!(kinds(&ensemble(3, &json!({key: value}))), expected, "{key}: {value}");
+    }
+}
+
+#[test]
+fn expiries_are_a_problem_while_they_delete_ephemerals() {
+    for (age_s, expected) in [(1, "expired-sessions!"), (20, "expired-sessions")] {
+        let burst = recent(50, 50, age_s);
+        let evidence = json!({"expired_sessions": burst, "expired_owners": burst});
+        assert_eq!(kinds(&ensemble(3, &evidence)), expected);
+    }
+}
+
+#[test]
+fn crashes_of_different_members_add_up() {
+    let evidence = json!({"unplanned_restarts": recent(2, 2, 5)});
+    let mut seen = ensemble(3, &evidence);
+    assert_eq!(kinds(&seen), "");
+    seen.servers[1].add_report(&json!({"format": 1, "evidence": evidence}).to_string());
+    assert_eq!(kinds(&seen), "repeated-restarts");
+}
+
+#[test]
+fn a_link_that_neither_end_checks_is_named() {
+    let mut seen = ensemble(3, &json!({}));
+    for (follower, is_named) in [(0, false), (1, true)] {
+        seen.servers[follower].report = None;
+        assert_eq!(Status::of(&seen).hints.concat().contains("servers 1 and 2"), is_named);
     }
 }
 

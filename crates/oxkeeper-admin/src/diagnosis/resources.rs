@@ -5,7 +5,7 @@ use oxkeeper_host::units::size;
 use crate::ensemble::Server;
 use crate::problem::thresholds::{
     DISK_AMPLE_BYTES, DISK_AMPLE_PERCENT, DISK_FULL_BYTES, DISK_FULL_PERCENT, DISK_LOW_PERCENT,
-    MEMORY_PERCENT, MIN_FSYNCS, SLOW_FSYNC_MS, STALLED_DISK_S, VERY_SLOW_FSYNC_MS,
+    FREE_INODES, MEMORY_PERCENT, MIN_FSYNCS, SLOW_FSYNC_MS, STALLED_DISK_S, VERY_SLOW_FSYNC_MS,
 };
 use crate::problem::{Kind, Problem, Severity};
 use crate::report::Usage;
@@ -14,6 +14,7 @@ use crate::report::Usage;
 pub(super) fn problems(server: &Server) -> Vec<Problem> {
     let mut found = Vec::from_iter(stalled_disk(server));
     found.extend(memory(server));
+    found.extend(inodes(server));
     let [data, log] = disks(server);
     let on = |name, usage: Option<Usage>| space(server, name, usage?);
     // Both directories are usually on one disk.
@@ -33,6 +34,15 @@ fn memory(server: &Server) -> Option<Problem> {
         figures(usage)
     );
     Some(Problem::of(server, Kind::MemoryFull, text))
+}
+
+fn inodes(server: &Server) -> Option<Problem> {
+    server.evidence()?.free_inodes.filter(|free| *free < FREE_INODES)?;
+    let text = format!(
+        "its disk is nearly full: fewer than {FREE_INODES} inodes are free (`df -i`). A server exits \
+         if it cannot create a file. Remove files that are not needed"
+    );
+    Some(Problem::of(server, Kind::DiskFull, text))
 }
 
 fn space(server: &Server, disk: &str, usage: Usage) -> Option<Problem> {

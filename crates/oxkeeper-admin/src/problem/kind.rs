@@ -54,6 +54,7 @@ kinds! {
     DigestMismatch      "digest-mismatch"       BLOCKS "Digests do not match";
     UnrecoverableError  "unrecoverable-error"   BLOCKS "A member does not come back";
     RepeatedElections   "repeated-elections"    BLOCKS "The leader keeps changing";
+    RepeatedRejoins     "repeated-rejoins"      BLOCKS "The leader keeps changing";
     RepeatedRestarts    "repeated-restarts"     BLOCKS "A member keeps restarting";
     Lagging             "lagging"               BLOCKS "Writes are slow";
     Overloaded          "overloaded"            BLOCKS "Writes are slow";

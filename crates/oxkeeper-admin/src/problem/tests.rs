@@ -31,6 +31,7 @@ fn the_alerts_have_the_thresholds_and_the_runbooks_of_their_kinds() {
         ("ManyDescriptors", Kind::Descriptors, format!("> {}", share(DESCRIPTORS_PERCENT))),
         ("CertificateEnds", Kind::CertificateExpiry, format!("< {CERTIFICATE_DAYS} * 86400")),
         ("RepeatedElections", Kind::RepeatedElections, format!(">= {ELECTIONS}")),
+        ("RepeatedRejoins", Kind::RepeatedRejoins, format!(">= {RESTARTS}")),
         ("RepeatedRestarts", Kind::RepeatedRestarts, format!(">= {RESTARTS}")),
         ("SessionsExpiring", Kind::ExpiredSessions, format!(">= {EXPIRED_SESSIONS}")),
         ("SessionsExpiring", Kind::ExpiredSessions, routine.clone()),

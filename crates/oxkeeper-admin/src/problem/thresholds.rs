@@ -35,7 +35,9 @@ pub const DISK_AMPLE_BYTES: u64 = 4 << 30;
 pub const DISK_AMPLE_PERCENT: u8 = 50;
 /// The number of unplanned elections that counts as repeated.
 pub const ELECTIONS: u64 = 3;
-/// The number of one member's unplanned restarts that counts as repeated.
+/// A disk with fewer free inodes is full. A snapshot or an election needs a few new files.
+pub const FREE_INODES: u64 = 16;
+/// The number of unplanned restarts or rejoins that counts as repeated.
 pub const RESTARTS: u64 = 3;
 /// The smallest number of expired sessions that is a burst.
 pub const EXPIRED_SESSIONS: u64 = 20;

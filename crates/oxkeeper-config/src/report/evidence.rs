@@ -21,6 +21,8 @@ pub struct Evidence {
     pub data_disk: Option<Usage>,
     /// The file system of the transaction log.
     pub log_disk: Option<Usage>,
+    /// How many more files fit on the fuller of the two, rounded down to a power of two.
+    pub free_inodes: Option<u64>,
     /// For how long a log write or a measurement of the disks has been waiting, if a second or more.
     pub disk_stalled_ms: Option<u64>,
     /// The new epochs that this voter entered after it had lost its leader or its quorum without
@@ -28,8 +30,12 @@ pub struct Evidence {
     pub unplanned_elections: Recent,
     /// The starts of this server after a run that did not end with an orderly stop.
     pub unplanned_restarts: Recent,
+    /// The times that this voter dropped out of the quorum, and returned to the same leader.
+    pub unplanned_rejoins: Recent,
     /// The expired sessions of the whole ensemble, and the expired local sessions of this server.
     pub expired_sessions: Recent,
+    /// Those of `expired_sessions` that had ephemeral znodes.
+    pub expired_owners: Recent,
     /// The connections that a limit on connections or open files, or the throttle, has refused.
     pub refused_connections: Recent,
     /// The requests of this server's clients, without pings.

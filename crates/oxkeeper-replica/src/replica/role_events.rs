@@ -72,9 +72,12 @@ impl RoleEvents {
         {
             let duration_ms = Some(now.mono_ms.saturating_sub(since_ms));
             self.record(now, zab, Event { duration_ms, ..serving_event(zab) });
-            // A follower that returns to the same epoch has only rejoined its leader.
-            if self.failed_epoch.take().is_some_and(|epoch| epoch != zab.epoch()) {
-                metrics.unplanned_elections_total.fetch_add(1, Ordering::Relaxed);
+            if let Some(epoch) = self.failed_epoch.take() {
+                let counter = match epoch == zab.epoch() {
+                    true => &metrics.unplanned_rejoins_total,
+                    false => &metrics.unplanned_elections_total,
+                };
+                counter.fetch_add(1, Ordering::Relaxed);
             }
         }
         for output in outputs {
@@ -224,7 +227,10 @@ fn role_loss_cause(lost: &Lost, leader: Option<ServerId>, has_served: bool) -> S
             name(leader)
         ),
         Lost::Leader { leader, error: Misbehaved::Silent(ms) } => {
-            format!("The {} was silent for {ms} ms.", name(leader))
+            format!(
+                "The {} was silent for {ms} ms, or this server was paused or cut off.",
+                name(leader)
+            )
         }
         Lost::Leader { leader, error } => {
             format!("The {} could not be followed: {}.", name(leader), first_sentence(error))
@@ -310,7 +316,7 @@ mod tests {
         );
         assert_eq!(
             cause(Lost::Leader { leader: 2, error: Misbehaved::Silent(900) }),
-            "The observer master, server 2, was silent for 900 ms."
+            "The observer master, server 2, was silent for 900 ms, or this server was paused or cut off."
         );
         assert_eq!(cause(Lost::HandedOver(1)), "Leadership was transferred to server 1.");
         assert_eq!(

@@ -202,7 +202,11 @@ impl Replica {
     fn record_end(&self, ended: EndedSession) {
         // A member that is catching up applies expiries of any age.
         if ended.reason == Reason::Expired && self.is_serving() {
-            self.shared.metrics.sessions_expired_total.fetch_add(1, Ordering::Relaxed);
+            let metrics = &self.shared.metrics;
+            metrics.sessions_expired_total.fetch_add(1, Ordering::Relaxed);
+            if ended.ephemerals != Some(0) {
+                metrics.sessions_expired_with_ephemerals_total.fetch_add(1, Ordering::Relaxed);
+            }
         }
         self.session_ends.ended.push(ended);
     }

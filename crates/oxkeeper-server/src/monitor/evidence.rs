@@ -34,7 +34,9 @@ use crate::quorum::election_links::PROBE_INTERVAL;
 /// A field of the evidence, and the counter that it is sampled from.
 type Source = (fn(&mut Evidence) -> &mut Recent, fn(&Shared) -> u64);
 
-const SOURCES: [Source; 7] = [
+const SOURCES: [Source; 9] = [
+    (|it| &mut it.unplanned_rejoins, |it| load(&it.metrics.unplanned_rejoins_total)),
+    (|it| &mut it.expired_owners, |it| load(&it.metrics.sessions_expired_with_ephemerals_total)),
     (|it| &mut it.unplanned_elections, |it| load(&it.metrics.unplanned_elections_total)),
     (|it| &mut it.expired_sessions, |it| load(&it.metrics.sessions_expired_total)),
     (|it| &mut it.oversized_requests, |it| load(&it.metrics.oversized_requests_total)),

@@ -47,6 +47,7 @@ ID  ADDRESS    ROLE      EPOCH         ZXID  LAG  CLIENTS  WATCHES  ZNODES  FSYN
 3   zk-2:2181  follower      1  0x10000000d    0        4        2       9   <=11     61M  3.9.5
 
 3 of 3 participants serve: any one of them may fail.
+An election may need servers 2 and 3 to reach each other. Their release does not check that, so it is assumed.
 "
     );
     assert_eq!(exit_code(&status.status), ExitCode::SUCCESS);

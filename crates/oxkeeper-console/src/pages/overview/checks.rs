@@ -28,7 +28,7 @@ pub fn passed(now: &Snapshot) -> Vec<(Tone, Span, Cell)> {
         ("Lag", lag),
         ("Fsync", fsync.map(|ms| format!("The slowest disk takes {}.", millis(ms)))),
         ("Space", free.map(|bytes| format!("The fullest disk has {} free.", size(bytes)))),
-        ("Settings", are_same.then(|| "All members report the same.".to_owned())),
+        ("Settings", are_same.then(|| "Those that the members report do not differ.".to_owned())),
         ("Backup", backup_ms.map(|ms| format!("It can be restored up to {} ago.", duration(ms)))),
     ];
     checks

@@ -63,6 +63,8 @@ fn reach(now: &Snapshot, one: &Server, two: &Server) -> Reach {
         (Some(false), _) | (_, Some(false)) => Reach::Broken,
         _ if has_leader && one.is_working() && two.is_working() => Reach::Replicating,
         (None, None) => Reach::Unknown,
+        // Without probes, an idle connection looks open even behind a firewall.
+        _ if one.evidence().or(two.evidence()).is_none() => Reach::Unknown,
         _ => Reach::Connected,
     }
 }
@@ -97,10 +99,13 @@ fn caption(now: &Snapshot) -> String {
         }
     }
     if is_unknown {
-        sentences.push(match servers.iter().any(|it| it.is_ours()) {
+        sentences.push(match running().all(|(_, it)| it.evidence().is_some()) {
             true => "Dotted links are unknown: they need mntr in the whitelist, or the super user."
                 .to_owned(),
-            false => "Dotted links are unknown: Apache ZooKeeper does not report them.".to_owned(),
+            false => {
+                "Dotted links are unknown: Apache ZooKeeper and Oxkeeper 0.3.0 do not check them."
+                    .to_owned()
+            }
         });
     }
     match (&sentences[..], running().count()) {

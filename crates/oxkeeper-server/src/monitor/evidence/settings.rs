@@ -3,7 +3,10 @@
 //! `oxst` shows them to everybody, so no value is text from the configuration. Nothing is derived
 //! from a secret either: even a short hash would let an attacker test passwords offline.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
+
+use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use crate::config::ServerConfig;
 
@@ -49,12 +52,26 @@ pub fn of_voters(config: &ServerConfig) -> Settings {
     ]
 }
 
+/// Returns the quorum and election ports of each `server.N` line. The hosts are left out, because a
+/// member's own line often has a wildcard address.
+pub fn of_ports(members: &EnsembleConfig) -> impl Iterator<Item = (String, String)> {
+    members.servers.iter().map(|(id, spec)| {
+        let pairs = spec.quorum_addresses().zip(spec.election_addresses());
+        let ports =
+            BTreeSet::from_iter(pairs.map(|(quorum, election)| (quorum.port, election.port)));
+        (format!("server.{id}"), format!("ports with {}", hidden(&format!("{ports:?}"))))
+    })
+}
+
+/// Replaces a value by 16 bits, which tell two values apart, and are too few to recover one.
+fn hidden(text: &str) -> String {
+    format!("checksum {:04x}", crc32fast::hash(text.as_bytes()) as u16)
+}
+
 /// Returns the backup's policy, or `None` if this server has no backup.
 pub fn of_backup(config: &ServerConfig) -> Option<Settings> {
     let backup = config.backup.as_ref()?;
     let time = |time: Duration| format!("{}s", time.as_secs_f64());
-    // 16 bits tell two values apart, and are too few to recover one.
-    let hidden = |text: &str| format!("checksum {:04x}", crc32fast::hash(text.as_bytes()) as u16);
     let mut recipients = backup.store.age_recipients.clone();
     recipients.sort_unstable();
     Some(vec![

@@ -78,6 +78,8 @@ pub(super) struct Space {
     pub free: i64,
     pub used: i64,
     total: i64,
+    /// `None` if the file system has no fixed number of inodes.
+    pub free_inodes: Option<u64>,
 }
 
 impl Space {
@@ -90,6 +92,7 @@ impl Space {
             free: bytes(disk.f_bavail),
             used: bytes(disk.f_blocks.saturating_sub(disk.f_bfree)),
             total: bytes(disk.f_blocks),
+            free_inodes: (disk.f_files > 0).then_some(disk.f_favail),
         })
     }
 }

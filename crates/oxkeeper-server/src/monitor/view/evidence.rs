@@ -24,6 +24,8 @@ impl View<'_> {
             memory::usage().map(|(used, limit)| self.usage(used, limit.saturating_sub(used)));
         [evidence.data_disk, evidence.log_disk] = [disks.data, disks.log]
             .map(|space| space.map(|it| self.usage(it.used as u64, it.free as u64)));
+        let inodes = [disks.data, disks.log].into_iter().filter_map(|space| space?.free_inodes);
+        evidence.free_inodes = inodes.min().map(round_down);
         let stalled = disks.pending.max(inspector.disk.log_thread_hold.in_progress());
         evidence.disk_stalled_ms = (stalled.as_secs() > 0).then_some(stalled.as_millis() as u64);
 
@@ -37,6 +39,7 @@ impl View<'_> {
         }
         shared.extend(settings::of_backup(config).unwrap_or_default());
         evidence.settings.extend(shared.into_iter().map(|(name, it)| (name.to_owned(), it)));
+        evidence.settings.extend(self.role.members.iter().flat_map(|it| settings::of_ports(it)));
         evidence
     }
 
@@ -99,8 +102,13 @@ impl View<'_> {
         usage.used_percent = (100 * u128::from(used)).checked_div(total).unwrap_or(100) as u8;
         (usage.free_bytes, usage.used_bytes) = match self.config.words.allows("mntr") {
             true => (free, Some(used)),
-            false => (free.checked_ilog2().map_or(0, |bits| 1 << bits), None),
+            false => (round_down(free), None),
         };
         usage
     }
+}
+
+/// Rounds down to a power of two.
+fn round_down(number: u64) -> u64 {
+    number.checked_ilog2().map_or(0, |bits| 1 << bits)
 }

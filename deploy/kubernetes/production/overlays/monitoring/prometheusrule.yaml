@@ -171,6 +171,13 @@ spec:
       annotations:
         summary: "The ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} has repeatedly lost its leader."
         runbook: docs/operations.md, "The leader keeps changing"
+    - alert: ZooKeeperRepeatedRejoins
+      expr: increase(unplanned_rejoins_total{job="zk"}[10m]) >= 3
+      labels:
+        severity: warning
+      annotations:
+        summary: "{{ or $labels.pod $labels.instance }} has repeatedly dropped out of the quorum."
+        runbook: docs/operations.md, "The leader keeps changing"
     - alert: ZooKeeperRepeatedRestarts
       expr: unplanned_restarts_last_hour{job="zk"} >= 3
       labels:
