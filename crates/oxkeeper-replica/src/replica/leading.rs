@@ -136,10 +136,7 @@ impl Leading {
         if self.tracker.next_deadline().is_none_or(|deadline| now_ms < deadline) {
             return Vec::new();
         }
-        // A client whose write waits for another session to close can neither ping nor reconnect,
-        // so count that client as alive.
-        let writes_wait = self.backlog.waits_for_close();
-        let heard = |due: Due| match writes_wait && self.backlog.has_work_of(due.session) {
+        let heard = |due: Due| match self.backlog.silences(due.session) {
             true => Some(now_ms),
             false => match connections.current(due.session) {
                 Some(client) => Some(client.heard_ms()),

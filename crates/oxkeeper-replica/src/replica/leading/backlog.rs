@@ -34,6 +34,8 @@ pub struct Backlog {
     bytes: usize,
     /// The number of entries per session. Sessions without entries are removed.
     sessions: Map<SessionId, usize>,
+    /// The same for the handshakes that resume a session with its password.
+    handshakes: Map<SessionId, usize>,
     /// Whether the oldest entry waits for the end of a session, and nothing may overtake it.
     pub is_stalled: bool,
 }
@@ -78,6 +80,13 @@ impl Backlog {
         self.sessions.contains_key(&session)
     }
 
+    /// Whether the session's client can neither ping nor reconnect, because its handshake waits
+    /// here, or because its write waits for another session to close.
+    pub fn silences(&self, session: SessionId) -> bool {
+        self.handshakes.contains_key(&session)
+            || self.waits_for_close() && self.has_work_of(session)
+    }
+
     /// Whether some work waits for the end of a session.
     pub fn waits_for_close(&self) -> bool {
         self.is_stalled || !self.parked.is_empty()
@@ -111,6 +120,9 @@ impl Backlog {
         if let Some(session) = session {
             *self.sessions.entry(session).or_default() += 1;
         }
+        if let Some(session) = work.resumed_session() {
+            *self.handshakes.entry(session).or_default() += 1;
+        }
         self.entries.push_back(Entry { work, session, bytes });
         Ok(())
     }
@@ -128,6 +140,9 @@ impl Backlog {
         self.bytes -= bytes;
         if let Some(session) = session {
             count_down(&mut self.sessions, session);
+        }
+        if let Some(session) = work.resumed_session() {
+            count_down(&mut self.handshakes, session);
         }
         if self.bytes == 0 {
             // A burst must not pin its memory.

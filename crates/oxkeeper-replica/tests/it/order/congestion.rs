@@ -243,3 +243,12 @@ fn a_session_that_expires_while_its_close_waits_is_closed_once() {
     };
     assert_eq!(world.log(3).iter().filter(|it| closes(&it.payload)).count(), 1);
 }
+
+#[test]
+fn a_handshake_that_waits_at_the_leader_keeps_its_session_alive() {
+    let mut world = with_client(SMALL_QUEUES, 3);
+    run(&mut world, "B connects 3 400 | hold 1 2");
+    burst(&mut world);
+    run(&mut world, "B: set /a late | B resumes 3 400 | pass 800 | release | pass 50");
+    assert_eq!(heard(&mut world, "B").last().unwrap(), "the same session, timeout 400 ms");
+}
