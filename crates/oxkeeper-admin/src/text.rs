@@ -1,6 +1,6 @@
 //! Formats the lists and shell words in findings and errors.
 
-pub use oxkeeper_common::quote;
+pub use oxkeeper_common::{quote, quote_literal};
 use oxkeeper_proto::ServerId;
 
 use crate::ensemble::Server;

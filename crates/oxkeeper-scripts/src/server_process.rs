@@ -8,7 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use oxkeeper_admin::text::quote;
+use oxkeeper_admin::text::quote_literal;
 
 use crate::flags::Flags;
 
@@ -53,7 +53,7 @@ pub fn line(command: &Command) -> String {
     let mut line = command.get_program().to_string_lossy().into_owned();
     for word in command.get_args() {
         line.push(' ');
-        line.push_str(&quote(&word.to_string_lossy()));
+        line.push_str(&quote_literal(&word.to_string_lossy()));
     }
     line
 }
@@ -64,8 +64,8 @@ mod tests {
 
     #[test]
     fn a_printed_command_can_be_typed_again() {
-        assert_eq!(quote("-Da=b"), "-Da=b");
-        assert_eq!(quote("it's $x"), "'it'\\''s $x'");
-        assert_eq!(quote(""), "''");
+        assert_eq!(quote_literal("-Da=b"), "-Da=b");
+        assert_eq!(quote_literal("it's $x"), "'it'\\''s $x'");
+        assert_eq!(quote_literal(""), "''");
     }
 }

@@ -12,7 +12,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use oxkeeper_admin::text::quote;
+use oxkeeper_admin::text::quote_literal;
 use rustix::fs::{MemfdFlags, Mode, memfd_create};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 
@@ -84,7 +84,7 @@ fn report(
 ) -> io::Result<Vec<u8>> {
     // A file may change the working directory before the next one is read.
     let dir = std::path::absolute(conf_dir)?;
-    let quoted = |path: &PathBuf| quote(&path.to_string_lossy()).to_string();
+    let quoted = |path: &PathBuf| quote_literal(&path.to_string_lossy()).to_string();
     let debian = super::debian_files(&dir, Path::new(DEBIAN_DEFAULTS));
     let script = format!(
         "_ox_dir={} _ox_debian_files=({}) _ox_debian_config={DEBIAN_CONFIG} _ox_limits=({})\n\

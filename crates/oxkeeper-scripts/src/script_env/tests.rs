@@ -1,4 +1,4 @@
-use oxkeeper_admin::text::quote;
+use oxkeeper_admin::text::quote_literal;
 use proptest::prelude::*;
 
 use super::run::MAX_VALUE;
@@ -482,7 +482,7 @@ proptest! {
 
     #[test]
     fn a_quoted_value_is_read_back(value in "[^\r]{0,80}") {
-        let (env, findings) = read_with(&format!("A={}\n", quote(&value)));
+        let (env, findings) = read_with(&format!("A={}\n", quote_literal(&value)));
         prop_assert_eq!(env.values.get("A"), Some(&value));
         prop_assert_eq!(findings, []);
     }

@@ -9,7 +9,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use oxkeeper_admin::text::quote;
+use oxkeeper_admin::text::quote_literal;
 use oxkeeper_config::properties::escape;
 use rustix::fs::MemfdFlags;
 use rustix::process::geteuid;
@@ -229,7 +229,7 @@ log4j.appender.CONSOLE.layout.ConversionPattern=%d{{ISO8601}} [myid:%X{{myid}}] 
 /// The text of java.env.
 pub fn java_env(options: &Options) -> String {
     let heap = &options.heap;
-    format!("ZOO_LOG_DIR={}\nJVMFLAGS=\"-Xmx{heap} -Xms{heap}\"\n", quote(&options.log_dir))
+    format!("ZOO_LOG_DIR={}\nJVMFLAGS=\"-Xmx{heap} -Xms{heap}\"\n", quote_literal(&options.log_dir))
 }
 
 /// Where the generated configuration is.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use oxkeeper_common::{quote, shell_word};
+use oxkeeper_common::{quote, quote_literal, shell_word};
 use oxkeeper_config::BackupLocation;
 
 use super::plan::{
@@ -61,7 +61,10 @@ pub fn for_later_member(plan: &Plan, member: &Member) -> String {
 
 /// Returns the shell commands that set these variables.
 pub fn exports(variables: Vec<(&str, String)>) -> Vec<String> {
-    variables.iter().map(|(name, value)| format!("export {name}={}", quote(value))).collect()
+    variables
+        .iter()
+        .map(|(name, value)| format!("export {name}={}", quote_literal(value)))
+        .collect()
 }
 
 /// Quotes an absolute path, and shortens it if it is below the working directory.
