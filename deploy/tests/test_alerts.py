@@ -169,7 +169,7 @@ FAULTS = [
     ("FailingRequests", {'failed_requests_per_error key="NoAuth"': "0+200000x30"}),
     ("OversizedRequests", {"oversized_requests_total": "0x22 1x8"}),
     ("LargeChildList", {"child_list_max_ratio": "0.8x30"}),
-    ("SequenceCounter", {"sequence_counter_max": "2100000000x30"}),
+    ("SequenceCounter", {"sequence_number_max": "2100000000x30"}),
     ("ManyDescriptors", {"max_file_descriptor_count": "10000x30"}),
     ("ManyZnodes", {'memory_bytes key="tree"': f"{5 * GIB}x30"}),
     ("MuchData", {'memory_bytes key="tree"': f"{5 * GIB}x30", "approximate_data_size": f"{4 * GIB}x30"}),

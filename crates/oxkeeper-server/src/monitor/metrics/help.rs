@@ -219,7 +219,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("oversized_requests_total", Counter, "requests", "Number of requests above jute.maxbuffer, each of which closed its connection.").own(),
         entry("large_child_lists_total", Counter, "requests", "Number of reads of a child list that has at least three quarters of the size of jute.maxbuffer.").own(),
         entry("child_list_max_ratio", Gauge, "ratio", "Size of the largest child list divided by jute.maxbuffer, or 0 if that is below 0.75.").own(),
-        entry("sequence_counter_max", Gauge, "numbers", "Highest sequence counter of any znode, or 0 if that is below 2,000,000,000. A counter ends at 2,147,483,647.").own(),
+        entry("sequence_number_max", Gauge, "numbers", "Highest sequence counter of any znode, or 0 if that is below 2,000,000,000. A counter ends at 2,147,483,647.").own(),
         entry("shared_settings_checksum", Gauge, "checksum", "Checksum of the settings that should be equal on all members. It covers no secret.").own(),
     ] },
     Section { title: "AdminServer", note: "", entries: &[

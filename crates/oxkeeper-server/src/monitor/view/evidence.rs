@@ -51,7 +51,7 @@ impl View<'_> {
             MetricValue::Real(list_ratio.unwrap_or(0.0)),
         ));
         let mut push = |name, value| metrics.push(Metric::integer(name, value));
-        push("sequence_counter_max", sequence.unwrap_or(0) as i64);
+        push("sequence_number_max", sequence.unwrap_or(0) as i64);
         if let Some((used, limit)) = memory::usage() {
             push("memory_used_bytes", used as i64);
             push("memory_limit_bytes", limit as i64);

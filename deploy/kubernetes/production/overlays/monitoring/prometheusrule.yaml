@@ -363,7 +363,7 @@ spec:
         summary: "A child list of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} has reached {{ $value | humanizePercentage }} of jute.maxbuffer."
         runbook: docs/operations.md, "A child list is too large"
     - alert: ZooKeeperSequenceCounter
-      expr: max by (namespace) (sequence_counter_max{job="zk"}) > 0
+      expr: max by (namespace) (sequence_number_max{job="zk"}) > 0
       labels:
         severity: warning
       annotations:
