@@ -178,9 +178,11 @@ fn doubt(config: &EnsembleConfig, servers: &[Server]) -> Option<String> {
     let why = |id| member(id)?.unreachable.as_ref();
     let times_out = |id| matches!(why(id), Some(Unreachable::Timeout(_)));
     if !config.is_quorum(|id| !times_out(id) && why(id) != Some(&Unreachable::Refused)) {
-        let text = "A member still reports a quorum, but too few answer to confirm it. The others \
-                    are frozen or cut off, or cannot be reached from this host.";
-        return Some(text.to_owned());
+        return Some(format!(
+            "A member still reports a quorum, but too few answer to confirm it: the state of {} is \
+             unknown. That happens if members are frozen, or cannot be reached from this host.",
+            server_list(&voters_in(config, servers, &[State::Unknown]))
+        ));
     }
     if servers.iter().any(Server::leads) {
         return None;
