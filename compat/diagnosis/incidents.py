@@ -58,7 +58,7 @@ INCIDENTS = [
     Incident(faults.denied_requests, "failing-requests", "problem", "FailingRequests"),
     Incident(faults.other_super_password, "settings-differ", "warning", None),
     Incident(faults.other_max_buffer, "settings-differ", "warning", "SettingsDiffer"),
-    Incident(faults.other_backup_retention, "settings-differ", "warning", "SettingsDiffer"),
+    Incident(faults.other_backup_retention, "settings-differ", "warning", "BackupSettingsDiffer"),
     Incident(faults.full_backup_store, "backup-behind", "problem", "BackupStalled", ("backup-failing",)),
     Incident(faults.expiring_certificate, "certificate-expiry", "problem", "CertificateEnds"),
     Incident(faults.ending_sequence_counter, "sequence-counter", "warning", "SequenceCounter"),

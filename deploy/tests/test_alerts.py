@@ -185,7 +185,7 @@ def test_the_fault_of_one_busy_host_raises_its_own_alerts(check, alerts, fault):
 @pytest.mark.parametrize("checksum", ["shared_settings_checksum", "backup_settings_checksum"])
 def test_settings_may_differ_for_the_time_of_a_rollout(check, checksum):
     series = ensemble(BUSY | LEADER, BUSY, BUSY | {checksum: "9x60"}, namespace="a")
-    check(series, {"25m": "", "31m": "SettingsDiffer"})
+    check(series, {"25m": "", "31m": "BackupSettingsDiffer" if "backup" in checksum else "SettingsDiffer"})
 
 
 def test_a_member_that_is_down_is_no_broken_link(check):

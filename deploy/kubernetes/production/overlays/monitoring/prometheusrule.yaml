@@ -188,7 +188,6 @@ spec:
     - alert: ZooKeeperSettingsDiffer
       expr: |
         max by (namespace) (shared_settings_checksum{job="zk"}) != min by (namespace) (shared_settings_checksum{job="zk"})
-          or max by (namespace) (backup_settings_checksum{job="zk"}) != min by (namespace) (backup_settings_checksum{job="zk"})
       for: 30m
       labels:
         severity: warning
@@ -465,6 +464,15 @@ spec:
         summary: The backup of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} could not be verified.
         description: The log of the uploading member has the error.
         runbook: docs/operations.md, "The backup is not verified"
+    - alert: ZooKeeperBackupSettingsDiffer
+      expr: |
+        max by (namespace) (backup_settings_checksum{job="zk"}) != min by (namespace) (backup_settings_checksum{job="zk"})
+      for: 30m
+      labels:
+        severity: warning
+      annotations:
+        summary: "The members of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} differ in their backup policy."
+        runbook: docs/operations.md, "Settings differ between members"
     - alert: ZooKeeperBackupClockJump
       expr: max by (namespace) (backup_problem{job="zk", key="clock_jump"}) == 1
       labels:
