@@ -153,7 +153,9 @@ impl SessionTracker {
         if session.is_inherited {
             // The log has only the first timeout, which a reconnect may have raised.
             latest_ms += previous.timeout_ms.saturating_sub(session.timeout_ms);
-            (session.touched_ms, session.timeout_ms) = (previous.touched_ms, previous.timeout_ms);
+            session.timeout_ms = previous.timeout_ms;
+            session.touched_ms =
+                previous.touched_ms.min(latest_ms.saturating_sub(previous.timeout_ms));
         } else {
             deadline_ms =
                 deadline_ms.max(deadline(session.touched_ms, session.timeout_ms, self.tick_ms));
@@ -388,6 +390,16 @@ mod tests {
             tracker.continue_timeout(previous, passed_ms);
             assert_eq!(tracker.next_deadline(), Some(expected_ms));
         }
+    }
+
+    #[test]
+    fn a_passed_heartbeat_is_no_later_than_the_deadline_allows() {
+        let mut tracker = SessionTracker::new(1000);
+        tracker.inherit([(1, 5000)].into_iter(), 0, 0);
+        let previous = Due { session: 1, owner: None, timeout_ms: 5000, touched_ms: 4000 };
+        tracker.continue_timeout(previous, 10_000);
+        let (due, deadline_ms) = tracker.deadlines(|_| None).next().unwrap();
+        assert!(due.alive_until_ms() < deadline_ms);
     }
 
     #[test]
