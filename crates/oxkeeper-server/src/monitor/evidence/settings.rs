@@ -63,7 +63,8 @@ pub fn of_ports(members: &EnsembleConfig) -> impl Iterator<Item = (String, Strin
     })
 }
 
-/// Replaces a value by 16 bits, which tell two values apart, and are too few to recover one.
+/// Replaces a value by 16 bits, which tell two values apart. They can confirm a guess, so the value
+/// must not be a secret.
 fn hidden(text: &str) -> String {
     format!("checksum {:04x}", crc32fast::hash(text.as_bytes()) as u16)
 }
