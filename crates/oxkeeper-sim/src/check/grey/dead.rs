@@ -26,6 +26,8 @@ pub(super) struct DeadSessions {
     epoch: Epoch,
     /// Until then, an outage is the result of a short pause of the leader.
     short_pause_until: u64,
+    /// Until then, the members may still be joining the successor of a paused leader.
+    rejoin_until: u64,
 }
 
 impl World<'_> {
@@ -36,6 +38,7 @@ impl World<'_> {
             && self.view_contact().members.iter().all(|it| *it == Contact::Healthy)
             && self.are_servers_in_contact();
         self.checks.grey.dead.short_pause_until = if is_short { self.now + sync_limit } else { 0 };
+        self.checks.grey.dead.rejoin_until = self.checks.grey.dead.short_pause_until;
     }
 
     /// Notes an event after which Apache ZooKeeper might hold an election too.
@@ -46,7 +49,7 @@ impl World<'_> {
     /// Notes that a member has lost its process or its disk. If that follows a pause of the leader,
     /// it may never join the next one, whose restarted timeouts then stand.
     pub fn excuse_lost_member(&mut self) {
-        if self.now < self.checks.grey.dead.short_pause_until {
+        if self.now < self.checks.grey.dead.rejoin_until {
             self.checks.grey.dead.since.clear();
         }
         self.excuse_outage();
