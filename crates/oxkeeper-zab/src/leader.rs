@@ -22,7 +22,7 @@ use crate::error::{CloseReason, Fault, Lost, Misbehaved};
 use crate::history::HistorySummary;
 use crate::links::{self, Link, LinkEvent, Links, Stage, SyncFor};
 use crate::queue::ProposalQueue;
-use crate::{DEADLINES, Effect, Forwarded, LinkId, Output, PortRequest, Proposal};
+use crate::{Forwarded, LinkId, Output, PortRequest, Proposal};
 use handover::Handover;
 use heartbeats::Heartbeats;
 use restore::Restore;
@@ -419,9 +419,6 @@ impl Leader {
             }
             // The learner shows that it is still loading or saving the history.
             (Stage::NewLeaderSent | Stage::Acknowledged, Some(PacketKind::Ping)) => {}
-            (Stage::UpToDate, None) if packet.kind == DEADLINES => {
-                out.push(Output::Replica(Effect::Deadlines(packet.data.unwrap_or_default())));
-            }
             (Stage::UpToDate, _) => links::on_session_packet(id, packet, out),
             (stage, _) => return Err(links::unexpected(stage, &packet).into()),
         }

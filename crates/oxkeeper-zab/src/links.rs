@@ -18,7 +18,9 @@ use crate::core::Core;
 use crate::error::{CloseReason, Misbehaved};
 use crate::history::{Choice, SnapPolicy};
 use crate::uplink::{is_receipt, receipt};
-use crate::{Effect, Forwarded, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
+use crate::{
+    DEADLINES, Effect, Forwarded, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind,
+};
 pub use link::{Link, Stage, commit_and_activate};
 
 /// The highest epoch accepted from a peer. It keeps zxids positive; no real ensemble reaches it.
@@ -315,12 +317,15 @@ pub fn learner_info(core: &Core, packet: &Packet) -> Result<LearnerInfo, Misbeha
     Ok(info)
 }
 
-/// Passes a serving learner's PING or REVALIDATE on to the replica, and ignores any other packet.
-/// A request for a receipt is answered here.
+/// Passes a serving learner's PING, REVALIDATE or DEADLINES on to the replica, and ignores any
+/// other packet. A request for a receipt is answered here.
 pub fn on_session_packet(link: LinkId, packet: Packet, out: &mut Vec<Output>) {
     use PacketKind::*;
     if is_receipt(&packet) {
         return out.push(Output::to_learner(link, receipt()));
+    }
+    if packet.kind == DEADLINES {
+        return out.push(Output::Replica(Effect::Deadlines(packet.data.unwrap_or_default())));
     }
     let Some(kind) = packet.known_kind() else { return };
     let data = packet.data.unwrap_or_default();

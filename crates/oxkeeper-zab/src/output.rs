@@ -224,7 +224,7 @@ pub enum Effect {
         /// The link that owns those sessions from now on.
         new: LinkId,
     },
-    /// Leader only: the data of a [`DEADLINES`](crate::DEADLINES) packet.
+    /// The data of a learner's [`DEADLINES`](crate::DEADLINES) packet.
     Deadlines(Bytes),
     /// A learner asks with REVALIDATE whether a session is alive. Answer:
     /// [`Input::ToLearner`](crate::Input::ToLearner).

@@ -7,6 +7,7 @@
 
 mod message;
 
+use bytes::Bytes;
 use oxkeeper_proto::quorum::Packet;
 use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_zab::{DEADLINES, Zab};
@@ -82,7 +83,7 @@ impl Replica {
         let (Some(mut former), Some(epochs)) = (self.former_leading.take(), epochs) else { return };
         if epochs != 1 {
             // The deadlines lack the heartbeats that the leaders in between have received.
-            return self.send_deadlines(now, Vec::new(), out);
+            return self.send_deadlines(now, Bytes::new(), out);
         }
         for (session, client) in self.connections.sessions() {
             former.tracker.touch(session, None, client.heard_ms());
@@ -100,21 +101,21 @@ impl Replica {
             let (members, sessions) = (members.clone(), all.by_ref().take(per_packet).collect());
             let part =
                 Deadlines { now_ms: now.mono_ms, expiry_start_ms, confirmed_ms, members, sessions };
-            self.send_deadlines(now, part.to_bytes(), out);
+            self.send_deadlines(now, part.to_bytes().into(), out);
         }
     }
 
-    fn send_deadlines(&mut self, now: Now, data: Vec<u8>, out: &mut Vec<Output>) {
+    /// Gives the leader the deadlines of this server, or those that a learner has sent.
+    pub(super) fn send_deadlines(&mut self, now: Now, data: Bytes, out: &mut Vec<Output>) {
         if self.is_leader() {
             return self.on_deadlines(now, &data);
         }
-        let packet =
-            Packet { kind: DEADLINES, zxid: Zxid::ZERO, data: Some(data.into()), auth: None };
+        let packet = Packet { kind: DEADLINES, zxid: Zxid::ZERO, data: Some(data), auth: None };
         self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
     }
 
     /// Leader: handles a DEADLINES packet, which also shows that an earlier leader is alive.
-    pub(super) fn on_deadlines(&mut self, now: Now, data: &[u8]) {
+    fn on_deadlines(&mut self, now: Now, data: &[u8]) {
         let (Some(leading), Sequencer::Ensemble(zab)) = (&mut self.leading, &mut self.sequencer)
         else {
             return;

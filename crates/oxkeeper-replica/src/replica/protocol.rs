@@ -183,7 +183,7 @@ impl Replica {
                 self.apply_committed(now);
                 self.stop_serving(now);
             }
-            Effect::Deadlines(data) => self.on_deadlines(now, &data),
+            Effect::Deadlines(data) => self.send_deadlines(now, data, out),
             Effect::Drain => self.drain(now),
             Effect::Pause => self.wait_for_leader(now, LeaderChange::Transfer),
             Effect::Hold(hold) => self.wait_for_leader(now, LeaderChange::Election(hold)),

@@ -2,10 +2,10 @@
 //! connections.
 
 use oxkeeper_node::PortEvent;
-use oxkeeper_proto::failover::{CONFIRMATION, SERVER_CXID};
+use oxkeeper_proto::failover::CONFIRMATION;
 use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateReply, RevalidateRequest};
-use oxkeeper_proto::txn::Payload;
+use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{Decode, Epoch, OpCode, Reader, Zxid};
 use oxkeeper_replica::Input;
 use oxkeeper_zab::{DEADLINES, Proposal, Zab};
@@ -176,7 +176,7 @@ impl World<'_> {
         let (now, is_standalone) = (self.clocks(server), self.runs_standalone(server));
         let checks = &mut self.checks.clients;
         checks.history.log(proposal.zxid, &proposal.payload);
-        let Ok(Payload { header, .. }) = Payload::decode(&proposal.payload) else {
+        let Ok(Payload { header, txn, .. }) = Payload::decode(&proposal.payload) else {
             return Ok(());
         };
         if header.kind == OpCode::CreateSession.code()
@@ -221,7 +221,7 @@ impl World<'_> {
         });
         if header.kind == OpCode::CloseSession.code() && header.cxid == 0 {
             self.aim_at_expiry(header.client_id);
-        } else if header.kind == OpCode::CreateSession.code() && header.cxid == SERVER_CXID {
+        } else if matches!(txn, Txn::CreateSession { timeout_ms: 0 }) {
             self.aim_at_ending(header.client_id);
         }
         Ok(())
@@ -282,17 +282,25 @@ impl World<'_> {
                     for _ in packets.iter().filter(|packet| is_report(packet)) {
                         lives.report_arrives_at_master(*link, server, pings, known);
                     }
+                    if packets.iter().any(has_deadlines)
+                        && let Some(zab) = zab
+                        && let Some(observer) = zab.learner(*link)
+                    {
+                        let master = (server, zab.epoch());
+                        lives.relayed_deadlines.insert(master, observer.server as usize - 1);
+                    }
                 }
                 Mail::Port { event: PortEvent::FromLearner(link, packets), .. } => {
                     for packet in packets {
                         match packet.known_kind() {
                             _ if is_report(packet) => lives.report_arrives(*link, server, now_ms),
-                            _ if packet.kind == DEADLINES
-                                && packet.data.as_ref().is_some_and(|it| !it.is_empty()) =>
-                            {
+                            _ if has_deadlines(packet) => {
                                 // The network forgets a closed link before its last packets are read.
                                 let sender = zab.and_then(|zab| zab.learner(*link));
-                                former = sender.map(|it| it.server as usize - 1);
+                                former = sender.zip(zab).map(|(sender, zab)| {
+                                    let from = (sender.server as usize - 1, zab.epoch());
+                                    *lives.relayed_deadlines.get(&from).unwrap_or(&from.0)
+                                });
                             }
                             _ if is_probe(packet) => lives.probe_arrives(*link, server, now_ms),
                             Some(PacketKind::Revalidate) => {
@@ -365,4 +373,8 @@ fn new_session_of(request: &Packet) -> Option<i64> {
     let session = reader.long().ok()?;
     let _cxid = reader.int().ok()?;
     (reader.int().ok()? == OpCode::CreateSession.code()).then_some(session)
+}
+
+fn has_deadlines(packet: &Packet) -> bool {
+    packet.kind == DEADLINES && packet.data.as_ref().is_some_and(|data| !data.is_empty())
 }

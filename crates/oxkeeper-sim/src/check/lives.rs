@@ -11,6 +11,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use oxkeeper_proto::Epoch;
+
 use crate::net::ConnId;
 use crate::violation::{Rule, Violation};
 
@@ -112,6 +114,8 @@ pub struct Lives {
     /// Reports of observers that each observer master has yet to pass on, each with the number of
     /// its own reports that come before.
     relayed: BTreeMap<usize, Vec<(usize, Report)>>,
+    /// For each observer master and epoch, the former leader whose deadlines it has passed on.
+    pub relayed_deadlines: BTreeMap<(usize, Epoch), usize>,
 }
 
 impl Lives {
