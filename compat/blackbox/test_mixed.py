@@ -205,3 +205,21 @@ def test_a_leader_that_logged_what_no_other_did_gives_it_up(kind, partner, ours_
     group.assert_alike(clients)
     viewer = clients.open(old_leader)
     assert viewer.exists("/lonely-9") is None and viewer.exists("/after/19")
+
+
+def test_a_timeout_that_was_raised_under_our_leader_holds_under_the_partner(kind, partner, tmp_path):
+    group = Mixed(kind, partner, tmp_path, True, maxSessionTimeout=60_000)
+    first = connect(group.ours, timeout_ms=3000)
+    first.call(*rawclient.create("/lock", flags=rawclient.EPHEMERAL)).ok()
+    with connect(group.partners[0], sync=True, session=first.session, passwd=first.passwd, timeout_ms=60_000) as again:
+        again.call(*rawclient.set_data("/lock", b"held")).ok()
+    # After a restart of all members, only the log can have the longer timeout.
+    for server in group.partners:
+        connect(server, sync=True).close()
+    group.kill_all()
+    for server in group.partners:
+        server.start()
+    group.wait_serving()
+    time.sleep(6)
+    with connect(group.leader(), retry=True) as client:
+        assert client.call(*rawclient.get_data("/lock")).ok()[0] == b"held"

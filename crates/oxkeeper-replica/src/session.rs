@@ -151,7 +151,7 @@ impl SessionTracker {
         // A previous leader whose clock stood still reports deadlines that are too late.
         let mut latest_ms = session.deadline_ms;
         if session.is_inherited {
-            // The log has only the first timeout, which a reconnect may have raised.
+            // The log may lack a timeout that a reconnect has raised.
             latest_ms += previous.timeout_ms.saturating_sub(session.timeout_ms);
             session.timeout_ms = previous.timeout_ms;
             session.touched_ms =

@@ -25,6 +25,7 @@ use oxkeeper_zab::{Forwarded, LinkId, Zab};
 use super::connections::Revalidation;
 use super::in_flight::SYNC_ROOT;
 use super::leases::PROBE_SESSION;
+use super::proposals::Requester;
 use super::protocol::revalidate_packet;
 use super::work::{Action, ClientWork, Resume};
 use super::{Now, Output, Replica};
@@ -44,7 +45,9 @@ impl Replica {
         let (session, timeout_ms) = (resume.session, resume.timeout_ms);
         if !self.touch(session, Some(timeout_ms), now.mono_ms) {
             self.refuse_once_closed(now, &client, session);
-        } else if self.log_move(now, session, Owner::Local, out) {
+        } else if self.log_raised_timeout(now, session, timeout_ms, out)
+            && self.log_move(now, session, Owner::Local, out)
+        {
             self.move_session(now, session, Owner::Local, out);
             let last_move = self.last_move();
             self.connections.move_records().resumed(session, last_move);
@@ -110,7 +113,9 @@ impl Replica {
         }
         let valid = self.touch(session, Some(timeout_ms), now.mono_ms);
         if valid {
-            if !self.log_move(now, session, Owner::Learner(link), out) {
+            if !self.log_raised_timeout(now, session, timeout_ms, out)
+                || !self.log_move(now, session, Owner::Learner(link), out)
+            {
                 // The role ends, and the learner asks the next leader or closes the connection.
                 return;
             }
@@ -180,6 +185,25 @@ impl Replica {
         leading.last_move = Some(zxid);
         self.propose_error(now, session, MOVE_CXID, ErrorCode::SessionMoved, out);
         self.is_serving()
+    }
+
+    /// Leader: logs a timeout that is longer than the logged one, by repeating the createSession.
+    /// Otherwise the next leader could expire the session while its client still waits for a frozen
+    /// server. Returns false if this leader can propose nothing more.
+    fn log_raised_timeout(
+        &mut self,
+        now: Now,
+        session: SessionId,
+        timeout_ms: i32,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        let logged_ms = self.shared.state.read().session(session);
+        if self.zab().is_none() || logged_ms.is_none_or(|logged_ms| timeout_ms <= logged_ms) {
+            return true;
+        }
+        let from = Requester { session, cxid: SERVER_CXID, ..Requester::SERVER };
+        let (op, body) = (OpCode::CreateSession.code(), timeout_ms.to_bytes());
+        matches!(self.propose(now, from, op, &body, out), Ok(Some(_))) && self.is_serving()
     }
 
     fn last_move(&self) -> Option<Zxid> {
@@ -326,8 +350,8 @@ impl Replica {
         if client.session() != session {
             return;
         }
-        // A future leader knows only the session's original timeout, so the lease must use that
-        // timeout if it is shorter.
+        // A future leader may know only the timeout that is logged so far, so the lease must use
+        // that timeout if it is shorter.
         let logged_ms = self.shared.state.read().session(session);
         if let Some(logged_ms) = logged_ms.filter(|ms| *ms < timeout_ms) {
             self.require_lease(client, logged_ms);

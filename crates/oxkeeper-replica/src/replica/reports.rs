@@ -27,7 +27,7 @@ impl Replica {
         // have been about to pass on a slightly older one.
         let confirmed_ms = self.shared.lease.confirmed_ms().min(now.mono_ms);
         self.touches.restart(confirmed_ms.saturating_sub(self.shared.settings.tick_ms / 3));
-        // The log has only the timeout with which a session was created.
+        // The previous leader may not have committed a timeout that a reconnect has raised.
         let state = self.shared.state.read();
         let timeouts = self.connections.sessions().map(|(id, client)| (id, client.timeout_ms()));
         let is_raised = |(id, ms): &(SessionId, i32)| state.session(*id).is_some_and(|it| it < *ms);

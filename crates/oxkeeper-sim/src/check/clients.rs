@@ -167,7 +167,7 @@ impl ClientChecks {
                 self.lives.ends_in_steps(server, session);
                 Ok(())
             }
-            Txn::CreateSession { timeout_ms } => {
+            Txn::CreateSession { timeout_ms } if header.cxid != SERVER_CXID => {
                 self.lives.created(server, now_ms, session, timeout_ms);
                 Ok(())
             }
@@ -226,6 +226,9 @@ impl ClientChecks {
             (Txn::Multi(parts), TxnHeader { cxid: SERVER_CXID, .. }) => {
                 ending::delete(&mut self.model, &header, parts)?
             }
+            (Txn::CreateSession { timeout_ms }, TxnHeader { cxid: SERVER_CXID, .. }) => {
+                self.timeout_raised(&header, *timeout_ms)?
+            }
             (Txn::CreateSession { timeout_ms }, _) => self.session_created(&header, *timeout_ms)?,
             (Txn::CloseSession { .. }, TxnHeader { cxid: 0, .. }) => {
                 for (id, asked) in self.writes.candidates(header.client_id, 0) {
@@ -279,6 +282,22 @@ impl ClientChecks {
             None => Ok(Vec::new()),
             Some(_) => Err(Rule::Sessions
                 .broken(format!("session id {:#x} was given out twice", header.client_id))),
+        }
+    }
+
+    /// The leader logs the longer timeout of a reconnect. That must never revive a session.
+    fn timeout_raised(
+        &mut self,
+        header: &TxnHeader,
+        timeout_ms: i32,
+    ) -> Result<Vec<Change>, Violation> {
+        let (session, zxid) = (header.client_id, header.zxid);
+        match self.model.sessions.get_mut(&session) {
+            Some(record) if record.lives_at(zxid) && !record.is_ending_at(zxid) => {
+                record.timeouts.insert(zxid, timeout_ms);
+                Ok(Vec::new())
+            }
+            _ => Err(Rule::Sessions.broken(format!("{session:#x} gets a timeout after its end"))),
         }
     }
 

@@ -97,3 +97,24 @@ fn a_raised_timeout_of_a_disconnected_client_continues_under_the_next_leader() {
         assert!(!has_session(&world, 2, "A"), "{member}");
     }
 }
+
+#[test]
+fn a_raised_timeout_survives_the_loss_of_the_leader() {
+    for member in 1..=3 {
+        let mut world = start(THREE);
+        run(&mut world, &format!("A connects 3 1200 | A resumes {member} 9000 | A vanishes"));
+        run(&mut world, "pass 500 | freeze 3 | pass 8000");
+        assert!(has_session(&world, 2, "A"), "{member}");
+        run(&mut world, "pass 3000");
+        assert!(!has_session(&world, 2, "A"), "{member}");
+    }
+}
+
+#[test]
+fn an_observer_master_passes_on_the_deadlines_of_a_demoted_leader() {
+    let mut world = start("ensemble 3 reconfig failover masters");
+    run(&mut world, "B connects 2 | A connects 1 3000 | A vanishes | pass 2200");
+    run(&mut world, "freeze 3 | pass 500 | B: demote 3 | thaw 3 | pass 1200");
+    assert_eq!(heard(&mut world, "B").last().unwrap(), "demote 3 -> ok");
+    assert!(!has_session(&world, 2, "A"));
+}

@@ -151,7 +151,7 @@ fn content(words: &str, mut reader: Reader<'_>) -> String {
 
 /// Encodes one of these requests: `create|set path data [ephemeral]`, `get|exists|ls path [watch]`,
 /// `delete path`, `sync`, `ping`, `close`, `nonsense`, `malformed` (a setData without a body),
-/// `fill path bytes` (a setData of that size), `remove id` and `add id` (reconfigs),
+/// `fill path bytes` (a setData of that size), `remove id`, `add id` and `demote id` (reconfigs),
 /// `badmulti`, `handover`.
 fn request(words: &str) -> (i32, Vec<u8>) {
     let mut words = words.split(' ');
@@ -199,9 +199,10 @@ fn request(words: &str) -> (i32, Vec<u8>) {
             put_int(&mut body, -1);
             OpCode::SetData
         }
-        "add" | "remove" => {
-            let member = format!("server.{path}=127.0.0.1:200{path}:300{path};400{path}");
-            put_buffer(&mut body, (name == "add").then_some(member.as_bytes()));
+        "add" | "demote" | "remove" => {
+            let kind = if name == "demote" { ":observer" } else { "" };
+            let member = format!("server.{path}=127.0.0.1:200{path}:300{path}{kind};400{path}");
+            put_buffer(&mut body, (name != "remove").then_some(member.as_bytes()));
             put_buffer(&mut body, (name == "remove").then_some(path.as_bytes()));
             put_buffer(&mut body, None);
             (-1_i64).encode(&mut body);
