@@ -290,6 +290,16 @@ impl SessionTracker {
         was_open
     }
 
+    /// Lets a session expire before its timeout. Returns false if it is unknown or closing already.
+    pub fn expire_now(&mut self, id: SessionId) -> bool {
+        let Some(session) = self.sessions.get_mut(&id).filter(|it| !it.closing) else {
+            return false;
+        };
+        session.closing = true;
+        remove_from_bucket(&mut self.buckets, session.deadline_ms, id);
+        true
+    }
+
     /// Whether the session has expired, and its client has not closed it since.
     pub fn is_expiring(&self, id: SessionId) -> bool {
         self.sessions.get(&id).is_some_and(|session| session.closing && !session.closed_by_client)
