@@ -55,6 +55,8 @@ mod ports;
 mod problems;
 pub mod properties;
 mod quorum;
+#[doc(hidden)]
+pub mod rate_limits;
 pub mod reload;
 pub mod report;
 mod rules;
@@ -274,6 +276,7 @@ fn warn_if_relative(settings: &Settings, path: &str) {
 /// All but the ensemble.
 fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
     log_level::check(settings);
+    rate_limits::check(settings);
     let tick_ms = read_tick(settings)?;
     let compat = compat::read(settings)?;
     let (min_session_timeout_ms, max_session_timeout_ms) =

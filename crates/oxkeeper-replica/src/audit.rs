@@ -39,6 +39,15 @@ pub enum AuditEvent {
         /// The result of the transaction.
         outcome: Outcome,
     },
+    /// An operator has changed something with a [`crate::control::Control`].
+    Control {
+        /// `None` for a reload of the configuration.
+        caller: Option<crate::control::Caller>,
+        /// The name of the operation.
+        operation: &'static str,
+        /// The sessions, clients or paths. Each gets a record.
+        targets: Vec<String>,
+    },
     /// An ephemeral znode was deleted because its session has ended.
     EphemeralDeleted {
         /// The session that owned the znode.

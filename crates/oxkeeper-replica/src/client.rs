@@ -19,6 +19,7 @@ mod input_budget;
 mod long_reads;
 pub(crate) mod output;
 mod queue;
+mod rate;
 mod reads;
 mod replies;
 mod request;
@@ -75,6 +76,9 @@ pub struct Progress {
     /// back-pressure, full output, or the need to yield to other tasks. Call [`Client::on_input`]
     /// again after taking output, and when woken.
     pub paused: bool,
+    /// If set, the pause ends at this time without a wake-up, in monotonic µs. Input that arrives
+    /// meanwhile should also be passed on within a fraction of the session timeout.
+    pub resume_us: Option<u64>,
     /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,
     /// Whether the reason for `close` is a session's request above `jute.maxbuffer`. That request
@@ -151,6 +155,8 @@ struct Inner {
     wide_xids: Option<Box<WideXids>>,
     stats: ClientStats,
     meter: Meter,
+    /// Present once the server has had a rate limit.
+    pacer: Option<Box<rate::Pacer>>,
     /// The read traffic that has not been flushed to [`Shared::activity`] yet.
     read: Tally,
 }
@@ -234,6 +240,7 @@ impl Client {
                 wide_xids: None,
                 stats: ClientStats::default(),
                 meter: Meter::default(),
+                pacer: None,
                 read: Tally::default(),
             }),
             connection,
@@ -305,6 +312,11 @@ impl Client {
     /// The features of ClickHouse Keeper that were offered to this connection.
     pub fn keeper_features(&self) -> Features {
         self.inner.lock().features
+    }
+
+    /// Whether the client is taken for ClickHouse, which never resumes a session.
+    pub(crate) fn speaks_keeper_dialect(&self) -> bool {
+        matches!(self.inner.lock().dialect(), Dialect::Keeper)
     }
 
     /// Whether the connection's requests and replies have 64-bit xids.

@@ -14,6 +14,9 @@ use parking_lot::Mutex;
 /// other expired ones, and the rest. A flood in one group displaces nothing in the others.
 pub const CAPACITY: usize = 1024;
 
+/// The clause of [`Disconnect::Because`] for a connection that its client has closed.
+pub const CLOSED_BY_CLIENT: &str = "the client closed the connection";
+
 /// Why a session has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
@@ -23,13 +26,15 @@ pub enum Reason {
     Expired,
     /// The session was local, and its server stopped serving clients.
     Dropped,
+    /// An operator closed it.
+    Banned,
 }
 
 impl Reason {
     /// The name in the answer to `ended_sessions`.
     pub fn name(self) -> &'static str {
         match self {
-            Reason::Closed => "closed",
+            Reason::Closed | Reason::Banned => "closed",
             Reason::Expired => "expired",
             Reason::Dropped => "dropped",
         }
@@ -86,6 +91,7 @@ impl EndedSession {
         let ended = self.connection.as_ref().map(|connection| &connection.ended);
         match (self.reason, ended) {
             (Reason::Closed, _) => "The client closed the session.".to_owned(),
+            (Reason::Banned, _) => "An operator closed the session.".to_owned(),
             (Reason::Dropped, _) => {
                 "The local session ended because its server stopped serving clients.".to_owned()
             }
@@ -116,8 +122,8 @@ impl EndedSessions {
     pub(crate) fn push(&self, session: EndedSession) {
         let [with_ephemerals, expired, rest] = &mut *self.0.lock();
         let sessions = match (session.reason, session.ephemerals) {
-            (Reason::Expired, Some(0)) => expired,
-            (Reason::Expired, _) => with_ephemerals,
+            (Reason::Expired | Reason::Banned, Some(0)) => expired,
+            (Reason::Expired | Reason::Banned, _) => with_ephemerals,
             (Reason::Closed | Reason::Dropped, _) => rest,
         };
         if sessions.len() == CAPACITY {

@@ -46,6 +46,8 @@ pub enum Kind {
     MemberLost,
     MembershipChanged,
     LeadershipTransfer,
+    Control,
+    QuotaExceeded,
     Snapshot,
     SlowFsync,
     SessionsExpired,
@@ -79,6 +81,8 @@ impl Kind {
             Kind::MemberLost => "member_lost",
             Kind::MembershipChanged => "membership_changed",
             Kind::LeadershipTransfer => "leadership_transfer",
+            Kind::Control => "control",
+            Kind::QuotaExceeded => "quota_exceeded",
             Kind::Snapshot => "snapshot",
             Kind::SlowFsync => "slow_fsync",
             Kind::SessionsExpired => "sessions_expired",
@@ -102,6 +106,8 @@ impl Kind {
             Kind::Started
             | Kind::ElectionStarted
             | Kind::Leading
+            | Kind::Control
+            | Kind::QuotaExceeded
             | Kind::Following
             | Kind::Observing
             | Kind::MembershipChanged

@@ -24,7 +24,7 @@ pub fn identity_names(ids: &[Id]) -> Vec<String> {
     names
 }
 
-fn name_of(id: &Id) -> String {
+pub(crate) fn name_of(id: &Id) -> String {
     let user: &str = match &*id.scheme {
         "digest" => id.id.split(':').next().unwrap_or_default(),
         "super" if id.id.is_empty() => return "super".to_owned(),

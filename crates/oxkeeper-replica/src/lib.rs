@@ -19,6 +19,7 @@
 //! | [`replica`] | inputs, outputs, roles, application of commits |
 //! | [`session`] | who owns a session and when it expires |
 //! | [`limits`] | throttles of the client port |
+//! | [`control`], [`rate_limits`] | an operator's requests; the rates of single hosts and identities |
 //! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
@@ -35,6 +36,7 @@ pub mod activity;
 mod admission;
 pub mod audit;
 pub mod client;
+pub mod control;
 pub mod ended;
 pub mod events;
 pub mod histogram;
@@ -46,6 +48,7 @@ mod lease;
 pub mod limits;
 pub mod lineage;
 pub mod metrics;
+pub mod rate_limits;
 pub mod replica;
 pub mod session;
 pub mod shared;

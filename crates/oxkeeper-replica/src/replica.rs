@@ -10,6 +10,7 @@ mod departed;
 mod in_flight;
 mod interface;
 mod leading;
+mod quota_warnings;
 mod role_events;
 mod sequencer;
 mod serving;
@@ -20,6 +21,8 @@ mod work;
 
 // These modules add the methods of `Replica` that involve several parts of its state.
 mod apply;
+mod bans;
+mod controls;
 mod deadlines;
 mod dispatch;
 mod leases;
@@ -84,6 +87,9 @@ pub struct Replica {
     in_flight: RequestQueues,
     /// The sessions that only this server knows. See [`NewSessions`].
     local_sessions: SessionTracker,
+    /// The sessions that an operator is closing, which get no connection here.
+    bans: bans::Bans,
+    quota_warnings: quota_warnings::QuotaWarnings,
     next_session: SessionId,
     touches: Touches,
     leases: Leases,
@@ -164,6 +170,8 @@ impl Replica {
             leader_reports_moves: false,
             in_flight: RequestQueues::default(),
             local_sessions: SessionTracker::new(settings.tick_ms),
+            bans: bans::Bans::default(),
+            quota_warnings: quota_warnings::QuotaWarnings::default(),
             next_session: owners.first_session_id(settings.server, now.wall_ms),
             touches: Touches::default(),
             leases: Leases::default(),

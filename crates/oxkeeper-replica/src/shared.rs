@@ -19,6 +19,7 @@ use crate::large_lists::LargeLists;
 use crate::lease::Lease;
 use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
 use crate::metrics::Metrics;
+use crate::rate_limits::RateLimits;
 use crate::usage::Usage;
 
 /// Settings of the client port.
@@ -223,6 +224,8 @@ pub struct Shared {
     serving_since_ms: AtomicU64,
     /// Token bucket in front of new sessions.
     pub connection_throttle: Mutex<ConnectionThrottle>,
+    /// The rate limits of single addresses and identities.
+    pub rate_limits: RateLimits,
     /// The current [`StateId`]. It changes only under the state's write lock.
     state_id: AtomicU64,
     /// The current [`Service`], as a number.
@@ -268,6 +271,7 @@ impl Shared {
             output_budget: OutputBudget::new(settings.limits.unsent_output_bytes),
             activity: Activity::new(settings.activity),
             usage: Usage::new(seed),
+            rate_limits: RateLimits::default(),
             hot_paths: Arc::default(),
             large_lists: LargeLists::default(),
             lease: Lease::unlimited(settings.tick_ms),

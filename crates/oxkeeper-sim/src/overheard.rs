@@ -17,10 +17,14 @@ const OF_DISKS: [&str; 5] = [
     "oxkeeper_backup::upload::round",
 ];
 
-/// Parts of the warnings that correct servers give: read-only mode, oversized requests, and a
-/// leader without ClickHouse Keeper's writes.
-const EXPECTED: [&str; 3] =
-    ["serves only read-only clients", "jute.maxbuffer", "the new leader cannot serve them"];
+/// Parts of the warnings that correct servers give: read-only mode, oversized requests, exceeded
+/// quotas, and a leader without ClickHouse Keeper's writes.
+const EXPECTED: [&str; 4] = [
+    "serves only read-only clients",
+    "jute.maxbuffer",
+    "Quota exceeded",
+    "the new leader cannot serve them",
+];
 
 thread_local! {
     static WARNED: RefCell<Option<String>> = const { RefCell::new(None) };

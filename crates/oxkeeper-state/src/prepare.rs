@@ -147,6 +147,8 @@ pub struct Prepare {
     payloads: Payloads,
     /// The path of the last request that a quota refused, until somebody asks.
     over_quota: Option<String>,
+    /// See [`Prepare::take_exceeded_quota`].
+    exceeded: Option<Box<crate::quota::Exceeded>>,
     /// Paths whose deletes are still to be repeated after the last closeSession.
     repeated: VecDeque<String>,
 }
@@ -159,6 +161,7 @@ impl Prepare {
             settings,
             payloads: Payloads::default(),
             over_quota: None,
+            exceeded: None,
             repeated: VecDeque::new(),
         }
     }
@@ -173,9 +176,14 @@ impl Prepare {
         self.over_quota.take()
     }
 
+    /// Takes the soft or hard limit that the last request has exceeded, if there is one.
+    #[inline]
+    pub fn take_exceeded_quota(&mut self) -> Option<Box<crate::quota::Exceeded>> {
+        self.exceeded.take()
+    }
+
     /// Changes a rule; holds for requests prepared from here on.
-    #[cfg(test)]
-    fn settings_mut(&mut self) -> &mut PrepareSettings {
+    pub fn settings_mut(&mut self) -> &mut PrepareSettings {
         &mut self.settings
     }
 
@@ -232,9 +240,19 @@ impl Prepare {
         if self.has_repeated_deletes() {
             self.repeated = VecDeque::new();
         }
-        let Prepare { overlay, over_quota, settings, .. } = self;
+        let Prepare { overlay, over_quota, exceeded, settings, .. } = self;
         let size = Size::new(settings.max_txn_bytes);
-        Attempt { overlay, over_quota, state, request, settings, session, size, unlisted: None }
+        Attempt {
+            overlay,
+            over_quota,
+            exceeded,
+            state,
+            request,
+            settings,
+            session,
+            size,
+            unlisted: None,
+        }
     }
 
     /// Prepares a reconfig in an ensemble whose members can change. (Elsewhere it is refused as any other

@@ -140,6 +140,21 @@ impl fmt::Display for Track {
     }
 }
 
+/// A limit that a write exceeds, in the terms of Apache ZooKeeper's warning.
+#[derive(Debug)]
+pub struct Exceeded {
+    /// The path that has the quota.
+    pub path: String,
+    /// `count` or `bytes`.
+    pub unit: &'static str,
+    /// The usage including the write.
+    pub usage: i64,
+    /// The kind of the limit, such as `softCountLimit`.
+    pub limit_name: &'static str,
+    /// The value of the limit.
+    pub limit: i64,
+}
+
 /// The paths under quota.
 #[derive(Debug)]
 pub(crate) struct Quotas {

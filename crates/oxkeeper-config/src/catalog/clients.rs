@@ -147,8 +147,13 @@ section! {
         "Deletes a container znode that has never had a child once it is this many milliseconds \
          old. With 0, such a container stays. With `oxkeeper.compat=3.10`, the default is 300000.";
     "enforceQuota" Property Switch "false" "" Used
-        "If true, a write that would exceed a hard quota fails with QuotaExceeded. If false, the \
-         write succeeds.";
+        "If true, a write that would exceed a hard quota fails with QuotaExceeded, and one that \
+         exceeds a soft quota is logged. If false, quotas have no effect. `oxkeeper reload` applies \
+         a change.";
+    "oxkeeper.rateLimits" Process Word "" "" Used
+        "Delays the clients of an address or identity above a number of requests or bytes per \
+         second, as in `10.0.0.7 100; digest:app 500,1MiB`. `oxkeeper reload` applies a change. \
+         Apache ZooKeeper does not have this setting.";
     "readonlymode.enabled" Process Switch "false" "" Used
         "If true, a member without a quorum keeps serving reads to clients that allow read-only \
          mode. The data may be stale.";

@@ -27,6 +27,7 @@ pub fn tone(event: &Event) -> Tone {
         | "slow_fsync"
         | "sessions_expired"
         | "read_only"
+        | "quota_exceeded"
         | "request_too_large"
         | "large_child_list"
         | "sequence_near_end"

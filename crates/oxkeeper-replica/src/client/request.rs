@@ -82,6 +82,10 @@ impl Batch<'_> {
                     break;
                 }
                 Ok(Some(frame)) => {
+                    if let Some(at_us) = self.delay(inner, frame, &buf[progress.consumed..]) {
+                        (progress.paused, progress.resume_us) = (true, Some(at_us));
+                        break;
+                    }
                     if !inner.pending.is_empty() && self.reads_system_path(inner, frame) {
                         // This read may enable Keeper's features, which must not affect the
                         // requests already queued. Wait until those are answered.
@@ -305,6 +309,7 @@ impl Batch<'_> {
                 }
             }
             OpClass::Auth => return self.auth(inner, header, body),
+            OpClass::Read if op == OpCode::Ping && inner.take_answered_ping() => {}
             OpClass::Read => self.read(inner, header, body),
             OpClass::Write | OpClass::Leader if self.shared.service() == Service::ReadOnly => {
                 let code = ErrorCode::NotReadOnly;
@@ -489,7 +494,10 @@ impl Batch<'_> {
 
 /// Returns the xid, the operation and the body of a request.
 #[inline]
-fn split_request<'a>(inner: &Inner, frame: &'a [u8]) -> Result<(i64, i32, &'a [u8]), DecodeError> {
+pub(super) fn split_request<'a>(
+    inner: &Inner,
+    frame: &'a [u8],
+) -> Result<(i64, i32, &'a [u8]), DecodeError> {
     let mut reader = Reader::new(frame);
     let xid = if inner.wide_xids.is_some() { reader.long()? } else { reader.int()?.into() };
     Ok((xid, reader.int()?, reader.rest()))
@@ -515,7 +523,7 @@ fn count(counter: &AtomicU64) {
 
 /// Returns the first frame of `buf` without its length prefix, once it is complete. The error is a
 /// negative or excessive length, which closes the connection.
-fn next_frame(buf: &[u8], max_buffer: usize) -> Result<Option<&[u8]>, i32> {
+pub(super) fn next_frame(buf: &[u8], max_buffer: usize) -> Result<Option<&[u8]>, i32> {
     let Some((prefix, rest)) = buf.split_first_chunk::<4>() else { return Ok(None) };
     let len = i32::from_be_bytes(*prefix);
     match usize::try_from(len) {

@@ -20,6 +20,8 @@ pub struct Subject {
     pub is_first_path: bool,
     /// The client's address and session.
     pub client: Option<(SocketAddr, SessionId)>,
+    /// A sentence that replaces the one made from the other fields. It must be escaped.
+    pub text: Option<String>,
 }
 
 impl Subject {
@@ -40,6 +42,9 @@ impl Subject {
 
     /// Returns one sentence with all that is known. The path is quoted and escaped.
     pub fn sentence(&self) -> String {
+        if let Some(text) = &self.text {
+            return text.clone();
+        }
         let Some((address, session)) = self.client else {
             return format!("The znode is {:?}.", self.path.as_deref().unwrap_or_default());
         };

@@ -83,6 +83,17 @@ impl Departed {
         (!entry.is_outdated(now_ms, serving_since_ms)).then_some(entry.connection)
     }
 
+    /// Like [`Self::take`], but keeps the connection.
+    pub fn get(&self, session: SessionId, now_ms: u64, since_ms: u64) -> Option<&LastConnection> {
+        let entry = self.sessions.get(&session)?;
+        (!entry.is_outdated(now_ms, since_ms)).then_some(&entry.connection)
+    }
+
+    /// Lists all remembered connections, including outdated ones.
+    pub fn iter(&self) -> impl Iterator<Item = (SessionId, &LastConnection)> {
+        self.sessions.iter().map(|(session, entry)| (*session, &entry.connection))
+    }
+
     /// Forgets the connection of a session that has a newer one.
     pub fn forget(&mut self, session: SessionId) {
         self.remove(session);

@@ -39,6 +39,7 @@ impl Replica {
                 return self.zab_input(now, oxkeeper_zab::Input::Reloaded(history), out);
             }
             Input::SnapshotReceived(state) => return self.on_snapshot_received(now, state, out),
+            Input::Control(request) => return self.on_control(now, *request, out),
             Input::Handover(to) => return self.transfer_leadership(now, to, out),
             Input::Restore(state) => return self.restore(now, state, out),
         };

@@ -74,6 +74,8 @@ pub enum Input {
     },
     /// A connection has ended.
     Disconnected(Arc<Client>),
+    /// An operator's request, which waits in no queue.
+    Control(Box<crate::control::Request>),
     /// Transfers leadership to the given member. `None` picks the most up-to-date member.
     Handover(Option<ServerId>),
     /// Replaces the state on all members. [`super::Replica::restored`] reports the progress.

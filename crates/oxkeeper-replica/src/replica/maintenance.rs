@@ -37,7 +37,7 @@ impl Replica {
 
     /// Whether this server may expire sessions now. False for a leader removed by a reconfig: it
     /// cannot propose the closeSession, so it would reject a session that is still alive.
-    fn expires_sessions(&self) -> bool {
+    pub(super) fn expires_sessions(&self) -> bool {
         self.proposes() && !self.zab().is_some_and(Zab::is_retiring)
     }
 

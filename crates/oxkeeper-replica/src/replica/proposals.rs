@@ -202,7 +202,12 @@ impl Replica {
         };
         let request = WriteRequest { session, cxid, op, body, ids, zxid, time_ms: now.wall_ms };
         let zab = self.sequencer.zab();
-        leading.prepare_request(&request, check, &self.shared, zab, &self.config.ensemble).map(Some)
+        let prepared =
+            leading.prepare_request(&request, check, &self.shared, zab, &self.config.ensemble);
+        if let Some(exceeded) = leading.prepare.take_exceeded_quota() {
+            self.quota_warnings.report(now, *exceeded, &self.role_events.log);
+        }
+        prepared.map(Some)
     }
 
     /// Proposes explicit deletes after a closeSession whose list of ephemerals did not fit into its

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -167,6 +168,7 @@ impl Replica {
         let size = if was_ending { before_steps } else { size };
         // The closeSession of an expiry answers no request, also in Apache ZooKeeper.
         let (reason, connection) = match requester {
+            None if header.cxid == 0 && self.bans.contains_key(&session) => (Reason::Banned, last),
             None if header.cxid == 0 => (Reason::Expired, last),
             _ => (Reason::Closed, requester.map(|client| describe(now, client, None))),
         };
@@ -242,6 +244,16 @@ impl Replica {
             };
             self.events().record(now, event);
         }
+    }
+
+    /// The last connection of a session whose client has left this server, and found no other.
+    pub(super) fn departed(&self, now: Now, session: SessionId) -> Option<&LastConnection> {
+        self.session_ends.departed.get(session, now.mono_ms, self.serving_since_ms(now))
+    }
+
+    /// The sessions for which [`Self::departed`] may have a result, with their last addresses.
+    pub(super) fn departed_addresses(&self) -> impl Iterator<Item = (SessionId, SocketAddr)> {
+        self.session_ends.departed.iter().map(|(session, last)| (session, last.address))
     }
 
     fn take_last_connection(&mut self, now: Now, session: SessionId) -> Option<LastConnection> {

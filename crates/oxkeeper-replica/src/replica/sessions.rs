@@ -54,6 +54,9 @@ impl Replica {
         resume: Resume,
         out: &mut Vec<Output>,
     ) {
+        if self.drops_banned_handshake(&client, &resume) {
+            return self.connections.close(&client);
+        }
         let Resume { session, timeout_ms, has_valid_password } = resume;
         let state = self.shared.state.read();
         let (is_global, is_ending) = (state.session(session).is_some(), state.is_ending(session));
@@ -158,7 +161,7 @@ impl Replica {
             return;
         }
         let is_global = !self.local_sessions.contains(session);
-        if is_global && self.lease_has_ended(now, timeout_ms) {
+        if is_global && self.lease_has_ended(now, timeout_ms) || self.bans.contains_key(&session) {
             return self.connections.close(client);
         }
         let read_only = self.serving.is_read_only();

@@ -126,6 +126,7 @@ impl Audit for AuditLog {
         let size = OVERHEAD
             + match &event {
                 AuditEvent::Write { body, .. } => body.len(),
+                AuditEvent::Control { targets, .. } => targets.iter().map(String::len).sum(),
                 AuditEvent::EphemeralDeleted { path, .. } => path.len(),
             };
         if self.backlog.bytes.fetch_add(size, Ordering::Relaxed) > LIMIT {

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use oxkeeper_proto::SessionId;
-use oxkeeper_replica::ended::Disconnect;
+use oxkeeper_replica::ended::{CLOSED_BY_CLIENT, Disconnect};
 
 use crate::base::logging::connection_line;
 
@@ -67,7 +67,7 @@ impl CloseReason {
                 return Disconnect::ByServer;
             }
             CloseReason::ClosedByClient => {
-                return Disconnect::Because("the client closed the connection".into());
+                return Disconnect::Because(CLOSED_BY_CLIENT.into());
             }
             CloseReason::Io(error) => format!("the connection failed ({})", error.kind()),
             other => other.to_string(),

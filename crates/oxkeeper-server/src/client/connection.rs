@@ -14,7 +14,7 @@ use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::{Client, Input, Login, Progress};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::task::yield_now;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::close_reason::CloseReason;
 use super::diagnostics;
@@ -162,7 +162,7 @@ impl<'a> Task<'a> {
         match progress.paused {
             // What was in the way may have been the output that is written now, or the login.
             true if written > 0 || progress.login.is_some() => Ok(()),
-            true => self.wait_for_server().await,
+            true => self.wait_for_server(progress.resume_us).await,
             false if progress.is_partial => Box::pin(self.wait_for_next_part()).await,
             false => self.wait_for_input().await,
         }
@@ -258,20 +258,27 @@ impl<'a> Task<'a> {
         timeout(STALL_LIMIT / 4, self.wait_for_input()).await.unwrap_or(Ok(()))
     }
 
-    /// Waits for a wake-up while the server holds the connection back.
-    async fn wait_for_server(&mut self) -> Result<(), CloseReason> {
+    /// Waits for a wake-up while the server holds the connection back. With `resume_us`, it waits
+    /// at most until then or until the next check, so that the pings of a delayed client are seen.
+    async fn wait_for_server(&mut self, resume_us: Option<u64>) -> Result<(), CloseReason> {
+        let resume_at = resume_us.map(|us| self.port.clock.instant(us.div_ceil(1000)));
+        let mut timer = resume_at.map(|at| Box::pin(sleep_until(at.into())));
         loop {
             tokio::select! {
                 biased;
                 // The check comes first, or a connection that is woken often would never have one.
                 () = self.checks.due(self.client) => {}
                 () = self.socket.notify.notified() => return Ok(()),
+                Some(()) = async { timer.as_mut()?.await; Some(()) } => return Ok(()),
             }
             let arrived = self.read_ahead().await;
             // A request above `jute.maxbuffer` fills the input before it is complete.
             let waits = liveness::has_whole_request(&self.input) || self.input_is_full();
             if arrived || self.input_end.is_none() && waits {
                 self.keep_alive();
+            }
+            if timer.is_some() {
+                return Ok(());
             }
         }
     }

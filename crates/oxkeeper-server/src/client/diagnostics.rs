@@ -7,7 +7,7 @@ use oxkeeper_proto::client::{AuthRequest, Id, ReplyHeader, RequestHeader};
 use oxkeeper_proto::diagnostics::OP_QUERY;
 use oxkeeper_proto::jute::put_buffer;
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader};
-use oxkeeper_replica::{Client, Login};
+use oxkeeper_replica::{Client, Login, control};
 use oxkeeper_state::auth::{authenticate, ip_identity};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, sink};
 
@@ -146,7 +146,8 @@ impl Caller<'_> {
         let super_user = self.check_super_user();
         let malformed = super_user.err().unwrap_or(ErrorCode::MarshallingError);
         let text = String::from(Reader::new(body).string().map_err(|_| malformed)?);
-        let outcome = self.port.query(self.client, text, super_user).await;
+        let caller = control::Caller { address: self.client.peer.ip(), ids: self.ids.clone() };
+        let outcome = self.port.query(self.client, text, super_user.map(|()| caller)).await;
         if super_user.is_ok() || outcome.is_ok() {
             let peer = self.client.peer;
             connection_line!("Processing oxsu command from /{peer}");

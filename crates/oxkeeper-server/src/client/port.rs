@@ -12,6 +12,7 @@ use std::time::Duration;
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::Id;
 use oxkeeper_replica::client::remove_some_watches;
+use oxkeeper_replica::control::Caller;
 use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::events::EventLog;
 use oxkeeper_replica::{Client, Service, Shared};
@@ -69,7 +70,7 @@ pub trait FourLetterCommands: Send + Sync + 'static {
     fn query(
         self: Arc<Self>,
         text: String,
-        super_user: Result<(), ErrorCode>,
+        super_user: Result<Caller, ErrorCode>,
         port: Arc<ClientPort>,
     ) -> PendingQuery;
 }
@@ -190,7 +191,7 @@ impl ClientPort {
         &self,
         client: &Client,
         text: String,
-        super_user: Result<(), ErrorCode>,
+        super_user: Result<Caller, ErrorCode>,
     ) -> Result<Vec<u8>, ErrorCode> {
         if super_user.is_ok() {
             // The query may take longer than a connection without a session may stay.

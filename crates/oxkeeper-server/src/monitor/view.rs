@@ -14,6 +14,7 @@ use oxkeeper_proto::keeper::{self, Features};
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ErrorCode, OpCode, ServerId, SessionId, Zxid};
 use oxkeeper_replica::client::statistics::Lengths;
+use oxkeeper_replica::control::Caller;
 use oxkeeper_replica::ended::EndedSessions;
 use oxkeeper_replica::events::EventLog;
 use oxkeeper_replica::replica::{LearnerCounts, Restored};
@@ -47,6 +48,7 @@ use crate::monitor::metrics::Metric;
 use crate::quorum::election_links::PeerChecks;
 use crate::quorum::peers::Peers;
 
+mod control;
 mod directories;
 mod evidence;
 mod identity;
@@ -372,7 +374,7 @@ impl FourLetterCommands for Inspector {
     fn query(
         self: Arc<Self>,
         text: String,
-        super_user: Result<(), ErrorCode>,
+        super_user: Result<Caller, ErrorCode>,
         port: Arc<ClientPort>,
     ) -> PendingQuery {
         Box::pin(super::http::diagnostic_query(self, port, text, super_user))

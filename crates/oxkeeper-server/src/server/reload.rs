@@ -1,11 +1,12 @@
 //! Applies a changed configuration to a running server.
 //!
 //! Every step that can fail comes before the first change, so a reload applies all that it can or
-//! nothing. No step involves the replica, so a server without a quorum reloads too.
+//! nothing. No step waits for the replica, so a server without a quorum reloads too.
 
 use std::sync::Arc;
 
 use oxkeeper_backup_store::Credentials;
+use oxkeeper_replica::control::Control;
 
 use super::resources::Resources;
 use super::running::Running;
@@ -16,7 +17,7 @@ use crate::client::port::ClientPort;
 use crate::config::reload::{Answer, Outcome};
 use crate::config::{
     BackupLocation, BackupStoreConfig, Level, Loaded, SecurityConfig, ServerConfig, Warning,
-    WarningKind,
+    WarningKind, rate_limits,
 };
 use crate::monitor::view::Inspector;
 
@@ -25,11 +26,13 @@ const JAAS_FILE: &str = "java.security.auth.login.config";
 const CREDENTIALS_FILE: &str = "oxkeeper.backup.credentialsFile";
 
 /// The keys whose change needs no restart. The log level belongs to the process, which applies it.
-const RELOADABLE: [&str; 9] = [
+const RELOADABLE: [&str; 11] = [
     "oxkeeper.logLevel",
     WHITELIST,
     "maxClientCnxns",
     "maxCnxns",
+    "enforceQuota",
+    rate_limits::KEY,
     JAAS_FILE,
     "sasl.serverconfig",
     "SASLAuthenticationProvider.superPassword",
@@ -40,6 +43,8 @@ const RELOADABLE: [&str; 9] = [
 /// The parts of a running server that a reload changes.
 pub struct Reloader {
     at_start: Loaded,
+    /// The result of [`controls`] for the configuration that was loaded last.
+    controls: [(&'static str, Control); 2],
     inspector: Arc<Inspector>,
     port: Arc<ClientPort>,
     peer_logins: Logins,
@@ -51,6 +56,7 @@ impl Reloader {
     /// Creates the reloader of `server`, which was started with the configuration `at_start`.
     pub fn new(server: &Running, resources: &Resources, at_start: Loaded) -> Reloader {
         Reloader {
+            controls: controls(&at_start.config),
             at_start,
             inspector: server.inspector.clone(),
             port: server.port.clone(),
@@ -78,6 +84,7 @@ impl Reloader {
         if let Some(fault) = new.warnings.iter().find(|it| faults.contains(&it.kind)) {
             return Err(fault.text.clone());
         }
+        rate_limits::of(&new.config)?;
         security::check(&new.config.security).map_err(|error| error.to_string())?;
         let backup = self.backup.as_ref().zip(self.same_bucket(&new.config));
         if let Some((credentials, store)) = backup {
@@ -97,6 +104,12 @@ impl Reloader {
         self.port.reload(&config);
         self.peer_logins.replace(config.security.peer_logins.clone());
         self.inspector.set_current_config(config);
+        for ((key, last), (_, control)) in self.controls.iter_mut().zip(controls(&new.config)) {
+            if set(last, control.clone()) {
+                outcome.applied.insert((*key).to_owned());
+                drop(self.inspector.control(control, None));
+            }
+        }
         if let Some((credentials, store)) = backup {
             if credentials.replace(store.credentials_file.clone()) {
                 outcome.applied.insert(CREDENTIALS_FILE.to_owned());
@@ -115,6 +128,15 @@ impl Reloader {
         let is_bucket = matches!(old.check(), Ok(BackupLocation::Bucket { .. }));
         (is_bucket && old.url == new.url && old.endpoint == new.endpoint).then_some(new)
     }
+}
+
+/// Returns the settings that a command can change too. A reload applies one only if the file has
+/// changed it, so that an unrelated reload does not undo the command.
+fn controls(config: &ServerConfig) -> [(&'static str, Control); 2] {
+    [
+        ("enforceQuota", Control::EnforceQuota(config.rules.enforce_quota)),
+        (rate_limits::KEY, Control::ConfigureLimits(rate_limits::of(config).unwrap_or_default())),
+    ]
 }
 
 /// Copies the whitelist, the connection limits and the properties that the AdminServer shows.

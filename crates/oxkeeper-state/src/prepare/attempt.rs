@@ -15,7 +15,7 @@ use super::parse::Operation;
 use super::size::{self, Excess, Size};
 use super::{PrepareSettings, SessionCheck, WriteRequest, reap};
 use crate::ending::ENDING_TIMEOUT_MS;
-use crate::quota::{self, Track};
+use crate::quota::{self, Exceeded, Track};
 use crate::state::CONFIG_NODE;
 use crate::{State, acl, path};
 
@@ -24,6 +24,8 @@ pub(super) struct Attempt<'a> {
     pub(super) overlay: &'a mut Overlay,
     /// Where a quota has refused it.
     pub(super) over_quota: &'a mut Option<String>,
+    /// The limit of a quota that it exceeds.
+    pub(super) exceeded: &'a mut Option<Box<Exceeded>>,
     pub(super) state: &'a State,
     pub(super) request: &'a WriteRequest<'a>,
     pub(super) settings: &'a PrepareSettings,
@@ -322,7 +324,7 @@ impl Attempt<'_> {
         txn
     }
 
-    /// Hard limits. Usage is that of the state: writes in flight are not counted.
+    /// Notes an exceeded limit, and fails if it is a hard one. Writes in flight are not counted.
     pub(super) fn check_quota(
         &mut self,
         path: &str,
@@ -345,11 +347,20 @@ impl Attempt<'_> {
         }
         let Some(used) = track(&quota::stats_path(quota)) else { return Ok(()) };
         // Sums wrap around, as in the reference.
-        let exceeds =
-            |limit: i64, used: i64, delta: i64| limit > -1 && used.wrapping_add(delta) > limit;
-        if (counts && exceeds(limits.count_hard(), used.count, count))
-            || (weighs && exceeds(limits.bytes_hard(), used.bytes, bytes))
-        {
+        let count = counts.then(|| used.count.wrapping_add(count));
+        let bytes = weighs.then(|| used.bytes.wrapping_add(bytes));
+        let exceeds = |unit, usage: Option<i64>, limit_name, limit: i64| {
+            let usage = usage.filter(|usage| limit > -1 && *usage > limit)?;
+            Some(Box::new(Exceeded { path: quota.to_owned(), unit, usage, limit_name, limit }))
+        };
+        let hard = exceeds("count", count, "hardCountLimit", limits.count_hard())
+            .or_else(|| exceeds("bytes", bytes, "hardByteLimit", limits.bytes_hard()));
+        let is_refused = hard.is_some();
+        *self.exceeded = hard
+            .or_else(|| exceeds("count", count, "softCountLimit", limits.count))
+            .or_else(|| exceeds("bytes", bytes, "softByteLimit", limits.bytes))
+            .or_else(|| self.exceeded.take());
+        if is_refused {
             *self.over_quota = Some(path.to_owned());
             return Err(ErrorCode::QuotaExceeded);
         }

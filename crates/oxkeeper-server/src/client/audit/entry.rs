@@ -130,6 +130,20 @@ pub(super) fn of_event(event: AuditEvent, auth: &AuthSettings, server: &str) -> 
             ];
             vec![Entry::new(Verdict::Success, fields)]
         }
+        AuditEvent::Control { caller, operation, targets } => {
+            let user = caller.as_ref().map_or(Some(server.to_owned()), |it| users(auth, &it.ids));
+            let ip = caller.map(|it| ip_identity(it.address).id.to_string());
+            let entry = |target| {
+                let fields = vec![
+                    ("user", user.clone()),
+                    ("ip", ip.clone()),
+                    ("operation", Some(operation.to_owned())),
+                    ("target", Some(target)),
+                ];
+                Entry::new(Verdict::Success, fields)
+            };
+            targets.into_iter().map(entry).collect()
+        }
         AuditEvent::Write { session, peer, ids, op, body, outcome } => {
             let (user, ip) = (users(auth, &ids), ip_identity(peer).id);
             let entry = |record: oxkeeper_state::prepare::AuditRecord| {

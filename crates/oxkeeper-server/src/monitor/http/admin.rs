@@ -6,6 +6,7 @@
 
 mod access;
 mod activity;
+mod control;
 mod data;
 mod ended_sessions;
 mod events;

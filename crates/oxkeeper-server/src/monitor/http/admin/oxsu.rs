@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use oxkeeper_proto::{ErrorCode, diagnostics};
+use oxkeeper_replica::control::Caller;
 use tokio::task::{block_in_place, spawn_blocking};
 
 use super::queries::Server;
@@ -46,9 +47,14 @@ pub async fn diagnostic_query(
     inspector: Arc<Inspector>,
     port: Arc<ClientPort>,
     text: String,
-    super_user: Result<(), ErrorCode>,
+    super_user: Result<Caller, ErrorCode>,
 ) -> Result<Vec<u8>, ErrorCode> {
     let (name, query) = text.split_once('?').unwrap_or((&text, ""));
+    if name == "control" {
+        let (caller, request) = (super_user?, parse(query).remove("request").unwrap_or_default());
+        return super::control::answer(&inspector, caller, &request).await;
+    }
+    let super_user = super_user.map(drop);
     let words = DIAGNOSTICS.iter().find(|(known, _)| *known == name).map(|(_, words)| *words);
     let is_allowed = |word: &Word| inspector.current_config().words.allows(word);
     if !words.is_some_and(|words| !words.is_empty() && words.iter().all(is_allowed)) {

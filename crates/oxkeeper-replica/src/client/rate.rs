@@ -1,0 +1,121 @@
+//! Delays the requests of a connection that has a [rate limit](crate::rate_limits).
+//!
+//! A client gives up a connection that is silent, or whose ping stays unanswered. No request
+//! therefore waits for long, and pings are answered ahead of the delayed requests.
+//! Source: `docs/spec/controls.md` 3.
+
+use std::sync::Arc;
+
+use oxkeeper_proto::OpCode;
+use oxkeeper_proto::client::{ReplyHeader, XID_PING};
+
+use super::request::{Batch, next_frame, split_request};
+use super::{ConnectionPhase, Inner};
+use crate::rate_limits::{Bucket, MAX_DELAY_US};
+
+/// The requests with which a client keeps, resumes or ends its session are never delayed.
+const EXEMPT: [OpCode; 6] = {
+    use OpCode::{Auth, CloseSession, Ping, Sasl, SetWatches, SetWatches2};
+    [Ping, CloseSession, Auth, Sasl, SetWatches, SetWatches2]
+};
+/// A request waits for at most the session timeout divided by this.
+const DELAYS_PER_TIMEOUT: u64 = 6;
+/// With this many bytes behind the delayed request, the driver may have left a ping in the socket.
+const DEEP_PIPELINE_BYTES: usize = 32 << 10;
+/// Such a connection gets up to this many replies to unseen pings in one session timeout.
+const HEARTBEATS_PER_TIMEOUT: u64 = 16;
+
+/// The rate limits of one connection.
+#[derive(Debug, Default)]
+pub(super) struct Pacer {
+    /// The generation of the limits and the number of identities for which `buckets` was chosen.
+    chosen_for: (u64, usize),
+    buckets: Vec<Arc<Bucket>>,
+    /// The number of the request that was counted last, and when it may be served, in µs.
+    slot: Option<(u64, u64)>,
+    /// The bytes of replies that were counted so far. They delay the request after them.
+    counted_reply_bytes: u64,
+    /// The pings in the input that have had their replies.
+    answered_pings: usize,
+    /// The earliest time of the next reply to an unseen ping, in µs.
+    next_heartbeat_us: u64,
+}
+
+impl Batch<'_> {
+    /// Returns until when `frame`, the first request of `input`, must wait, in monotonic µs.
+    #[inline]
+    pub(super) fn delay(&self, inner: &mut Inner, frame: &[u8], input: &[u8]) -> Option<u64> {
+        match self.shared.rate_limits.generation() {
+            0 => None,
+            generation => self.pace(inner, generation, frame, input),
+        }
+    }
+
+    #[cold]
+    fn pace(&self, inner: &mut Inner, generation: u64, frame: &[u8], input: &[u8]) -> Option<u64> {
+        let op = opcode(inner, frame).filter(|_| inner.phase == ConnectionPhase::Established)?;
+        let pacer = inner.pacer.get_or_insert_default();
+        if pacer.chosen_for != (generation, inner.ids.len()) {
+            pacer.chosen_for = (generation, inner.ids.len());
+            pacer.buckets = self.shared.rate_limits.buckets_of(self.client.peer.ip(), &inner.ids);
+            pacer.counted_reply_bytes = inner.stats.read_bytes;
+        }
+        if pacer.buckets.is_empty() || EXEMPT.contains(&op) {
+            return None;
+        }
+        let number = inner.meter.reset_requests + inner.stats.received;
+        pacer.slot.take_if(|(counted, _)| *counted != number);
+        let (_, at_us) = *pacer.slot.get_or_insert_with(|| {
+            let counted = std::mem::replace(&mut pacer.counted_reply_bytes, inner.stats.read_bytes);
+            let bytes = frame.len() as u64 + inner.stats.read_bytes - counted;
+            let at_us = pacer.buckets.iter().map(|it| it.reserve(self.now_us, bytes)).max();
+            let longest_us = MAX_DELAY_US.min(self.timeout_us() / DELAYS_PER_TIMEOUT);
+            (number, at_us.unwrap_or(0).min(self.now_us + longest_us))
+        });
+        (self.now_us < at_us).then(|| {
+            self.answer_pings(inner, input.get(4 + frame.len()..).unwrap_or_default());
+            at_us
+        })
+    }
+
+    /// Answers the new pings in `waiting`, the input behind a delayed request.
+    fn answer_pings(&self, inner: &mut Inner, waiting: &[u8]) {
+        let (mut rest, mut pings) = (waiting, 0_usize);
+        while let Ok(Some(frame)) = next_frame(rest, usize::MAX) {
+            pings += usize::from(opcode(inner, frame) == Some(OpCode::Ping));
+            rest = &rest[4 + frame.len()..];
+        }
+        let Some(pacer) = &mut inner.pacer else { return };
+        let mut replies = pings.saturating_sub(pacer.answered_pings);
+        pacer.answered_pings += replies;
+        if DEEP_PIPELINE_BYTES <= waiting.len() && pacer.next_heartbeat_us <= self.now_us {
+            pacer.next_heartbeat_us = self.now_us + self.timeout_us() / HEARTBEATS_PER_TIMEOUT;
+            replies = replies.max(1);
+        }
+        for _ in 0..replies {
+            // The reply has no zxid, because it overtakes requests and shows nothing of the tree.
+            inner.out.put_header(ReplyHeader { xid: XID_PING, zxid: -1, err: 0 });
+            inner.stats.sent += 1;
+        }
+        self.client.keep_alive(self.now_us / 1000);
+    }
+
+    fn timeout_us(&self) -> u64 {
+        u64::from(self.client.timeout_ms().unsigned_abs()) * 1000
+    }
+}
+
+impl Inner {
+    /// Returns whether the ping that is being taken from the input has had its reply.
+    pub(super) fn take_answered_ping(&mut self) -> bool {
+        let Some(pacer) = self.pacer.as_mut().filter(|it| it.answered_pings > 0) else {
+            return false;
+        };
+        pacer.answered_pings -= 1;
+        true
+    }
+}
+
+fn opcode(inner: &Inner, frame: &[u8]) -> Option<OpCode> {
+    OpCode::from_code(split_request(inner, frame).ok()?.1)
+}
