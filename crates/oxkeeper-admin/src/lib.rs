@@ -24,6 +24,7 @@
 //! | [`peers`] | shows each member's vote and connections, also without a quorum |
 //! | [`settings`] | finds the settings that differ between members |
 //! | [`sessions`] | lists current and ended sessions, and watches |
+//! | [`controls`] | closes sessions, limits rates and spreads clients |
 //! | [`sizes`] | asks a server for the sizes of a subtree |
 //! | [`locks`] | finds locks, and shows their holders and waiters |
 //! | [`membership`] | adds and removes members, and transfers leadership |
@@ -44,6 +45,7 @@ pub mod admin_server;
 pub mod answers;
 pub mod backup;
 pub mod check;
+pub mod controls;
 pub mod diagnosis;
 pub mod ensemble;
 pub mod events;

@@ -6,6 +6,7 @@ mod delete;
 pub mod import;
 mod list;
 mod prefetch;
+mod prune;
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -15,6 +16,7 @@ use tokio::time::timeout;
 
 pub use self::list::{Sizes, Subtree};
 pub use self::prefetch::Prefetch;
+pub use self::prune::{Criteria, Deleter, Selection};
 use crate::request::is_lost;
 
 /// Maximum number of znodes with pending requests.

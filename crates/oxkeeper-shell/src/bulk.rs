@@ -5,6 +5,7 @@ pub mod export;
 mod file;
 pub mod import;
 pub mod look;
+pub mod prune;
 pub mod watch;
 
 use std::cell::Cell;

@@ -129,6 +129,13 @@ commands! {
         [value("b", "batch", "Accepted for compatibility with zkCli.sh, and ignored"),
          ours(flag("y", "Do not ask for confirmation when the path is / (also --yes)"))]
         ["deleteall /app"] Some("path [-b batch size]");
+    "prune" "path" 1..1 "Delete old or empty znodes below a path, after a dry run"
+        [ours(value("-older-than", "time", "Select znodes whose data is older than this, such as 7d")),
+         ours(flag("-empty", "Select znodes without data. A parent needs all its children selected")),
+         ours(flag("-list", "Show all selected paths in the dry run, and not only the first ten")),
+         ours(value("-confirm", "token", "Delete what the dry run with this token has selected")),
+         ours(value("-rate", "znodes", "Delete at most this many per second (default: 1000)")), FORM]
+        ["prune /app --older-than 7d", "prune /app --empty --older-than 1h --list"] None;
     "export" "path [file]" 1..2 "Write the data and ACLs of a subtree to a file or standard output"
         [ours(flag("b", "Write a compressed binary format instead of JSON lines"))]
         ["export /app app.jsonl", "export -b /app app.gz"] None;
@@ -161,8 +168,8 @@ commands! {
     "listquota" "path" 1..1 "Show the quota of a subtree and its usage" [FORM]
         ["listquota /app"] Some("path");
     "setquota" "path" 1..1 "Set a quota on a subtree"
-        [value("n", "znodes", "Soft limit: the servers log a warning above this many znodes"),
-         value("b", "bytes", "Soft limit: the servers log a warning above this many bytes"),
+        [value("n", "znodes", "Soft limit: servers with enforceQuota=true warn of more znodes"),
+         value("b", "bytes", "Soft limit: servers with enforceQuota=true warn of more bytes"),
          value("N", "znodes", "Hard limit: servers with enforceQuota=true refuse more znodes"),
          value("B", "bytes", "Hard limit: servers with enforceQuota=true refuse more bytes")]
         ["setquota -n 1000 /app", "setquota -N 2000 -B 1000000 /app"] Some("-n|-b|-N|-B val path");

@@ -22,6 +22,7 @@ mod fail;
 mod format;
 mod line;
 mod run;
+mod servers;
 mod session;
 mod shell;
 

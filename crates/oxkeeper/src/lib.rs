@@ -29,6 +29,7 @@ mod check;
 mod cli;
 mod console;
 mod context;
+mod controls;
 mod digest;
 mod ensemble;
 mod errors;

@@ -1,5 +1,7 @@
 //! `oxkeeper members`: shows and changes the members with [`oxkeeper_admin::membership`].
 
+mod controls;
+
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -17,7 +19,7 @@ Without a command, this shows each member's role, state, zxid and addresses. It 
 without one, use `oxkeeper status`. A member that is down does not change the exit code, which \
 stays 0. To monitor the members, use `oxkeeper status`.
 
-A change needs reconfigEnabled=true on all servers, and write permission on /zookeeper/config. By \
+A membership change needs reconfigEnabled=true on all servers, and write permission on /zookeeper/config. By \
 default only the super user has it: pass --auth digest:super:PASSWORD, or set OXKEEPER_AUTH.
 
 Start a new server before you add it. Its zoo.cfg needs the server.N lines of the members and its \
@@ -45,7 +47,8 @@ Examples:
   oxkeeper members add server.4=zk4:2888:3888 --ca ca.pem --cert admin.pem
   oxkeeper members remove 4 5
   oxkeeper members scale 5
-  oxkeeper members transfer-leader 2";
+  oxkeeper members transfer-leader 2
+  oxkeeper members rebalance";
 
 /// Show, add and remove the members of an ensemble, or transfer leadership
 #[derive(Args, Debug)]
@@ -65,6 +68,14 @@ pub struct MembersArgs {
 
 #[derive(Subcommand, Debug)]
 enum Command {
+    #[command(flatten)]
+    Membership(MembershipCommand),
+    #[command(flatten)]
+    Control(controls::Command),
+}
+
+#[derive(Subcommand, Debug)]
+enum MembershipCommand {
     /// Show the members (the default)
     Show,
     /// Add running servers, or change the role or the addresses of members
@@ -118,9 +129,13 @@ enum Outcome {
 }
 
 /// Runs `oxkeeper members`.
-pub fn run(args: MembersArgs) -> Result<(), Failure> {
+pub fn run(mut args: MembersArgs) -> Result<(), Failure> {
     let format = args.output;
-    let outcome = execute(args)?;
+    let outcome = match args.command.take() {
+        Some(Command::Control(command)) => return controls::run(&args, &command),
+        Some(Command::Membership(command)) => execute(args, command)?,
+        None => execute(args, MembershipCommand::Show)?,
+    };
     match &outcome {
         Outcome::Transferred(handover) if format.is_json() => out!("{}", output::json(handover)),
         Outcome::Transferred(handover) => outln!("{}", describe(handover)),
@@ -144,26 +159,28 @@ pub fn run(args: MembersArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn execute(args: MembersArgs) -> Result<Outcome, Failure> {
+fn execute(args: MembersArgs, command: MembershipCommand) -> Result<Outcome, Failure> {
     let servers = args.servers.or_auth(super_auth);
     let (connect, access) = (servers.connect()?, servers.access()?);
     let activity = Activity::start("Connecting to the ensemble");
     let ensemble = Membership::connect(connect, access, args.timeout)?;
     activity.set_message("Querying the members");
     let ensemble = ensemble.with_progress(move |step| activity.set_message(step));
-    Ok(match args.command.unwrap_or(Command::Show) {
-        Command::Show => Outcome::Shown(ensemble.look()?),
-        Command::Add { servers, force } => {
+    Ok(match command {
+        MembershipCommand::Show => Outcome::Shown(ensemble.look()?),
+        MembershipCommand::Add { servers, force } => {
             Outcome::Changed(membership::add(&ensemble, &servers, force)?)
         }
-        Command::Remove { ids, force } => {
+        MembershipCommand::Remove { ids, force } => {
             Outcome::Removed(membership::remove(&ensemble, &ids, force)?)
         }
-        Command::Scale { count, force } => match membership::scale(&ensemble, count, force)? {
-            Scaled::Up(view) | Scaled::Unchanged(view) => Outcome::Changed(view),
-            Scaled::Down(view) => Outcome::Removed(view),
-        },
-        Command::TransferLeader { id } => {
+        MembershipCommand::Scale { count, force } => {
+            match membership::scale(&ensemble, count, force)? {
+                Scaled::Up(view) | Scaled::Unchanged(view) => Outcome::Changed(view),
+                Scaled::Down(view) => Outcome::Removed(view),
+            }
+        }
+        MembershipCommand::TransferLeader { id } => {
             Outcome::Transferred(membership::hand_over(&ensemble, id)?)
         }
     })

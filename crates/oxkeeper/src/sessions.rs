@@ -1,18 +1,22 @@
 //! `oxkeeper sessions`: the sessions of an ensemble, with their ephemeral znodes and watches.
 
+mod close;
 mod ended;
+mod limits;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use oxkeeper_admin::answers::SessionId;
+use oxkeeper_admin::controls::Rate;
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::sessions::{Clients, Detail, Selection, Session, host, lists_in_pages};
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};
+use oxkeeper_config::rate_limits::parse_rate;
 use oxkeeper_host::units::{duration, plain_count, short_size};
 use oxkeeper_live_tree::path::contains;
 
@@ -29,6 +33,10 @@ It expires after its timeout, and its ephemeral znodes are then deleted.
 Identities, child watches and --ended need Oxkeeper and the super user. Each server remembers the \
 last 1,024 closed sessions since it started, and at least as many expired ones.
 
+--close, --limit and --limits need the super user too. --close disconnects the client, and ends \
+its session once the client has noticed that, or else after the session timeout. --limit applies \
+to each server separately, until that server restarts.
+
 Columns:
   AGE      Age of the connection
   WAITING  Outstanding requests
@@ -36,8 +44,8 @@ Columns:
   -        The servers do not report this value
 
 Exit codes:
-  0  The list is complete
-  1  The list is incomplete
+  0  The list is complete, or the change was made
+  1  The list or the change is incomplete, or the change failed
   2  The arguments are wrong
   3  No serving server was found, or with --ended, no server answered
 
@@ -47,7 +55,10 @@ Examples:
   oxkeeper sessions --from 10.0.0.7 --long       The sessions of one host, with their znodes
   oxkeeper sessions --by-host                    One line for each host
   oxkeeper sessions --session 0x1a2b1841e400000  Everything that one session holds
-  oxkeeper sessions --ended --long               Why sessions were closed or expired";
+  oxkeeper sessions --ended --long               Why sessions were closed or expired
+  oxkeeper sessions --close 0x1a2b1841e400000    End one session, and free its locks
+  oxkeeper sessions --close --from 10.0.0.7      End the sessions of one host
+  oxkeeper sessions --limit 100 --from 10.0.0.7  Slow a host to 100 requests per second";
 
 /// Replaces an empty table if answers are missing, because the table would claim too much.
 const NOTHING_KNOWN: &str = "Nothing was found, but some answers are missing.\n";
@@ -55,9 +66,10 @@ const NOTHING_KNOWN: &str = "Nothing was found, but some answers are missing.\n"
 const NO_SUCH_SESSION: &str =
     "The session was not found. Add --ended to see whether it has ended.\n";
 
-/// List client sessions, with their ephemeral znodes and watches
+/// List client sessions and what they hold, close them, or limit their rate
 #[derive(Args, Debug)]
 #[command(after_help = SESSIONS_HELP)]
+#[command(group(ArgGroup::new("control").conflicts_with_all(["by_host", "ended", "path", "long"])))]
 pub struct SessionsArgs {
     #[command(flatten)]
     filter: Filter,
@@ -67,6 +79,28 @@ pub struct SessionsArgs {
     /// List the sessions that ended recently, newest first, with the reason
     #[arg(long, conflicts_with_all = ["by_host", "path"])]
     ended: bool,
+    /// Close the session with this id, or those of --from, and delete their ephemeral znodes
+    #[arg(long, group = "control", value_name = "ID", value_parser = listing::session)]
+    #[allow(clippy::option_option, reason = "this is how clap declares an optional value")]
+    close: Option<Option<SessionId>>,
+    /// Only list the sessions that --close would close
+    #[arg(long, requires = "close", conflicts_with_all = ["limit", "limits"])]
+    dry_run: bool,
+    /// Close without waiting for the client, which may then still believe that it holds a lock
+    #[arg(long, requires = "close", conflicts_with_all = ["limit", "limits"])]
+    force: bool,
+    /// Delay the clients of --from or --identity above this rate per second: requests (100), bytes
+    /// (1MiB), both (100,1MiB), or off
+    #[arg(long, group = "control", conflicts_with = "session")]
+    #[arg(value_name = "RATE", value_parser = parse_rate)]
+    limit: Option<Rate>,
+    /// The identity for --limit, as --long shows it, such as digest:app
+    #[arg(long, value_name = "NAME", requires = "limit")]
+    #[arg(conflicts_with_all = ["from", "close", "limits", "session", "by_host", "ended", "path", "long"])]
+    identity: Option<String>,
+    /// List the rate limits, and how many requests they have delayed
+    #[arg(long, group = "control", conflicts_with_all = ["from", "session"])]
+    limits: bool,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
@@ -201,6 +235,12 @@ fn identities(identities: &Option<Vec<String>>) -> String {
 
 /// Runs `oxkeeper sessions`.
 pub fn sessions(args: &SessionsArgs) -> Result<ExitCode, Failure> {
+    if args.close.is_some() {
+        return close::run(args);
+    }
+    if args.limit.is_some() || args.limits {
+        return limits::run(args);
+    }
     if args.ended {
         return ended::run(args);
     }

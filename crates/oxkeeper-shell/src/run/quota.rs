@@ -5,10 +5,11 @@ use oxkeeper_live_tree::path::{join, parent};
 use oxkeeper_live_tree::quota::Track;
 
 use super::Run;
-use crate::Dialect;
 use crate::answer::Answer;
 use crate::fail::{Done, Fail, unless};
 use crate::format::check_path;
+use crate::servers::Servers;
+use crate::{Dialect, Settings};
 
 const QUOTA: &str = "/zookeeper/quota";
 
@@ -30,7 +31,7 @@ impl Run<'_> {
         Ok(String::from_utf8_lossy(&data.unwrap_or_default()).into_owned())
     }
 
-    pub async fn set_quota(&self) -> Done {
+    pub async fn set_quota(&self, settings: &Settings) -> Done {
         let path = self.p.path();
         if path.starts_with(QUOTA) {
             return Err(Fail::Soft("cannot set a quota under the path: /zookeeper/quota".into())
@@ -64,7 +65,13 @@ impl Run<'_> {
                 }
             };
         }
-        self.create_quota(path, wanted).await
+        self.create_quota(path, wanted).await?;
+        if self.dialect == Dialect::Plain
+            && let Some(notice) = Servers::ask(settings).await?.quota_notice()
+        {
+            self.show.note(notice);
+        }
+        Ok(())
     }
 
     async fn create_quota(&self, path: &str, wanted: Track) -> Done {

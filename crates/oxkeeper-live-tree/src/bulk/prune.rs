@@ -1,0 +1,210 @@
+//! Selects the old or empty znodes of a subtree, and deletes those that have not changed since.
+//!
+//! Source: `docs/spec/controls.md` 5.
+
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use oxkeeper_client::keeper::{self, ChildFilter, Feature};
+use oxkeeper_client::{Error, ErrorCode, Operation, Stat};
+use tokio::time::{Instant, sleep_until};
+
+use super::{Bulk, Failed, WINDOW};
+use crate::keeper::is_ephemeral;
+use crate::path::{graft, is_system, join};
+
+/// The deletes of one second are sent in at least this many batches.
+const BATCHES_PER_SECOND: u32 = 20;
+
+/// The conditions that a znode and all its descendants must meet to be selected.
+#[derive(Clone, Copy, Debug)]
+pub struct Criteria {
+    /// Neither its data nor its list of children has changed after this zxid.
+    pub zxid: i64,
+    /// Its data was last written before this time, in ms since 1970.
+    pub before_ms: Option<i64>,
+    /// Whether it must have no data.
+    pub is_empty: bool,
+}
+
+impl Criteria {
+    fn accept(&self, stat: &Stat) -> bool {
+        // No transaction has created the built-in znodes of a server.
+        stat.czxid != 0
+            && !is_ephemeral(stat)
+            && stat.mzxid.max(stat.pzxid) <= self.zxid
+            && self.before_ms.is_none_or(|before_ms| stat.mtime < before_ms)
+            && (!self.is_empty || stat.data_length == 0)
+    }
+}
+
+/// A walk that yields the selected znodes, children first. It keeps only the children of the znodes
+/// on its current branch.
+pub struct Selection<'a> {
+    bulk: &'a Bulk<'a>,
+    criteria: Criteria,
+    branch: Vec<Parent>,
+    /// The number of znodes that were examined so far.
+    pub examined: u64,
+}
+
+struct Parent {
+    path: String,
+    stat: Stat,
+    /// The children whose stats were not read yet.
+    names: Vec<String>,
+    /// The children that are examined next.
+    next: Vec<(String, Stat)>,
+    selected_children: i32,
+}
+
+impl<'a> Selection<'a> {
+    /// Begins below `top`, which is never selected itself.
+    pub async fn below(bulk: &'a Bulk<'a>, top: &str, criteria: Criteria) -> Result<Self, Failed> {
+        let mut selection = Selection { bulk, criteria, branch: Vec::new(), examined: 0 };
+        selection.descend(top.to_owned(), Stat::default()).await?;
+        Ok(selection)
+    }
+
+    /// Returns the next selected znode, or `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<(String, Stat)>, Failed> {
+        while let Some(parent) = self.branch.last_mut() {
+            let (path, stat, selected_children) = match parent.next.pop() {
+                Some((path, stat)) if stat.num_children == 0 => (path, stat, 0),
+                Some((path, stat)) => match self.descend(path, stat).await {
+                    Ok(()) | Err((_, Error::Refused(ErrorCode::NoNode))) => continue,
+                    Err(failed) => return Err(failed),
+                },
+                None if parent.names.is_empty() => {
+                    let done = self.branch.pop().expect("the loop has found a parent");
+                    (done.path, done.stat, done.selected_children)
+                }
+                None => {
+                    let names = parent.names.drain(parent.names.len().saturating_sub(4 * WINDOW)..);
+                    let paths = names.map(|name| join(&parent.path, &name));
+                    let paths = paths.filter(|path| !is_system(&graft(self.bulk.chroot, path)));
+                    parent.next = stats(self.bulk, paths.collect()).await?;
+                    self.examined += parent.next.len() as u64;
+                    (self.bulk.progress)(&format!("Examined {} znodes", self.examined));
+                    continue;
+                }
+            };
+            if let Some(parent) = self.branch.last_mut()
+                && selected_children == stat.num_children
+                && self.criteria.accept(&stat)
+            {
+                parent.selected_children += 1;
+                return Ok(Some((path, stat)));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn descend(&mut self, path: String, stat: Stat) -> Result<(), Failed> {
+        let client = self.bulk.client;
+        // A server sends Keeper's list in parts, but builds the standard one in memory.
+        let list = || async {
+            match client.list_filtered(&path, ChildFilter::All, false).await {
+                Err(Error::Refused(ErrorCode::Unimplemented)) => {
+                    client.get_children(&path, false).await
+                }
+                listed => listed.map(|(names, _)| names),
+            }
+        };
+        let names = self.bulk.retry(list(), list).await.map_err(|error| (path.clone(), error))?;
+        self.branch.push(Parent { path, stat, names, next: Vec::new(), selected_children: 0 });
+        Ok(())
+    }
+}
+
+/// Returns those of `paths` that exist, with their stats.
+async fn stats(bulk: &Bulk<'_>, paths: Vec<String>) -> Result<Vec<(String, Stat)>, Failed> {
+    let mut found = Vec::new();
+    let take = |path: String, answer: Result<Option<Stat>, Error>| {
+        found.extend(answer.map_err(|error| (path.clone(), error))?.map(|stat| (path, stat)));
+        Ok::<_, Failed>(())
+    };
+    bulk.each(None, paths, |path| bulk.client.exists(path, false), take).await?;
+    Ok(found)
+}
+
+/// Deletes selected znodes at a limited rate.
+pub struct Deleter<'a> {
+    bulk: &'a Bulk<'a>,
+    rate: NonZeroU32,
+    /// The znodes to delete, each with the stat that it must have by then.
+    batch: Vec<(String, Stat)>,
+    next_batch: Instant,
+    /// Whether the servers compare the whole stat in the transaction that deletes a znode.
+    pub is_atomic: bool,
+    /// The number of deletes that have succeeded.
+    pub deleted: u64,
+}
+
+impl<'a> Deleter<'a> {
+    /// Prepares to delete up to `rate` znodes per second.
+    pub async fn new(bulk: &'a Bulk<'a>, rate: NonZeroU32) -> Result<Self, Error> {
+        let is_atomic = bulk.wait(bulk.client.features()).await?.has(Feature::CheckStat);
+        let (batch, next_batch) = (Vec::new(), Instant::now());
+        Ok(Deleter { bulk, rate, batch, next_batch, is_atomic, deleted: 0 })
+    }
+
+    /// Adds a result of [`Selection::next`]. Call [`Self::flush`] after the last one.
+    pub async fn push(&mut self, path: String, stat: Stat) -> Result<(), Failed> {
+        let is_full =
+            WINDOW.min((self.rate.get() / BATCHES_PER_SECOND) as usize) <= self.batch.len();
+        if is_full || !self.is_atomic && stat.num_children > 0 {
+            self.flush().await?;
+        }
+        // Each deleted child raises the cversion by one. Any other change of children adds more.
+        let cversion = stat.cversion.wrapping_add(stat.num_children);
+        self.batch.push((path, Stat { cversion, num_children: 0, pzxid: -1, ..stat }));
+        Ok(())
+    }
+
+    /// Deletes the added znodes, except those that have changed.
+    pub async fn flush(&mut self) -> Result<(), Failed> {
+        let (bulk, batch) = (self.bulk, std::mem::take(&mut self.batch));
+        sleep_until(self.next_batch).await;
+        self.next_batch =
+            Instant::now() + Duration::from_secs(batch.len() as u64) / self.rate.get();
+        if !self.is_atomic {
+            return self.compare_and_delete(batch).await;
+        }
+        let delete = |(path, stat): &(String, Stat)| {
+            let delete = Operation::Delete { path, version: stat.version };
+            bulk.client.keeper_multi(&[keeper::Operation::CheckStat { path, stat }, delete.into()])
+        };
+        bulk.each(None, batch, delete, |(path, _), answer| self.count(path, answer.map(drop))).await
+    }
+
+    /// A standard delete checks only the version, which a recreated znode may have too. So each stat
+    /// is read again just before, and no request is repeated on a new connection.
+    async fn compare_and_delete(&mut self, batch: Vec<(String, Stat)>) -> Result<(), Failed> {
+        let (bulk, client) = (self.bulk, self.bulk.client);
+        bulk.wait(client.sync("/")).await.map_err(|error| ("/".to_owned(), error))?;
+        let reads: Vec<_> = batch.iter().map(|(path, _)| client.exists(path, false)).collect();
+        let mut deletes = Vec::new();
+        for ((path, expected), read) in batch.into_iter().zip(reads) {
+            let stat = bulk.wait(read).await.map_err(|error| (path.clone(), error))?;
+            if stat.is_some_and(|stat| Stat { pzxid: -1, ..stat } == expected) {
+                deletes.push((client.delete(&path, expected.version), path));
+            }
+        }
+        for (reply, path) in deletes {
+            self.count(path, bulk.wait(reply).await)?;
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, path: String, answer: Result<(), Error>) -> Result<(), Failed> {
+        use ErrorCode::{BadVersion, NoNode, NotEmpty};
+        match answer {
+            Ok(()) => self.deleted += 1,
+            Err(Error::Refused(code) | Error::Multi { code, .. })
+                if matches!(code, BadVersion | NoNode | NotEmpty) => {}
+            Err(error) => return Err((path, error)),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,164 @@
+//! `prune`: deletes the old or empty znodes below a path, after a dry run.
+
+use std::num::NonZeroU32;
+
+use oxkeeper_admin::controls::Control;
+use oxkeeper_common::{now_ms, quote};
+use oxkeeper_host::units::{count, grouped, parse_duration, size};
+use oxkeeper_live_tree::bulk::{Criteria, Deleter, Selection};
+use oxkeeper_live_tree::path::graft;
+use serde_json::json;
+
+use crate::Settings;
+use crate::fail::{Done, Fail};
+use crate::format::check_path;
+use crate::run::Run;
+use crate::servers::Servers;
+
+/// The default number of deletes per second.
+const DEFAULT_RATE: &str = "1000";
+/// The number of paths that a dry run shows without `--list`.
+const SAMPLE: u64 = 10;
+
+/// The options that select znodes.
+#[derive(Debug)]
+struct Options {
+    /// The path including the chroot.
+    top: String,
+    age_ms: Option<i64>,
+    is_empty: bool,
+}
+
+/// The beginning of a dry run. The deletion selects by it, and so selects no further znode.
+#[derive(Clone, Copy)]
+struct Moment {
+    zxid: i64,
+    time_ms: i64,
+}
+
+impl Options {
+    fn read(run: &Run<'_>) -> Result<Options, Fail> {
+        check_path(run.p.path())?;
+        if run.is_system(run.p.path()) {
+            return Err("/zookeeper belongs to the servers, and cannot be pruned".into());
+        }
+        let age =
+            run.p.value("-older-than").map(|text| parse_duration(text, 1 << 50)).transpose()?;
+        let (age_ms, is_empty) = (age.map(|age| age.as_millis() as i64), run.p.has("-empty"));
+        if age_ms.is_none() && !is_empty {
+            let hint = "To delete a whole subtree, use `deleteall`.";
+            return Err(Fail::advice("prune needs --older-than, --empty or both", hint));
+        }
+        Ok(Options { top: graft(run.chroot, run.p.path()), age_ms, is_empty })
+    }
+
+    fn criteria(&self, Moment { zxid, time_ms }: Moment) -> Criteria {
+        let before_ms = self.age_ms.map(|age_ms| time_ms.saturating_sub(age_ms));
+        Criteria { zxid, before_ms, is_empty: self.is_empty }
+    }
+
+    /// Returns the value for `--confirm`. Its checksum ties it to these options.
+    fn token(&self, Moment { zxid, time_ms }: Moment) -> String {
+        let mut checksum = flate2::Crc::new();
+        checksum.update(format!("{zxid} {time_ms} {self:?}").as_bytes());
+        format!("{zxid:x}-{time_ms:x}-{:x}", checksum.sum())
+    }
+
+    fn moment_of(&self, token: &str) -> Option<Moment> {
+        let mut numbers = token.split('-').map(|part| i64::from_str_radix(part, 16).ok());
+        let moment = Moment { zxid: numbers.next()??, time_ms: numbers.next()?? };
+        (self.token(moment) == token).then_some(moment)
+    }
+}
+
+/// Makes the dry run, or with `--confirm` the deletion.
+pub async fn run(run: &Run<'_>, settings: &Settings) -> Done {
+    let (options, top) = (Options::read(run)?, run.p.path());
+    let rate = run.p.value("-rate").unwrap_or(DEFAULT_RATE).parse::<NonZeroU32>();
+    let rate = rate.map_err(|_| "--rate takes a whole number greater than zero")?;
+    if !run.wait(top, run.client.who_am_i()).await?.iter().any(|id| id.scheme == "super") {
+        let hint = "Pass its credentials with --auth, --jaas or --cert.";
+        return Err(Fail::advice("prune needs the super user", hint));
+    }
+    run.wait(top, run.client.sync(top)).await?;
+    let (bulk, servers) = (run.bulk(), Servers::ask(settings).await?);
+    let moment = match run.p.value("-confirm") {
+        Some(token) => options.moment_of(token).ok_or_else(|| {
+            let what = "the token is not from a dry run with this path and these options";
+            Fail::advice(what, "Run the command without --confirm first.")
+        })?,
+        None => {
+            let zxid = servers.zxid().ok_or("no server has reported its zxid in answer to srvr")?;
+            // The session's server must not be behind the one that has reported the zxid.
+            run.wait(top, run.client.sync(top)).await?;
+            Moment { zxid, time_ms: now_ms() }
+        }
+    };
+    let deleter = Deleter::new(&bulk, rate).await.map_err(|error| (top.to_owned(), error))?;
+    if !deleter.is_atomic {
+        run.show.note(
+            "These servers check only the version in a delete. A znode that is created again \
+             between its last comparison and its delete can therefore be deleted too.",
+        );
+    }
+    let selection = Selection::below(&bulk, top, options.criteria(moment)).await?;
+    match run.p.has("-confirm") {
+        true => delete(run, selection, deleter, &servers, &options.top).await,
+        false => dry_run(run, selection, &options.token(moment)).await,
+    }
+}
+
+async fn dry_run(run: &Run<'_>, mut selection: Selection<'_>, token: &str) -> Done {
+    let (mut selected, mut bytes) = (0, 0);
+    while let Some((path, stat)) = selection.next().await? {
+        if selected < SAMPLE && !run.show.is_json() || run.p.has("-list") {
+            run.row(json!({"path": path}), path)?;
+        }
+        selected += 1;
+        bytes += u64::from(stat.data_length.unsigned_abs());
+    }
+    run.show.end_progress();
+    let examined = selection.examined;
+    let (all, data) = (count(examined, "znode"), size(bytes));
+    run.row(
+        json!({"examined": examined, "selected": selected, "bytes": bytes, "token": token}),
+        format!("This dry run selected {} of {all}, with {data} of data.", grouped(selected)),
+    )?;
+    if selected == 0 || run.show.is_json() {
+        return Ok(());
+    }
+    let mut command = format!("  prune {}", quote(run.p.path()));
+    for name in ["-older-than", "-empty", "-rate"] {
+        match run.p.value(name) {
+            Some("") => command += &format!(" -{name}"),
+            Some(value) => command += &format!(" -{name} {}", quote(value)),
+            None => {}
+        }
+    }
+    run.row(json!({}), "Add --list to see them all. To delete them, run:".to_owned())?;
+    run.row(json!({}), format!("{command} --confirm {token}"))
+}
+
+async fn delete(
+    run: &Run<'_>,
+    mut selection: Selection<'_>,
+    mut deleter: Deleter<'_>,
+    servers: &Servers,
+    top: &str,
+) -> Done {
+    if !servers.record(&Control::Prune { path: top.to_owned(), deleted: None }).await {
+        run.show.note("No server has recorded an event, which needs Oxkeeper after 0.3.0.");
+    }
+    let work = async {
+        while let Some((path, stat)) = selection.next().await? {
+            deleter.push(path, stat).await?;
+        }
+        deleter.flush().await
+    };
+    let (result, deleted, examined) = (work.await, deleter.deleted, selection.examined);
+    servers.record(&Control::Prune { path: top.to_owned(), deleted: Some(deleted) }).await;
+    run.show.end_progress();
+    let text = format!("Deleted {} of {}.", grouped(deleted), count(examined, "znode"));
+    run.row(json!({"examined": examined, "deleted": deleted}), text)?;
+    Ok(result?)
+}
