@@ -55,6 +55,8 @@ pub enum Feature {
     KeeperMixed,
     /// Clients use 64-bit xids.
     WideXids,
+    /// An operator closes sessions, limits rates and spreads clients.
+    Controls,
     /// Applications run the lock, leader latch and queue recipes.
     Recipes,
     /// As `Uploads`, with clones, clock jumps, and emptied, slow, full and write-once stores.
@@ -90,6 +92,7 @@ impl Feature {
         (Feature::Keeper, "keeper", 45),
         (Feature::KeeperMixed, "keeper-mixed", 25),
         (Feature::WideXids, "wide-xids", 30),
+        (Feature::Controls, "controls", 12),
         (Feature::Recipes, "recipes", 20),
         (Feature::BackupFaults, "backup-faults", 15),
         (Feature::GreyFaults, "grey-faults", 12),
@@ -181,6 +184,7 @@ impl Features {
                 Feature::Scaling => 0,
                 Feature::Recipes => Dice::new(seed.rotate_left(9) ^ STREAM).below(100),
                 Feature::BackupFaults => Dice::new(seed.rotate_left(26) ^ !STREAM).below(100),
+                Feature::Controls => Dice::new(seed.rotate_left(37) ^ !STREAM).below(100),
                 Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),
                 Feature::Keeper | Feature::KeeperMixed | Feature::WideXids => {

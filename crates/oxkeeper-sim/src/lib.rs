@@ -22,6 +22,7 @@
 //! | `grey` | members, links and clients that are slow but not dead |
 //! | `backup` | backups and restores |
 //! | `uploads` | continuous backup to a store with faults |
+//! | `controls` | an operator who closes sessions, limits rates and spreads clients |
 //! | `scaling` | installations that grow, and then lose volumes |
 //! | `disaster` | the loss of a majority of disks, and `oxkeeper recover` |
 //! | `clients` | what they send, what they may see |
@@ -37,6 +38,7 @@ mod backup;
 mod check;
 mod clients;
 mod clock;
+mod controls;
 mod dice;
 mod disaster;
 mod disk;

@@ -486,6 +486,7 @@ impl World<'_> {
         for mail in mailbox {
             self.tell(|world| world.tell_mail(server, &mail));
             self.backups.follow_request(server, node.replica().restored(), &mail);
+            self.follow_control(server, &mail);
             node.handle(clocks, mail);
         }
         let mut surroundings = Surroundings { world: self, server, violation: None };

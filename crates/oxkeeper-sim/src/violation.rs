@@ -79,6 +79,9 @@ pub enum Rule {
     DeadSession,
     /// A slow minority or a stalled client does not delay the writes of a healthy client.
     Minority,
+    /// An operator ends a session only after its client has lost its connection. A limited client
+    /// keeps to its rate, and no request of it waits for more than a sixth of its timeout.
+    Controls,
     /// No server answers a session that has expired elsewhere.
     Lease,
     /// After a silent leader, no inherited session expires earlier than in Apache ZooKeeper.

@@ -11,6 +11,7 @@ use crate::check::Checks;
 use crate::clients::SimClient;
 use crate::clients::aimed::Aimed;
 use crate::clients::port::Woken;
+use crate::controls::Controls;
 use crate::dice::Dice;
 use crate::disaster::Disaster;
 use crate::disk::Aims;
@@ -70,6 +71,8 @@ pub enum Event {
     },
     /// The operator runs `oxkeeper recover`.
     Recover,
+    /// The next step of the operator who controls clients.
+    Control,
     /// The next step of a run that scales its installation.
     Scale,
     FaultsEnd,
@@ -191,6 +194,8 @@ pub struct World<'t> {
     pub checks: Checks,
     /// Backups and restores.
     pub backups: Backups,
+    /// Closed sessions and rate limits.
+    pub controls: Controls,
     /// The continuous backup, if the run has one.
     pub uploads: Option<Uploads>,
     /// The loss of a majority of disks, once it has happened.
@@ -242,6 +247,7 @@ impl<'t> World<'t> {
             woken: Woken::default(),
             elections: ElectionPort::default(),
             backups: Backups::default(),
+            controls: Controls::default(),
             disaster: None,
             scaling: Scaling::default(),
             summary: Summary::default(),
@@ -297,6 +303,9 @@ impl<'t> World<'t> {
         }
         for number in 0..self.plan.strikes.len() {
             self.after(self.plan.strikes[number].at, Event::Strike { number });
+        }
+        if self.plan.features.has(Feature::Controls) {
+            self.after(0, Event::Control);
         }
         if self.plan.shape.growth.is_some() {
             self.after(0, Event::Scale);
@@ -363,6 +372,7 @@ impl<'t> World<'t> {
                 return self.check_grey();
             }
             Event::Upload { server } => self.upload(server, false),
+            Event::Control => return self.control_step(),
             Event::Recover => self.recover(),
             Event::Scale => return self.scale(),
             Event::FaultsEnd => self.end_faults(),

@@ -52,6 +52,19 @@ fn applications_take_locks_and_items_through_faults() {
 }
 
 #[test]
+fn an_operator_closes_sessions_and_limits_rates_through_faults() {
+    let features = [Feature::Controls, Feature::Recipes].into();
+    let wishes = Wishes { features, ..without_grey_faults() };
+    let mut all = oxkeeper_sim::Summary::default();
+    for seed in 0..6 {
+        all += &run_seed(seed, &wishes, false).map_err(|it| (seed, it.violation)).unwrap();
+    }
+    for event in ["banned session ended early", "ping answered under a rate limit"] {
+        assert!(all.events.contains_key(event), "no run had the event: {event}");
+    }
+}
+
+#[test]
 fn grey_faults_end_no_live_session_and_keep_no_dead_one() {
     let features = [Feature::LongInitLimit, Feature::ChangedTimeouts].into();
     let wishes = Wishes { features, ..Wishes::default() };

@@ -210,7 +210,9 @@ impl World<'_> {
         }
         checks.lives.last_expiry = None;
         checks.session_proposed(server, now.mono_ms, &proposal.payload)?;
-        if let Some(session) = checks.lives.last_expiry {
+        if let Some(session) = checks.lives.last_expiry
+            && !self.controls.banned.contains(&session)
+        {
             self.check_not_live(server, session)?;
         }
         self.follow_proposed_bytes(proposal.queued_bytes());
@@ -315,7 +317,10 @@ impl World<'_> {
                 Mail::Input(Input::Connect { session, password, .. })
                     if *password == Some(session_password(*session)) =>
                 {
-                    lives.touched(server, now_ms, *session);
+                    match self.controls.banned.contains(session) {
+                        true => lives.answered(server, now_ms, *session),
+                        false => lives.touched(server, now_ms, *session),
+                    }
                     if !lives.is_leader(server) {
                         lives.asks(server, incarnation, *session);
                     }

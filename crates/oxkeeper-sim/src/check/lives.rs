@@ -454,6 +454,14 @@ impl Lives {
         Ok(())
     }
 
+    /// An operator asks a leader to end a session before its timeout.
+    pub fn may_end(&mut self, server: usize, session: i64) {
+        if let Some(life) = self.leaders.get_mut(&server).and_then(|it| it.get_mut(&session)) {
+            life.overdue = true;
+            self.ending.insert(session);
+        }
+    }
+
     /// A leader has begun to close a session in steps, which [`Self::ends`] has checked.
     pub fn ends_in_steps(&mut self, server: usize, session: i64) {
         let lives = self.leaders.get_mut(&server);

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use oxkeeper_proto::OpCode;
-use oxkeeper_proto::client::XID_NOTIFICATION;
+use oxkeeper_proto::client::{XID_NOTIFICATION, XID_PING};
 
 use crate::violation::{Rule, Violation};
 
@@ -25,6 +25,11 @@ pub fn op_of(frame: &[u8]) -> Option<OpCode> {
     OpCode::from_code(i32::from_be_bytes(*frame.get(4..)?.first_chunk()?))
 }
 
+/// Whether `frame` is a reply that keeps its place. A rate limit lets pings overtake.
+fn is_ordered_reply(frame: &[u8]) -> bool {
+    ![XID_NOTIFICATION, XID_PING].iter().any(|xid| frame.starts_with(&xid.to_be_bytes()))
+}
+
 /// Follows the requests and replies of one connection at the server.
 #[derive(Debug, Default)]
 pub struct Replies {
@@ -37,7 +42,7 @@ pub struct Replies {
 impl Replies {
     /// The server has taken these request frames.
     pub fn taken(&mut self, requests: &[u8]) {
-        self.unanswered.extend(frames(requests).filter_map(op_of));
+        self.unanswered.extend(frames(requests).filter_map(op_of).filter(|op| *op != OpCode::Ping));
     }
 
     /// Whether `output` has a reply to one of ClickHouse Keeper's lists that was begun before the
@@ -45,7 +50,7 @@ impl Replies {
     /// when the connection's task began this run. Call it before [`Replies::taken`].
     pub fn has_long_list(&self, output: &[u8], queued: usize, zxid: i64) -> bool {
         let replies = frames(output).skip(usize::from(!self.connected));
-        let replies = replies.filter(|frame| !frame.starts_with(&XID_NOTIFICATION.to_be_bytes()));
+        let replies = replies.filter(|frame| is_ordered_reply(frame));
         let answered_earlier = self.unanswered.len().saturating_sub(queued);
         let mut finished = self.unanswered.iter().zip(replies).skip(answered_earlier);
         finished.any(|(op, frame)| {
@@ -59,8 +64,7 @@ impl Replies {
     pub fn check(&mut self, output: &[u8], limit: usize) -> Result<(), Violation> {
         let (mut bytes, mut last) = (0, 0);
         for frame in frames(output) {
-            let notifies = frame.starts_with(&XID_NOTIFICATION.to_be_bytes());
-            if !std::mem::replace(&mut self.connected, true) || notifies {
+            if !std::mem::replace(&mut self.connected, true) || !is_ordered_reply(frame) {
                 continue;
             }
             match self.unanswered.pop_front() {

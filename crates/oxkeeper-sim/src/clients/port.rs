@@ -209,6 +209,7 @@ impl World<'_> {
         }
         if served {
             self.follow_set_watches(server, id, &client);
+            self.follow_rate(server, &client, &taken, progress.resume_us)?;
             self.follow_frames(server, id, client.session(), &taken);
         }
         if answers {
@@ -295,6 +296,8 @@ impl World<'_> {
 // `check_lease_disconnects` checks that the lease had a reason to end.
 || *lease_disconnects < process.lease_disconnects()
             || client.timeout_ms() as u64 <= silent_ms
+            || self.controls.banned.contains(&session)
+            || self.controls.sheddable.contains(&id)
             || checks.lives.ending.contains(&session)
             || checks.presented.get(&session).is_some_and(|times| *times > 1)
             || checks.writes.any(session, |asked| matches!(*asked.op, Op::Close));

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use oxkeeper_proto::client::{
-    ConnectResponse, EventKind, ReplyHeader, WatcherEvent, XID_NOTIFICATION,
+    ConnectResponse, EventKind, ReplyHeader, WatcherEvent, XID_NOTIFICATION, XID_PING,
 };
 use oxkeeper_proto::{Decode, DecodeError, ErrorCode, Reader, Zxid};
 use oxkeeper_replica::NewSessions;
@@ -49,10 +49,17 @@ impl World<'_> {
         if header.xid == XID_NOTIFICATION {
             return self.notified(client, conn, header, body);
         }
+        if header.xid == XID_PING && (header.zxid == -1 || link.early_pings.is_some()) {
+            *link.early_pings.get_or_insert(0) += 1;
+            link.skip_answered_pings();
+            self.summary.count_event("ping answered under a rate limit");
+            return Ok(());
+        }
         let Some(sent) = link.sent.pop_front() else {
             return Err(Rule::Fifo.broken(format!("a reply {header:?} to nothing")));
         };
         link.waits_since = self.now;
+        link.skip_answered_pings();
         if sent.xid != header.xid {
             return Err(
                 Rule::Fifo.broken(format!("reply {header:?} is out of order; {sent:?} was first"))

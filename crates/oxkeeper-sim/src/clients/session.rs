@@ -67,6 +67,8 @@ pub struct Link {
     pub input: Vec<u8>,
     /// Not answered yet.
     pub sent: VecDeque<Sent>,
+    /// The replies to pings that are still in `sent`. `None` until a rate limit lets one overtake.
+    pub early_pings: Option<usize>,
     /// Largest zxid seen on it, or shown when it was made.
     pub last_zxid: i64,
     /// The next xid, if the client counts xids per connection.
@@ -105,6 +107,7 @@ impl Link {
             timeout_ms: 0,
             input: Vec::new(),
             sent: VecDeque::new(),
+            early_pings: None,
             last_zxid,
             next_xid: 0,
             waits_since: now,
@@ -116,6 +119,16 @@ impl Link {
             offer: Offer::Nothing,
             needs_writes: false,
             xid_base: None,
+        }
+    }
+
+    /// Removes the pings at the front of `sent` whose replies have arrived early.
+    pub fn skip_answered_pings(&mut self) {
+        while let Some(replies @ 1..) = &mut self.early_pings
+            && self.sent.front().is_some_and(|sent| matches!(*sent.op, Op::Ping))
+        {
+            *replies -= 1;
+            self.sent.pop_front();
         }
     }
 
