@@ -98,6 +98,9 @@ sections! {
         pub probes: Probes,
         /// How long a member must have served before a rollout stops the next one.
         pub min_ready_seconds: u32 = 10,
+        /// Spreads the clients evenly after members have restarted. This disconnects some clients,
+        /// which keep their sessions. A change of this field restarts no member.
+        pub rebalance_clients: bool,
         /// The time that a pod has to stop. It includes preStopSleepSeconds.
         pub termination_grace_period_seconds: u32 = 30,
         /// How long a stopping pod keeps serving while the Services remove its address.

@@ -61,6 +61,13 @@ pub enum Action {
         /// The pod that runs the command, and that becomes the leader.
         to: Ordinal,
     },
+    /// Runs `oxkeeper members rebalance`.
+    Rebalance {
+        /// The pod that runs the command.
+        pod: Ordinal,
+        /// The new value of [`Record::rebalanced_for`].
+        ready_since: Seconds,
+    },
     /// Runs `oxkeeper recover`. If the command refuses, the task has failed.
     Recover {
         /// The survivor.

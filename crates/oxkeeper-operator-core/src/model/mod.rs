@@ -53,6 +53,8 @@ pub struct Goal {
     pub adopt: bool,
     /// Whether the operator only reports.
     pub paused: bool,
+    /// `rebalanceClients`.
+    pub rebalance_clients: bool,
 }
 
 impl Goal {
@@ -127,6 +129,9 @@ pub struct Record {
     /// The [`Goal::layout`] with which the data was written.
     #[serde(default)]
     pub layout: BTreeMap<String, String>,
+    /// When the newest member had become ready, at the last attempt to spread the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebalanced_for: Option<Seconds>,
     /// The time until which an operator may be carrying out an action. See [`Plan`].
     pub locked_until: Option<Seconds>,
 }

@@ -5,6 +5,7 @@
 
 mod availability;
 mod obstacles;
+mod rebalance;
 mod record;
 mod rollout;
 mod scaling;
@@ -65,6 +66,10 @@ pub fn plan(goal: &Goal, seen: &Observation, now: Seconds) -> Plan {
         // A new voter is recorded first, so that a recreated StatefulSet gives it a pod.
         record.members = record.members.max(members);
     }
+    if let Some(Action::Rebalance { ready_since, .. }) = plan.action {
+        // The attempt is recorded first, so that a failure does not disconnect clients in a loop.
+        record.rebalanced_for = Some(ready_since);
+    }
     record.locked_until = plan.action.is_some().then_some(now + LOCK_TIME);
     plan.record = Some(record).filter(|record| Some(record) != seen.record.as_ref());
     plan
@@ -85,6 +90,7 @@ fn manage(view: &View<'_>) -> Plan {
         .or_else(|| shape::pending_modes(view, &shape.template))
         .or_else(|| scaling::shrink_or_wait(view))
         .or(tasks.waiting)
+        .or_else(|| rebalance::after_restarts(view))
         .unwrap_or_else(|| Step {
             action: None,
             progress: Check::pass("UpToDate", "All members match the spec."),

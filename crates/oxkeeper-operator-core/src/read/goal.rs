@@ -43,6 +43,7 @@ pub fn goal(cluster: &Cluster) -> Result<Goal, String> {
         min_ready: spec.min_ready_seconds.into(),
         adopt: spec.adopt,
         paused: spec.paused,
+        rebalance_clients: spec.rebalance_clients,
     })
 }
 
@@ -90,6 +91,7 @@ fn pod_fields(spec: &ClusterSpec) -> Value {
         "minReadySeconds": null,
         "networkPolicy": null,
         "paused": null,
+        "rebalanceClients": null,
         "podDisruptionBudget": null,
         "podMonitor": null,
         "prometheusRule": null,

@@ -16,6 +16,8 @@ use crate::objects::{POD, items, text};
 
 /// A membership change waits more than once, and must give up within [`ACTION_LIMIT`].
 const CHANGE_TIMEOUT: &str = "--timeout=4s";
+/// The limit of `members rebalance`, which finishes its last round after its own timeout.
+const REBALANCE_LIMIT: Duration = Duration::from_secs(40);
 /// The limit of a task's command, which copies all data.
 const TASK_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// The time between two checks that a task's command is still worth waiting for.
@@ -38,6 +40,13 @@ impl Worker {
         let member = member(pass, to)?;
         let words = ["members", "transfer-leader", &member.id().to_string(), CHANGE_TIMEOUT];
         self.command(member, &words, time_left(pass)).await.map(drop)
+    }
+
+    pub async fn rebalance(&self, pass: &Pass, pod: Ordinal) -> Result<()> {
+        let words = ["members", "rebalance", "--timeout=25s"];
+        let result = self.command(member(pass, pod)?, &words, REBALANCE_LIMIT).await;
+        // A command that still runs does not change the members, so it needs no lock.
+        result.map(drop).map_err(|error| Error::Other(error.to_string()))
     }
 
     /// Requests a recovery. It is safe to repeat, so only a refusal ends the task.

@@ -137,6 +137,7 @@ impl Worker {
             }
             Action::Scale { pod, members } => self.scale(pass, *pod, *members).await,
             Action::TransferLeader { to } => self.transfer_leader(pass, *to).await,
+            Action::Rebalance { pod, .. } => self.rebalance(pass, *pod).await,
             Action::Recover { pod, task } => self.recover(pass, *pod, task).await,
             Action::Snapshot { pod, task } => self.snapshot(pass, *pod, task).await,
         }

@@ -1076,6 +1076,12 @@ spec:
                 description: How long a member must have served before a rollout stops the next one.
                 default: 10
                 maximum: 2147483647
+              rebalanceClients:
+                type: boolean
+                description: >-
+                  Spreads the clients evenly after members have restarted. This disconnects some
+                  clients, which keep their sessions. A change of this field restarts no member.
+                default: false
               terminationGracePeriodSeconds:
                 type: integer
                 format: int32

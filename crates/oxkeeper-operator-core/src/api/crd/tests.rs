@@ -55,6 +55,7 @@ fn spec_has_the_fields_and_defaults_of_the_chart() {
         "server": {"config": {}},
         "adopt": false,
         "paused": false,
+        "rebalanceClients": false,
         "podTemplate": {},
         "layout": spec.layout,
     });

@@ -52,6 +52,7 @@ impl World {
             Action::EvictPod(pod) => self.evict(self.find_pod(|it| it.uid == pod.uid)?)?,
             Action::DeleteClaims(claims) => self.delete_claim(&claims[0], is_undisturbed)?,
             Action::Scale { members, .. } => self.scale(*members, is_undisturbed)?,
+            Action::Rebalance { .. } => {}
             Action::TransferLeader { to } => {
                 self.pods.get(to).filter(|pod| pod.is_serving)?;
                 self.ensemble.as_mut()?.leader = Some(*to);

@@ -107,6 +107,7 @@ impl Simulation {
             has_certificate: true,
             has_jaas: true,
             has_backup: true,
+            rebalance_clients: seed % 3 == 1,
             volumes: vec![VolumeGoal { size: 1, class: None }],
             min_ready: TICK,
             ..Goal::default()

@@ -46,6 +46,21 @@ fn a_rollout_replaces_the_leader_last() {
 }
 
 #[test]
+fn clients_are_spread_once_after_a_rollout_and_only_on_request() {
+    for is_on in [false, true] {
+        let mut simulation = Simulation::healthy(3);
+        simulation.world.goal.rebalance_clients = is_on;
+        simulation.world.goal.revision = "second".to_owned();
+        simulation.converge();
+        simulation.wait();
+        let reasons = simulation.world.history.iter().map(|(reason, _)| *reason);
+        let from_first = reasons.skip_while(|reason| *reason != "RebalancingClients");
+        assert_eq!(from_first.count(), usize::from(is_on));
+        assert_eq!(simulation.world.status.health, "Healthy");
+    }
+}
+
+#[test]
 fn a_bad_template_stops_one_pod_and_reverting_repairs_it() {
     for revision in [CRASHES, ISOLATED, NEVER_READY] {
         let mut simulation = Simulation::healthy(5);
