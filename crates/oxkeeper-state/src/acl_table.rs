@@ -13,6 +13,7 @@ use oxkeeper_proto::snapshot::OPEN_ACL_ID;
 
 use self::sharded::ShardedMap;
 use crate::cow_map::CowMap;
+use crate::memory::acl_bytes;
 
 /// Id of an ACL: -1 is `world:anyone` with all permissions, others are ids of an [`AclTable`].
 pub type AclId = i64;
@@ -34,6 +35,7 @@ pub struct AclTable {
     recent: AclId,
     /// The list of `recent`, unless it was dropped, so that it is found without hashing.
     recent_list: Option<Arc<[Acl]>>,
+    live_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -53,6 +55,7 @@ impl AclTable {
             last_id: 0,
             recent: 0,
             recent_list: None,
+            live_bytes: 0,
         }
     }
 
@@ -114,6 +117,7 @@ impl AclTable {
         if self.ids.get(&list).is_none() {
             self.ids.insert(list.clone(), id);
         }
+        self.live_bytes += acl_bytes(&list);
         self.sorted.insert(id, list.clone());
         self.lists.insert(id, Entry { list, nodes: 0 });
     }
@@ -130,6 +134,21 @@ impl AclTable {
         for id in unused {
             self.drop_entry(id);
         }
+    }
+
+    /// The bytes that the entries take.
+    pub fn live_bytes(&self) -> usize {
+        self.live_bytes
+    }
+
+    /// The bytes that [`Self::intern`] would add.
+    pub(crate) fn added_bytes(&self, list: &[Acl]) -> usize {
+        if self.ids.get(list).is_some() { 0 } else { acl_bytes(list) }
+    }
+
+    /// The bytes that [`Self::release`] would free.
+    pub(crate) fn freed_bytes(&self, id: AclId) -> usize {
+        self.lists.get(&id).filter(|it| it.nodes == 1).map_or(0, |it| acl_bytes(&it.list))
     }
 
     /// Number of entries.
@@ -156,6 +175,7 @@ impl AclTable {
         let Some(entry) = self.lists.remove(&id) else { return };
         self.recent_list.take_if(|_| id == self.recent);
         self.sorted.remove(&id);
+        self.live_bytes -= acl_bytes(&entry.list);
         // A damaged snapshot may have the list under two ids.
         if self.ids.get(&entry.list) == Some(&id) {
             self.ids.remove(&entry.list);

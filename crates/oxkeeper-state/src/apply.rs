@@ -10,6 +10,7 @@ use oxkeeper_proto::txn::{CreateTxn, DIGEST_VERSION, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, ErrorCode, OpCode, SessionId, Stat, Zxid};
 
 use crate::digest::node_digest;
+use crate::memory::{subtree_of, subtree_of_parent};
 use crate::state::State;
 use crate::tree::{NewNode, NodeId, PathBuffer};
 
@@ -156,7 +157,25 @@ impl State {
         outcome
     }
 
+    #[inline]
     fn apply_txn(&mut self, txn: &Txn<'_>, context: &mut Context<'_>) -> Outcome {
+        let Some(before) = self.bytes_before_change() else { return self.change(txn, context) };
+        let (outcome, writer) = (self.change(txn, context), context.header.client_id);
+        match txn {
+            Txn::Create(it) => self.record_growth(before, subtree_of_parent(&it.path), writer),
+            Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => {
+                self.record_growth(before, subtree_of(path), writer);
+            }
+            Txn::CloseSession { .. } => {
+                self.ledger.iter_mut().for_each(|ledger| ledger.forget_writer(writer));
+            }
+            // `remove` records each deleted znode, whichever transaction deletes it.
+            _ => {}
+        }
+        outcome
+    }
+
+    fn change(&mut self, txn: &Txn<'_>, context: &mut Context<'_>) -> Outcome {
         match txn {
             Txn::Create(create) => self.create(create, context),
             Txn::Delete { op: _, path } => self.delete(context.zxid, path, context.changes),
@@ -282,6 +301,7 @@ impl State {
         changes: &mut dyn Changes,
     ) {
         let parent_path = &path[..path.len() - name.len() - 1];
+        let before = self.bytes_before_change();
         self.report(changes, zxid, EventKind::NodeDeleted, path, node);
         self.quota_deleted(path, parent_path, name, self.tree.data(node).map_or(0, <[u8]>::len));
         let mut doomed = vec![];
@@ -295,6 +315,9 @@ impl State {
         }
         self.forget(node, path);
         self.tree.remove(node);
+        if let Some(before) = before {
+            self.record_growth(before, subtree_of(parent_path), 0);
+        }
     }
 
     /// Takes a node that is about to go out of all that is derived from the tree.

@@ -17,6 +17,17 @@ impl FreeSlots {
         self.full.len() * CHUNK + self.top.len()
     }
 
+    /// Iterates over the slots, oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = u32> {
+        self.full.iter().flatten().chain(&self.top).copied()
+    }
+
+    /// Removes the slots for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl FnMut(&u32) -> bool) {
+        let FreeSlots { top, full } = std::mem::take(self);
+        full.into_iter().flatten().chain(top).filter(keep).for_each(|slot| self.push(slot));
+    }
+
     #[inline]
     pub fn push(&mut self, slot: u32) {
         if self.top.len() == CHUNK {

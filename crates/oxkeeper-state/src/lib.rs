@@ -21,6 +21,7 @@
 //! | [`reply`] | bodies of replies to writes |
 //! | [`ending`] | large sessions that end in steps, and the reads that must wait for them |
 //! | [`quota`] | usage and limits |
+//! | [`memory`] | the live bytes of the state, and who has added them |
 //! | [`page`] | long listings, in bounded steps |
 //! | [`locks`] | the layouts of lock recipes, and a bounded search for them |
 //! | [`path`] | which paths are legal |
@@ -41,6 +42,7 @@ mod exactness;
 mod free_slots;
 pub mod load;
 pub mod locks;
+pub mod memory;
 pub mod owner;
 pub mod page;
 pub mod path;

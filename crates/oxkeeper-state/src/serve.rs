@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 
 use crate::auth::{AuthSettings, user_name};
 use crate::tree::Source;
-use crate::watch::{Modes, NULL_PATH, WatchKind, WatchTable, WatcherId};
+use crate::watch::{Addition, Modes, NULL_PATH, WatchKind, WatchTable, WatcherId, watch_bytes};
 use crate::{NodeId, State, Tree, acl, path};
 pub use keeper::Dialect;
 pub use keeper_stream::{KeeperStream, StreamLimits, StreamPart};
@@ -254,8 +254,7 @@ impl<'a> Read<'a> {
             OpCode::GetData => {
                 let ReadRequest { path, watch } = decode(r)?;
                 self.put_data(&path, out)?;
-                self.watch_if(watch, &path, Modes::DATA);
-                Ok(())
+                self.watch_if(watch, &path, Modes::DATA)
             }
             OpCode::GetChildren | OpCode::GetChildren2 => {
                 let ReadRequest { path, watch } = decode(r)?;
@@ -263,8 +262,7 @@ impl<'a> Read<'a> {
                 if op == OpCode::GetChildren2 {
                     self.stat(node).encode(out);
                 }
-                self.watch_if(watch, &path, Modes::CHILD);
-                Ok(())
+                self.watch_if(watch, &path, Modes::CHILD)
             }
             OpCode::GetAcl => self.get_acl(&decode::<Cow<'_, str>>(r)?, out),
             OpCode::GetAllChildrenNumber => self.count_below(&decode::<Cow<'_, str>>(r)?, out),
@@ -306,15 +304,29 @@ impl<'a> Read<'a> {
         if self.permits(node, wanted) { Ok(node) } else { Err(ErrorCode::NoAuth) }
     }
 
-    fn watch_if(&self, wanted: bool, path: &str, modes: Modes) {
-        if wanted {
-            let ReadContext { watcher, ids, .. } = *self.context;
-            self.spend(work::WATCH);
-            let mut watches = self.watches.lock();
-            watches.add(watcher, ids, path, modes);
-            if self.dialect == Dialect::Keeper {
-                watches.report_definitions(watcher);
-            }
+    fn watch_if(&self, wanted: bool, path: &str, modes: Modes) -> Result<(), ErrorCode> {
+        if wanted { self.watch(Addition::Watches, path, modes) } else { Ok(()) }
+    }
+
+    /// Sets a watch. Fails with `BadArguments` if the guard refuses it.
+    fn watch(&self, addition: Addition, path: &str, modes: Modes) -> Result<(), ErrorCode> {
+        let (watcher, mut watches) = (self.context.watcher, self.watches.lock());
+        let is_watched = |table: &WatchTable| table.modes(watcher, path) != Modes::NONE;
+        if !watches.admits(watcher, addition, watch_bytes(path), is_watched) {
+            // The error replaces the body, for which a long read may have left gaps.
+            self.gaps.iter().for_each(|gaps| gaps.borrow_mut().clear());
+            return Err(ErrorCode::BadArguments);
+        }
+        self.add_admitted_watch(&mut watches, path, modes);
+        Ok(())
+    }
+
+    fn add_admitted_watch(&self, watches: &mut WatchTable, path: &str, modes: Modes) {
+        let ReadContext { watcher, ids, .. } = *self.context;
+        self.spend(work::WATCH);
+        watches.add(watcher, ids, path, modes);
+        if self.dialect == Dialect::Keeper {
+            watches.report_definitions(watcher);
         }
     }
 
@@ -326,7 +338,7 @@ impl<'a> Read<'a> {
         }
         let found = self.readable(path, perms::READ);
         if found != Err(ErrorCode::NoAuth) {
-            self.watch_if(request.watch, path, Modes::DATA);
+            self.watch_if(request.watch, path, Modes::DATA)?;
         }
         self.stat(found?).encode(out);
         self.count_read(path, 0);
@@ -434,7 +446,7 @@ impl<'a> Read<'a> {
             1 => Modes::RECURSIVE,
             _ => return Err(ErrorCode::MarshallingError),
         };
-        self.watch_if(true, path.as_deref().unwrap_or(NULL_PATH), modes);
+        self.watch_if(true, path.as_deref().unwrap_or(NULL_PATH), modes)?;
         put_int(out, 0);
         Ok(())
     }

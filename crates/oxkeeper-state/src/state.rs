@@ -12,6 +12,7 @@ use crate::charset::{Charset, Offsets, UNKNOWN_CHARSET_HINT};
 use crate::cow_map::CowMap;
 use crate::ending::Ending;
 use crate::exactness::Trust;
+use crate::memory::Ledger;
 use crate::owner::{OwnerKind, OwnerRules};
 use crate::quota::Quotas;
 use crate::tree::{NewNode, NodeId, Tree};
@@ -93,6 +94,8 @@ pub struct State {
     /// The largest zxid that was loaded from a snapshot, or that `last_zxid` had before it was set.
     pub(crate) highest_earlier_zxid: Zxid,
     pub(crate) path_bytes: u64,
+    /// See [`State::keep_ledger`].
+    pub(crate) ledger: Option<Box<Ledger>>,
 }
 
 impl State {
@@ -147,6 +150,7 @@ impl State {
             last_zxid: Zxid::ZERO,
             highest_earlier_zxid: Zxid(i64::MIN),
             path_bytes: 0,
+            ledger: None,
         }
     }
 

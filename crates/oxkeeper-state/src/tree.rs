@@ -14,6 +14,7 @@ mod blobs;
 mod extremes;
 mod frozen;
 mod index;
+mod memory;
 mod node;
 mod paths;
 mod read_view;
@@ -358,7 +359,7 @@ impl Tree {
 
     /// The node in a slot, if there is one.
     pub(crate) fn at_slot(&self, slot: u32) -> Option<NodeId> {
-        (slot < self.slots() && self.nodes.get(slot).blob != Blob::NONE).then_some(NodeId(slot))
+        self.nodes.try_get(slot).filter(|node| node.blob != Blob::NONE).map(|_| NodeId(slot))
     }
 
     /// The node's part of the tree digest. `path` is the node's.

@@ -12,6 +12,7 @@
 
 mod definitions;
 mod entries;
+mod growth;
 mod modes;
 mod notify;
 mod pages;
@@ -27,6 +28,8 @@ use hashbrown::HashMap;
 use oxkeeper_proto::client::Id;
 
 use entries::{Counts, PathEntry, Slab, WatcherEntry, Watches};
+use growth::{Account, Limit, connection_bytes};
+pub use growth::{Addition, watch_bytes};
 pub use modes::{Modes, WatchKind};
 pub use notify::Notifier;
 pub use pages::ListedWatch;
@@ -61,6 +64,9 @@ pub struct WatchTable {
     bytes: usize,
     /// Current step of a notification; marks watchers that had theirs.
     step: u64,
+    /// See [`WatchTable::connection_bytes`].
+    connection_bytes: usize,
+    limit: Limit,
 }
 
 impl Default for WatchTable {
@@ -83,6 +89,8 @@ impl WatchTable {
             data_paths: 0,
             bytes: 0,
             step: 0,
+            connection_bytes: 0,
+            limit: Limit::default(),
         }
     }
 
@@ -99,8 +107,15 @@ impl WatchTable {
     /// Makes a connection known, or changes its identities. Notifications are filtered by what the
     /// identities may read when the change happens (10.4).
     pub fn register(&mut self, watcher: WatcherId, ids: Arc<Vec<Id>>) {
+        let bytes = connection_bytes(&ids);
+        self.connection_bytes += bytes;
         match self.by_id.get(&watcher) {
-            Some(&slot) => self.watchers.get_mut(slot).ids = ids,
+            Some(&slot) => {
+                let who = self.watchers.get_mut(slot);
+                let before = connection_bytes(&std::mem::replace(&mut who.ids, ids));
+                who.account.add(bytes as i64 - before as i64, &self.limit);
+                self.connection_bytes -= before;
+            }
             None => {
                 let (paths, counts) = (SlotSet::default(), Counts::default());
                 let entry = WatcherEntry {
@@ -111,6 +126,7 @@ impl WatchTable {
                     watches: 0,
                     notified: 0,
                     wants_definitions: false,
+                    account: Account::default(),
                 };
                 let slot = self.watchers.insert(entry);
                 self.by_id.insert(watcher, slot);
@@ -136,6 +152,7 @@ impl WatchTable {
             return false;
         }
         self.bytes -= paths.allocation_size();
+        self.connection_bytes -= connection_bytes(&self.watchers.get(slot).ids);
         self.by_id.remove(&watcher);
         self.watchers.remove(slot);
         true
@@ -209,11 +226,13 @@ impl WatchTable {
             if after == Modes::NONE {
                 at.watches.remove(watcher);
                 who.paths.remove(hash_of(path), path, hash_of);
+                who.account.add(-watch_bytes(&at.path), &self.limit);
             } else {
                 at.watches.put(watcher, after);
             }
             if before == Modes::NONE {
                 who.paths.insert(hash_of(path), path, hash_of);
+                who.account.add(watch_bytes(&at.path), &self.limit);
             }
             for counts in [&mut at.counts, &mut who.counts, &mut self.counts] {
                 counts.change(before, after);

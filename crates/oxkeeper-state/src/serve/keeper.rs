@@ -11,7 +11,7 @@ use super::multi_read::{MAX_REPLY_BYTES, data_len, exceeds};
 use super::{Read, decode, work};
 use crate::reply::put_error_part;
 use crate::tree::ReadView;
-use crate::watch::Modes;
+use crate::watch::{Addition, Modes, watch_bytes};
 
 /// The number of znodes of a multiRead that are prefetched together, so that their cache misses
 /// overlap.
@@ -52,6 +52,11 @@ pub(super) fn sets_watch(read: &KeeperRead<'_>, error: Option<ErrorCode>) -> boo
     read.watch && error.is_none_or(|code| read.op == OpCode::Exists && code == ErrorCode::NoNode)
 }
 
+/// The memory of the watch that a read asks for, or 0 if it asks for none.
+pub(super) fn bytes_of_watch(read: &KeeperRead<'_>) -> i64 {
+    if read.watch { watch_bytes(&read.path) } else { 0 }
+}
+
 fn watches_data(read: &KeeperRead<'_>) -> bool {
     matches!(read.op, OpCode::Exists | OpCode::GetData)
 }
@@ -74,10 +79,20 @@ impl Read<'_> {
         limit.min(MAX_REPLY_BYTES)
     }
 
-    /// Sets the watch of a read for which [`sets_watch`] holds.
+    /// Asks the guard for all watches of a request together, so that a refused request sets none.
+    pub(super) fn admit_watches(&self, bytes: i64) -> Result<(), ErrorCode> {
+        let watcher = self.context.watcher;
+        let admits =
+            bytes == 0 || self.watches.lock().admits(watcher, Addition::Watches, bytes, |_| false);
+        if admits { Ok(()) } else { Err(ErrorCode::BadArguments) }
+    }
+
+    /// Sets the watch of a read for which [`sets_watch`] holds, after [`Self::admit_watches`].
     pub(super) fn watch_keeper_read(&self, read: &KeeperRead<'_>) {
         let modes = if watches_data(read) { Modes::DATA } else { Modes::CHILD };
-        self.watch_if(read.watch, &read.path, modes);
+        if read.watch {
+            self.add_admitted_watch(&mut self.watches.lock(), &read.path, modes);
+        }
         if read.watch && read.op == OpCode::FilteredList {
             self.watches.lock().report_definitions(self.context.watcher);
         }
@@ -116,6 +131,7 @@ impl Read<'_> {
         if max_payload < self.put_result(&read, max_payload, out)? {
             return Err(ErrorCode::BadArguments);
         }
+        self.admit_watches(bytes_of_watch(&read))?;
         self.watch_keeper_read(&read);
         Ok(())
     }
@@ -166,6 +182,7 @@ impl Read<'_> {
             self.afford(0)?;
             effects.push((watches, self.deferred_bytes.take()));
         }
+        self.admit_watches(reads.iter().map(bytes_of_watch).sum())?;
         for (read, (watches, bytes)) in reads.iter().zip(effects) {
             if watches {
                 self.watch_keeper_read(read);

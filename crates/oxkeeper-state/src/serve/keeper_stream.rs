@@ -14,7 +14,7 @@ use oxkeeper_proto::keeper::KeeperRead;
 use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode, Reader, Zxid};
 use parking_lot::Mutex;
 
-use super::keeper::{decode_read, has_reply_limit, sets_watch};
+use super::keeper::{bytes_of_watch, decode_read, has_reply_limit, sets_watch};
 use super::listing::ListStep;
 use super::multi_read::{MAX_REPLY_BYTES, exceeds};
 use super::{Dialect, Read, ReadCall, decode, put_reply, work};
@@ -79,7 +79,7 @@ pub struct KeeperStream {
     /// The offset in the request of the pass's next read.
     offset: usize,
     reads: usize,
-    has_watches: bool,
+    watch_bytes: i64,
     has_recursive_list: bool,
     /// See [`ListStep::payload`].
     payload: usize,
@@ -99,7 +99,7 @@ impl KeeperStream {
             pass: Pass::Check,
             offset: 0,
             reads: 0,
-            has_watches: false,
+            watch_bytes: 0,
             has_recursive_list: false,
             payload: 0,
             results: Results::new(is_multi.then_some(dialect), limits),
@@ -171,7 +171,12 @@ impl KeeperStream {
                 self.results.continue_list(step, call.context.reads)?;
             } else {
                 match (self.next_read(call, step)?, self.pass) {
-                    (None, _) => part.is_last = self.end_pass(call, step),
+                    (None, pass) => {
+                        if pass == Pass::Check {
+                            Read::new(call, usize::MAX).admit_watches(self.watch_bytes)?;
+                        }
+                        part.is_last = self.end_pass(call, step);
+                    }
                     (Some(read), Pass::Check) => self.check(&read, call.context.limits.max_ops)?,
                     (Some(read), Pass::Watch) => self.watch(&read, call, step, part),
                     (Some(read), _) => self.results.put(&read, step, call.context.reads)?,
@@ -210,7 +215,7 @@ impl KeeperStream {
 
     fn check(&mut self, read: &KeeperRead<'_>, max_ops: i64) -> Result<(), ErrorCode> {
         self.reads += 1;
-        self.has_watches |= read.watch;
+        self.watch_bytes += bytes_of_watch(read);
         self.has_recursive_list |= read.op == OpCode::ListRecursive;
         if exceeds(self.reads, max_ops) { Err(ErrorCode::BadArguments) } else { Ok(()) }
     }
@@ -249,7 +254,7 @@ impl KeeperStream {
             MultiHeader::END.encode(self.results.buffer());
         }
         self.pass = match self.pass {
-            Pass::Check if self.has_watches => Pass::Watch,
+            Pass::Check if self.watch_bytes > 0 => Pass::Watch,
             Pass::Check | Pass::Watch => Pass::Build,
             Pass::Build if self.results.was_discarded() => Pass::Send,
             Pass::Build | Pass::Send => {

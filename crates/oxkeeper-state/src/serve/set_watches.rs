@@ -10,7 +10,7 @@ use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::{DecodeError, ErrorCode, OpCode, Reader, Zxid};
 
 use super::{Read, work};
-use crate::watch::{Modes, NULL_PATH};
+use crate::watch::{Addition, Modes, NULL_PATH};
 
 /// The lists of a request, in their order, and the watch that each sets.
 #[derive(Clone, Copy)]
@@ -133,7 +133,7 @@ impl Read<'_> {
             // As with a live notification, the watch is used up all the same.
             Some(_) if node.is_some_and(|node| !self.permits(node, perms::READ)) => {}
             Some(kind) => put_notification(out, Zxid(-1), kind, path),
-            None => self.watch_if(true, path, list.modes()),
+            None => self.watch(Addition::RestoredWatches, path, list.modes())?,
         }
         Ok(())
     }

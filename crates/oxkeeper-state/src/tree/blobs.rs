@@ -61,6 +61,8 @@ pub(super) struct Blobs {
     free_large: Vec<u32>,
     /// Of all boxes.
     large_bytes: usize,
+    /// The size of all blocks that are in use in pages.
+    small_bytes: usize,
 }
 
 /// The class of a block of `len` bytes, or `None` if it is kept in a box.
@@ -127,12 +129,18 @@ impl Blobs {
             large: Vec::new(),
             free_large: Vec::new(),
             large_bytes: 0,
+            small_bytes: 0,
         }
     }
 
     /// Bytes taken, used or not.
     pub(super) fn memory(&self) -> usize {
         (self.pages.len() - self.free_pages.len()) * PAGE + self.large_bytes
+    }
+
+    /// The bytes of the blocks in use. A box also has a pointer and the allocator's header.
+    pub(super) fn live_bytes(&self) -> usize {
+        self.small_bytes + self.large_bytes + 32 * (self.large.len() - self.free_large.len())
     }
 
     pub(super) fn insert(&mut self, name: &[u8], data: Option<&[u8]>) -> Blob {
@@ -186,6 +194,7 @@ impl Blobs {
         page.bytes[start..start + 2].copy_from_slice(&page.free.to_le_bytes());
         page.free = block as u16;
         page.used -= 1;
+        self.small_bytes -= block_size(page.class.into());
         let (class, empty) = (page.class as usize, page.used == 0);
         if page.listed == NOT_LISTED {
             page.listed = self.open[class].len() as u32;
@@ -248,6 +257,7 @@ impl Blobs {
             }
         };
         page.used += 1;
+        self.small_bytes += size;
         if page.used as usize == PAGE / size {
             self.unlist(index);
         }

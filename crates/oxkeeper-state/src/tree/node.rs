@@ -130,6 +130,16 @@ impl Origins {
         self.entries.memory() + self.index.allocation_size()
     }
 
+    /// The bytes of the origins in use, with their entries in the index.
+    pub(super) fn live_bytes(&self) -> usize {
+        self.index.len() * (size_of::<(Origin, u32)>() + 8)
+    }
+
+    /// See [`Slab::shrink`].
+    pub(super) fn shrink(&mut self) {
+        self.entries.shrink();
+    }
+
     fn get(&self, index: u32) -> &Origin {
         &self.entries.get(index).0
     }

@@ -7,6 +7,7 @@ use foldhash::quality::FixedState;
 use hashbrown::HashTable;
 use oxkeeper_proto::client::Id;
 
+use super::growth::Account;
 use super::slots::SlotSet;
 use super::{Modes, WatcherId};
 
@@ -163,6 +164,8 @@ pub(super) struct WatcherEntry {
     pub(super) notified: u64,
     /// See [`WatchTable::report_definitions`](super::WatchTable::report_definitions).
     pub(super) wants_definitions: bool,
+    /// The bytes of its watches and identities, as if it shared no path with other connections.
+    pub(super) account: Account,
 }
 
 /// A slab that drops the values that are removed, and knows which slots are free.
@@ -185,6 +188,11 @@ impl<T> Slab<T> {
         self.0.memory()
     }
 
+    /// See [`crate::slab::Slab::shrink`].
+    pub(super) fn shrink(&mut self) {
+        self.0.shrink();
+    }
+
     pub(super) fn insert(&mut self, value: T) -> u32 {
         self.0.insert(Some(value))
     }
@@ -204,7 +212,8 @@ impl<T> Slab<T> {
 
     /// The slots from `first` on with their numbers, including the free ones.
     pub(super) fn slots_from(&self, first: usize) -> impl Iterator<Item = (usize, Option<&T>)> {
-        (first..self.0.slots() as usize).map(|slot| (slot, self.0.get(slot as u32).as_ref()))
+        (first..self.0.slots() as usize)
+            .map(|slot| (slot, self.0.try_get(slot as u32).and_then(Option::as_ref)))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &T> {

@@ -1,0 +1,125 @@
+//! Counts the memory of the state, for the guard.
+//!
+//! The counts are *live* bytes: those that a cleanup frees. They leave out free slots and other
+//! slack, which the server measures as resident memory. Source: `docs/spec/guard.md` 2.
+
+mod ledger;
+
+use oxkeeper_proto::client::Id;
+use oxkeeper_proto::{Acl, SessionId};
+
+use crate::{State, Tree};
+pub use ledger::{Ledger, NEW_SUBTREES};
+
+/// The bytes of a session without a connection, on the leader.
+pub const SESSION_BYTES: usize = 256;
+/// The bytes of an idle connection, with its task and its socket in the kernel.
+pub const CONNECTION_BYTES: usize = 8 << 10;
+/// The bytes of an ephemeral, container or TTL znode in the index of such znodes.
+const OWNED_BYTES: usize = 12;
+/// The bytes of the index of one session's ephemerals, without its entries.
+const OWNER_BYTES: usize = 128;
+/// The bytes of a distinct ACL in the three maps of the ACL table.
+const ACL_BYTES: usize = 160;
+
+/// The bytes that the allocator takes for a text of an identity. A short one is stored inline.
+fn heap_bytes(len: usize) -> usize {
+    if len <= size_of::<String>() { 0 } else { (len + 8).next_multiple_of(16) }
+}
+
+/// The bytes of an identity in a list.
+pub fn identity_bytes(id: &Id) -> usize {
+    size_of::<Acl>() + heap_bytes(id.scheme.len()) + heap_bytes(id.id.len())
+}
+
+/// The bytes of an entry of the ACL table.
+pub(crate) fn acl_bytes(list: &[Acl]) -> usize {
+    ACL_BYTES + list.iter().map(|entry| identity_bytes(&entry.id)).sum::<usize>()
+}
+
+/// The numbers of live bytes at which the guard's levels begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Thresholds {
+    /// From here on, only sessions and locks may grow. It is negative if others use the whole budget.
+    pub full: i64,
+    /// The distance from [`Self::short`] to `full`.
+    pub margin: i64,
+}
+
+impl Thresholds {
+    /// The thresholds of a server whose memory is unknown.
+    pub const NONE: Thresholds = Thresholds { full: 1 << 60, margin: 1 << 50 };
+
+    /// From here on, growth is attributed to those that cause it.
+    pub fn low(self) -> i64 {
+        self.short() - self.margin / 2
+    }
+
+    /// From here on, those that have grown most are refused.
+    pub fn short(self) -> i64 {
+        self.full - self.margin
+    }
+
+    /// The thresholds for one kind of use, if the other kinds take `bytes`.
+    pub fn without(self, bytes: i64) -> Thresholds {
+        Thresholds { full: self.full - bytes, ..self }
+    }
+
+    /// How much one user may have grown while `used` bytes are live: a quarter of what is left. A
+    /// leak thus ends by itself, and leaves most of the rest to the others.
+    pub fn share(self, used: i64) -> i64 {
+        (self.full - used).max(0) / 4
+    }
+}
+
+impl State {
+    /// The live bytes of the znodes, the ACLs and the sessions.
+    pub fn live_bytes(&self) -> i64 {
+        (self.znode_bytes() + self.acls.live_bytes() + self.sessions.len() * SESSION_BYTES) as i64
+    }
+
+    /// The live bytes of the znodes, with their names, data and indexes.
+    pub fn znode_bytes(&self) -> usize {
+        let owned = self.ephemerals_count + self.containers.len() + self.ttls.len();
+        self.tree.live_bytes() + owned * OWNED_BYTES + self.ephemerals.len() * OWNER_BYTES
+    }
+
+    /// The growth since [`Self::keep_ledger`] turned the ledger on.
+    pub fn ledger(&self) -> Option<&Ledger> {
+        self.ledger.as_deref()
+    }
+
+    /// Turns the ledger on or off, and returns it. It has no effect on any transaction.
+    pub fn keep_ledger(&mut self, keep: bool) -> Option<&mut Ledger> {
+        let new = || Box::new(Ledger::new(self.last_zxid));
+        self.ledger = keep.then(|| self.ledger.take().unwrap_or_else(new));
+        self.ledger.as_deref_mut()
+    }
+
+    /// The live bytes before a change, if [`Self::record_growth`] must follow it.
+    #[inline]
+    pub(crate) fn bytes_before_change(&self) -> Option<i64> {
+        self.ledger.is_some().then(|| self.live_bytes())
+    }
+
+    /// Attributes the change of the live bytes since `before` to a subtree and a session.
+    #[cold]
+    pub(crate) fn record_growth(&mut self, before: i64, subtree: &str, writer: SessionId) {
+        let bytes = self.live_bytes() - before;
+        let top = self.tree.child(Tree::ROOT, subtree);
+        let czxid = top.map(|top| self.tree.persisted(top).czxid);
+        if let Some(ledger) = self.ledger.as_mut().filter(|_| bytes != 0) {
+            ledger.record(subtree, czxid, writer, bytes);
+        }
+    }
+}
+
+/// The name of the top-level znode to which a change of the znode at `path` is attributed.
+pub(crate) fn subtree_of(path: &str) -> &str {
+    path.split('/').nth(1).unwrap_or(NEW_SUBTREES)
+}
+
+/// The same for a create or a delete, which is attributed to the parent.
+pub(crate) fn subtree_of_parent(path: &str) -> &str {
+    subtree_of(path.rsplit_once('/').map_or("", |(parent, _)| parent))
+}

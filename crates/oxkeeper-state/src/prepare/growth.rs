@@ -1,0 +1,179 @@
+//! Estimates what a write would add to the state, so that the guard can judge it.
+//!
+//! The estimate uses the applied state and assumes that the write succeeds, so any member can make
+//! it. Source: `docs/spec/guard.md` 3.
+
+use std::collections::BTreeMap;
+
+use oxkeeper_proto::client::{AclEntry, Id};
+use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
+use oxkeeper_proto::keeper::KeeperWrite;
+
+use super::parse::{Operation, parse};
+use crate::auth::AuthSettings;
+use crate::memory::{subtree_of, subtree_of_parent};
+use crate::{State, Tree, acl};
+
+/// The effect of one write request on the live bytes.
+#[derive(Debug, Default)]
+pub struct Growth {
+    /// The added bytes for each top-level znode, by its name. They are negative if it shrinks.
+    pub subtrees: BTreeMap<String, i64>,
+    /// The number of operations, if the request is a multi.
+    pub operations: Option<usize>,
+    /// Whether it does more than to delete, to check, or to change sessions or members.
+    pub stores: bool,
+    /// Whether it stores something that no lock recipe does. Those create only ephemerals and their
+    /// empty parents.
+    pub stores_data: bool,
+    /// Whether it adds a znode that outlives its session.
+    pub adds_persistent: bool,
+    /// Whether it is the first change of some znode, whose stat then takes more memory.
+    pub expands_stat: bool,
+}
+
+impl Growth {
+    /// Estimates a request. One that is malformed has no effect.
+    pub fn of(state: &State, auth: &AuthSettings, op: i32, body: &[u8], ids: &[Id]) -> Growth {
+        let Ok(operation) = parse(op, body) else { return Growth::default() };
+        let (growth, changed) = Default::default();
+        let mut estimate = Estimate { state, auth, ids, growth, changed, acl_bytes: 0 };
+        estimate.operation(&operation);
+        estimate.growth
+    }
+
+    /// The added bytes of all subtrees together.
+    pub fn bytes(&self) -> i64 {
+        self.subtrees.values().sum()
+    }
+}
+
+struct Estimate<'a> {
+    state: &'a State,
+    auth: &'a AuthSettings,
+    ids: &'a [Id],
+    growth: Growth,
+    /// The data lengths after the earlier operations of a multi; `None` for a deleted znode.
+    changed: BTreeMap<&'a str, Option<usize>>,
+    /// The encoded size of the ACLs that were expanded so far, which bounds the work.
+    acl_bytes: usize,
+}
+
+fn znode_bytes(path: &str, data_len: usize) -> usize {
+    Tree::NODE_BYTES + path.rsplit('/').next().map_or(0, str::len) + data_len
+}
+
+impl<'a> Estimate<'a> {
+    fn operation(&mut self, operation: &'a Operation<'_>) {
+        match operation {
+            Operation::Create(it) => {
+                let path = it.path.as_deref().unwrap_or_default();
+                self.create(path, it.data, it.acl.as_deref(), it.flags);
+            }
+            Operation::Keeper(KeeperWrite::CreateIfNotExists(it)) => {
+                self.create(&it.path, it.data, it.acl.as_deref(), it.flags);
+            }
+            Operation::SetData { path, data, .. } => {
+                self.set_data(path.as_deref().unwrap_or_default(), data.map_or(0, <[u8]>::len));
+            }
+            Operation::SetAcl { path, acl, .. } => {
+                let State { tree, acls, .. } = self.state;
+                let freed = tree.lookup(path).map_or(0, |node| acls.freed_bytes(tree.acl(node)));
+                let added = self.added_acl_bytes(acl.as_deref());
+                self.rewrite(path, added, freed);
+            }
+            Operation::Delete { path, .. } => self.delete(path.as_deref().unwrap_or_default()),
+            Operation::Keeper(KeeperWrite::RemoveRecursive { path, .. }) => self.delete(path),
+            // It frees nothing if the znode has children or another version, and still succeeds.
+            Operation::Keeper(KeeperWrite::TryRemove(it)) => {
+                let tree = &self.state.tree;
+                let stat = tree.lookup(&it.path).map(|node| tree.stat(node));
+                match stat.filter(|stat| stat.num_children == 0) {
+                    Some(stat) if [-1, stat.version].contains(&it.version) => self.delete(&it.path),
+                    _ => drop(self.changed.insert(&it.path, None)),
+                }
+            }
+            Operation::Multi(parts) => {
+                self.growth.operations = Some(parts.len());
+                parts.iter().for_each(|part| self.operation(part));
+            }
+            Operation::Keeper(KeeperWrite::CheckNotExists(_) | KeeperWrite::CheckStat(..))
+            | Operation::Check { .. }
+            | Operation::DeleteContainer { .. }
+            | Operation::BadMulti
+            | Operation::Reconfig
+            | Operation::CreateSession { .. }
+            | Operation::CloseSession => {}
+        }
+    }
+
+    fn create(
+        &mut self,
+        path: &'a str,
+        data: Option<&[u8]>,
+        acl: Option<&[AclEntry<'_>]>,
+        flags: i32,
+    ) {
+        let (is_ephemeral, is_sequential) = (matches!(flags, 1 | 3), matches!(flags, 2 | 3 | 6));
+        let len = data.map_or(0, <[u8]>::len);
+        self.growth.stores = true;
+        self.growth.stores_data |= !is_ephemeral && (is_sequential || len > 0);
+        if !is_sequential {
+            // Applications rely on NodeExists when they make sure that a path exists.
+            if self.data_len(path).is_some() {
+                return;
+            }
+            self.changed.insert(path, Some(len));
+        }
+        self.growth.adds_persistent |= !is_ephemeral;
+        let added = znode_bytes(path, len) + self.added_acl_bytes(acl);
+        self.add(subtree_of_parent(path), added, 0);
+    }
+
+    fn set_data(&mut self, path: &'a str, len: usize) {
+        // A missing znode counts as empty, because its create may be in flight.
+        self.rewrite(path, len, self.data_len(path).unwrap_or(0));
+        self.changed.insert(path, Some(len));
+    }
+
+    fn rewrite(&mut self, path: &str, added: usize, freed: usize) {
+        let tree = &self.state.tree;
+        (self.growth.stores, self.growth.stores_data) = (true, true);
+        self.growth.expands_stat |= tree.lookup(path).is_some_and(|it| tree.has_short_stat(it));
+        self.add(subtree_of(path), added, freed);
+    }
+
+    fn delete(&mut self, path: &'a str) {
+        let freed = self.data_len(path).map_or(0, |len| znode_bytes(path, len));
+        self.add(subtree_of_parent(path), 0, freed);
+        self.changed.insert(path, None);
+    }
+
+    fn data_len(&self, path: &str) -> Option<usize> {
+        let tree = &self.state.tree;
+        let applied = || Some(tree.data(tree.lookup(path)?).map_or(0, <[u8]>::len));
+        self.changed.get(path).copied().unwrap_or_else(applied)
+    }
+
+    fn added_acl_bytes(&mut self, entries: Option<&[AclEntry<'_>]>) -> usize {
+        const MAX_BYTES: usize = 2 * DEFAULT_MAX_BUFFER;
+        if self.acl_bytes == MAX_BYTES {
+            return 0;
+        }
+        match acl::expand(self.auth, entries, self.ids, MAX_BYTES - self.acl_bytes) {
+            Ok(Some(list)) => {
+                self.acl_bytes += acl::encoded_len(&list);
+                self.state.acls.added_bytes(&list)
+            }
+            // The request is invalid or has huge ACLs, so its further lists are not expanded.
+            other => {
+                self.acl_bytes = MAX_BYTES;
+                other.map_or(0, |_| MAX_BYTES)
+            }
+        }
+    }
+
+    fn add(&mut self, subtree: &str, added: usize, freed: usize) {
+        *self.growth.subtrees.entry(subtree.to_owned()).or_default() += added as i64 - freed as i64;
+    }
+}

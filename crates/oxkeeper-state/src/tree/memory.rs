@@ -1,0 +1,27 @@
+//! Counts the live bytes of a tree, and frees the slots of deleted znodes.
+
+use super::node::{Node, Record};
+use super::{NodeId, Tree};
+
+impl Tree {
+    /// The bytes of a znode and its entry in the index, without its name, data and full stat.
+    pub(crate) const NODE_BYTES: usize = size_of::<Node>() + 9;
+
+    /// The bytes of the znodes. Unlike [`Tree::memory`], it leaves out free slots.
+    pub(crate) fn live_bytes(&self) -> usize {
+        let stats = self.records.len() * size_of::<Record>() + self.origins.live_bytes();
+        self.len * Tree::NODE_BYTES + stats + self.blobs.live_bytes()
+    }
+
+    /// Whether a znode has the short form of its stat, which its first change expands.
+    pub(crate) fn has_short_stat(&self, node: NodeId) -> bool {
+        self.node(node).stamp.record().is_none()
+    }
+
+    /// Frees the memory that the deletion of very many znodes has left unused.
+    pub fn shrink(&mut self) {
+        self.nodes.shrink();
+        self.records.shrink();
+        self.origins.shrink();
+    }
+}
