@@ -29,14 +29,15 @@ def _remove(cgroup: Path) -> None:
 
 
 @contextlib.contextmanager
-def limited(group: harness.Ensemble, parent: Path, mebibytes: int) -> Iterator[None]:
+def limited(group: harness.Ensemble, parent: Path, mebibytes: int | list[int]) -> Iterator[None]:
     """Gives each member that starts inside the `with` block a cgroup below `parent`. Kills the members at the end."""
+    limits = mebibytes if isinstance(mebibytes, list) else [mebibytes for _ in group]
     with contextlib.ExitStack() as stack:
-        for server in group:
+        for server, limit in zip(group, limits, strict=True):
             cgroup = parent / f"oxkeeper-test-{os.getpid()}-{server.sid}"
             cgroup.mkdir()
             stack.callback(_remove, cgroup)
-            (cgroup / "memory.limit_in_bytes").write_text(str(mebibytes << 20))
+            (cgroup / "memory.limit_in_bytes").write_text(str(limit << 20))
             (cgroup / "memory.swappiness").write_text("0")
             server.wrapper = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(cgroup / "cgroup.procs"), *server.wrapper]
         stack.callback(group.kill_all)

@@ -40,6 +40,7 @@ mod clients;
 pub mod compat;
 mod data;
 mod dependencies;
+mod guard;
 mod http;
 mod invocation;
 mod ip_stack;
@@ -277,6 +278,7 @@ fn warn_if_relative(settings: &Settings, path: &str) {
 fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
     log_level::check(settings);
     rate_limits::check(settings);
+    guard::check(settings)?;
     let tick_ms = read_tick(settings)?;
     let compat = compat::read(settings)?;
     let (min_session_timeout_ms, max_session_timeout_ms) =

@@ -9,8 +9,10 @@ use oxkeeper_proto::{ServerId, Zxid};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 mod evidence;
+mod guard;
 
 pub use evidence::{Evidence, Recent, UnreachableVoter, Usage};
+pub use guard::{Guard, GuardLevel, GuardMemory, GuardResource, GuardUser};
 
 /// The four-letter command.
 pub const COMMAND: &str = "oxst";

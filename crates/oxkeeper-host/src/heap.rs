@@ -12,7 +12,8 @@ pub fn disable_fastbins() {
 }
 
 /// Returns the memory that loading has freed to the system. It lies between znodes, where glibc
-/// would keep it. Other threads that allocate wait meanwhile, so do not call this while serving.
+/// would keep it. Other threads that allocate wait meanwhile, so while serving, call this only if
+/// the memory is short.
 #[allow(unsafe_code)]
 pub fn give_back_free_memory() {
     // SAFETY: it has no preconditions, and touches no memory that is in use.

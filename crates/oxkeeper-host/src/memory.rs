@@ -10,10 +10,8 @@ const MEASUREMENT_LIFETIME: Duration = Duration::from_millis(5);
 
 /// The memory limit of this process, or else the machine's memory. It is read once, so that the
 /// limits of all parts of a server fit together.
-pub static MEMORY: LazyLock<Option<u64>> = LazyLock::new(|| {
-    let limit = control_group::own_memory().map(|group| group.limit);
-    limit.into_iter().chain(machine::total_memory()).min()
-});
+pub static MEMORY: LazyLock<Option<u64>> =
+    LazyLock::new(|| current_limit().map(|(limit, _)| limit));
 
 /// Returns the memory in use and its current limit, in bytes. Under the limit of a control group,
 /// the use includes the group's other processes and its tmpfs files, but not its page cache.
@@ -23,6 +21,20 @@ pub fn usage() -> Option<(u64, u64)> {
     let Some(group) = group else { return Some((resident, total?)) };
     let stat = std::fs::read_to_string(group.directory.join("memory.stat")).unwrap_or_default();
     Some((resident.max(unreclaimable_bytes(&stat)), group.limit))
+}
+
+/// Returns the current limit in bytes, and whether it is that of a control group.
+pub fn current_limit() -> Option<(u64, bool)> {
+    let group = control_group::own_memory().map(|group| (group.limit, true));
+    group.into_iter().chain(machine::total_memory().map(|total| (total, false))).min()
+}
+
+/// Returns the resident bytes of this process without mapped files, which the kernel can drop.
+pub fn anonymous_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let field = |name| status.lines().find_map(|line| line.strip_prefix(name));
+    let size = field("RssAnon:").or_else(|| field("VmRSS:"))?;
+    Some(size.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 
 /// Adds up the memory in a group's `memory.stat` that the kernel cannot simply drop.
@@ -38,14 +50,22 @@ fn unreclaimable_bytes(stat: &str) -> u64 {
 /// Whether this process uses less than two thirds of [`MEMORY`]. This covers the tree and all
 /// queues, however many members are slow. It reads from /proc, so call it only for a long queue.
 pub fn has_spare_memory() -> bool {
-    static LAST: Mutex<Option<(Instant, bool)>> = Mutex::new(None);
-    let measure = || {
-        let usage = process::resident_bytes("self").zip(*MEMORY);
-        (Instant::now(), usage.is_some_and(|(used, limit)| used < limit / 3 * 2))
-    };
+    recent_use().is_some_and(|(used, limit)| used < limit / 3 * 2)
+}
+
+/// Whether this process uses more than five sixths of [`MEMORY`]. Like [`has_spare_memory`], call it
+/// only for a long queue.
+pub fn is_memory_scarce() -> bool {
+    recent_use().is_some_and(|(used, limit)| limit / 6 * 5 < used)
+}
+
+/// Returns [`anonymous_bytes`] and [`MEMORY`].
+fn recent_use() -> Option<(u64, u64)> {
+    static LAST: Mutex<Option<(Instant, Option<u64>)>> = Mutex::new(None);
+    let measure = || (Instant::now(), anonymous_bytes());
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
     last.take_if(|(at, _)| MEASUREMENT_LIFETIME <= at.elapsed());
-    last.get_or_insert_with(measure).1
+    last.get_or_insert_with(measure).1.zip(*MEMORY)
 }
 
 #[cfg(test)]

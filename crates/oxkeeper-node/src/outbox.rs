@@ -61,6 +61,10 @@ pub struct OutboxQueue<S> {
     limit: usize,
     /// See [`OutboxQueue::doubled_while`].
     has_spare_memory: fn() -> bool,
+    /// See [`OutboxQueue::halved_while`].
+    is_memory_scarce: fn() -> bool,
+    /// Half of the first value of `limit`.
+    scarce_limit: usize,
     /// True while a batch or snapshot is being written. Nothing else may use the socket then.
     is_writing: bool,
 }
@@ -73,6 +77,8 @@ impl<S> OutboxQueue<S> {
             bytes: 0,
             limit,
             has_spare_memory: || false,
+            is_memory_scarce: || false,
+            scarce_limit: limit / 2,
             is_writing: false,
         }
     }
@@ -81,6 +87,12 @@ impl<S> OutboxQueue<S> {
     /// called only for buffers beyond the limit.
     pub fn doubled_while(self, has_spare_memory: fn() -> bool) -> Self {
         OutboxQueue { has_spare_memory, ..self }
+    }
+
+    /// Lets the queue hold only half its limit while `is_memory_scarce` returns true, whatever
+    /// [`OutboxQueue::allow`] has added. That function is called only for buffers beyond the half.
+    pub fn halved_while(self, is_memory_scarce: fn() -> bool) -> Self {
+        OutboxQueue { is_memory_scarce, ..self }
     }
 
     /// Whether a sender may write to the socket directly, without overtaking anything.
@@ -118,6 +130,9 @@ impl<S> OutboxQueue<S> {
         let bytes = self.bytes + buffer.len();
         let may_grow = || bytes <= self.limit.saturating_mul(2) && (self.has_spare_memory)();
         if bytes > self.limit.max(buffer.len()) && !may_grow() {
+            return Err(Overflow { bytes });
+        }
+        if bytes > self.scarce_limit.max(buffer.len()) && (self.is_memory_scarce)() {
             return Err(Overflow { bytes });
         }
         self.bytes = bytes;

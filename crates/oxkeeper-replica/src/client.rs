@@ -21,6 +21,7 @@ pub(crate) mod output;
 mod queue;
 mod rate;
 mod reads;
+mod refusals;
 mod replies;
 mod request;
 pub mod statistics;
@@ -713,6 +714,9 @@ impl Inner {
                 "a connection may have at most {MAX_IDS} authenticated identities, with \
                  {max_bytes} bytes in total"
             ));
+        }
+        if self.phase != ConnectionPhase::New {
+            refusals::admit_identities(shared, client, &self.ids, &new)?;
         }
         Arc::make_mut(&mut self.ids).extend(new);
         if self.phase != ConnectionPhase::New {

@@ -52,6 +52,8 @@ pub enum Kind {
     SlowFsync,
     SessionsExpired,
     ClientsDisconnected,
+    GuardLevel,
+    GuardRefused,
     RequestTooLarge,
     LargeChildList,
     SequenceNearEnd,
@@ -87,6 +89,8 @@ impl Kind {
             Kind::SlowFsync => "slow_fsync",
             Kind::SessionsExpired => "sessions_expired",
             Kind::ClientsDisconnected => "clients_disconnected",
+            Kind::GuardLevel => "guard_level",
+            Kind::GuardRefused => "guard_refused",
             Kind::RequestTooLarge => "request_too_large",
             Kind::LargeChildList => "large_child_list",
             Kind::SequenceNearEnd => "sequence_near_end",
@@ -98,6 +102,8 @@ impl Kind {
         let (window_ms, at_once) = match self {
             // Sessions end in many small steps, which belong into one entry.
             Kind::SessionsExpired | Kind::ClientsDisconnected => (FIRST_WINDOW_MS, 0),
+            Kind::GuardLevel => (MAX_WINDOW_MS / 2, 8),
+            Kind::GuardRefused => (4 * FIRST_WINDOW_MS, 1),
             Kind::SlowFsync => (2 * FIRST_WINDOW_MS, 1),
             Kind::RequestTooLarge | Kind::LargeChildList => (4 * FIRST_WINDOW_MS, 1),
             Kind::Snapshot | Kind::ElectionRetried => (MAX_WINDOW_MS / 2, 2),
@@ -180,7 +186,9 @@ impl Event {
     /// Returns `None` if this event always gets an entry of its own. That includes the reports about
     /// a znode without a client, whose source limits their rate.
     fn limit(&self) -> Option<Limit> {
-        self.kind.limit().filter(|_| self.subject.as_ref().is_none_or(|it| it.client.is_some()))
+        let is_report = self.subject.as_ref().is_some_and(|it| it.client.is_none());
+        // A forwarded write has no client here either, but nothing limits the rate of its refusals.
+        self.kind.limit().filter(|_| !is_report || self.kind == Kind::GuardRefused)
     }
 
     /// Adds an `earlier` event of the same kind. The details of the one with the larger value are

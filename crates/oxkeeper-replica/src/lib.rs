@@ -20,6 +20,7 @@
 //! | [`session`] | who owns a session and when it expires |
 //! | [`limits`] | throttles of the client port |
 //! | [`control`], [`rate_limits`] | an operator's requests; the rates of single hosts and identities |
+//! | [`guard`] | refuses growth before the memory or the disk ends |
 //! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | counts of operations, and the traffic of each namespace |
@@ -39,6 +40,7 @@ pub mod client;
 pub mod control;
 pub mod ended;
 pub mod events;
+pub mod guard;
 pub mod histogram;
 pub mod hot_paths;
 pub mod identities;

@@ -110,6 +110,12 @@ metrics! {
         learner_commit_received_count,
         /// Proposals that came from a leader.
         learner_proposal_received_count,
+        /// Writes that the guard has refused.
+        guard_refused_writes_total,
+        /// Requests for watches or identities that the guard has refused.
+        guard_refused_watches_total,
+        /// New sessions that the guard has refused.
+        guard_refused_sessions_total,
         /// Requests above `jute.maxbuffer`.
         oversized_requests_total,
         /// Writes and session requests that were prepared.

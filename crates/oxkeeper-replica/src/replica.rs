@@ -25,6 +25,7 @@ mod bans;
 mod controls;
 mod deadlines;
 mod dispatch;
+mod guarding;
 mod leases;
 mod maintenance;
 mod moves;
@@ -52,6 +53,7 @@ use crate::session::SessionTracker;
 use crate::shared::{Service, Shared, StateId};
 use connections::Connections;
 use deadlines::FormerLeading;
+use guarding::Guarding;
 use in_flight::RequestQueues;
 pub use interface::{EnsembleRules, Input, LearnerCounts, NewSessions, Now, Output, ReplicaConfig};
 use leading::Leading;
@@ -93,6 +95,7 @@ pub struct Replica {
     next_session: SessionId,
     touches: Touches,
     leases: Leases,
+    guarding: Guarding,
     /// The proposals that are ready to be applied to the tree, in zxid order.
     to_apply: Vec<Proposal>,
     /// An upper bound on the zxids in the tree. Unlike the tree's own last zxid, it does not advance
@@ -175,6 +178,7 @@ impl Replica {
             next_session: owners.first_session_id(settings.server, now.wall_ms),
             touches: Touches::default(),
             leases: Leases::default(),
+            guarding: Guarding::default(),
             to_apply: Vec::new(),
             last_applied,
             received: None,

@@ -13,6 +13,7 @@ use crate::activity::Activity;
 use crate::admission::Admission;
 use crate::client::budget::OutputBudget;
 use crate::client::statistics::{FrameSizes, Lengths};
+use crate::guard::Guard;
 use crate::hot_paths::HotPaths;
 use crate::keeper::KeeperSettings;
 use crate::large_lists::LargeLists;
@@ -218,6 +219,8 @@ pub struct Shared {
     pub hot_paths: Arc<HotPaths>,
     /// The reads of child lists near `jute.maxbuffer`.
     pub large_lists: LargeLists,
+    /// Refuses growth before the memory or the disk ends.
+    pub guard: Guard,
     /// Limits how long sessions are served without contact with the ensemble.
     pub(crate) lease: Lease,
     /// When the server last began to serve clients, in monotonic ms.
@@ -274,6 +277,7 @@ impl Shared {
             rate_limits: RateLimits::default(),
             hot_paths: Arc::default(),
             large_lists: LargeLists::default(),
+            guard: Guard::default(),
             lease: Lease::unlimited(settings.tick_ms),
             settings,
             stats,

@@ -73,6 +73,8 @@ pub struct Core {
     pub unflushed: Unflushed,
     /// See [`crate::Input::SpareMemory`].
     pub has_spare_memory: bool,
+    /// See [`crate::Input::ScarceMemory`].
+    pub is_memory_scarce: bool,
     /// The time of the current input. The roles have no other clock.
     pub now_ms: u64,
     pub log: CommittedLog,
@@ -130,6 +132,7 @@ impl Hash for Core {
             disk_pending,
             config: _,
             has_spare_memory: _,
+            is_memory_scarce: _,
             changed: _,
             refused_newer: _,
             logged_newer: _,
@@ -173,6 +176,7 @@ impl Core {
             marks: Watermarks::at(history.last_zxid),
             unflushed: Unflushed::default(),
             has_spare_memory: false,
+            is_memory_scarce: false,
             now_ms,
             log: CommittedLog::default(),
             lost_tail: None,
@@ -484,6 +488,9 @@ impl Core {
 
     /// The most bytes that may wait now for the disk, a commit or the end of a synchronization.
     pub fn queue_capacity(&self) -> usize {
+        if self.is_memory_scarce {
+            return self.config.limits.queued_bytes / 2;
+        }
         self.config.limits.queued_bytes.saturating_mul(if self.has_spare_memory { 2 } else { 1 })
     }
 

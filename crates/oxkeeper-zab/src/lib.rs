@@ -261,6 +261,8 @@ pub enum Input {
     /// Whether the process has memory to spare. The queues for the disk and for a synchronization
     /// may then hold twice [`Limits::queued_bytes`]. Report it while a queue is nearly full.
     SpareMemory(bool),
+    /// Whether the memory is nearly used up. A queue may then hold only half of its limit.
+    ScarceMemory(bool),
 
     // ---- from the driver of a pod without data
     /// Sets [`Membership::may_found`].

@@ -213,6 +213,7 @@ impl Zab {
                 self.count_votes(out);
             }
             (Input::SpareMemory(is_spare), _) => core.has_spare_memory = is_spare,
+            (Input::ScarceMemory(is_scarce), _) => core.is_memory_scarce = is_scarce,
             (Input::SendVote(_), Role::Stopping) => {}
             (Input::SendVote(to), _) => {
                 self.election.send_vote(&self.core.members, to, (self.state(), self.vote), out);

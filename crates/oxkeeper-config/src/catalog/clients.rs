@@ -154,6 +154,10 @@ section! {
         "Delays the clients of an address or identity above a number of requests or bytes per \
          second, as in `10.0.0.7 100; digest:app 500,1MiB`. `oxkeeper reload` applies a change. \
          Apache ZooKeeper does not have this setting.";
+    "oxkeeper.guard" Process Word "enforce" "" Used
+        "With `enforce`, the server refuses growth with BadArguments shortly before its memory or \
+         its disk ends. With `warn`, it only reports what it would refuse, and with `off` it does \
+         neither. `oxkeeper reload` applies a change. Apache ZooKeeper does not have this setting.";
     "readonlymode.enabled" Process Switch "false" "" Used
         "If true, a member without a quorum keeps serving reads to clients that allow read-only \
          mode. The data may be stale.";

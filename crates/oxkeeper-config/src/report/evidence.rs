@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use oxkeeper_proto::ServerId;
 use serde::{Deserialize, Serialize};
 
+use super::Guard;
+
 /// A server's resources, its recent troubles, and the settings that its ensemble should share.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -53,6 +55,8 @@ pub struct Evidence {
     pub sequence_numbers_left: Option<u32>,
     /// The other voters that this voter has repeatedly failed to reach, by id.
     pub unreachable_voters: Vec<UnreachableVoter>,
+    /// The state of the guard, without its `users`. It is `None` if the server has no guard.
+    pub guard: Option<Guard>,
     /// The effective values of the settings that should be equal on all members, by their names in
     /// `zoo.cfg`. Only a setting that two members report can be compared between them.
     pub settings: BTreeMap<String, String>,

@@ -24,7 +24,7 @@ pub(super) const LARGE_OUTPUT: usize = 64 << 10;
 
 /// The server's budget for unsent output.
 pub struct OutputBudget {
-    limit: usize,
+    limit: AtomicUsize,
     charged: AtomicUsize,
     /// Connections whose next read waits for the budget. Take this lock after all others.
     waiting: Mutex<Map<WatcherId, Arc<dyn Connection>>>,
@@ -36,14 +36,14 @@ pub struct OutputBudget {
 
 impl fmt::Debug for OutputBudget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {} bytes of output", self.charged(), self.limit)
+        write!(f, "{} of {} bytes of output", self.charged(), self.limit())
     }
 }
 
 impl OutputBudget {
     pub(crate) fn new(limit: usize) -> Arc<OutputBudget> {
         Arc::new(OutputBudget {
-            limit,
+            limit: limit.into(),
             charged: AtomicUsize::new(0),
             waiting: Mutex::default(),
             long_reads: Arc::default(),
@@ -53,7 +53,21 @@ impl OutputBudget {
 
     /// The budget in bytes. The last reply that is admitted may push the total above it.
     pub fn limit(&self) -> usize {
-        self.limit
+        self.limit.load(Ordering::Relaxed)
+    }
+
+    /// Changes the budget, which shrinks as the data grows. The guard calls this regularly, which
+    /// also makes up for a wake-up that a release has missed while the limit changed.
+    pub(crate) fn set_limit(&self, limit: usize) {
+        self.limit.store(limit, Ordering::Relaxed);
+        if !self.is_exhausted() {
+            self.wake_waiting();
+        }
+    }
+
+    fn wake_waiting(&self) {
+        let waiting = std::mem::take(&mut *self.waiting.lock());
+        waiting.into_values().for_each(|connection| connection.wake());
     }
 
     /// The bytes of unsent output that count towards the budget, summed over all connections.
@@ -63,12 +77,12 @@ impl OutputBudget {
 
     /// Whether large replies must wait.
     pub fn is_exhausted(&self) -> bool {
-        self.charged() >= self.limit
+        self.charged() >= self.limit()
     }
 
     /// Whether so much is charged that stalled clients must release their share.
     pub fn is_half_used(&self) -> bool {
-        self.charged() >= self.limit / 2
+        self.charged() >= self.limit() / 2
     }
 
     /// Raises `charge` to `bytes` and returns true. If the budget is exhausted, returns false
@@ -96,9 +110,8 @@ impl OutputBudget {
 
     fn release(&self, bytes: usize) {
         let before = self.charged.fetch_sub(bytes, Ordering::Relaxed);
-        if before >= self.limit && before - bytes < self.limit {
-            let waiting = std::mem::take(&mut *self.waiting.lock());
-            waiting.into_values().for_each(|connection| connection.wake());
+        if before >= self.limit() && before - bytes < self.limit() {
+            self.wake_waiting();
         }
     }
 }

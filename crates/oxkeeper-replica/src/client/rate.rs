@@ -45,6 +45,13 @@ impl Batch<'_> {
     /// Returns until when `frame`, the first request of `input`, must wait, in monotonic µs.
     #[inline]
     pub(super) fn delay(&self, inner: &mut Inner, frame: &[u8], input: &[u8]) -> Option<u64> {
+        if inner.meter.penalty.is_some()
+            && opcode(inner, frame).is_some_and(|op| !EXEMPT.contains(&op))
+            && let Some(at_us) = inner.penalty_end_us(self.now_us, frame.len())
+        {
+            self.client.keep_alive(self.now_us / 1000);
+            return Some(at_us);
+        }
         match self.shared.rate_limits.generation() {
             0 => None,
             generation => self.pace(inner, generation, frame, input),

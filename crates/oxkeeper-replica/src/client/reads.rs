@@ -82,7 +82,7 @@ impl Inner {
     pub(super) fn read_at_once(&mut self, request: ReadRequest<'_>, turn: &mut Turn) -> usize {
         let (_, bytes) = self.serve(request, None, usize::MAX, turn);
         self.stats.reads += 1;
-        bytes
+        if self.close_if_watches_are_refused(request) { 0 } else { bytes }
     }
 
     /// Continues a read as far as the work limit and the output budget allow. Returns true if the
@@ -131,7 +131,7 @@ impl Inner {
         self.out.note_paced(bytes);
         let unfinished = match served {
             Served::Done => {
-                if from.is_some() {
+                if !self.close_if_watches_are_refused(request) && from.is_some() {
                     self.out.release_notifications(REPLY_HEAD);
                 }
                 return true;

@@ -4,6 +4,7 @@ use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::Outcome;
 
 use super::output::REPLY_HEAD;
+use super::refusals::Penalty;
 use super::{Client, Inner};
 use crate::shared::Shared;
 use crate::usage::{Failures, Traffic};
@@ -13,6 +14,8 @@ use crate::usage::{Failures, Traffic};
 pub(super) struct Meter {
     /// The requests that `crst` has removed from the statistics.
     pub reset_requests: u64,
+    /// Present if the guard has refused requests recently.
+    pub penalty: Option<Box<Penalty>>,
     failures: Failures,
     /// An error code, and its occurrences in the current batch that are not in `failures` yet.
     recent: (i32, u32),
@@ -29,6 +32,9 @@ impl Meter {
             self.recent.0 = code;
         }
         self.recent.1 += 1;
+        if code == ErrorCode::BadArguments.code() && shared.guard.is_refusing() {
+            self.penalty.get_or_insert_default().refusals += 1;
+        }
     }
 
     /// Counts a read with the opcode `op` as failed if its whole `reply` is an error.

@@ -12,6 +12,7 @@ fn weight(kind: &str) -> usize {
     match kind {
         // These are routine, or a single client can cause any number of them.
         "snapshot" | "member_joined" | "request_too_large" | "large_child_list" => 16,
+        "guard_refused" => 16,
         "slow_fsync" | "election_retried" | "following" | "observing" => 4,
         "quota_exceeded" => 16,
         _ => 1,

@@ -87,6 +87,7 @@ impl Replica {
                     latencies.add(now.wall_ms.saturating_sub(time_ms).max(0).unsigned_abs());
                 }
             }
+            self.guarding.applied(&state);
         }
         latencies.record();
         self.statistics.written.flush_writes();
@@ -97,6 +98,7 @@ impl Replica {
         proposals.clear();
         proposals.shrink_to(super::MAX_IDLE_CAPACITY);
         self.to_apply = proposals;
+        self.update_guard_if_outdated(now);
     }
 
     /// Applies all proposals that Zab has released, because a snapshot must contain them. During an
@@ -174,7 +176,7 @@ impl Replica {
         }
     }
 
-    fn audit_write(
+    pub(super) fn audit_write(
         &self,
         session: SessionId,
         client: &Client,

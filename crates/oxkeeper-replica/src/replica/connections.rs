@@ -114,6 +114,10 @@ impl Connections {
         self.open.contains_key(&client.id)
     }
 
+    pub fn by_id(&self, id: WatcherId) -> Option<&Arc<Client>> {
+        self.open.get(&id)
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Client>> {
         self.open.values()
     }

@@ -40,6 +40,8 @@ impl Replica {
             }
             Input::SnapshotReceived(state) => return self.on_snapshot_received(now, state, out),
             Input::Control(request) => return self.on_control(now, *request, out),
+            Input::DiskLevel(level) => return self.on_disk_level(now, level, out),
+            Input::Memory(sample) => return self.on_memory_sample(now, sample),
             Input::Handover(to) => return self.transfer_leadership(now, to, out),
             Input::Restore(state) => return self.restore(now, state, out),
         };
@@ -114,9 +116,11 @@ impl Replica {
 
     /// Whether proposals must wait until earlier ones are committed, or a burst has passed.
     pub(super) fn queues_are_full(&self) -> bool {
-        self.leading
-            .as_ref()
-            .is_some_and(|leading| self.sequencer.is_full() || leading.bursts.is_full())
+        self.leading.as_ref().is_some_and(|leading| {
+            self.sequencer.is_full()
+                || leading.bursts.is_full()
+                || self.guarding.delays_proposals(self.sequencer.uncommitted_bytes())
+        })
     }
 
     /// Runs the work in the backlog, oldest first, until the server is congested again.

@@ -11,6 +11,7 @@ use oxkeeper_zab::{DiskRequest, ElectionRequest, History, LogRead, Membership, P
 
 use crate::audit::Audit;
 use crate::client::Client;
+use crate::guard::{Level, MemorySample};
 
 /// The current time, as the driver has read it from its clocks.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +40,10 @@ pub enum Input {
     Reloaded(Box<State>, History),
     /// The state that was decoded from the leader's snapshot.
     SnapshotReceived(Box<State>),
+    /// Says how short this server's disks are. The level holds until the next such input.
+    DiskLevel(Level),
+    /// A measurement of this server's memory. Without one, the memory is not guarded.
+    Memory(MemorySample),
     /// A client's handshake.
     Connect {
         /// The connection.

@@ -21,7 +21,7 @@ use super::protocol::revalidate_packet;
 use super::{Now, Output, Replica, Sequencer};
 use crate::client::Client;
 pub(super) use messages::{Grant, PROBE_SESSION};
-use messages::{Probe, probe_reply, quorum_age_of};
+use messages::{PROBE_BYTES, Probe, REPLY_BYTES, probe_reply, quorum_age_of};
 
 /// The state that the replica needs to renew its lease and to notice its end.
 #[derive(Debug, Default)]
@@ -120,7 +120,7 @@ impl Replica {
         self.forward_probe(
             now,
             ProbeSender::Own { sent_ms: now.mono_ms },
-            probe.to_bytes().into(),
+            self.with_guard_notice(probe.to_bytes()).into(),
             out,
         );
     }
@@ -171,8 +171,9 @@ impl Replica {
         }
         if let Some(probe) = probe {
             self.note_member_serves(now, probe.server);
+            self.on_guard_notice(now, Some(probe.server), &data[PROBE_BYTES..]);
         }
-        let reply = revalidate_packet(probe_reply(age_ms));
+        let reply = revalidate_packet(self.with_guard_notice(probe_reply(age_ms)));
         self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, reply), out);
     }
 
@@ -180,6 +181,7 @@ impl Replica {
     pub(super) fn on_probe_reply(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
         match self.leases.probes.pop_front() {
             Some(ProbeSender::Own { sent_ms }) => {
+                self.on_guard_notice(now, None, data.get(REPLY_BYTES..).unwrap_or_default());
                 if let Some(age_ms) = quorum_age_of(data) {
                     return self.renew_learner_lease(sent_ms, age_ms);
                 }

@@ -125,7 +125,15 @@ impl Replica {
             // write with the same xid on the session's current connection.
             return self.refuse_as_moved(now, request.link, session, cxid, out);
         }
-        let from = Requester { session, cxid, ids: request.ids(), check };
+        let mut from = Requester { session, cxid, ids: request.ids(), check };
+        // The learner may have no guard, or may not have applied the latest writes yet.
+        if check.any.is_ok()
+            && self.refused_growth(now, from, None, request.op, request.body()).is_some()
+        {
+            let zxid = self.sequencer.next_zxid().map(|zxid| zxid.0);
+            tracing::trace!(target: "guard", zxid, "Refused a forwarded write");
+            from.check = SessionCheck::failed(ErrorCode::BadArguments);
+        }
         if let Err(code) = self.propose(now, from, request.op, request.body(), out) {
             self.propose_error(now, session, cxid, code, out);
         }

@@ -6,12 +6,13 @@ use oxkeeper_proto::quorum::Request;
 use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId};
 use oxkeeper_state::State;
-use oxkeeper_state::prepare::{makes_ephemeral, may_change_members, parses};
+use oxkeeper_state::prepare::{Growth, makes_ephemeral, may_change_members, parses};
 use oxkeeper_state::watch::WatcherId;
 
 use super::in_flight::{Awaits, InFlight, InFlightKind, PendingSync, Write};
+use super::proposals::Requester;
 use super::protocol::request_packet;
-use super::work::{Answer, ClientRequest};
+use super::work::{Answer, ClientRequest, refused_outcome};
 use super::{Now, Output, Replica, Sequencer, Serving};
 use crate::client::Client;
 
@@ -46,6 +47,14 @@ impl Replica {
         }
         if op == OpCode::Handover.code() {
             return self.on_transfer_request(now, client, xid, &request, out);
+        }
+        let from = Requester { session, cxid: xid, ids: &request.ids, ..Requester::SERVER };
+        if let Some(Growth { operations, .. }) =
+            self.refused_growth(now, from, Some(&client), op, &request.body)
+        {
+            tracing::trace!(target: "guard", connection = client.id, xid, "Refused a write");
+            self.audit_write(session, &client, request, refused_outcome(operations));
+            return self.decide(now, client, xid, Answer::Refused { operations });
         }
         let needs_upgrade = is_local && makes_ephemeral(op, &request.body);
         let is_refused = needs_upgrade && !self.upgrade_session(now, &client, out);
@@ -239,6 +248,10 @@ impl Replica {
             InFlightKind::Sync { .. } => client.complete_sync(&self.shared, state, now.mono_us),
             InFlightKind::Decided(Answer::Code(code)) => {
                 client.fail(&self.shared, state, xid, code, now.mono_us);
+            }
+            InFlightKind::Decided(Answer::Refused { operations }) => {
+                let outcome = refused_outcome(operations);
+                client.complete(&self.shared, state, xid, &outcome, now.mono_us);
             }
             InFlightKind::Decided(Answer::EndLocalSession) => {
                 self.end_local_session(now, session, &client);

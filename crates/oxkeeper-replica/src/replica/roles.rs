@@ -64,6 +64,7 @@ impl Replica {
         self.offer_keeper_writes(leader.is_none_or(|leader| leader.keeper_writes));
         self.serving = self.serving.take_paused_work().map_or(Serving::Full, Serving::Resuming);
         self.begin_reports(now);
+        self.update_guard(now);
         self.shared.set_serving_since(now.mono_ms);
         if let Some(zab) = self.zab() {
             self.times.record_start(leading, zab.state(), now.mono_ms, &self.shared.metrics);

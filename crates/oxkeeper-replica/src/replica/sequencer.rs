@@ -44,6 +44,14 @@ impl Sequencer {
         }
     }
 
+    /// The bytes of the proposals that are not committed yet.
+    pub fn uncommitted_bytes(&self) -> usize {
+        match self {
+            Sequencer::Standalone(standalone) => standalone.bytes,
+            Sequencer::Ensemble(zab) => zab.uncommitted_bytes(),
+        }
+    }
+
     /// Whether proposals must wait for the quorum, or for the disk of a standalone server.
     pub fn is_full(&self) -> bool {
         match self {

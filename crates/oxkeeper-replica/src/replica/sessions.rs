@@ -34,8 +34,11 @@ impl Replica {
         if !self.accepts_handshake(now, is_global, timeout_ms) {
             return self.connections.close(&client);
         }
-        self.connections.add(&client);
         let session = self.new_session_id();
+        if !self.admits_session(now, &client, session) {
+            return self.connections.close(&client);
+        }
+        self.connections.add(&client);
         if is_global {
             let kind = InFlightKind::Connect { timeout_ms };
             self.in_flight.push(session, InFlight { xid: 0, client, kind });

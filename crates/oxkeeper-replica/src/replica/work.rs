@@ -6,6 +6,7 @@ use bytes::Bytes;
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateRequest};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId};
+use oxkeeper_state::Outcome;
 use oxkeeper_zab::{Forwarded, LinkId};
 
 use crate::client::Client;
@@ -72,6 +73,16 @@ pub(super) enum Answer {
     Code(ErrorCode),
     /// The reply to the closeSession of a local session. The session ends when the reply is sent.
     EndLocalSession,
+    /// The guard has refused the write. `operations` is their number if it is a multi.
+    Refused { operations: Option<usize> },
+}
+
+/// The outcome of [`Answer::Refused`]. A multi fails with its first operation.
+pub(super) fn refused_outcome(operations: Option<usize>) -> Outcome {
+    let code = ErrorCode::BadArguments.code();
+    let Some(count) = operations else { return Outcome::Failed(code) };
+    let others = std::iter::repeat(ErrorCode::RuntimeInconsistency.code());
+    Outcome::MultiFailed(std::iter::once(code).chain(others).take(count).collect())
 }
 
 impl Work {

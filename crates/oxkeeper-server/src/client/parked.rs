@@ -29,7 +29,7 @@ const MAX_QUEUE_BYTES: usize = 1 << 30;
 
 /// The memory for the parked output of all connections.
 pub struct Pool {
-    limit: usize,
+    limit: AtomicUsize,
     used: AtomicUsize,
     /// How often a block did not fit.
     refusals: AtomicU64,
@@ -62,12 +62,17 @@ impl Pool {
     /// Creates an empty pool that holds up to `limit` bytes.
     pub fn new(limit: usize) -> Arc<Pool> {
         Arc::new(Pool {
-            limit,
+            limit: limit.into(),
             used: 0.into(),
             refusals: 0.into(),
             blocks: Mutex::default(),
             turn: ().into(),
         })
+    }
+
+    /// Changes the limit for further output.
+    pub fn set_limit(&self, limit: usize) {
+        self.limit.store(limit, Relaxed);
     }
 
     /// The bytes that the pool takes.
@@ -77,7 +82,9 @@ impl Pool {
 
     /// Reserves `bytes` that a connection can do without, if the pool is mostly empty.
     pub fn reserve_spare(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
-        self.charge(bytes, self.limit / 4).ok().map(|()| Reservation { pool: self.clone(), bytes })
+        self.charge(bytes, self.limit.load(Relaxed) / 4)
+            .ok()
+            .map(|()| Reservation { pool: self.clone(), bytes })
     }
 
     /// Lets the callers pass one by one, with all other tasks in between. All clients that send
@@ -98,7 +105,7 @@ impl Pool {
         let candidate = self.blocks.lock().get(&checksum).and_then(Weak::upgrade);
         let equal = candidate.filter(|block| *block.bytes == *bytes);
         let cost = ENTRY_BYTES + if equal.is_some() { 0 } else { BLOCK_OVERHEAD + bytes.len() };
-        self.charge(cost, self.limit)?;
+        self.charge(cost, self.limit.load(Relaxed))?;
         Ok(Entry(equal.unwrap_or_else(|| {
             let block = Arc::new(Block { bytes: bytes.into(), checksum, pool: self.clone() });
             self.blocks.lock().insert(checksum, Arc::downgrade(&block));
@@ -151,7 +158,7 @@ pub struct Queue {
 impl Queue {
     /// Creates the queue of a connection whose stream buffers up to `bytes` more, as TLS does.
     pub fn new(pool: &Arc<Pool>, bytes: usize) -> Result<Queue, Full> {
-        pool.charge(bytes, pool.limit).inspect_err(|Full| {
+        pool.charge(bytes, pool.limit.load(Relaxed)).inspect_err(|Full| {
             pool.refusals.fetch_add(1, Relaxed);
         })?;
         Ok(Queue { _buffer: Some(Reservation { pool: pool.clone(), bytes }), ..Queue::default() })
@@ -192,8 +199,8 @@ impl Queue {
     /// Whether this queue has filled over a quarter of a pool that has refused another queue, and
     /// that is still mostly full.
     pub fn displaces_others(&self, pool: &Pool) -> bool {
-        pool.limit / 4 < self.added
-            && pool.limit / 4 * 3 < pool.memory()
+        pool.limit.load(Relaxed) / 4 < self.added
+            && pool.limit.load(Relaxed) / 4 * 3 < pool.memory()
             && self.known_refusals < pool.refusals.load(Relaxed)
     }
 }

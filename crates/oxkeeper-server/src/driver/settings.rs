@@ -6,6 +6,7 @@ use std::time::Duration;
 use oxkeeper_node::{LoadSettings, NodeSettings, SnapshotSettings, StoreSettings};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_replica::guard::Mode;
 use oxkeeper_replica::shared::MaintenanceLimits;
 use oxkeeper_replica::{Audit, ClientPortSettings, EnsembleRules, NewSessions, ReplicaConfig};
 use oxkeeper_state::prepare::PrepareSettings;
@@ -129,6 +130,11 @@ pub fn new_sessions(config: &ServerConfig) -> NewSessions {
         (true, false) => NewSessions::Local,
         (true, true) => NewSessions::LocalAtFirst,
     }
+}
+
+/// Returns `oxkeeper.guard`.
+pub fn guard_mode(config: &ServerConfig) -> Mode {
+    Mode::from_name(config.guard()).unwrap_or_default()
 }
 
 fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {

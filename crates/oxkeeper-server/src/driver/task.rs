@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use oxkeeper_host::memory::has_spare_memory;
+use oxkeeper_host::memory::{has_spare_memory, is_memory_scarce};
 use oxkeeper_node::node::LIGHT_LOAD;
 use oxkeeper_node::{Node, PortEvent, RoleId, TreeStream};
 use oxkeeper_proto::ServerId;
@@ -292,9 +292,11 @@ impl Driver {
     /// Tells Zab whether a long queue of proposals may exceed its usual limit. Only packets from
     /// peers can make a queue that long, and one step may handle very many of them.
     fn report_spare_memory(&mut self, now: oxkeeper_replica::Now) {
-        if self.node.replica().zab().is_some_and(|zab| zab.queue_limit() / 2 < zab.queued_bytes()) {
-            let input = oxkeeper_zab::Input::SpareMemory(has_spare_memory());
-            self.node.handle(now, oxkeeper_node::Event::Input(Input::Zab(input)));
+        if self.node.replica().zab().is_some_and(|zab| zab.queue_limit() / 4 < zab.queued_bytes()) {
+            use oxkeeper_zab::Input::{ScarceMemory, SpareMemory};
+            for input in [SpareMemory(has_spare_memory()), ScarceMemory(is_memory_scarce())] {
+                self.node.handle(now, oxkeeper_node::Event::Input(Input::Zab(input)));
+            }
         }
     }
 

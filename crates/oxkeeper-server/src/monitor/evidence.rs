@@ -6,10 +6,12 @@
 //! | module | job |
 //! |---|---|
 //! | [`window`] | turns a counter into counts for the last minute and the last hour |
+//! | [`guard`] | shows the state of the guard |
 //! | [`runs`] | remembers the unplanned restarts in a file |
 //! | [`settings`] | lists the settings that members should share |
 //! | [`znodes`] | reports large child lists and high sequence counters |
 
+pub mod guard;
 pub mod runs;
 pub mod settings;
 mod window;
@@ -34,7 +36,19 @@ use crate::quorum::election_links::PROBE_INTERVAL;
 /// A field of the evidence, and the counter that it is sampled from.
 type Source = (fn(&mut Evidence) -> &mut Recent, fn(&Shared) -> u64);
 
-const SOURCES: [Source; 9] = [
+const SOURCES: [Source; 12] = [
+    (
+        |it| &mut it.guard.get_or_insert_default().refused_writes,
+        |it| load(&it.metrics.guard_refused_writes_total),
+    ),
+    (
+        |it| &mut it.guard.get_or_insert_default().refused_watches,
+        |it| load(&it.metrics.guard_refused_watches_total),
+    ),
+    (
+        |it| &mut it.guard.get_or_insert_default().refused_sessions,
+        |it| load(&it.metrics.guard_refused_sessions_total),
+    ),
     (|it| &mut it.unplanned_rejoins, |it| load(&it.metrics.unplanned_rejoins_total)),
     (|it| &mut it.expired_owners, |it| load(&it.metrics.sessions_expired_with_ephemerals_total)),
     (|it| &mut it.unplanned_elections, |it| load(&it.metrics.unplanned_elections_total)),

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
-use oxkeeper_host::memory::has_spare_memory;
+use oxkeeper_host::memory::{has_spare_memory, is_memory_scarce};
 use oxkeeper_node::outbox::{OutboxQueue, PROGRESS_INTERVAL_MS, Work};
 use oxkeeper_node::{StreamStep, TreeStream};
 use oxkeeper_proto::jute::put_string;
@@ -83,7 +83,8 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Starts the writing task; must be called on the runtime.
     pub(crate) fn start(half: WriteHalf, limit: usize) -> Arc<Outbox> {
-        let queue = OutboxQueue::new(limit).doubled_while(has_spare_memory);
+        let queue =
+            OutboxQueue::new(limit).doubled_while(has_spare_memory).halved_while(is_memory_scarce);
         let outbox = Arc::new(Outbox {
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),

@@ -19,14 +19,17 @@ use crate::config::{
     BackupLocation, BackupStoreConfig, Level, Loaded, SecurityConfig, ServerConfig, Warning,
     WarningKind, rate_limits,
 };
+use crate::driver::settings::guard_mode;
 use crate::monitor::view::Inspector;
 
+const GUARD: &str = "oxkeeper.guard";
 const WHITELIST: &str = "4lw.commands.whitelist";
 const JAAS_FILE: &str = "java.security.auth.login.config";
 const CREDENTIALS_FILE: &str = "oxkeeper.backup.credentialsFile";
 
 /// The keys whose change needs no restart. The log level belongs to the process, which applies it.
-const RELOADABLE: [&str; 11] = [
+const RELOADABLE: [&str; 12] = [
+    GUARD,
     "oxkeeper.logLevel",
     WHITELIST,
     "maxClientCnxns",
@@ -102,6 +105,9 @@ impl Reloader {
         copy_settings(&new.config, &mut config, &mut outcome);
         copy_logins(&new.config.security, &mut config.security, &mut outcome);
         self.port.reload(&config);
+        if self.port.shared.guard.set_mode(guard_mode(&new.config)) {
+            outcome.applied.insert(GUARD.to_owned());
+        }
         self.peer_logins.replace(config.security.peer_logins.clone());
         self.inspector.set_current_config(config);
         for ((key, last), (_, control)) in self.controls.iter_mut().zip(controls(&new.config)) {

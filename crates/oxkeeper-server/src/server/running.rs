@@ -6,7 +6,7 @@ use std::sync::Arc;
 use oxkeeper_backup_store::Service;
 use oxkeeper_node::{LoadSettings, LoadedState, Started, load_state};
 use oxkeeper_proto::ensemble::HostPort;
-use oxkeeper_replica::{Audit, Input};
+use oxkeeper_replica::{Audit, Input, Shared};
 use oxkeeper_storage::RealDisk;
 use tokio::net::TcpListener;
 
@@ -24,9 +24,9 @@ use crate::driver::backup::{self, Hold};
 use crate::driver::buffers::BufferLimits;
 use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer};
 use crate::driver::founding::{Founding, connect_to_earlier_members};
-use crate::driver::settings;
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
 use crate::driver::writers::Writers;
+use crate::driver::{memory, settings};
 use crate::monitor::evidence::{self, runs::Runs};
 use crate::monitor::http::{Http, HttpAddresses};
 use crate::monitor::view::Inspector;
@@ -199,6 +199,7 @@ impl Prepared {
         let Started { shared, node, store, .. } =
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
         shared.rate_limits.configure(crate::config::rate_limits::of(&config).unwrap_or_default());
+        shared.guard.set_mode(settings::guard_mode(&config));
         let mailbox = Arc::new(Mailbox::default());
         let (election, peers) =
             join_ensemble(resources, &config, &transports, &load, &mailbox, founding)?.unzip();
@@ -234,7 +235,14 @@ impl Prepared {
         let config = inspector.config();
         let identities = Identities::new(&config.security, transports.client_trust.clone());
         let (limits, commands) = (config.clients.clone(), inspector.clone());
-        let parked = Pool::new(BufferLimits::of(config).parked());
+        let max_parked = BufferLimits::of(config).parked();
+        let parked = Pool::new(max_parked);
+        if let Some(sample) = memory::sample() {
+            mailbox.push(Event::input(Input::Memory(sample)));
+            let parked = parked.clone();
+            let resize = move |shared: &Shared| parked.set_limit(shared.guard.fit(max_parked));
+            tokio::spawn(memory::measure(sample, shared.clone(), mailbox.clone(), resize));
+        }
         let events = node.replica().events().clone();
         let port = ClientPort::new(
             shared,

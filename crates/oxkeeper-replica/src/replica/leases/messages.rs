@@ -8,6 +8,10 @@ pub const PROBE_SESSION: SessionId = i64::MIN;
 /// The `state` that marks an election notification as a [`Grant`]. Servers that do not know this
 /// value ignore the notification.
 const GRANTING: i32 = 101;
+/// The length of a [`Probe`], after which the guard's notice begins.
+pub const PROBE_BYTES: usize = 38;
+/// The length of a [`probe_reply`], after which the guard's notice begins.
+pub const REPLY_BYTES: usize = 25;
 
 /// A learner's request to confirm that its earlier packets have reached a leader with a quorum.
 #[derive(Clone, Copy, Debug)]

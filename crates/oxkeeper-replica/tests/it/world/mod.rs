@@ -417,7 +417,7 @@ impl World {
         self.input(id, Input::Zab(input));
     }
 
-    fn input(&mut self, id: ServerId, input: Input) {
+    pub fn input(&mut self, id: ServerId, input: Input) {
         let now = self.now();
         let Some(replica) = &mut self.server(id).replica else { return };
         let mut out = Vec::new();

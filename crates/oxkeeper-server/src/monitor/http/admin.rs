@@ -10,6 +10,7 @@ mod control;
 mod data;
 mod ended_sessions;
 mod events;
+mod guard;
 mod hot_paths;
 mod json;
 mod latencies;
@@ -191,6 +192,7 @@ commands! {
     "ephemeral_page" true ask!(pages::ephemerals, Open, Page),
     "events" false ask!(events, Graded, History),
     "get_trace_mask" | "gtmk" false Look(show::trace_mask),
+    "guard" false ask!(guard, Private, Page),
     "hash" true Look(show::digests),
     "hot_paths" true ask!(hot_paths, Private, Sample),
     "initial_configuration" | "icfg" true Look(show::initial_configuration),

@@ -205,6 +205,16 @@ pub(super) const MEASURED: &[Section] = &[
         entry("backup_uploaded_bytes_total", Counter, "bytes", "Bytes that this process has uploaded to the backup.").own(),
         entry("backup_failures_total", Counter, "failures", "Number of times that this process has failed to open, read, upload, prune or verify the backup.").own(),
     ] },
+    Section { title: "The guard", note: "[The guard](spec/guard.md) refuses growth shortly before the memory or a disk ends. With `oxkeeper.guard=warn`, the counters show what it would refuse.", entries: &[
+        entry("guard_enforcing", Gauge, "0 or 1", "1 with oxkeeper.guard=enforce, and otherwise 0.").own(),
+        entry("guard_memory_level", Gauge, "number", "How short the memory of this server or of any voter is: 0 is normal, 1 low, 2 short and 3 full. Refusals begin at 2.").own(),
+        entry("guard_disk_level", Gauge, "number", "How short the disks of the quorum with the most space are: 0 is normal, 1 low, 2 short and 3 full. Refusals begin at 2.").own(),
+        entry("guard_used_bytes", Gauge, "bytes", "Memory of the znodes, ACLs, sessions, watches and connections in bytes, plus any overhead beyond the reserve.").own(),
+        entry("guard_budget_bytes", Gauge, "bytes", "Memory limit without the reserve for the program and its buffers, in bytes.").own(),
+        entry("guard_refused_writes_total", Counter, "requests", "Number of writes that the guard has refused on this server.").own(),
+        entry("guard_refused_watches_total", Counter, "requests", "Number of requests for watches or further identities that the guard has refused.").own(),
+        entry("guard_refused_sessions_total", Counter, "sessions", "Number of new sessions that the guard has refused.").own(),
+    ] },
     Section { title: "Signs of trouble", note: "`oxkeeper status` reads the same facts from [`oxst`](diagnostics.md#the-evidence).", entries: &[
         entry("memory_used_bytes", Gauge, "bytes", "Memory that counts against memory_limit_bytes, in bytes. It includes other processes in the control group, but not the page cache.").own(),
         entry("memory_limit_bytes", Gauge, "bytes", "Current memory limit of the control group in bytes, or the memory of the machine if that is lower.").own(),

@@ -8,7 +8,7 @@ use oxkeeper_proto::ErrorCode;
 use oxkeeper_replica::{large_lists, usage};
 
 use super::View;
-use crate::monitor::evidence::settings;
+use crate::monitor::evidence::{guard, settings};
 use crate::monitor::metrics::{Metric, MetricValue};
 
 impl View<'_> {
@@ -17,6 +17,8 @@ impl View<'_> {
         let (mut evidence, now) = (Evidence::default(), inspector.now());
         evidence.uptime_ms = now.mono_ms;
         inspector.windows.fill(&self.port.shared, now.mono_ms, &mut evidence);
+        let report = evidence.guard.get_or_insert_default();
+        guard::fill(report, &self.port.shared, config.words.allows("mntr"));
         evidence.unplanned_restarts = inspector.restarts.read(now.wall_ms);
         evidence.unreachable_voters = self.unreachable_voters();
 
@@ -37,6 +39,8 @@ impl View<'_> {
         if self.members().is_some_and(|members| members.is_voter(config.server_id())) {
             shared.extend(settings::of_voters(config));
         }
+        // The checksum leaves it out, because earlier releases do not have this setting.
+        shared.push(("oxkeeper.guard", self.port.shared.guard.mode().name().to_owned()));
         shared.extend(settings::of_backup(config).unwrap_or_default());
         evidence.settings.extend(shared.into_iter().map(|(name, it)| (name.to_owned(), it)));
         evidence.settings.extend(self.role.members.iter().flat_map(|it| settings::of_ports(it)));
@@ -50,6 +54,7 @@ impl View<'_> {
             "child_list_max_ratio",
             MetricValue::Real(list_ratio.unwrap_or(0.0)),
         ));
+        guard::metrics(&self.port.shared, metrics);
         let mut push = |name, value| metrics.push(Metric::integer(name, value));
         push("sequence_number_max", sequence.unwrap_or(0) as i64);
         if let Some((used, limit)) = memory::usage() {

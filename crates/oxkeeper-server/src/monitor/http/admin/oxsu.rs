@@ -27,6 +27,7 @@ const DIAGNOSTICS: &[(&str, &[Word])] = &[
     ("environment", &[]),
     ("ephemeral_page", &[Word::Dump]),
     ("events", &[Word::Mntr]),
+    ("guard", &[]),
     ("hash", &[]),
     ("hot_paths", &[]),
     ("latencies", &[Word::Mntr]),

@@ -1,0 +1,85 @@
+//! The [guard](crate::guard)'s effects on a connection. Source: `docs/spec/guard.md` 4.
+
+use oxkeeper_proto::client::Id;
+use oxkeeper_proto::{ErrorCode, OpCode};
+use oxkeeper_state::memory::identity_bytes;
+use oxkeeper_state::watch::{Addition, WatcherId};
+
+use super::Inner;
+use super::reads::ReadRequest;
+use crate::shared::Shared;
+
+/// Every connection may have identities of this many bytes, so that ordinary logins always work.
+const FREE_IDENTITY_BYTES: usize = 2 << 10;
+
+/// The time that a connection owes for each refused request, in µs.
+const REFUSAL_US: u64 = 200;
+/// It owes another µs for this many bytes of a refused write.
+const BYTES_PER_US: u64 = 64;
+/// A connection is not delayed for the first refusals that together cost this many µs.
+const FREE_US: u64 = 200_000;
+/// The longest delay of one request in µs, which is far below any usual session timeout.
+const MAX_DELAY_US: u64 = 200_000;
+
+/// Slows down a connection that keeps being refused, because a refusal is otherwise so quick that a
+/// loop of retries would take a whole core.
+#[derive(Debug, Default)]
+pub(super) struct Penalty {
+    /// The refusals that are not part of `paid_at_us` yet.
+    pub refusals: u64,
+    /// When the earlier refusals are paid for, in monotonic µs.
+    paid_at_us: u64,
+}
+
+/// Asks the guard whether a connection with the identities `ids` may have the `new` ones too.
+pub(super) fn admit_identities(
+    shared: &Shared,
+    connection: WatcherId,
+    ids: &[Id],
+    new: &[Id],
+) -> Result<(), String> {
+    let [had, added] = [ids, new].map(|ids| ids.iter().map(identity_bytes).sum::<usize>());
+    if had + added <= FREE_IDENTITY_BYTES
+        || shared.watches.lock().admits(connection, Addition::Identities, added as i64, |_| false)
+    {
+        return Ok(());
+    }
+    Err("the memory is short, and the connection has had its share (oxkeeper.guard)".to_owned())
+}
+
+impl Inner {
+    /// Returns until when a request of `bytes` must wait because of earlier refusals, in µs.
+    #[cold]
+    pub(super) fn penalty_end_us(&mut self, now_us: u64, bytes: usize) -> Option<u64> {
+        let penalty = self.meter.penalty.as_mut()?;
+        // A client that retries sends requests like those that were refused.
+        let owed_us =
+            std::mem::take(&mut penalty.refusals) * (REFUSAL_US + bytes as u64 / BYTES_PER_US);
+        penalty.paid_at_us =
+            (penalty.paid_at_us.max(now_us) + owed_us).min(now_us + FREE_US + MAX_DELAY_US);
+        let end_us = penalty.paid_at_us.saturating_sub(FREE_US);
+        self.meter.penalty.take_if(|penalty| penalty.paid_at_us <= now_us);
+        (now_us < end_us).then_some(end_us)
+    }
+
+    /// Closes the connection if the reply that was just appended refuses a setWatches. Clients
+    /// ignore that reply, so they would wait for notifications that never come. Returns
+    /// whether it did.
+    #[inline]
+    pub(super) fn close_if_watches_are_refused(&mut self, request: ReadRequest<'_>) -> bool {
+        let is_refused = [OpCode::SetWatches, OpCode::SetWatches2]
+            .map(OpCode::code)
+            .contains(&request.header.op)
+            && self.out.frames().ends_with(&ErrorCode::BadArguments.code().to_be_bytes());
+        if is_refused {
+            tracing::warn!(
+                "Closing {:?}: the memory is too short for the watches that it restores \
+                 (oxkeeper.guard)",
+                request.client
+            );
+            // The reply's zxid would make the client skip the missed events of its other watches.
+            self.cut_off();
+        }
+        is_refused
+    }
+}

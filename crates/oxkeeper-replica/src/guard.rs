@@ -1,0 +1,163 @@
+//! The guard, which refuses growth shortly before the memory or the disk ends.
+//!
+//! Memory and disk space differ between members, so they decide only whether a request is proposed.
+//! They never affect a transaction. Source: `docs/spec/guard.md`.
+//!
+//! | module | job |
+//! |---|---|
+//! | `budget` | divides the memory into a budget and a reserve, and finds the level |
+//! | `writes` | decides whether a write passes |
+//! | `hosts` | counts the new sessions of each host |
+//! | `members` | exchanges thresholds and levels with the other members |
+//!
+//! `replica/guarding.rs` connects them. The watch table decides about watches and identities.
+
+pub(crate) mod budget;
+pub(crate) mod hosts;
+pub(crate) mod members;
+pub(crate) mod writes;
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use oxkeeper_proto::{ServerId, SessionId};
+use parking_lot::Mutex;
+
+pub use budget::{MemorySample, MemoryUse};
+
+/// The value of `oxkeeper.guard`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// Requests are refused.
+    #[default]
+    Enforce,
+    /// Requests that would be refused are counted and reported, and then served.
+    Warn,
+    /// Nothing is refused or reported.
+    Off,
+}
+
+impl Mode {
+    /// The name in `zoo.cfg`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Mode::Enforce => "enforce",
+            Mode::Warn => "warn",
+            Mode::Off => "off",
+        }
+    }
+
+    /// Parses a name in any case.
+    pub fn from_name(name: &str) -> Option<Mode> {
+        let modes = [Mode::Enforce, Mode::Warn, Mode::Off];
+        modes.into_iter().find(|mode| mode.name().eq_ignore_ascii_case(name))
+    }
+}
+
+/// How close the memory or the disk is to its end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// There is enough.
+    #[default]
+    Normal,
+    /// The server warns, and refuses nothing.
+    Low,
+    /// Memory: those that have grown most may not grow. Disk: only deletes, sessions and locks pass.
+    Short,
+    /// Memory: only sessions and locks may grow. Disk: only deletes and sessions pass.
+    Full,
+}
+
+/// How short the memory or the disks are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Shortage {
+    /// The level by which writes are treated, which depends on the voters.
+    pub level: Level,
+    /// The level of this server alone.
+    pub own_level: Level,
+    /// The member that causes `level`; `None` at the normal level and on a standalone server.
+    pub member: Option<ServerId>,
+}
+
+/// The guard's view of the resources.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Status {
+    /// How short the memory is.
+    pub memory: Shortage,
+    /// How short the disks are.
+    pub disk: Shortage,
+    /// The last measurement; `None` if the memory is unknown.
+    pub sample: Option<MemorySample>,
+    /// The use of this server's budget.
+    pub used: MemoryUse,
+}
+
+/// Something that the guard attributes growth to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum User {
+    /// The path of a top-level znode, or `/` for all new top-level znodes.
+    Subtree(String),
+    /// The znodes of a session, with its address if it is connected to this server.
+    Writer(SessionId, Option<IpAddr>),
+    /// The watches and identities of a session's connection.
+    Watcher(SessionId, IpAddr),
+    /// The new sessions of a host.
+    Host(IpAddr),
+}
+
+/// The growth of one user since the memory became low.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserGrowth {
+    /// The subtree, session or host.
+    pub user: User,
+    /// Its growth in bytes.
+    pub bytes: i64,
+    /// Whether its further growth is refused.
+    pub is_refused: bool,
+}
+
+/// The part of the guard that all threads see.
+#[derive(Debug, Default)]
+pub struct Guard {
+    mode: Mutex<Mode>,
+    status: Mutex<Status>,
+    is_refusing: AtomicBool,
+    /// The sixteenths of the memory for buffers that the data has taken.
+    taken: AtomicUsize,
+}
+
+impl Guard {
+    /// The current mode.
+    pub fn mode(&self) -> Mode {
+        *self.mode.lock()
+    }
+
+    /// Changes the mode, and returns whether it was another one.
+    pub fn set_mode(&self, mode: Mode) -> bool {
+        std::mem::replace(&mut *self.mode.lock(), mode) != mode
+    }
+
+    /// The levels and the use of the memory.
+    pub fn status(&self) -> Status {
+        *self.status.lock()
+    }
+
+    /// Whether some requests may be refused now.
+    pub fn is_refusing(&self) -> bool {
+        self.is_refusing.load(Ordering::Relaxed)
+    }
+
+    /// Shrinks the `limit` of a buffer in proportion to the memory that the data has taken.
+    pub fn fit(&self, limit: usize) -> usize {
+        limit - limit / 16 * self.taken.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn publish(&self, status: Status, is_enforced: bool) {
+        *self.status.lock() = status;
+        let is_short = Level::Short <= status.memory.level.max(status.disk.level);
+        self.is_refusing.store(is_enforced && is_short, Ordering::Relaxed);
+        let sample = status.sample.filter(|_| is_enforced);
+        let taken = sample.map_or(0, |sample| sample.sixteenths_taken(status.used.live()));
+        self.taken.store(taken, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,126 @@
+//! Divides the memory into a budget for the clients' data and a reserve for the program and its
+//! buffers. Source: `docs/spec/guard.md` 2.
+
+use oxkeeper_state::memory::Thresholds;
+
+use super::Level;
+
+const MIB: i64 = 1 << 20;
+/// With this much memory beside the data, all buffers have their full size.
+const FULL_BUFFERS: i64 = 2048 * MIB;
+
+/// The driver's measurement of this server's memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemorySample {
+    /// The bytes that the process may use.
+    pub limit: i64,
+    /// Whether `limit` is that of a control group, and not the memory of the machine.
+    pub is_limited: bool,
+    /// The resident bytes of the process that the kernel cannot drop.
+    pub resident: i64,
+}
+
+impl MemorySample {
+    fn reserve(self) -> i64 {
+        (40 * MIB + self.limit / 16).min(self.limit / 16 * 5)
+    }
+
+    /// The thresholds for all kinds of use together.
+    pub fn thresholds(self) -> Thresholds {
+        let margin = (22 * MIB + self.limit / 32).min(self.limit / 8);
+        Thresholds { full: self.limit - self.reserve(), margin }
+    }
+
+    /// The resident bytes that neither `live` bytes nor the reserve explain. Nearly half of the
+    /// reserve does not count, because it must stay free for bursts and for the kernel.
+    pub fn overhead(self, live: i64) -> i64 {
+        (self.resident - live - self.reserve() / 16 * 9).max(0)
+    }
+
+    /// How many sixteenths of the memory by which the buffers were sized hold `live` bytes instead.
+    pub(super) fn sixteenths_taken(self, live: i64) -> usize {
+        let for_buffers = self.limit.clamp(1, FULL_BUFFERS);
+        (16 * (for_buffers - (self.limit - live)) / for_buffers).clamp(0, 14) as usize
+    }
+}
+
+/// The use of the budget in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct MemoryUse {
+    pub znodes: i64,
+    pub acls: i64,
+    pub sessions: i64,
+    pub watches: i64,
+    pub connections: i64,
+    /// See [`MemorySample::overhead`].
+    pub overhead: i64,
+}
+
+impl MemoryUse {
+    /// The bytes of all that clients have left behind.
+    pub fn live(self) -> i64 {
+        self.znodes + self.acls + self.sessions + self.watches + self.connections
+    }
+
+    /// The bytes that count against the budget.
+    pub fn total(self) -> i64 {
+        self.live() + self.overhead
+    }
+}
+
+impl Level {
+    /// The level that follows this one if `used` bytes are live. A level ends a little below its
+    /// threshold, so that it does not change with every request.
+    pub(crate) fn next(self, thresholds: Thresholds, used: i64) -> Level {
+        let at = |used| match used {
+            _ if thresholds.full <= used => Level::Full,
+            _ if thresholds.short() <= used => Level::Short,
+            _ if thresholds.low() <= used => Level::Low,
+            _ => Level::Normal,
+        };
+        self.clamp(at(used), at(used + thresholds.margin / 8))
+    }
+}
+
+/// The bytes of uncommitted proposals above which the leader waits.
+///
+/// Writes are judged by the applied state, so those in flight must not be able to take much of what
+/// is left. An ACL can take several times as much memory as its record.
+pub fn proposal_window(thresholds: Thresholds, used: i64) -> usize {
+    ((thresholds.short() - used) / 8).max(thresholds.margin / 128).try_into().unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_limit(mebibytes: i64) -> MemorySample {
+        MemorySample { limit: mebibytes * MIB, is_limited: true, resident: 0 }
+    }
+
+    #[test]
+    fn a_server_that_is_sized_by_the_guide_has_the_normal_level() {
+        for data in [1, 16, 64, 160, 1600, 100_000] {
+            let thresholds = with_limit(2 * data + 128).thresholds();
+            assert_eq!(Level::Full.next(thresholds, data * MIB * 3 / 2), Level::Normal, "{data}");
+        }
+    }
+
+    #[test]
+    fn a_level_ends_a_little_below_its_threshold() {
+        use Level::{Full, Low, Normal, Short};
+        let (thresholds, mut level) = (with_limit(256).thresholds(), Normal);
+        let levels = [154, 155, 170, 200, 197, 167, 166, 151].map(|used| {
+            level = level.next(thresholds, used * MIB);
+            level
+        });
+        assert_eq!(levels, [Normal, Low, Short, Full, Full, Short, Low, Normal]);
+    }
+
+    #[test]
+    fn buffers_shrink_only_when_the_data_takes_their_memory() {
+        let taken = |limit, live| with_limit(limit).sixteenths_taken(live * MIB);
+        assert_eq!([taken(256, 10), taken(256, 176), taken(8192, 6000)], [0, 11, 0]);
+    }
+}

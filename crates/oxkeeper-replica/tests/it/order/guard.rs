@@ -1,0 +1,165 @@
+//! The guard refuses the largest user of the memory, in order, on whichever member it arrives.
+
+use oxkeeper_replica::Input;
+use oxkeeper_replica::guard::{Level, MemorySample, Mode, User};
+
+use super::{heard, run, start};
+use crate::world::World;
+
+/// With this limit, the memory is low at 1,024 KiB, short at 1,152 KiB and full at 1,408 KiB.
+const SMALL: MemorySample = MemorySample { limit: 2 << 20, is_limited: true, resident: 0 };
+
+/// Starts a world in which the servers `small` have little memory. B has filled most of it below
+/// `/steady`, and A is about to leak.
+fn guarded(rules: &str, small: &[i64]) -> World {
+    let mut world = start(rules);
+    small.iter().for_each(|id| world.input(*id, Input::Memory(SMALL)));
+    run(&mut world, "pass 2000 | A connects 1 | B connects 1 | A: create /junk x");
+    run(&mut world, "B: create /steady x; fill /steady 900000");
+    world
+}
+
+fn passes(world: &mut World, client: &str, request: &str) -> bool {
+    run(world, &format!("{client}: {request} | pass 1"));
+    !heard(world, client).last().expect("a reply").ends_with("BadArguments")
+}
+
+fn create(path: &str) -> String {
+    format!("create {path} {}", "x".repeat(4000))
+}
+
+/// Lets A send requests until one is refused, and returns how many have passed.
+fn leak(world: &mut World, request: impl Fn(usize) -> String) -> Option<usize> {
+    (0..200).find(|n| !passes(world, "A", &request(*n)))
+}
+
+fn leak_junk(world: &mut World) -> Option<usize> {
+    leak(world, |n| create(&format!("/junk/{n}")))
+}
+
+fn level(world: &World, server: i64) -> Level {
+    world.replica(server).shared().guard.status().memory.level
+}
+
+#[test]
+fn a_leak_is_refused_and_a_larger_steady_application_is_not() {
+    for (rules, small) in [("standalone", 1), ("ensemble 3", 2), ("ensemble 3", 3)] {
+        let mut world = guarded(rules, &[small]);
+        let count = leak_junk(&mut world).expect("a refusal");
+        let largest = &world.replica(1).largest_users()[0];
+        assert_eq!((&largest.user, largest.is_refused), (&User::Subtree("/junk".into()), true));
+        assert!(passes(&mut world, "B", &create("/steady/more")));
+        assert!(!passes(&mut world, "B", &create("/junk/more")));
+        for request in ["create /junk/lock x ephemeral", "fill /junk/0 4000", &create("/junk/1")] {
+            assert!(passes(&mut world, "A", request), "{request}");
+        }
+        assert!((0..count).all(|n| passes(&mut world, "A", &format!("delete /junk/{n}"))));
+        assert_eq!(level(&world, 1), Level::Normal);
+        assert!(passes(&mut world, "A", &create("/junk/again")));
+    }
+}
+
+#[test]
+fn a_refusal_keeps_its_place_and_logs_nothing() {
+    let mut world = guarded("ensemble 3", &[1, 2, 3]);
+    leak_junk(&mut world).expect("a refusal");
+    let logged = world.log(3).len();
+    run(&mut world, "hold 1 2 3 | A: set /junk y; fill /junk 9000; get /junk; set /junk z");
+    assert!(heard(&mut world, "A").is_empty());
+    run(&mut world, "release 1 2 3");
+    let refused = "fill /junk 9000 -> BadArguments";
+    assert_eq!(
+        heard(&mut world, "A"),
+        ["set /junk y -> ok", refused, "get /junk -> \"y\"", "set /junk z -> ok"]
+    );
+    assert_eq!(world.log(3).len(), logged + 2);
+}
+
+#[test]
+fn a_leak_outside_one_subtree_leaves_room_for_others() {
+    let requests: [fn(usize) -> String; 4] = [
+        |n| create(&format!("/top{n}")),
+        |n| format!("create /top{n} x; {}", create(&format!("/top{n}/data"))),
+        |n| create(&format!("/old{}/{n}", n % 50)),
+        |n| format!("exists /{n:04000} watch"),
+    ];
+    for request in requests {
+        let mut world = guarded("standalone", &[1]);
+        (0..50).for_each(|n| run(&mut world, &format!("A: create /old{n} x")));
+        let count = leak(&mut world, request).expect("a refusal");
+        leak(&mut world, |n| request(count + n)).expect("a refusal");
+        for request in ["create /new x", "fill /new 30000", "exists /lock watch"] {
+            assert!(passes(&mut world, "B", request), "{request}");
+        }
+    }
+}
+
+#[test]
+fn a_rolling_restart_gives_the_leak_no_new_share() {
+    let mut world = guarded("ensemble 3", &[1, 2, 3]);
+    leak_junk(&mut world).expect("a refusal");
+    for id in 1..=3 {
+        run(&mut world, &format!("crash {id} | settle | start {id}"));
+        world.input(id, Input::Memory(SMALL));
+        run(&mut world, "settle | pass 2000");
+    }
+    // The connections raise the use to what it was.
+    run(&mut world, "A connects 1 | B connects 1 | C connects 1 | pass 2000");
+    assert!(!passes(&mut world, "A", &create("/junk/more")));
+    assert!(passes(&mut world, "B", &create("/steady/more")));
+}
+
+#[test]
+fn the_leader_refuses_for_a_follower_without_a_guard() {
+    let mut world = guarded("ensemble 3", &[3]);
+    world.replica(1).shared().guard.set_mode(Mode::Off);
+    leak_junk(&mut world).expect("a refusal");
+    world.replica(3).shared().guard.set_mode(Mode::Warn);
+    assert_eq!(leak_junk(&mut world), None);
+}
+
+#[test]
+fn an_observer_stops_no_writes_on_other_members() {
+    let mut world = guarded("ensemble 3 observers 1", &[4]);
+    world.input(4, Input::DiskLevel(Level::Full));
+    run(&mut world, "pass 2000");
+    assert_eq!(leak_junk(&mut world), None);
+    assert_eq!([level(&world, 1), level(&world, 4)], [Level::Normal, Level::Full]);
+}
+
+#[test]
+fn the_writes_in_flight_cannot_take_what_is_left() {
+    let mut world = guarded("standalone", &[1]);
+    let flood: Vec<_> = (0..300).map(|n| create(&format!("/junk/{n}"))).collect();
+    run(&mut world, &format!("hold 1 | A: {} | release 1", flood.join(";")));
+    assert_eq!(level(&world, 1), Level::Short);
+}
+
+#[test]
+fn sessions_and_locks_work_with_far_too_little_memory() {
+    let mut world = guarded("standalone", &[]);
+    world.input(1, Input::Memory(MemorySample { limit: 1 << 20, ..SMALL }));
+    run(&mut world, "C connects 1");
+    assert!(!passes(&mut world, "C", "create /junk/data x"));
+    for request in ["create /junk/lock x ephemeral", "exists /junk/lock watch", "set /steady x"] {
+        assert!(passes(&mut world, "C", request), "{request}");
+    }
+}
+
+#[test]
+fn short_disks_let_only_deletes_and_locks_pass_once_no_quorum_has_space() {
+    let mut world = guarded("ensemble 3", &[]);
+    world.input(1, Input::DiskLevel(Level::Full));
+    for (level, expected) in [
+        (Level::Short, [false, true, true]),
+        (Level::Full, [false, false, true]),
+        (Level::Low, [true, true, true]),
+    ] {
+        world.input(2, Input::DiskLevel(level));
+        run(&mut world, "pass 2000");
+        let requests = ["set /junk y", "create /lock x ephemeral", "delete /lock"];
+        assert_eq!(requests.map(|request| passes(&mut world, "A", request)), expected, "{level:?}");
+    }
+    run(&mut world, "crash 2 | pass 2000");
+    assert!(!passes(&mut world, "A", "set /junk y"));
+}

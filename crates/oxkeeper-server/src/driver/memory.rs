@@ -1,0 +1,76 @@
+//! Measures the memory for the guard, and returns unused memory to the system before it counts.
+//!
+//! Source: `docs/spec/guard.md` 2.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use oxkeeper_host::{heap, memory};
+use oxkeeper_replica::guard::{MemorySample, Mode};
+use oxkeeper_replica::{Input, Shared};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::task::Event;
+use crate::base::mailbox::Mailbox;
+
+/// The time between two measurements, and between two readings of the limit.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two measurements while more than a quarter of the memory is in use.
+const SHORT_INTERVAL: Duration = Duration::from_millis(100);
+/// Reclaiming delays other threads, so it is followed by a pause of this many times its duration.
+const PAUSE_FACTOR: u32 = 100;
+
+/// Measures the memory. Returns `None` on a system that does not tell its size.
+pub fn sample() -> Option<MemorySample> {
+    let (limit, is_limited) = memory::current_limit()?;
+    Some(MemorySample { limit: limit.min(1 << 50) as i64, is_limited, resident: resident() })
+}
+
+fn resident() -> i64 {
+    memory::anonymous_bytes().unwrap_or(0) as i64
+}
+
+/// Passes measurements to the replica for as long as the server runs, beginning after `last`. It
+/// calls `resize` with each one, for the buffers that the replica does not know.
+pub async fn measure(
+    mut last: MemorySample,
+    shared: Arc<Shared>,
+    mailbox: Arc<Mailbox<Event>>,
+    resize: impl Fn(&Shared),
+) {
+    let (mut limit_read_at, mut pause_until) = (Instant::now(), Instant::now());
+    // The lowest overhead since memory was last reclaimed.
+    let mut remaining = 0;
+    loop {
+        sleep(if last.resident < last.limit / 4 { INTERVAL } else { SHORT_INTERVAL }).await;
+        if INTERVAL <= limit_read_at.elapsed() {
+            (last, limit_read_at) = (sample().unwrap_or(last), Instant::now());
+        } else {
+            last.resident = resident();
+        }
+        let live = shared.guard.status().used.live();
+        let overhead = last.overhead(live);
+        remaining = overhead.min(remaining);
+        let is_urgent =
+            last.limit / 3 * 2 < last.resident && remaining + last.limit / 32 < overhead;
+        let is_due =
+            overhead > 0 && last.limit / 3 < last.resident && pause_until <= Instant::now();
+        if (is_urgent || is_due) && shared.guard.mode() != Mode::Off {
+            let (started, shared) = (Instant::now(), shared.clone());
+            let _ = spawn_blocking(move || reclaim(&shared)).await;
+            pause_until = Instant::now() + INTERVAL.max(started.elapsed() * PAUSE_FACTOR);
+            last.resident = resident();
+            remaining = last.overhead(live);
+        }
+        mailbox.push(Event::input(Input::Memory(last)));
+        resize(&shared);
+    }
+}
+
+/// Frees the slots of deleted znodes and watches, and the allocator's unused pages.
+fn reclaim(shared: &Shared) {
+    shared.state.write().tree.shrink();
+    shared.watches.lock().shrink();
+    heap::give_back_free_memory();
+}
