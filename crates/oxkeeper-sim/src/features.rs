@@ -59,6 +59,8 @@ pub enum Feature {
     Controls,
     /// Applications run the lock, leader latch and queue recipes.
     Recipes,
+    /// Members run short of memory and disk space, so that the guard refuses requests.
+    Guard,
     /// As `Uploads`, with clones, clock jumps, and emptied, slow, full and write-once stores.
     BackupFaults,
     /// Pauses, packet loss and bulk traffic on narrow links, with clients that only keep a session.
@@ -94,6 +96,7 @@ impl Feature {
         (Feature::WideXids, "wide-xids", 30),
         (Feature::Controls, "controls", 12),
         (Feature::Recipes, "recipes", 20),
+        (Feature::Guard, "guard", 20),
         (Feature::BackupFaults, "backup-faults", 15),
         (Feature::GreyFaults, "grey-faults", 12),
         (Feature::LongInitLimit, "long-init-limit", 7),
@@ -182,6 +185,7 @@ impl Features {
             // A stream of its own leaves the other draws of a seed as they are.
             let number = match feature {
                 Feature::Scaling => 0,
+                Feature::Guard => Dice::new(seed.rotate_left(21) ^ !STREAM).below(100),
                 Feature::Recipes => Dice::new(seed.rotate_left(9) ^ STREAM).below(100),
                 Feature::BackupFaults => Dice::new(seed.rotate_left(26) ^ !STREAM).below(100),
                 Feature::Controls => Dice::new(seed.rotate_left(37) ^ !STREAM).below(100),

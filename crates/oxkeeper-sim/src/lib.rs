@@ -20,6 +20,7 @@
 //! | `plan` | what the seed decides before the run begins |
 //! | `faults` | what goes wrong: processes, network, disks |
 //! | `grey` | members, links and clients that are slow but not dead |
+//! | `guard` | shortages of memory and disk space, and what may be refused then |
 //! | `backup` | backups and restores |
 //! | `uploads` | continuous backup to a store with faults |
 //! | `controls` | an operator who closes sessions, limits rates and spreads clients |
@@ -46,6 +47,7 @@ mod election_port;
 mod faults;
 pub mod features;
 mod grey;
+mod guard;
 mod members;
 mod net;
 mod overheard;

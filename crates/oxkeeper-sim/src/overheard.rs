@@ -18,12 +18,14 @@ const OF_DISKS: [&str; 5] = [
 ];
 
 /// Parts of the warnings that correct servers give: read-only mode, oversized requests, exceeded
-/// quotas, and a leader without ClickHouse Keeper's writes.
-const EXPECTED: [&str; 4] = [
+/// quotas, the guard, and a leader without ClickHouse Keeper's writes.
+const EXPECTED: [&str; 6] = [
     "serves only read-only clients",
     "jute.maxbuffer",
     "Quota exceeded",
     "the new leader cannot serve them",
+    "for the cause and the next step",
+    "(oxkeeper.guard)",
 ];
 
 thread_local! {
@@ -50,6 +52,7 @@ impl Visit for Text {
 impl Subscriber for Listener {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         *metadata.level() <= Level::WARN && !OF_DISKS.contains(&metadata.target())
+            || metadata.target() == crate::guard::TARGET
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {
@@ -61,6 +64,9 @@ impl Subscriber for Listener {
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
     fn event(&self, event: &Event<'_>) {
+        if event.metadata().target() == crate::guard::TARGET {
+            return crate::guard::overhear(event);
+        }
         let mut text = Text(String::new());
         event.record(&mut text);
         if !EXPECTED.iter().any(|expected| text.0.contains(expected)) {

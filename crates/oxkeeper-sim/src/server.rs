@@ -496,6 +496,7 @@ impl World<'_> {
             process.node = Some(node);
         }
         self.check_overheard(server)?;
+        self.follow_refusals(server)?;
         violation.map_or(Ok(()), Err)?;
         self.classify(server)?;
         self.check_one_history(server)?;

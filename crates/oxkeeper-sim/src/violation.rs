@@ -95,6 +95,8 @@ pub enum Rule {
     /// ClickHouse Keeper's writes are promised, forwarded and prepared only under a leader that has
     /// the extensions on.
     KeeperOffer,
+    /// The guard refuses only during a shortage, and never a delete, a close or a committed write.
+    Guard,
     // ---- applications
     /// No two applications believe at the same time that they hold one lock or lead one latch.
     MutualExclusion,

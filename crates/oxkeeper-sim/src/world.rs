@@ -75,6 +75,8 @@ pub enum Event {
     Control,
     /// The next step of a run that scales its installation.
     Scale,
+    /// Memory or disk space becomes short, or is no longer short.
+    Shortage,
     FaultsEnd,
     Heal {
         cut: Cut,
@@ -312,6 +314,7 @@ impl<'t> World<'t> {
         }
         self.after(self.plan.faults_end, Event::FaultsEnd);
         self.after(0, Event::Calm);
+        self.start_shortages();
         self.start_uploads();
         let mut next_quiet_check = self.plan.work_end;
         while let Some((at, event)) = self.agenda.pop() {
@@ -320,7 +323,7 @@ impl<'t> World<'t> {
             self.schedule_woken();
             if self.now >= next_quiet_check {
                 next_quiet_check = self.now + 200_000;
-                if self.is_quiet() && !self.awaits_abandoned_requests() {
+                if self.is_quiet() && self.guard_has_lifted() && !self.awaits_abandoned_requests() {
                     self.check_end()?;
                     self.check_idle_memory()?;
                     return self.check_mismatch_is_logged();
@@ -375,6 +378,7 @@ impl<'t> World<'t> {
             Event::Control => return self.control_step(),
             Event::Recover => self.recover(),
             Event::Scale => return self.scale(),
+            Event::Shortage => self.change_shortage(),
             Event::FaultsEnd => self.end_faults(),
             Event::Heal { cut } => {
                 self.faults.disturbed = self.now;

@@ -22,6 +22,7 @@ use crate::check::writes::{Answer, Asked, WriteId, Writes};
 use crate::clients::keeper::KeeperWrite;
 use crate::clients::ops::{Mode, Op};
 use crate::clients::workload::LAST_OF_SETUP;
+use crate::guard::Shortages;
 use crate::net::ConnId;
 use crate::violation::{Rule, Violation};
 
@@ -75,6 +76,10 @@ pub struct ClientChecks {
     /// The zxids of requests whose session timed out while they waited at a congested leader. As in
     /// Apache ZooKeeper, they may fail as expired before the closeSession that waits after them.
     pub prepared_overdue: BTreeSet<i64>,
+    /// The shortages of memory and disk space so far.
+    pub shortages: Shortages,
+    /// The zxids of the forwarded writes that the leader's guard has refused.
+    pub refused_at: BTreeSet<i64>,
     /// The zxids that were proposed by a leader with ClickHouse Keeper's extensions off.
     pub(super) prepared_without_extensions: BTreeSet<i64>,
 }
@@ -423,6 +428,13 @@ impl ClientChecks {
             );
         }
         let (standing, other) = self.standings(header.client_id, conn, &asked.op, txn)?;
+        let (standing, other) = match self.refused_at.contains(&header.zxid) {
+            true if !self.shortages.may_refuse(&asked.op) => {
+                return Err(Rule::Guard.broken(format!("the leader refuses {:?}", asked.op)));
+            }
+            true => (Standing::refused(ErrorCode::BadArguments), None),
+            false => (standing, other),
+        };
         if standing.any.is_ok() {
             ending::check_write(&self.model, header, &asked.op)?;
         }

@@ -47,6 +47,8 @@ struct Write {
     asked: Asked,
     /// One entry for each transaction that may be this write.
     answers: Vec<Answer>,
+    /// Whether the guard has refused it without a transaction.
+    is_refused: bool,
 }
 
 /// The writes of one connection, in the order in which they were sent.
@@ -80,8 +82,23 @@ impl Writes {
         if writes.is_empty() {
             self.conns.entry(session).or_default().push(conn);
         }
-        writes.push(Write { asked, answers: Vec::new() });
+        writes.push(Write { asked, answers: Vec::new(), is_refused: false });
         WriteId { conn, nth: writes.len() - 1 }
+    }
+
+    /// Records that the guard has refused a write, and returns it. Returns `None` if there is no such
+    /// write that is uncommitted. A connection reuses an xid only after the reply.
+    pub fn refuse(&mut self, conn: ConnId, xid: i32) -> Option<&Op> {
+        let flow = self.flows.get_mut(&conn)?;
+        let write = flow.writes.iter_mut().skip(flow.committed).rfind(|it| it.asked.xid == xid)?;
+        write.is_refused = true;
+        write.answers.clear();
+        Some(&write.asked.op)
+    }
+
+    /// Whether [`Writes::refuse`] has named this write.
+    pub fn is_refused(&self, id: WriteId) -> bool {
+        self.flows[&id.conn].writes[id.nth].is_refused
     }
 
     /// Records that a client has opened a connection.
@@ -137,6 +154,9 @@ impl Writes {
         let mut found = Vec::new();
         for (conn, flow) in self.flows_of(session) {
             for (nth, write) in flow.writes.iter().enumerate().skip(flow.committed) {
+                if write.is_refused {
+                    continue;
+                }
                 if write.asked.xid == xid {
                     found.push((WriteId { conn, nth }, write.asked.clone()));
                 }

@@ -284,6 +284,7 @@ impl World<'_> {
                 self.hang_up_all(client);
                 return Ok(());
             }
+            Some(ErrorCode::BadArguments) if self.checks.clients.shortages.may_refuse(op) => {}
             _ => return Err(Rule::Progress.broken(format!("{op:?} fails with error {err}"))),
         }
         let me = &mut self.clients[client];

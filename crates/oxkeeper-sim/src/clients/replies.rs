@@ -274,17 +274,22 @@ impl World<'_> {
             && checks.new_sessions != NewSessions::Global
             && record.is_none_or(|record| zxid < record.created);
         let needs_quorum = sent.write.is_some() && !closes || matches!(*sent.op, Op::Sync);
+        let is_refused = match sent.write {
+            Some(write) => checks.writes.is_refused(write),
+            None => checks.shortages.may_refuse_watch(&sent.op, err),
+        };
+        let (refusal, local_body) = is_refused.then(|| crate::guard::refusal_of(&sent.op)).unzip();
         // The error of a request that the server answers without a transaction or a read.
         let local_error = match link.read_only && needs_quorum {
             true => Some(ErrorCode::NotReadOnly.code()),
-            false => closes_locally.then_some(0),
+            false => closes_locally.then_some(0).or(refusal),
         };
         let write = sent.write.filter(|_| local_error.is_none());
         if zxid < link.last_zxid || (write.is_some() && zxid == link.last_zxid) {
             let rule = if write.is_some() { Rule::Fifo } else { Rule::MonotonicRead };
             return Err(rule.broken(format!("the session has seen {:#x}", link.last_zxid)));
         }
-        if local_error.is_some_and(|right| err != right || !body.is_empty()) {
+        if local_error.is_some_and(|right| err != right || body != local_body.unwrap_or_default()) {
             return Err(Rule::Semantics.broken(format!("error {local_error:?} is right")));
         }
         if !checks.history.is_state(zxid) && !self.checks.deliveries.is_begin(Zxid(zxid)) {
@@ -301,7 +306,8 @@ impl World<'_> {
             }
             return Ok(());
         }
-        let later = link.sent.iter().find_map(|later| later.write);
+        let later =
+            link.sent.iter().filter_map(|it| it.write).find(|it| !checks.writes.is_refused(*it));
         let later = later.and_then(|later| checks.writes.committed_at(later));
         if let Some(later) = later.filter(|later| *later <= zxid) {
             return Err(Rule::Fifo
@@ -329,7 +335,11 @@ impl World<'_> {
         }
         if local_error.is_some() {
             if !closes {
-                self.summary.count_event("request refused in read-only mode");
+                self.summary.count_event(match (is_refused, sent.write) {
+                    (false, _) => "request refused in read-only mode",
+                    (true, Some(_)) => "refusal of a write received",
+                    (true, None) => "watch refused by the guard",
+                });
                 return Ok(());
             }
         } else if let Some(write) = write {

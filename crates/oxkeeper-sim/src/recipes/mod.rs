@@ -172,7 +172,8 @@ impl Recipe {
         }
     }
 
-    /// Handles the reply to the current step. `err` is 0, NoNode or NodeExists.
+    /// Handles the reply to the current step. `err` is 0, NoNode, NodeExists, or the guard's
+    /// BadArguments for a create.
     pub fn replied(
         &mut self,
         now: u64,
@@ -183,6 +184,7 @@ impl Recipe {
         let is_missing = err == ErrorCode::NoNode.code();
         let pause_ends = now + dice.between(10_000, 3_000_000);
         match self.step {
+            _ if err == ErrorCode::BadArguments.code() => self.end_round(now + 200_000),
             Step::CreateParent => self.step = self.first_step(),
             Step::Create | Step::Find if is_missing => self.step = Step::CreateParent,
             Step::List if is_missing && self.role.is_queue() => self.step = Step::CreateParent,

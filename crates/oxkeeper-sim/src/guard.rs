@@ -1,0 +1,187 @@
+//! Shortages of memory and disk space, and the rules for what the guard may refuse.
+//!
+//! A server says in its trace which writes it refuses. The other checkers then require that such a
+//! write is never committed, and that its error keeps its place among the replies. A refused read
+//! must leave no watch, and a run does not end before the guard has lifted everywhere.
+
+use std::cell::RefCell;
+use std::fmt::Debug;
+
+use oxkeeper_proto::client::MultiHeader;
+use oxkeeper_proto::{Encode, ErrorCode};
+use oxkeeper_replica::Input;
+use oxkeeper_replica::guard::{Level, MemorySample};
+use tracing::field::{Field, Visit};
+
+use crate::clients::keeper::{KeeperWrite, List};
+use crate::clients::ops::{Mode, Op};
+use crate::features::Feature;
+use crate::net::ConnId;
+use crate::server::Mail;
+use crate::violation::{Rule, Violation};
+use crate::world::{Event, World};
+
+/// The target of the trace events about refused writes.
+pub const TARGET: &str = "guard";
+const PLENTY: MemorySample = MemorySample { limit: 256 << 20, is_limited: true, resident: 0 };
+
+thread_local! {
+    static REFUSALS: RefCell<Vec<Refusal>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A refusal of a client's write, or of a forwarded write that fails as the transaction `zxid`.
+#[derive(Default)]
+struct Refusal {
+    connection: Option<ConnId>,
+    xid: i32,
+    zxid: Option<i64>,
+}
+
+impl Visit for Refusal {
+    fn record_u64(&mut self, _: &Field, connection: u64) {
+        self.connection = Some(connection);
+    }
+
+    fn record_i64(&mut self, field: &Field, value: i64) {
+        if field.name() == "zxid" { self.zxid = Some(value) } else { self.xid = value as i32 }
+    }
+
+    fn record_debug(&mut self, _: &Field, _: &dyn Debug) {}
+}
+
+/// Records a trace event with the target [`TARGET`].
+pub fn overhear(event: &tracing::Event<'_>) {
+    let mut refusal = Refusal::default();
+    event.record(&mut refusal);
+    REFUSALS.with_borrow_mut(|all| all.push(refusal));
+}
+
+/// The worst levels that any server has had so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Shortages {
+    memory: Level,
+    disk: Level,
+}
+
+impl Shortages {
+    /// Whether the guard may refuse this write.
+    pub fn may_refuse(self, op: &Op) -> bool {
+        let is_short = Level::Short <= self.memory.max(self.disk);
+        match op {
+            // Only the recipes create such znodes, and their sessions have few.
+            Op::Create(it) if it.mode == Mode::Ephemeral && it.sequential && it.data.is_empty() => {
+                self.disk == Level::Full
+            }
+            Op::Multi(ops) => is_short && ops.iter().any(stores),
+            op => is_short && stores(op),
+        }
+    }
+
+    /// Whether `err` may be the guard's answer to this read.
+    pub fn may_refuse_watch(self, op: &Op, err: i32) -> bool {
+        Level::Short <= self.memory && err == ErrorCode::BadArguments.code() && sets_watch(op)
+    }
+}
+
+fn stores(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::Create(_)
+            | Op::SetData { .. }
+            | Op::SetAcl { .. }
+            | Op::KeeperWrite(KeeperWrite::CreateIfNotExists(_))
+    )
+}
+
+fn sets_watch(op: &Op) -> bool {
+    match op {
+        Op::Exists { watch, .. } | Op::GetData { watch, .. } | Op::GetChildren { watch, .. } => {
+            *watch
+        }
+        Op::List(List::Children { watch, .. }) => *watch,
+        Op::MultiRead(ops) => ops.iter().any(sets_watch),
+        op => matches!(op, Op::AddWatch { .. }),
+    }
+}
+
+/// The error and the body of the reply to a refused request.
+pub fn refusal_of(op: &Op) -> (i32, Vec<u8>) {
+    let (mut err, mut body) = (ErrorCode::BadArguments.code(), Vec::new());
+    let Op::Multi(ops) = op else { return (err, body) };
+    for _ in ops {
+        MultiHeader { kind: -1, done: false, err }.encode(&mut body);
+        err.encode(&mut body);
+        err = ErrorCode::RuntimeInconsistency.code();
+    }
+    MultiHeader::END.encode(&mut body);
+    (0, body)
+}
+
+impl World<'_> {
+    /// Schedules the first shortage, if the run has any.
+    pub fn start_shortages(&mut self) {
+        // Refusals are left over if the last run of this thread has panicked.
+        REFUSALS.take();
+        if self.plan.features.has(Feature::Guard) {
+            self.after(2_000_000, Event::Shortage);
+        }
+    }
+
+    /// Ends the shortages. Until the faults end, it may also begin new ones.
+    pub fn change_shortage(&mut self) {
+        let left = self.plan.faults_end.saturating_sub(self.now);
+        let (is_disk, one_in) = (self.dice.one_in(3), self.dice.between(1, 4));
+        for server in 0..self.servers.len() {
+            let (mut sample, mut disk) = (PLENTY, Level::Normal);
+            if self.dice.one_in(one_in) && left > 0 && self.checks.clients.setup_done {
+                let seen = &mut self.checks.clients.shortages;
+                if is_disk {
+                    disk = self.dice.pick(&[Level::Low, Level::Short, Level::Short, Level::Full]);
+                    seen.disk = seen.disk.max(disk);
+                } else {
+                    // Overhead takes the whole budget except for `room` bytes.
+                    let room = self.dice.pick(&[-1, 500, 5_000, 50_000, 20 << 20]);
+                    sample.resident = sample.limit;
+                    sample.resident -= sample.overhead(0) - (sample.thresholds().full - room);
+                    seen.memory = Level::Full;
+                }
+                self.note(|| format!("s{} has {sample:?}, and its disk is {disk:?}", server + 1));
+            }
+            self.mail(server, Mail::Input(Input::Memory(sample)));
+            self.mail(server, Mail::Input(Input::DiskLevel(disk)));
+        }
+        if left > 0 {
+            let delay = self.dice.between(100_000, 2_500_000) * self.plan.time_scale;
+            self.after(delay.min(left), Event::Shortage);
+        }
+    }
+
+    /// Checks the writes that `server` has refused in its last step, and tells the other checkers.
+    pub fn follow_refusals(&mut self, server: usize) -> Result<(), Violation> {
+        let checks = &mut self.checks.clients;
+        if let Some(process) = &self.servers[server].process {
+            // A server also finds the level of its disk by itself.
+            let level = process.shared.guard.status().disk.own_level;
+            checks.shortages.disk = checks.shortages.disk.max(level);
+        }
+        for Refusal { connection, xid, zxid } in REFUSALS.take() {
+            let Some(connection) = connection else {
+                self.summary.count_event("forwarded write refused by the guard");
+                checks.refused_at.extend(zxid);
+                continue;
+            };
+            self.summary.count_event("write refused by the guard");
+            let op = checks.writes.refuse(connection, xid);
+            if !op.is_some_and(|op| checks.shortages.may_refuse(op)) {
+                return Err(Rule::Guard.broken(format!("s{} refuses {xid}: {op:?}", server + 1)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether no server that serves refuses anything.
+    pub fn guard_has_lifted(&self) -> bool {
+        let mut processes = self.servers.iter().filter_map(|server| server.process.as_ref());
+        !processes.any(|it| it.replica().is_serving() && it.shared.guard.is_refusing())
+    }
+}
