@@ -61,10 +61,12 @@ pub struct OutboxQueue<S> {
     limit: usize,
     /// See [`OutboxQueue::doubled_while`].
     has_spare_memory: fn() -> bool,
-    /// See [`OutboxQueue::halved_while`].
+    /// See [`OutboxQueue::shortened_while`].
     is_memory_scarce: fn() -> bool,
-    /// Half of the first value of `limit`.
+    /// A quarter of the first value of `limit`.
     scarce_limit: usize,
+    /// The bytes of a DIFF that are not written yet.
+    history: usize,
     /// True while a batch or snapshot is being written. Nothing else may use the socket then.
     is_writing: bool,
 }
@@ -78,7 +80,8 @@ impl<S> OutboxQueue<S> {
             limit,
             has_spare_memory: || false,
             is_memory_scarce: || false,
-            scarce_limit: limit / 2,
+            scarce_limit: limit / 4,
+            history: 0,
             is_writing: false,
         }
     }
@@ -89,9 +92,9 @@ impl<S> OutboxQueue<S> {
         OutboxQueue { has_spare_memory, ..self }
     }
 
-    /// Lets the queue hold only half its limit while `is_memory_scarce` returns true, whatever
-    /// [`OutboxQueue::allow`] has added. That function is called only for buffers beyond the half.
-    pub fn halved_while(self, is_memory_scarce: fn() -> bool) -> Self {
+    /// Lets the queue hold only a DIFF and a quarter of its first limit while `is_memory_scarce`
+    /// returns true. That function is called only for buffers beyond that.
+    pub fn shortened_while(self, is_memory_scarce: fn() -> bool) -> Self {
         OutboxQueue { is_memory_scarce, ..self }
     }
 
@@ -120,6 +123,13 @@ impl<S> OutboxQueue<S> {
         self.limit = self.limit.saturating_add(bytes);
     }
 
+    /// Like [`OutboxQueue::allow`], for a DIFF, which also passes while the memory is scarce. It is
+    /// in memory already, and the peer would only ask for it again.
+    pub fn allow_history(&mut self, bytes: usize) {
+        self.allow(bytes);
+        self.history += bytes;
+    }
+
     /// Queues the part of a buffer that the socket has not taken.
     ///
     /// # Errors
@@ -132,7 +142,8 @@ impl<S> OutboxQueue<S> {
         if bytes > self.limit.max(buffer.len()) && !may_grow() {
             return Err(Overflow { bytes });
         }
-        if bytes > self.scarce_limit.max(buffer.len()) && (self.is_memory_scarce)() {
+        if bytes > (self.scarce_limit + self.history).max(buffer.len()) && (self.is_memory_scarce)()
+        {
             return Err(Overflow { bytes });
         }
         self.bytes = bytes;
@@ -167,6 +178,7 @@ impl<S> OutboxQueue<S> {
 
     /// The socket has taken a whole batch of this many bytes.
     pub fn written(&mut self, bytes: usize) {
+        self.history = self.history.saturating_sub(bytes);
         self.bytes -= bytes;
     }
 
@@ -197,6 +209,15 @@ mod tests {
         assert!(!queue.is_idle());
         assert_eq!(queue.next_work(), None);
         assert!(queue.is_idle());
+    }
+
+    #[test]
+    fn scarce_memory_leaves_a_quarter_of_the_limit_beside_a_diff() {
+        let mut queue = OutboxQueue::<()>::new(40).shortened_while(|| true);
+        queue.allow_history(30);
+        assert_eq!(queue.push(buffer(30)).and(queue.push(buffer(10))), Ok(()));
+        queue.written(30);
+        assert_eq!(queue.push(buffer(1)), Err(Overflow { bytes: 11 }));
     }
 
     #[test]

@@ -489,7 +489,7 @@ impl Core {
     /// The most bytes that may wait now for the disk, a commit or the end of a synchronization.
     pub fn queue_capacity(&self) -> usize {
         if self.is_memory_scarce {
-            return self.config.limits.queued_bytes / 2;
+            return self.config.limits.queued_bytes / 4;
         }
         self.config.limits.queued_bytes.saturating_mul(if self.has_spare_memory { 2 } else { 1 })
     }

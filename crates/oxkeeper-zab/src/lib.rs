@@ -261,7 +261,7 @@ pub enum Input {
     /// Whether the process has memory to spare. The queues for the disk and for a synchronization
     /// may then hold twice [`Limits::queued_bytes`]. Report it while a queue is nearly full.
     SpareMemory(bool),
-    /// Whether the memory is nearly used up. A queue may then hold only half of its limit.
+    /// Whether the memory is nearly used up. A queue may then hold a quarter of its limit.
     ScarceMemory(bool),
 
     // ---- from the driver of a pod without data

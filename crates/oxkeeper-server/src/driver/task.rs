@@ -292,7 +292,7 @@ impl Driver {
     /// Tells Zab whether a long queue of proposals may exceed its usual limit. Only packets from
     /// peers can make a queue that long, and one step may handle very many of them.
     fn report_spare_memory(&mut self, now: oxkeeper_replica::Now) {
-        if self.node.replica().zab().is_some_and(|zab| zab.queue_limit() / 4 < zab.queued_bytes()) {
+        if self.node.replica().zab().is_some_and(|zab| zab.queue_limit() / 8 < zab.queued_bytes()) {
             use oxkeeper_zab::Input::{ScarceMemory, SpareMemory};
             for input in [SpareMemory(has_spare_memory()), ScarceMemory(is_memory_scarce())] {
                 self.node.handle(now, oxkeeper_node::Event::Input(Input::Zab(input)));

@@ -83,8 +83,9 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Starts the writing task; must be called on the runtime.
     pub(crate) fn start(half: WriteHalf, limit: usize) -> Arc<Outbox> {
-        let queue =
-            OutboxQueue::new(limit).doubled_while(has_spare_memory).halved_while(is_memory_scarce);
+        let queue = OutboxQueue::new(limit)
+            .doubled_while(has_spare_memory)
+            .shortened_while(is_memory_scarce);
         let outbox = Arc::new(Outbox {
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
@@ -157,7 +158,7 @@ impl Outbox {
     /// Sends what brings the peer up to date: however much it is, it counts for nothing behind it.
     pub(crate) fn send_history(&self, buffer: Bytes) {
         let mut sending = self.sending.lock();
-        sending.queue.allow(buffer.len());
+        sending.queue.allow_history(buffer.len());
         sending.expects_snapshot = true;
         self.send_locked(&mut sending, &buffer);
     }
