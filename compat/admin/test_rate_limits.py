@@ -33,7 +33,7 @@ def test_the_connections_of_an_identity_share_its_rate_and_others_are_free(tmp_p
 
 
 def test_the_bytes_of_replies_count(tmp_path):
-    client = connect(start_one(tmp_path, **{"oxkeeper.rateLimits": "127.0.0.1 100kB"}))
+    client = connect(start_one(tmp_path, **{"oxkeeper.rateLimits": "127.0.0.1=100kB"}))
     client.call(*wire.create("/a", bytes(10_000))).ok()
     assert seconds_for(client, [wire.get_data("/a")] * 31) > 1.8
 
@@ -55,8 +55,8 @@ def test_a_client_whose_requests_wait_beyond_its_timeout_stays_connected(tmp_pat
 def test_a_reload_keeps_a_commands_limit_and_a_restart_only_the_setting(tmp_path):
     server = start_one(tmp_path)
     run(server, "sessions", "--limit", 5, "--identity", "sasl:a").ok()
-    assert reload(server, {"oxkeeper.rateLimits": "sasl:b many"}).code == 1
-    outcome = reload(server, {"oxkeeper.rateLimits": "sasl:b 7"}).ok().json
+    assert reload(server, {"oxkeeper.rateLimits": "sasl:b=many"}).code == 1
+    outcome = reload(server, {"oxkeeper.rateLimits": "sasl:b=7"}).ok().json
     assert (outcome["applied"], outcome["needs_restart"]) == (["oxkeeper.rateLimits"], [])
     assert limits(server, "is_configured") == {"sasl:a": False, "sasl:b": True}
     assert_recorded(server, "rateLimit", "sasl:b")

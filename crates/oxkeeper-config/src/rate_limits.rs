@@ -31,12 +31,9 @@ pub(super) fn check(settings: &Settings) {
 
 fn parse(text: &str) -> Result<Vec<(Target, Rate)>, String> {
     let limit = |entry: &str| {
-        let (target, rate) = (entry.rsplit_once(char::is_whitespace))
-            .ok_or("expected a client and a rate, as in `10.0.0.7 100`")?;
-        if target.ends_with(',') {
-            return Err("a rate must not contain a space".to_owned());
-        }
-        Ok((parse_target(target.trim_end())?, parse_rate(rate)?))
+        let (target, rate) =
+            (entry.rsplit_once('=')).ok_or("expected a client and a rate, as in `10.0.0.7=100`")?;
+        Ok((parse_target(target.trim_end())?, parse_rate(rate.trim_start())?))
     };
     let entries = text.split(';').map(str::trim).filter(|entry| !entry.is_empty());
     let limits: Result<_, String> = entries.map(limit).collect();
@@ -88,13 +85,13 @@ mod tests {
 
     #[test]
     fn limits_are_parsed_strictly() {
-        let limits = parse("::ffff:10.0.0.7 5; x509:CN=a b,O=c  2/s,1KiB;").unwrap();
+        let limits = parse("::ffff:10.0.0.7=5; x509:CN=a b,O=c = 2/s,1KiB;").unwrap();
         let shown: Vec<_> = limits.iter().map(|(it, rate)| format!("{it} {rate}")).collect();
         assert_eq!(
             shown,
             ["10.0.0.7 5 requests/s", "x509:CN=a b,O=c 2 requests/s and 1024 bytes/s"]
         );
-        for text in ["::1", "::1 0", "::1 1k", "::1 1,000", "a 1", "digest:a:b 1", "sasl:a 1, 1MB"]
+        for text in ["::1", "::1=0", "::1=1k", "::1=1,000", "a=1", "digest:a:b=1", "sasl:a=1, 1MB"]
         {
             assert!(parse(text).is_err(), "{text}");
         }

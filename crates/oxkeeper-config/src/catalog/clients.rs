@@ -152,7 +152,7 @@ section! {
          a change.";
     "oxkeeper.rateLimits" Process Word "" "" Used
         "Delays the clients of an address or identity above a number of requests or bytes per \
-         second, as in `10.0.0.7 100; digest:app 500,1MiB`. `oxkeeper reload` applies a change. \
+         second, as in `10.0.0.7=100;digest:app=500,1MiB`. `oxkeeper reload` applies a change. \
          Apache ZooKeeper does not have this setting.";
     "oxkeeper.guard" Process Word "enforce" "" Used
         "With `enforce`, the server refuses growth with BadArguments shortly before its memory or \

@@ -70,7 +70,7 @@ pub(super) fn samples(key: &Key) -> (&'static str, &'static [&'static str]) {
         ("oxkeeper.logLevel", _) => &["debug"],
         ("oxkeeper.guard", _) => &["warn"],
         ("oxkeeper.compat", _) => &["3.10"],
-        ("oxkeeper.rateLimits", _) => &["10.0.0.7 100"],
+        ("oxkeeper.rateLimits", _) => &["10.0.0.7=100"],
         ("oxkeeper.backup.url", _) => &["/other"],
         ("oxkeeper.backup.endpoint", _) => &["http://127.0.0.1:9000"],
         ("oxkeeper.backup.ageRecipients", _) => &[super::backup::RECIPIENT],
