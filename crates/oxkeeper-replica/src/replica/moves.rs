@@ -198,7 +198,7 @@ impl Replica {
         out: &mut Vec<Output>,
     ) -> bool {
         let logged_ms = self.shared.state.read().session(session);
-        if self.zab().is_none() || logged_ms.is_none_or(|logged_ms| timeout_ms <= logged_ms) {
+        if !self.leader_reports_moves || logged_ms.is_none_or(|logged_ms| timeout_ms <= logged_ms) {
             return true;
         }
         let from = Requester { session, cxid: SERVER_CXID, ..Requester::SERVER };
