@@ -10,6 +10,7 @@
 //! | [`outbox`] | bounds the data that waits to be written to a peer |
 //! | [`store`] | orders appends, epoch files, truncations, reloads and snapshots on the disk |
 //! | [`snapshot`] | writes a snapshot in steps while the tree changes |
+//! | `space` | watches the free disk space, reclaims it, and reports a shortage |
 //! | [`stream`] | encodes the tree for a learner in steps |
 //! | [`loading`] | loads the state and the history from a data directory |
 //! | [`old_proposals`] | reads the log for a learner that is far behind |
@@ -29,6 +30,7 @@ pub mod old_proposals;
 pub mod outbox;
 pub mod port;
 pub mod snapshot;
+mod space;
 pub mod start;
 pub mod store;
 pub mod stream;
@@ -37,7 +39,7 @@ pub use loading::{LoadSettings, LoadedState, Milestone, load_state};
 pub use node::{Driver, Event, Node};
 pub use old_proposals::OldProposals;
 pub use port::{PortEvent, RoleId};
-pub use snapshot::{SnapshotJob, SnapshotSettings, SnapshotStep, StepSize};
+pub use snapshot::{FinishedSnapshot, SnapshotJob, SnapshotSettings, SnapshotStep, StepSize};
 pub use start::{NodeSettings, Started, start};
 pub use store::{Done, HistoryId, Op, Store, StoreSettings};
 pub use stream::{StreamStep, TreeStream};

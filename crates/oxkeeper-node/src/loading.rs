@@ -31,6 +31,10 @@ pub struct LoadedState {
     pub needs_snapshot: bool,
     /// The number of transactions that were replayed on top of the snapshot.
     pub replayed: u64,
+    /// The total size of the replayed transactions.
+    pub replayed_bytes: u64,
+    /// The name of the newest log, and the offset at which its last record ends.
+    pub log_tail: Option<(String, u64)>,
     /// Problems that did not prevent the load, for the caller to log.
     pub warnings: Vec<String>,
 }
@@ -127,6 +131,8 @@ pub fn load_state<D: Disk>(
         contiguous_from: loaded.contiguous_from,
         needs_snapshot: loaded.needs_snapshot,
         replayed: loaded.replayed,
+        replayed_bytes: loaded.replayed_bytes,
+        log_tail: loaded.log_tail,
         warnings: loaded.warnings,
     })
 }

@@ -1,13 +1,15 @@
 //! A snapshot file that is exact at one zxid, written in steps while the tree goes on changing.
 
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::SnapshotDigest;
 use oxkeeper_proto::txn::DIGEST_VERSION;
 use oxkeeper_replica::{Shared, StateId};
 use oxkeeper_state::{State, Walk};
 use oxkeeper_storage::{
-    CompleteSnapshot, Compression, Disk, Sections, SnapshotWriter, StorageError,
+    CompleteSnapshot, Compression, Dir, Disk, Sections, SnapshotWriter, StorageError, is_disk_full,
 };
 
 use crate::store::HistoryId;
@@ -43,13 +45,18 @@ pub enum SnapshotStep<D: Disk> {
     /// There is more to write.
     More,
     /// The file is durable, but lacks its final name; see [`CompleteSnapshot::publish`].
-    Complete(Box<CompleteSnapshot<D>>),
+    Complete(FinishedSnapshot<D>),
     /// The snapshot was abandoned. Either the state was replaced, or the tree changed so fast that
-    /// the old znode versions kept for the snapshot exceeded their memory limit.
+    /// the old znode versions kept for the snapshot exceeded their memory limit, or the disk
+    /// has no room for it.
     Outdated,
 }
 
 /// A snapshot in progress. It uses neither the state nor the disk before its first step.
+///
+/// Clones work on the same file, so that the disk queue can finish a snapshot that it urgently
+/// needs. The job then ends with [`SnapshotStep::Outdated`] for the thread that began it.
+#[derive(Clone)]
 pub struct SnapshotJob<D: Disk> {
     disk: D,
     shared: Arc<Shared>,
@@ -59,7 +66,48 @@ pub struct SnapshotJob<D: Disk> {
     purpose: Purpose,
     /// See [`SnapshotJob::imitate_fuzzy`].
     fuzzy: bool,
-    begun: Option<Begun<D>>,
+    room: Option<Room>,
+    work: Arc<Work<D>>,
+}
+
+/// The disk space that a snapshot needs. It is skipped or abandoned if there is less.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    /// The expected size of the file.
+    pub bytes: u64,
+    /// The bytes that must stay free.
+    pub spare: u64,
+}
+
+/// The part of a job that its clones share.
+struct Work<D: Disk> {
+    progress: Mutex<Progress<D>>,
+    written: AtomicU64,
+    is_urgent: AtomicBool,
+}
+
+enum Progress<D: Disk> {
+    New,
+    Begun(Box<Begun<D>>),
+    Complete(Box<CompleteSnapshot<D>>),
+    Ended,
+}
+
+impl<D: Disk> Work<D> {
+    fn lock(&self) -> MutexGuard<'_, Progress<D>> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A snapshot that is durable under a temporary name.
+#[derive(Debug)]
+pub struct FinishedSnapshot<D: Disk>(Box<SnapshotJob<D>>);
+
+impl<D: Disk> FinishedSnapshot<D> {
+    /// Returns the file, unless the disk queue has already published or removed it.
+    pub fn take(self) -> Option<CompleteSnapshot<D>> {
+        self.0.end()
+    }
 }
 
 /// The reason for writing a snapshot.
@@ -94,7 +142,41 @@ impl<D: Disk> SnapshotJob<D> {
         history: HistoryId,
         purpose: Purpose,
     ) -> SnapshotJob<D> {
-        SnapshotJob { disk, shared, settings, history, purpose, fuzzy: false, begun: None }
+        let progress = Mutex::new(Progress::New);
+        let work = Arc::new(Work { progress, written: 0.into(), is_urgent: false.into() });
+        SnapshotJob { disk, shared, settings, history, purpose, fuzzy: false, room: None, work }
+    }
+
+    /// Lets a lack of `room` end the job with [`SnapshotStep::Outdated`] instead of an error.
+    pub(crate) fn within(self, room: Option<Room>) -> Self {
+        SnapshotJob { room, ..self }
+    }
+
+    /// Whether the disk fills so fast that the caller should not pause between steps.
+    pub fn is_urgent(&self) -> bool {
+        self.work.is_urgent.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn make_urgent(&self) {
+        self.work.is_urgent.store(true, Ordering::Relaxed);
+    }
+
+    /// The size of the unpublished file, in bytes.
+    pub(crate) fn written(&self) -> u64 {
+        self.work.written.load(Ordering::Relaxed)
+    }
+
+    /// Ends the job for all clones. Returns the file if it is complete, and removes it otherwise.
+    pub(crate) fn end(&self) -> Option<CompleteSnapshot<D>> {
+        let progress = std::mem::replace(&mut *self.work.lock(), Progress::Ended);
+        self.work.written.store(0, Ordering::Relaxed);
+        if let Progress::Complete(complete) = progress { Some(*complete) } else { None }
+    }
+
+    /// Writes the rest without pausing, and returns the file unless the snapshot was abandoned.
+    pub fn finish(self) -> Result<Option<CompleteSnapshot<D>>, StorageError> {
+        self.clone().run()?;
+        Ok(self.end())
     }
 
     /// Makes the snapshot fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first
@@ -111,20 +193,54 @@ impl<D: Disk> SnapshotJob<D> {
 
     /// Writes the next chunk. Any result other than [`SnapshotStep::More`] ends the job.
     pub fn step(&mut self, size: StepSize) -> Result<SnapshotStep<D>, StorageError> {
-        let begun = match &mut self.begun {
-            Some(begun) => begun,
-            None => {
-                let begun = self.begin(size)?;
-                self.begun.insert(begun)
-            }
+        let mut progress = self.work.lock();
+        let next = match std::mem::replace(&mut *progress, Progress::Ended) {
+            Progress::New => self.begin(size),
+            Progress::Begun(begun) => self.write(begun, size),
+            ended => Ok(ended),
         };
+        *progress = match next {
+            // The temporary file is removed, so nothing depends on the failed write.
+            Err(StorageError::SnapshotWrite(error))
+                if self.room.is_some() && is_disk_full(&error) =>
+            {
+                self.skip()
+            }
+            next => next?,
+        };
+        Ok(match *progress {
+            Progress::New | Progress::Begun(_) => SnapshotStep::More,
+            Progress::Complete(_) => SnapshotStep::Complete(FinishedSnapshot(self.clone().into())),
+            Progress::Ended => {
+                self.work.written.store(0, Ordering::Relaxed);
+                SnapshotStep::Outdated
+            }
+        })
+    }
+
+    fn lacks_room(&self, needed: impl Fn(Room) -> u64) -> bool {
+        let lacks = |room| self.disk.space(Dir::Snapshots).is_some_and(|it| it.free < needed(room));
+        self.room.is_some_and(lacks)
+    }
+
+    fn skip(&self) -> Progress<D> {
+        tracing::warn!(
+            target: crate::space::TARGET,
+            "Skipped a snapshot, because {} has no room for it. No data is lost: the log has all \
+             transactions. See \"A disk is full\" in the manual",
+            self.disk.path(Dir::Snapshots, "")
+        );
+        Progress::Ended
+    }
+
+    fn write(&self, mut begun: Box<Begun<D>>, size: StepSize) -> Result<Progress<D>, StorageError> {
         loop {
             let mut done = false;
             while !done && begun.chunk.len() < size.chunk {
                 let has_tables = begun.walk.step_tables(size.nodes, size.bytes, &mut begun.chunk);
                 let state = self.shared.state.read();
                 if self.shared.state_id() != begun.state {
-                    return Ok(SnapshotStep::Outdated);
+                    return Ok(Progress::Ended);
                 }
                 if begun.walk.is_abandoned() {
                     tracing::warn!(
@@ -133,19 +249,23 @@ impl<D: Disk> SnapshotJob<D> {
                          server will try again later",
                         begun.walk.zxid()
                     );
-                    return Ok(SnapshotStep::Outdated);
+                    return Ok(Progress::Ended);
                 }
                 done =
                     has_tables && begun.walk.step(&state, size.nodes, size.bytes, &mut begun.chunk);
             }
+            if self.lacks_room(|room| room.spare) {
+                return Ok(self.skip());
+            }
             begun.writer.write(&begun.chunk)?;
+            self.work.written.store(begun.writer.written(), Ordering::Relaxed);
             begun.chunk.clear();
             if done {
-                return self.complete();
+                return self.complete(*begun);
             }
             // Keep going while old znode versions pile up, as the caller may pause between steps.
             if !begun.walk.has_backlog() {
-                return Ok(SnapshotStep::More);
+                return Ok(Progress::Begun(begun));
             }
         }
     }
@@ -160,31 +280,37 @@ impl<D: Disk> SnapshotJob<D> {
         }
     }
 
-    fn begin(&self, size: StepSize) -> Result<Begun<D>, StorageError> {
+    fn begin(&self, size: StepSize) -> Result<Progress<D>, StorageError> {
+        if self.lacks_room(|room| room.bytes + room.spare) {
+            return Ok(self.skip());
+        }
         let (walk, state) = {
             let state = self.shared.state.read();
             (begin_walk(&state, self.fuzzy), self.shared.state_id())
         };
+        if walk.zxid() < Zxid::ZERO {
+            // This server has no tree, and waits for one.
+            return Ok(Progress::Ended);
+        }
         let create = match self.purpose {
             Purpose::Periodic => SnapshotWriter::create,
             Purpose::Install => SnapshotWriter::create_for_install,
         };
         let writer = create(self.disk.clone(), walk.zxid(), self.settings.compression)?;
         let chunk = Vec::with_capacity(size.chunk + 2 * size.bytes);
-        Ok(Begun { walk, writer, state, chunk })
+        self.write(Box::new(Begun { walk, writer, state, chunk }), size)
     }
 
-    fn complete(&mut self) -> Result<SnapshotStep<D>, StorageError> {
-        let Begun { walk, writer, state: began_in, .. } =
-            self.begun.take().expect("a snapshot is completed after it has begun");
+    fn complete(&self, begun: Begun<D>) -> Result<Progress<D>, StorageError> {
+        let Begun { walk, writer, state: began_in, .. } = begun;
         let sections = {
             let state = self.shared.state.read();
             if self.shared.state_id() != began_in {
-                return Ok(SnapshotStep::Outdated);
+                return Ok(Progress::Ended);
             }
             sections(&walk, &state, self.settings.last_zxid_section)
         };
-        Ok(SnapshotStep::Complete(Box::new(writer.complete(&sections)?)))
+        Ok(Progress::Complete(Box::new(writer.complete(&sections)?)))
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::identity::{EnsembleId, Identity};
 use oxkeeper_proto::{Epochs, Zxid};
+use oxkeeper_replica::guard::Mode;
 use oxkeeper_replica::lineage::has_client_znodes;
 use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::state::CONFIG_NODE;
@@ -14,7 +15,8 @@ use oxkeeper_zab::{IdentityAtStart, Membership};
 
 use crate::loading::LoadedState;
 use crate::node::Node;
-use crate::snapshot::{Purpose, SnapshotJob, SnapshotStep};
+use crate::snapshot::{Purpose, SnapshotJob};
+use crate::space::SpaceKeeper;
 use crate::store::{HistoryId, LogEnds, Store, StoreSettings};
 
 /// The settings with which a server starts.
@@ -27,6 +29,8 @@ pub struct NodeSettings {
     pub replica: ReplicaConfig,
     /// Settings of an ensemble member, or `None` for a standalone server.
     pub zab: Option<oxkeeper_zab::Config>,
+    /// `oxkeeper.guard` at the start.
+    pub guard: Mode,
     /// The hash seed of the watch table. Clients must not know it, or they could force collisions.
     pub watch_seed: u64,
     /// Returns random numbers, for a new ensemble id and to vary the members' snapshot thresholds.
@@ -53,10 +57,26 @@ pub fn start<D: Disk>(
     settings: NodeSettings,
     now: Now,
 ) -> Result<Started<D>, StorageError> {
-    let LoadedState { state, history, contiguous_from, needs_snapshot, replayed: _, warnings: _ } =
-        loaded;
-    let NodeSettings { store, clients, replica, mut zab, watch_seed, mut random } = settings;
+    let LoadedState {
+        state,
+        history,
+        contiguous_from,
+        needs_snapshot,
+        replayed_bytes,
+        log_tail,
+        ..
+    } = loaded;
+    let NodeSettings { store, clients, replica, mut zab, guard, watch_seed, mut random } = settings;
     let shared = Arc::new(Shared::new(state, clients, watch_seed));
+    shared.guard.set_mode(guard);
+    let mut space = SpaceKeeper::new(
+        disk.clone(),
+        shared.clone(),
+        store.clone(),
+        zab.is_some(),
+        replayed_bytes,
+    );
+    space.start(history.last_zxid, log_tail)?;
     if needs_snapshot {
         let job = SnapshotJob::new(
             disk.clone(),
@@ -65,10 +85,10 @@ pub fn start<D: Disk>(
             HistoryId::default(),
             Purpose::Periodic,
         );
-        let SnapshotStep::Complete(complete) = job.run()? else {
+        let Some(complete) = job.finish()? else {
             panic!("nobody else has the state yet");
         };
-        (*complete).publish()?;
+        complete.publish()?;
     }
     let last = history.last_zxid;
     let epochs = match &zab {
@@ -82,7 +102,7 @@ pub fn start<D: Disk>(
         fork_identity(&disk, last)?;
     }
     let ends = LogEnds { proven_from: contiguous_from, last: last.max(Zxid::ZERO) };
-    let store = Store::new(disk, store, ends, shared.clone(), random)?;
+    let store = Store::new(disk, store, ends, shared.clone(), space, random)?;
     let mut outputs = Vec::new();
     let replica = match (zab, epochs) {
         (Some(mut zab), Some(epochs)) => {

@@ -8,15 +8,17 @@ use std::sync::Arc;
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared};
+use oxkeeper_storage::log_reader::log_files;
 use oxkeeper_storage::{
-    CompleteSnapshot, Disk, EpochFiles, LogOptions, Purger, Roll, RollPolicy, StorageError, Synced,
-    TxnLog, WatermarkSync, identity, names,
+    CompleteSnapshot, Dir, Disk, DiskFile, EpochFiles, LogOptions, Purger, Roll, RollPolicy, Space,
+    StorageError, Synced, Truncated, TxnLog, WatermarkSync, identity, names,
 };
 use oxkeeper_zab::{DiskRequest, HistoryRelation, Input as Z};
 
 use crate::loading::{LoadSettings, Milestone, load_state};
 use crate::old_proposals::OldProposals;
-use crate::snapshot::{Purpose, SnapshotJob, SnapshotSettings, SnapshotStep};
+use crate::snapshot::{FinishedSnapshot, Purpose, SnapshotJob, SnapshotSettings};
+use crate::space::{Snapshots, SpaceKeeper};
 
 /// Appends share an fsync up to about this many bytes. The log copies a batch, so a long queue would
 /// otherwise take its memory twice, and none of it would be acknowledged before its end.
@@ -32,7 +34,7 @@ pub enum Op<D: Disk> {
         /// The value of [`SnapshotJob::history`].
         history: HistoryId,
         /// The finished snapshot, or `None` if it was abandoned.
-        complete: Option<Box<CompleteSnapshot<D>>>,
+        complete: Option<FinishedSnapshot<D>>,
     },
     /// Starts a snapshot of the current state, as soon as no other snapshot is running.
     Snapshot,
@@ -60,6 +62,8 @@ pub enum Done<D: Disk> {
         /// The snapshot's file name.
         name: String,
     },
+    /// The disk is filling up, so the next purge should begin now.
+    PurgeDue,
     /// A reload of the data directory has made progress.
     Reached(Milestone),
 }
@@ -75,6 +79,8 @@ pub struct StoreSettings {
     pub snap_size_kib: i64,
     /// `txnLogSizeLimitInKb`.
     pub log_size_kib: i64,
+    /// `autopurge.snapRetainCount`, or `None` if purging is off.
+    pub purge_retain: Option<usize>,
     /// `snapshotSizeFactor`.
     pub snapshot_size_factor: f64,
     /// A learner that lacks more bytes of the log than this gets a snapshot, if that fits its memory.
@@ -111,8 +117,9 @@ pub struct Store<D: Disk> {
     settings: StoreSettings,
     shared: Arc<Shared>,
     old_proposals: OldProposals<D>,
-    purger: Purger<D>,
-    snapshot_running: bool,
+    space: SpaceKeeper<D>,
+    /// True from a reload to the next append. The replica may still have the previous tree.
+    reloaded: bool,
     /// Whether another snapshot must start when the running one ends.
     snapshot_wanted: bool,
     history: HistoryId,
@@ -139,6 +146,7 @@ impl<D: Disk> Store<D> {
         settings: StoreSettings,
         LogEnds { proven_from, last }: LogEnds,
         shared: Arc<Shared>,
+        space: SpaceKeeper<D>,
         mut random: Box<dyn FnMut() -> u64 + Send>,
     ) -> Result<Store<D>, StorageError> {
         let roll = RollPolicy::new(
@@ -151,13 +159,13 @@ impl<D: Disk> Store<D> {
         Ok(Store {
             log: TxnLog::open(disk.clone(), settings.log.clone(), last)?,
             epochs: EpochFiles::new(disk.clone()),
-            purger: Purger::new(disk.clone()),
+            space,
             disk,
             roll,
             settings,
             shared,
             old_proposals,
-            snapshot_running: false,
+            reloaded: false,
             snapshot_wanted: false,
             history: HistoryId::default(),
             relation: HistoryRelation::Unknown,
@@ -173,7 +181,7 @@ impl<D: Disk> Store<D> {
 
     /// Returns a handle that removes old snapshots and logs in parallel with the queue.
     pub fn purger(&self) -> Purger<D> {
-        self.purger.clone()
+        self.space.purger.clone()
     }
 
     /// Returns a handle for fsyncing the file `acknowledged` once a second, outside the queue.
@@ -203,14 +211,17 @@ impl<D: Disk> Store<D> {
         ops: impl IntoIterator<Item = Op<D>>,
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
-        let mut appended_bytes = 0;
+        let max_batch = self.space.max_batch().min(MAX_BATCH_BYTES as u64) as usize;
+        let (mut appended_bytes, mut burst) = (0, 0);
         for op in ops {
             match op {
                 Op::Request(DiskRequest::Append(proposal)) => {
                     self.log.append(proposal.zxid, &proposal.payload)?;
                     self.roll.appended(proposal.payload.len());
                     appended_bytes += proposal.queued_bytes();
-                    if MAX_BATCH_BYTES <= appended_bytes {
+                    burst += proposal.payload.len() as u64;
+                    self.space.note_burst(burst);
+                    if max_batch <= appended_bytes {
                         appended_bytes = 0;
                         self.sync(done)?;
                     }
@@ -232,10 +243,27 @@ impl<D: Disk> Store<D> {
     /// Does one step of preallocating the log, which later appends would otherwise have to do. Call
     /// it while the queue is empty. Returns false if nothing is left to do.
     pub fn prepare(&mut self) -> Result<bool, StorageError> {
+        if self.log.can_prepare() && !self.space.may_prepare(&mut self.log) {
+            return Ok(false);
+        }
         self.log.prepare()
     }
 
+    /// Notices space that others have taken or freed. Call it about twice a second. `data` is the
+    /// space of [`Dir::Snapshots`]. Measure it outside the queue, because that disk may hang alone.
+    pub fn poll_space(
+        &mut self,
+        data: Option<Space>,
+        done: &mut impl FnMut(Done<D>),
+    ) -> Result<(), StorageError> {
+        self.space.poll(data, &mut self.log, done)?;
+        self.roll_if_due(done)
+    }
+
     fn sync(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
+        self.reloaded = false;
+        let snapshots = if self.replacing { Snapshots::None } else { Snapshots::Of(self.history) };
+        self.space.before_sync(&mut self.log, snapshots, done)?;
         let synced = self.log.sync()?;
         done(Done::Input(Input::Zab(Z::Flushed(synced.zxid))));
         done(Done::Synced(synced));
@@ -254,29 +282,33 @@ impl<D: Disk> Store<D> {
                 | DiskRequest::SaveSnapshot
                 | DiskRequest::Reload),
             ) => {
-                self.purger.suspend();
+                if matches!(request, DiskRequest::SaveSnapshot) {
+                    self.space.before_install()?;
+                }
+                self.space.purger.suspend();
                 // After a failure the history may be half replaced, so purges stay suspended.
                 self.request(request, done)?;
-                self.purger.resume();
+                self.space.purger.resume();
                 Ok(())
             }
             Op::Request(request) => self.request(request, done),
             Op::Publish { history, complete } => {
-                self.snapshot_running = false;
+                let complete = complete.and_then(FinishedSnapshot::take);
+                self.space.running = None;
                 match complete.filter(|_| history == self.history && !self.replacing) {
-                    Some(complete) => self.publish(*complete, done)?,
+                    Some(complete) => self.publish(complete, done)?,
                     None => done(Done::Outdated),
                 }
                 if std::mem::take(&mut self.snapshot_wanted) {
-                    self.begin_snapshot(done);
+                    self.begin_snapshot(done)?;
                 }
                 Ok(())
             }
             Op::RollLog => self.log.roll().map(drop),
             Op::Snapshot => {
-                match self.snapshot_running {
+                match self.space.running.is_some() {
                     true => self.snapshot_wanted = true,
-                    false => self.begin_snapshot(done),
+                    false => self.begin_snapshot(done)?,
                 }
                 Ok(())
             }
@@ -305,7 +337,7 @@ impl<D: Disk> Store<D> {
                 answer(Z::CurrentEpochSaved(epoch));
             }
             DiskRequest::SaveSnapshot => self.save_snapshot(done)?,
-            DiskRequest::Truncate(zxid) => match self.log.truncate(zxid, self.relation) {
+            DiskRequest::Truncate(zxid) => match self.truncate(zxid) {
                 Ok(_) => self.reload(done)?,
                 Err(error @ StorageError::CannotTruncate { .. }) => {
                     tracing::warn!("{error}. Asking the leader for a snapshot instead");
@@ -332,6 +364,20 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
+    /// Truncates the log, unless the disk lacks the room to copy the file that holds `zxid`.
+    fn truncate(&mut self, zxid: Zxid) -> Result<Truncated, StorageError> {
+        if let Some(space) = self.space.space(Dir::Logs)
+            && let Some((_, name)) =
+                log_files(&self.disk)?.iter().rfind(|(first, _)| *first <= zxid)
+            && space.free < self.disk.open(Dir::Logs, name)?.len()?
+        {
+            self.log.roll()?;
+            let reason = format!("the disk has no room for a copy of {name}");
+            return Err(StorageError::CannotTruncate { zxid, reason });
+        }
+        self.log.truncate(zxid, self.relation)
+    }
+
     /// Removes transactions that have never reached the tree. If that fails or changes the
     /// snapshots, the tree is reloaded, so that it is certain to match the files.
     fn truncate_log(
@@ -340,7 +386,7 @@ impl<D: Disk> Store<D> {
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
         let is_log = |name: &String| names::log_zxid(name).is_some();
-        match self.log.truncate(zxid, self.relation) {
+        match self.truncate(zxid) {
             Ok(truncated) if truncated.last == zxid && truncated.removed.iter().all(is_log) => {
                 self.history.0 += 1;
                 self.replacing = false;
@@ -358,15 +404,15 @@ impl<D: Disk> Store<D> {
         self.history.0 += 1;
         self.replacing = false;
         done(Done::SnapshotBegun);
-        let SnapshotStep::Complete(complete) = self.snapshot(Purpose::Install).run()? else {
+        let Some(complete) = self.snapshot(Purpose::Install).finish()? else {
             panic!("nobody replaces the state while the role waits for its snapshot");
         };
         let (zxid, replaced) = (complete.zxid(), self.log.appended());
-        let name = self.log.install_snapshot(*complete, self.relation)?;
+        let name = self.log.install_snapshot(complete, self.relation)?;
         if replaced != zxid || self.relation != HistoryRelation::Same {
             self.old_proposals.prove_from(zxid);
         }
-        published(zxid, name, done);
+        self.published(zxid, name, done);
         done(Done::Input(Input::Zab(Z::SnapshotSaved)));
         Ok(())
     }
@@ -379,6 +425,7 @@ impl<D: Disk> Store<D> {
     fn reload(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
         self.history.0 += 1;
         self.replacing = false;
+        self.reloaded = true;
         let loaded = {
             let done = std::cell::RefCell::new(&mut *done);
             let reached = |milestone| (done.borrow_mut())(Done::Reached(milestone));
@@ -392,23 +439,26 @@ impl<D: Disk> Store<D> {
     }
 
     fn roll_if_due(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
-        let decision = self.roll.decide(self.log.file_len());
+        let decision = match self.space.wants_snapshot() && !self.replacing && !self.reloaded {
+            true => Roll::LogAndSnapshot,
+            false => self.roll.decide(self.log.file_len()),
+        };
         if decision == Roll::No {
             return Ok(());
         }
         self.log.roll()?;
         if decision == Roll::LogAndSnapshot {
             self.roll.rolled([(self.random)(), (self.random)()]);
-            if !self.snapshot_running {
-                self.begin_snapshot(done);
+            if self.space.running.is_none() {
+                self.begin_snapshot(done)?;
             }
         }
         Ok(())
     }
 
-    fn begin_snapshot(&mut self, done: &mut impl FnMut(Done<D>)) {
-        self.snapshot_running = true;
-        done(Done::TakeSnapshot(self.snapshot(Purpose::Periodic)));
+    fn begin_snapshot(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
+        done(Done::TakeSnapshot(self.space.begin(self.snapshot(Purpose::Periodic))?));
+        Ok(())
     }
 
     fn publish(
@@ -422,13 +472,18 @@ impl<D: Disk> Store<D> {
             // epoch files first: the server refuses to start from a snapshot of a newer epoch.
             self.epochs.cover(zxid.epoch())?;
         }
-        published(zxid, complete.publish()?, done);
+        self.published(zxid, complete.publish()?, done);
         Ok(())
+    }
+
+    fn published(&mut self, zxid: Zxid, name: String, done: &mut impl FnMut(Done<D>)) {
+        log_published(zxid, &name);
+        self.space.published(&name, done);
+        done(Done::Published { zxid, name });
     }
 }
 
-fn published<D: Disk>(zxid: Zxid, name: String, done: &mut impl FnMut(Done<D>)) {
+pub(crate) fn log_published(zxid: Zxid, name: &str) {
     // Keep Apache ZooKeeper's wording, because scripts wait for this log line.
     tracing::info!("Snapshotting: {zxid} to {name}");
-    done(Done::Published { zxid, name });
 }

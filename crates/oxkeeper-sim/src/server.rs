@@ -283,6 +283,7 @@ impl World<'_> {
                 audit: None,
             },
             zab: (!self.runs_standalone(server)).then(|| self.zab_config(server, members)),
+            guard: Default::default(),
             watch_seed: 11,
             random: Box::new(move || dice.any()),
         };

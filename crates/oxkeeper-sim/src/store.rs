@@ -123,6 +123,7 @@ impl World<'_> {
             snap_count: self.plan.snap_count,
             snap_size_kib: -1,
             log_size_kib: -1,
+            purge_retain: None,
             snapshot_size_factor: self.plan.snapshot_size_factor,
             max_diff_bytes: self.plan.shape.outbox / 2,
             memory_bytes: usize::MAX,
@@ -354,7 +355,11 @@ impl World<'_> {
                 let committed = self.checks.clients.history.is_state(zxid.0);
                 self.servers[server].trust.misleading |= !committed;
             }
-            Done::Synced(_) | Done::SnapshotBegun | Done::Outdated | Done::Reached(_) => {}
+            Done::PurgeDue
+            | Done::Synced(_)
+            | Done::SnapshotBegun
+            | Done::Outdated
+            | Done::Reached(_) => {}
         }
     }
 

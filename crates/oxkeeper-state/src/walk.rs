@@ -94,9 +94,14 @@ impl Walk {
     /// The memory limit that a server gives its walks: half the size of the snapshot, and at least
     /// 64 MiB.
     pub fn usual_memory_limit(state: &State) -> usize {
-        // A record has 76 bytes in addition to its path and data.
-        let snapshot = state.approximate_data_size() as usize + 76 * state.tree.len();
-        (snapshot / 2).max(MIN_MEMORY_LIMIT)
+        (Walk::snapshot_bytes(state) as usize / 2).max(MIN_MEMORY_LIMIT)
+    }
+
+    /// The approximate size of an uncompressed snapshot of `state`.
+    pub fn snapshot_bytes(state: &State) -> u64 {
+        // A znode has 76 bytes in addition to its path and data, and a session has 12.
+        let fixed = 128 + 76 * state.tree.len() + 12 * state.sessions().len();
+        state.approximate_data_size() + fixed as u64
     }
 
     /// Abandons the walk as soon as its pre-images take more than `bytes`, which happens when the

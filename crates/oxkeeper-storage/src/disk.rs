@@ -43,6 +43,20 @@ impl DiskError {
     }
 }
 
+/// Whether an operation has failed because the disk is full.
+pub fn is_disk_full(error: &DiskError) -> bool {
+    matches!(error.source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// The space of a file system, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Space {
+    /// The space that this process can still use.
+    pub free: u64,
+    /// The size of the file system.
+    pub total: u64,
+}
+
 /// An open file. Reading and writing are by offset, so one handle serves both.
 pub trait DiskFile: Send {
     /// Returns the file's path, for messages.
@@ -117,6 +131,16 @@ pub trait Disk: Clone + Send {
     fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
         copy_file(self, dir, from, to)
     }
+    /// Measures the file system of `dir`. Returns `None` if it reports no size.
+    fn space(&self, _dir: Dir) -> Option<Space> {
+        None
+    }
+    /// Whether snapshots and logs are on the same file system.
+    fn one_volume(&self) -> bool {
+        self.one_directory()
+    }
+    /// Waits until the space of the files that [`Disk::remove`] has removed is free.
+    fn wait_for_removals(&self) {}
     /// The time in milliseconds since 1970, for notes to operators; `None` without a clock.
     fn now_ms(&self) -> Option<i64> {
         None

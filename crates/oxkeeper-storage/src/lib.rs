@@ -22,6 +22,7 @@
 //! | [`load`](mod@load), `replay` | start-up: newest valid snapshot, then the log | 7 |
 //! | [`lost_tail`], `tail` | acknowledged transactions that are gone | 7.1 |
 //! | [`purge`](mod@purge), [`pinned_logs`] | removing old files | 11, 10.11 |
+//! | [`ballast`] | space that is held back for a full disk | 11 |
 //! | [`backup_timeline`] | remembering where the backup is | 10.12 |
 //!
 //! This crate never retries a failed write or sync, never writes unless it is called, and leaves
@@ -31,6 +32,7 @@
 
 pub mod acknowledged;
 pub mod backup_timeline;
+pub mod ballast;
 pub mod container;
 pub mod continuity;
 mod decoded_ahead;
@@ -66,7 +68,7 @@ pub mod truncation;
 
 pub use acknowledged::WatermarkSync;
 pub use container::Compression;
-pub use disk::{Dir, Disk, DiskError, DiskFile};
+pub use disk::{Dir, Disk, DiskError, DiskFile, Space, is_disk_full};
 pub use epochs::{EpochFiles, EpochPreparer};
 pub use error::StorageError;
 pub use load::{Database, LoadOptions, Loaded, LoggedTxn, OnLostTail, load, load_until};

@@ -95,6 +95,10 @@ pub struct Loaded<T> {
     pub lost_tail: Option<Zxid>,
     /// Number of transactions replayed.
     pub replayed: u64,
+    /// The total size of the replayed transactions.
+    pub replayed_bytes: u64,
+    /// The name of the newest log, and the offset at which its last record ends.
+    pub log_tail: Option<(String, u64)>,
     /// Warnings for the operator, in full sentences.
     pub warnings: Vec<String>,
 }
@@ -133,6 +137,8 @@ pub fn load<D: Disk, T: Database>(
         contiguous_from: replay.contiguous_from,
         lost_tail,
         replayed: replay.replayed,
+        replayed_bytes: replay.replayed_bytes,
+        log_tail: end.reader.newest_end().cloned(),
         warnings,
     })
 }

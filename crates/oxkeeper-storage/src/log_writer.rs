@@ -80,6 +80,8 @@ pub struct TxnLog<D: Disk> {
     options: LogOptions,
     file: Option<Open<D::File>>,
     spare: Option<Open<D::File>>,
+    /// See [`TxnLog::limit_preallocation`].
+    max_ahead: u64,
     /// Records not yet written, encoded.
     batch: Vec<u8>,
     /// Offsets at which `batch` is split into separate syncs, to respect [`BATCH_LIMIT`].
@@ -122,6 +124,7 @@ impl<D: Disk> TxnLog<D> {
             options,
             file: None,
             spare: None,
+            max_ahead: PREALLOCATE_AHEAD,
             batch: Vec::new(),
             parts: Vec::new(),
             batch_records: 0,
@@ -148,6 +151,31 @@ impl<D: Disk> TxnLog<D> {
     /// Bytes of records (and header) in the present file, for [`RollPolicy`](crate::RollPolicy).
     pub fn file_len(&self) -> u64 {
         self.file.as_ref().map_or(0, |open| open.position)
+    }
+
+    /// The bytes of the records that the next [`TxnLog::sync`] writes.
+    pub fn queued_bytes(&self) -> u64 {
+        self.batch.len() as u64
+    }
+
+    /// Whether the queued records need more space than is preallocated.
+    pub fn must_grow(&self) -> bool {
+        self.file.as_ref().is_none_or(|open| open.zeroed < open.position + self.queued_bytes())
+    }
+
+    /// Preallocates no more than about `bytes`, because a closed log keeps its unused zeros.
+    pub fn limit_preallocation(&mut self, bytes: u64) {
+        self.max_ahead = 1 << bytes.clamp(4096, PREALLOCATE_AHEAD).ilog2();
+    }
+
+    /// Whether [`TxnLog::prepare`] has anything to do.
+    pub fn can_prepare(&self) -> bool {
+        let ahead =
+            self.max_ahead.min(u64::try_from(self.options.preallocate_kib).unwrap_or(0) << 10);
+        match &self.file {
+            None => self.spare.is_none(),
+            Some(open) => self.should_preallocate() && open.zeroed < open.position + ahead,
+        }
     }
 
     /// Queues a payload. Fails without any change if the zxid would leave a gap or go backwards, or
@@ -214,13 +242,19 @@ impl<D: Disk> TxnLog<D> {
     /// Syncs the queued records and closes the current file. The next record begins a new one.
     pub fn roll(&mut self) -> Result<Synced, StorageError> {
         let synced = self.sync()?;
+        self.close_file()?;
+        Ok(synced)
+    }
+
+    /// Closes the current file. The queued records stay queued, and begin a new one.
+    pub fn close_file(&mut self) -> Result<(), StorageError> {
         if let Some(Open { file, .. }) = self.file.take()
             && !self.options.force_sync
         {
             // Even with `forceSync=no`, a power loss must not leave a gap before a later file.
             file.sync().map_err(|error| self.poison(error.into()))?;
         }
-        Ok(synced)
+        Ok(())
     }
 
     /// Syncs the log and resets the watermark for `epoch`. Nothing beyond the end of this log
@@ -344,6 +378,7 @@ impl<D: Disk> TxnLog<D> {
             .unwrap_or(0)
             .saturating_mul(1024)
             .min(PREALLOCATE_STEP)
+            .min(self.max_ahead)
     }
 
     /// Whether preallocation is on, and batches are small enough to benefit from it.
@@ -415,17 +450,16 @@ impl<D: Disk> TxnLog<D> {
 
     fn prepare_step(&mut self) -> Result<bool, DiskError> {
         let step = self.step();
-        let ahead =
-            PREALLOCATE_AHEAD.min(u64::try_from(self.options.preallocate_kib).unwrap_or(0) << 10);
-        let should_preallocate = self.should_preallocate();
+        if !self.can_prepare() {
+            return Ok(false);
+        }
         match &mut self.file {
-            None if self.spare.is_none() => self.spare = Some(self.make_spare()?),
-            Some(open) if should_preallocate && open.zeroed < open.position + ahead => {
+            None => self.spare = Some(self.make_spare()?),
+            Some(open) => {
                 let from = open.zeroed.max(open.position);
                 open.file.zero_durably(from, step as usize)?;
                 open.zeroed = from + step;
             }
-            _ => return Ok(false),
         }
         Ok(true)
     }

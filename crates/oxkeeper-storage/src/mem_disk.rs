@@ -8,11 +8,13 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::disk::{Dir, Disk, DiskError, DiskFile};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, Space};
 
+mod capacity;
 mod faults;
 mod inode;
 
+pub use capacity::Capacity;
 use faults::Faults;
 pub use faults::Lie;
 use inode::{Change, Directory, Inode, Rename, write_into};
@@ -44,6 +46,7 @@ struct Inner {
     /// Whether direct writes are padded to blocks; see [`MemDisk::write_in_blocks`].
     blocks: bool,
     faults: Faults,
+    capacity: Option<Capacity>,
     counters: Counters,
 }
 
@@ -135,7 +138,7 @@ impl MemDisk {
     fn file(&self, dir: Dir, name: &str, inode: usize, created: bool) -> MemFile {
         let path = self.path(dir, name);
         let incarnation = self.lock().incarnation;
-        MemFile { disk: self.clone(), path, inode, incarnation, created }
+        MemFile { disk: self.clone(), dir, path, inode, incarnation, created }
     }
 }
 
@@ -239,6 +242,10 @@ impl Disk for MemDisk {
         self.relink("link", dir, from, None, Some(to))
     }
 
+    fn space(&self, dir: Dir) -> Option<Space> {
+        self.lock().space(dir)
+    }
+
     fn take_initialize(&self) -> Result<bool, DiskError> {
         Ok(std::mem::take(&mut self.lock().initialize))
     }
@@ -248,6 +255,7 @@ impl Disk for MemDisk {
 #[derive(Debug)]
 pub struct MemFile {
     disk: MemDisk,
+    dir: Dir,
     path: String,
     inode: usize,
     incarnation: u64,
@@ -315,8 +323,11 @@ impl DiskFile for MemFile {
         }
         inner.counters.writes += 1;
         inner.counters.bytes += bytes.len() as u64;
-        let full = inner.faults.write_fails();
-        let written = if full { &bytes[..bytes.len() / 2] } else { bytes };
+        let fits = inner.max_len(self.dir, self.inode).saturating_sub(offset);
+        let fits = fits.min(bytes.len() as u64) as usize;
+        let fails = inner.faults.write_fails();
+        let full = fails || fits < bytes.len();
+        let written = &bytes[..if fails { fits / 2 } else { fits }];
         if !inner.misdirected(&self.path, self.inode, offset as usize, written) {
             let inode = &mut inner.inodes[self.inode];
             write_into(&mut inode.visible, offset as usize, written);

@@ -1,6 +1,7 @@
 //! Removes snapshots and logs that are no longer needed. Source: `docs/spec/storage-formats.md` 11.
 
 mod background;
+pub mod urgent;
 
 use std::collections::VecDeque;
 
@@ -55,11 +56,30 @@ fn purge_if<D: Disk>(
     is_intact: impl Fn(&str) -> bool,
 ) -> Result<Purged, StorageError> {
     let mut purged = Purged::default();
-    let mut plan = Plan::new(disk, retain, is_intact)?;
+    let mut plan = Plan::new(disk, Keep::usual(retain), is_intact)?;
     while !plan.is_done() {
         plan.remove_some(disk, usize::MAX, &mut purged)?;
     }
     Ok(purged)
+}
+
+/// The files that a purge keeps.
+#[derive(Clone, Copy, Debug)]
+pub struct Keep {
+    /// The number of valid snapshots, which are kept with the logs that they need.
+    pub snapshots: usize,
+    /// Whether the logs that a backup has not uploaded are kept, up to [`PinnedLogs::limit`].
+    pub pinned_logs: bool,
+    /// The last zxid of the log, if no log file is open. A log that ends with the oldest kept
+    /// snapshot is then removed too, even if it is the newest.
+    pub log_end: Option<Zxid>,
+}
+
+impl Keep {
+    /// The same files that Apache ZooKeeper keeps for `retain`, and those that a backup needs.
+    pub fn usual(retain: usize) -> Keep {
+        Keep { snapshots: retain.max(MIN_RETAIN), pinned_logs: true, log_end: None }
+    }
 }
 
 /// The files that a purge has yet to remove, oldest first.
@@ -77,24 +97,39 @@ impl Plan {
     /// Lists the directories and chooses the files. Changes nothing.
     fn new<D: Disk>(
         disk: &D,
-        retain: usize,
+        keep: Keep,
         is_intact: impl Fn(&str) -> bool,
     ) -> Result<Plan, StorageError> {
         let snapshots = snapshot_files(disk)?;
         let (mut oldest, mut kept) = (None, 0);
         let mut has_intact = false;
         for (zxid, name) in &snapshots {
-            if (kept < retain.max(MIN_RETAIN) || !has_intact) && looks_valid(disk, name)? {
+            if (kept < keep.snapshots || !has_intact) && looks_valid(disk, name)? {
                 (oldest, kept) = (Some(*zxid), kept + 1);
                 has_intact = has_intact || is_intact(name);
             }
         }
         let Some(oldest) = oldest.filter(|_| has_intact) else { return Ok(Plan::default()) };
+        Plan::before(disk, snapshots, oldest, keep)
+    }
+
+    /// Chooses the files that a start from the snapshot `oldest` does not need.
+    fn before<D: Disk>(
+        disk: &D,
+        snapshots: Vec<(Zxid, String)>,
+        oldest: Zxid,
+        keep: Keep,
+    ) -> Result<Plan, StorageError> {
         let older = snapshots.into_iter().filter(|(zxid, _)| *zxid < oldest).rev();
-        let logs = log_files(disk)?;
+        let mut logs = log_files(disk)?;
         // Replay from snapshot `oldest` starts in the last log that begins at or below its zxid.
-        let needed = first_needed(&logs, oldest);
-        let pin = PinnedLogs::read(disk)?;
+        let mut needed = first_needed(&logs, oldest);
+        if let Some(end) = keep.log_end.filter(|end| logs.iter().all(|(first, _)| first <= end)) {
+            // This entry stands for the next log. The last entry is never removed.
+            logs.push((Zxid(end.0.saturating_add(1)), String::new()));
+            needed = first_needed(&logs, Zxid(oldest.0.saturating_add(1)));
+        }
+        let pin = PinnedLogs::read(disk)?.filter(|_| keep.pinned_logs);
         let pinned = count_pinned(disk, pin, &logs[..(needed + 1).min(logs.len())])?;
         Ok(Plan {
             snapshots: older.map(|(_, name)| name).collect(),

@@ -17,7 +17,7 @@ pub use self::lock::is_locked;
 pub use self::removed::RemovedFile;
 pub use self::volume::{Limitation, probe};
 use crate::direct_file::DirectFile;
-use crate::disk::{Dir, Disk, DiskError, DiskFile, copy_bytes, copy_file};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, Space, copy_bytes, copy_file};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
 
@@ -43,7 +43,13 @@ struct Directories {
 
 impl Drop for Directories {
     fn drop(&mut self) {
-        let unlinking = self.unlinking.get_mut().unwrap_or_else(PoisonError::into_inner);
+        self.wait_for_removals();
+    }
+}
+
+impl Directories {
+    fn wait_for_removals(&self) {
+        let mut unlinking = self.unlinking.lock().unwrap_or_else(PoisonError::into_inner);
         for thread in unlinking.drain(..) {
             let _ = thread.join();
         }
@@ -348,6 +354,19 @@ impl Disk for RealDisk {
             // Copy after any other error: no single code means "hard links are unsupported".
             Err(_) => copy_file(self, dir, from, to),
         }
+    }
+
+    fn space(&self, dir: Dir) -> Option<Space> {
+        volume::space(self.directory(dir))
+    }
+
+    fn one_volume(&self) -> bool {
+        let device = |dir| fs::metadata(self.directory(dir)).map(|found| found.dev()).ok();
+        device(Dir::Snapshots) == device(Dir::Logs)
+    }
+
+    fn wait_for_removals(&self) {
+        self.0.wait_for_removals();
     }
 
     fn now_ms(&self) -> Option<i64> {

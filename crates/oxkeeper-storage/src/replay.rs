@@ -81,6 +81,8 @@ pub(crate) struct Replay<'a> {
     pub stopped: bool,
     /// Number of transactions applied.
     pub replayed: u64,
+    /// The total size of the applied transactions.
+    pub replayed_bytes: u64,
     /// The log is proven to be complete from this zxid to `last`.
     pub contiguous_from: Zxid,
     /// The first change of epoch at which a gap could not be ruled out.
@@ -111,6 +113,7 @@ impl<'a> Replay<'a> {
             last,
             stopped: false,
             replayed: 0,
+            replayed_bytes: 0,
             contiguous_from: last,
             unproven: None,
             digests_agree: false,
@@ -181,6 +184,7 @@ impl<'a> Replay<'a> {
             }
             self.last = record.zxid;
             self.replayed += 1;
+            self.replayed_bytes += record.payload.len() as u64;
         }
         Ok(())
     }

@@ -161,7 +161,8 @@ fn too_long_or<D: Disk>(
 }
 
 /// A sink that discards everything, for verifying a snapshot.
-pub(crate) struct Discard;
+#[derive(Debug)]
+pub struct Discard;
 
 impl SnapshotSink for Discard {
     fn session(&mut self, _: i64, _: i32) {}

@@ -93,6 +93,11 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(())
     }
 
+    /// The number of bytes in the file so far.
+    pub fn written(&self) -> u64 {
+        self.written
+    }
+
     /// Completes and publishes the snapshot, and returns its name.
     pub fn finish(self, sections: &Sections) -> Result<String, StorageError> {
         self.complete(sections)?.publish()

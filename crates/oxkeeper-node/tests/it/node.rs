@@ -262,7 +262,7 @@ fn large_tables_are_written_in_bounded_steps() {
         }
     };
     assert!(steps >= 50, "{steps}");
-    complete.publish().unwrap();
+    complete.take().unwrap().publish().unwrap();
     let loaded = load_state(&disk, &store_settings().load, &|_| {}).unwrap();
     assert_eq!(loaded.state.sessions().len(), 5_000);
 }

@@ -10,9 +10,9 @@ use oxkeeper_backup_store::{Service, directory_id, mount_point, wall_ms};
 use oxkeeper_node::Op;
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::Replica;
-use oxkeeper_storage::RealDisk;
 use oxkeeper_storage::backup_timeline::BackupTimeline;
 use oxkeeper_storage::pinned_logs::PinnedLogs;
+use oxkeeper_storage::{Dir, Disk, RealDisk};
 
 use crate::base::clock::Clock;
 use crate::base::mailbox::Mailbox;
@@ -63,7 +63,9 @@ impl Hold {
     }
 
     fn move_to(&mut self, zxid: Zxid) {
-        let is_due = self.attempted.is_none_or(|attempted| attempted.elapsed() >= self.pause);
+        let is_due = self.attempted.is_none_or(|attempted| attempted.elapsed() >= self.pause)
+            // Logs that are already uploaded must not fill a small disk.
+            || self.disk.space(Dir::Logs).is_some_and(|space| space.free < self.limit);
         // A hold that is too low only delays a purge, but one that is too high loses logs.
         if self.from != Some(zxid) && (is_due || Some(zxid) < self.from) {
             self.attempted = Some(Instant::now());

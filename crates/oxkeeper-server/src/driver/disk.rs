@@ -17,7 +17,7 @@ use oxkeeper_node::{Done, Milestone, OldProposals, Op, SnapshotJob, Store};
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Histogram, Input, Summary};
 use oxkeeper_storage::identity::read_request;
-use oxkeeper_storage::{EpochPreparer, RealDisk, StorageError, Synced};
+use oxkeeper_storage::{Dir, Disk, EpochPreparer, RealDisk, Space, StorageError, Synced};
 use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
 
@@ -137,6 +137,8 @@ pub enum Job {
     Snapshot(SnapshotAnswer),
     /// The members are these from now on, or are about to be.
     Members(Box<Membership>),
+    /// Look at the free space. This is that of the snapshot directory.
+    PollSpace(Option<Space>),
     /// Everything before this is done; end.
     Stop,
 }
@@ -174,7 +176,8 @@ impl DiskThread {
         let queue = Arc::new(JobQueue::default());
         let (old_proposals, purger) = (store.old_proposals(), store.purger());
         sync_mark(&store, &lifecycle)?;
-        watch_recovery(store.disk(), mailbox.clone(), &lifecycle)?;
+        watch_directory(store.disk(), mailbox.clone(), queue.clone(), &lifecycle)?;
+        let (purge_due, due) = mpsc::sync_channel(1);
         let worker = LogThread {
             store,
             note_members,
@@ -187,6 +190,7 @@ impl DiskThread {
                 stats,
                 events,
                 snapshot_begun: None,
+                purge_due,
                 rest_us: 0,
                 file_len: 0,
                 asked: Arc::default(),
@@ -199,7 +203,7 @@ impl DiskThread {
             drop(running);
         })?;
         let disk = DiskThread { queue, mailbox, old_proposals, lifecycle, ended };
-        purge::schedule(purger, settings, &disk.lifecycle)?;
+        purge::schedule(purger, settings, due, &disk.lifecycle)?;
         Ok(disk)
     }
 
@@ -278,13 +282,15 @@ fn sync_mark(store: &Store<RealDisk>, lifecycle: &Arc<Lifecycle>) -> std::io::Re
     })
 }
 
-/// How often a running server looks for the request of `oxkeeper recover`.
-const RECOVERY_POLL: Duration = Duration::from_millis(500);
+/// How often a running server looks at its free space, and for the request of `oxkeeper recover`.
+const DIRECTORY_POLL: Duration = Duration::from_millis(500);
 
 /// Reports the request of `oxkeeper recover` while it exists, and once more when it is gone.
-fn watch_recovery(
+/// Also reports the free space to the log thread.
+fn watch_directory(
     disk: RealDisk,
     mailbox: Arc<Mailbox<Event>>,
+    queue: Arc<JobQueue>,
     lifecycle: &Arc<Lifecycle>,
 ) -> std::io::Result<()> {
     let server = lifecycle.clone();
@@ -293,6 +299,7 @@ fn watch_recovery(
         // The start may have found a request.
         let mut was_requested = true;
         loop {
+            queue.push(Job::PollSpace(disk.space(Dir::Snapshots)));
             // A read error changes nothing. The next look may succeed.
             if let Ok(request) = read_request(&disk, clock.now().wall_ms) {
                 let requested = request.pending().is_some();
@@ -301,7 +308,7 @@ fn watch_recovery(
                     mailbox.push(Event::input(Input::Zab(input)));
                 }
             }
-            if !server.sleep(RECOVERY_POLL) {
+            if !server.sleep(DIRECTORY_POLL) {
                 return;
             }
         }
@@ -343,8 +350,11 @@ impl LogThread {
                 preparing = self.store.prepare()?;
                 continue;
             }
-            preparing = true;
-            self.out.stats.sync_processor_queue_size.record(jobs.len() as u64);
+            if !matches!(jobs[..], [Job::PollSpace(_)]) {
+                preparing = true;
+                self.out.stats.sync_processor_queue_size.record(jobs.len() as u64);
+            }
+            let mut polled = None;
             self.out.file_len = self.store.log_file_len();
             let (note_members, asked) = (&mut self.note_members, self.out.asked.clone());
             let ops = jobs.drain(..).take_while(|job| {
@@ -361,10 +371,17 @@ impl LogThread {
                     note_members(&members);
                     None
                 }
+                Job::PollSpace(data) => {
+                    polled = Some(data);
+                    None
+                }
                 Job::Stop => None,
             });
             let out = &mut self.out;
             self.store.execute(ops, &mut |done| out.done(done))?;
+            if let Some(data) = polled.filter(|_| going) {
+                self.store.poll_space(data, &mut |done| out.done(done))?;
+            }
         }
         Ok(())
     }
@@ -380,6 +397,8 @@ struct Answers {
     pacer: Pacer,
     timer: LoadTimer,
     snapshot_begun: Option<Instant>,
+    /// Wakes the purge thread.
+    purge_due: mpsc::SyncSender<()>,
     /// Time of syncs that is not yet in the statistics, below 1000.
     rest_us: u64,
     /// Of the present log file, in bytes.
@@ -424,6 +443,8 @@ impl Answers {
                     self.events.wrote_snapshot(begun.elapsed());
                 }
             }
+            // If the channel is full, a purge is due already.
+            Done::PurgeDue => _ = self.purge_due.try_send(()),
             Done::Reached(milestone) => self.timer.reached(milestone),
         }
     }
@@ -466,7 +487,7 @@ impl Answers {
         let events = self.events.clone();
         let publish = move |complete| Job::Op(Op::Publish { history, complete });
         let work = move || {
-            if !pacer.wait_for_turn(|| asked.lock().has_any()) {
+            if !pacer.wait_for_turn(|| job.is_urgent() || asked.lock().has_any()) {
                 return queue.push(publish(None));
             }
             let begun = Instant::now();

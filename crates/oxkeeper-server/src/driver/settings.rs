@@ -61,6 +61,7 @@ pub fn node_settings(
         clients: client_port_settings(config),
         replica: replica_config(config, audit),
         zab: config.quorum.as_ref().map(|quorum| zab_config(config, quorum)),
+        guard: guard_mode(config),
         watch_seed: random(),
         random: Box::new(random),
     }
@@ -189,6 +190,7 @@ pub fn store_settings(config: &ServerConfig) -> StoreSettings {
         snap_count: i64::try_from(storage.snap_count).unwrap_or(i64::MAX),
         snap_size_kib: kib(storage.snap_size_limit_kib),
         log_size_kib: kib(storage.log_size_limit_kib),
+        purge_retain: (!storage.purge_interval.is_zero()).then_some(storage.purge_retain),
         snapshot_size_factor: storage.snapshot_size_factor,
         max_diff_bytes: BufferLimits::of(config).diff,
         memory_bytes: BufferLimits::of(config).memory,

@@ -199,7 +199,6 @@ impl Prepared {
         let Started { shared, node, store, .. } =
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
         shared.rate_limits.configure(crate::config::rate_limits::of(&config).unwrap_or_default());
-        shared.guard.set_mode(settings::guard_mode(&config));
         let mailbox = Arc::new(Mailbox::default());
         let (election, peers) =
             join_ensemble(resources, &config, &transports, &load, &mailbox, founding)?.unzip();

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use oxkeeper_node::snapshot::Purpose;
-use oxkeeper_node::{HistoryId, SnapshotJob, SnapshotStep};
+use oxkeeper_node::{HistoryId, SnapshotJob};
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::{Payload, Txn, TxnDigest, TxnHeader};
 use oxkeeper_replica::Shared;
@@ -134,9 +134,9 @@ impl World<'_> {
             HistoryId::default(),
             Purpose::Install,
         );
-        let Ok(SnapshotStep::Complete(complete)) = job.run() else {
+        let Ok(Some(complete)) = job.finish() else {
             panic!("nobody else has the state, and the disk is whole");
         };
-        (*complete).publish().expect("the disk is whole");
+        complete.publish().expect("the disk is whole");
     }
 }

@@ -15,6 +15,8 @@ use crate::names::TEMPORARY;
 
 /// Name of a prepared file until its content is durable.
 const UNSYNCED: &str = "tmp-next-epoch";
+/// With less free space than this, nothing is prepared.
+const MIN_FREE_BYTES: u64 = 64 << 10;
 
 fn prepared_name(name: &str, epoch: Epoch) -> String {
     format!("{TEMPORARY}{name}.{epoch}")
@@ -77,6 +79,9 @@ impl<D: Disk> EpochPreparer<D> {
     fn write(&self, name: &str, epoch: Epoch) -> Result<(), DiskError> {
         let disk = &self.files.disk;
         if !disk.open(Dir::Snapshots, name).is_err_and(|error| error.is_not_found()) {
+            return Ok(());
+        }
+        if disk.space(Dir::Snapshots).is_some_and(|space| space.free < MIN_FREE_BYTES) {
             return Ok(());
         }
         // Ignore a failure to create the file, such as a lack of descriptors or permissions.

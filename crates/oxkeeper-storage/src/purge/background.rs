@@ -7,9 +7,10 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{Plan, Purged};
+use super::{Keep, Plan, Purged};
 use crate::disk::Disk;
 use crate::error::StorageError;
+use crate::real_disk::RemovedFile;
 
 /// Starts the purges of a running server, and suspends them while the history is truncated,
 /// replaced or loaded. Clones share their state.
@@ -18,6 +19,8 @@ pub struct Purger<D> {
     disk: D,
     /// Locked while a purge removes files.
     suspensions: Arc<Mutex<Suspensions>>,
+    /// The file that a purge is freeing in steps.
+    removed: Arc<Mutex<Option<RemovedFile>>>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,7 +33,7 @@ struct Suspensions {
 impl<D: Disk> Purger<D> {
     /// Creates a purger for `disk`, without any I/O.
     pub fn new(disk: D) -> Self {
-        Purger { disk, suspensions: Arc::default() }
+        Purger { disk, suspensions: Arc::default(), removed: Arc::default() }
     }
 
     /// Creates a job that keeps the same files as [`purge`](super::purge). No I/O happens until
@@ -50,6 +53,15 @@ impl<D: Disk> Purger<D> {
     /// Lets purges continue. Do not call this after a TRUNC or SNAP that has failed halfway.
     pub fn resume(&self) {
         self.lock().active = false;
+    }
+
+    /// Frees the rest of the file that a suspended purge was freeing in steps.
+    pub fn free_removed(&self) {
+        self.swap_removed(None);
+    }
+
+    fn swap_removed(&self, file: Option<RemovedFile>) -> Option<RemovedFile> {
+        std::mem::replace(&mut self.removed.lock().unwrap_or_else(PoisonError::into_inner), file)
     }
 
     fn lock(&self) -> MutexGuard<'_, Suspensions> {
@@ -94,15 +106,18 @@ impl<D: Disk> PurgeJob<D> {
             && *planned_at == now
             && !plan.has_outdated_pin(disk)?
         {
+            plan.removed = self.purger.swap_removed(None);
             plan.remove_some(disk, max_files, &mut self.purged)?;
-            return Ok(match plan.is_done() {
+            let is_done = plan.is_done();
+            self.purger.swap_removed(plan.removed.take());
+            return Ok(match is_done {
                 true => PurgeStep::Done(std::mem::take(&mut self.purged)),
                 false => PurgeStep::More,
             });
         }
         // Unlock, so that the log thread does not wait while a large directory is listed.
         drop(suspensions);
-        self.plan = match Plan::new(disk, self.retain, |_| true) {
+        self.plan = match Plan::new(disk, Keep::usual(self.retain), |_| true) {
             Ok(plan) => Some((plan, now)),
             // A concurrent TRUNC or SNAP may have removed a listed file. The next step plans again.
             Err(_) if *self.purger.lock() != now => None,

@@ -9,7 +9,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::RealDisk;
-use crate::disk::{Dir, Disk, DiskError, DiskFile};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, Space};
 
 /// A feature that a volume lacks. The server runs without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +52,21 @@ impl Limitation {
     pub(super) fn log(self, directory: &Path) {
         tracing::warn!("{}; {}", self.describe(directory), self.advice());
     }
+}
+
+/// Measures the file system of `directory`. Returns `None` if that fails or it reports no size.
+pub(super) fn space(directory: &Path) -> Option<Space> {
+    let disk = rustix::fs::statvfs(directory).ok().filter(|disk| disk.f_blocks > 0)?;
+    let has_more = disk.f_bavail < disk.f_bfree && may_use_reserved_blocks(directory);
+    let free = if has_more { disk.f_bfree } else { disk.f_bavail };
+    let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize).min(u64::MAX / 8);
+    Some(Space { free: bytes(free), total: bytes(disk.f_blocks) })
+}
+
+/// On ext4, root can go on writing for gigabytes after `df` shows no available space.
+fn may_use_reserved_blocks(directory: &Path) -> bool {
+    rustix::process::geteuid().is_root()
+        && rustix::fs::statfs(directory).is_ok_and(|disk| disk.f_type == 0xEF53)
 }
 
 /// Syncs a directory or a file. Returns false if the file system has no such operation. Every

@@ -11,7 +11,7 @@ use oxkeeper_proto::quorum::Notification;
 use oxkeeper_replica::{Client, Now};
 use oxkeeper_state::Options;
 use oxkeeper_state::prepare::PrepareSettings;
-use oxkeeper_storage::{Compression, Dir, Disk, LoadOptions, LogOptions, MemDisk};
+use oxkeeper_storage::{Compression, Dir, Disk, LoadOptions, LogOptions, MemDisk, StorageError};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 
 pub fn store_settings() -> StoreSettings {
@@ -20,6 +20,7 @@ pub fn store_settings() -> StoreSettings {
         snap_count: 4,
         snap_size_kib: -1,
         log_size_kib: -1,
+        purge_retain: None,
         snapshot_size_factor: 0.33,
         max_diff_bytes: 256 << 20,
         memory_bytes: usize::MAX,
@@ -37,9 +38,17 @@ pub fn standalone(disk: &MemDisk) -> Started<MemDisk> {
 
 /// A server on `disk`, which is a member of an ensemble if it has `zab`.
 pub fn server(disk: &MemDisk, zab: Option<oxkeeper_zab::Config>) -> Started<MemDisk> {
-    let loaded = load_state(disk, &store_settings().load, &|_| {}).unwrap();
+    server_with(disk, zab, store_settings()).unwrap()
+}
+
+pub fn server_with(
+    disk: &MemDisk,
+    zab: Option<oxkeeper_zab::Config>,
+    store: StoreSettings,
+) -> Result<Started<MemDisk>, StorageError> {
+    let loaded = load_state(disk, &store.load, &|_| {})?;
     let settings = NodeSettings {
-        store: store_settings(),
+        store,
         clients: oxkeeper_replica::ClientPortSettings::default(),
         replica: oxkeeper_replica::ReplicaConfig {
             prepare: PrepareSettings::default(),
@@ -50,10 +59,11 @@ pub fn server(disk: &MemDisk, zab: Option<oxkeeper_zab::Config>) -> Started<MemD
             audit: None,
         },
         zab,
+        guard: Default::default(),
         watch_seed: 1,
         random: Box::new(|| 0),
     };
-    start(disk.clone(), loaded, settings, NOW).unwrap()
+    start(disk.clone(), loaded, settings, NOW)
 }
 
 pub fn names(disk: &MemDisk, prefix: &str) -> Vec<String> {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use oxkeeper_node::{SnapshotJob, SnapshotStep, StepSize};
-use oxkeeper_storage::{CompleteSnapshot, RealDisk, StorageError};
+use oxkeeper_node::{FinishedSnapshot, SnapshotJob, SnapshotStep, StepSize};
+use oxkeeper_storage::{RealDisk, StorageError};
 use parking_lot::Mutex;
 
 use super::DiskStats;
@@ -61,7 +61,7 @@ impl Pacer {
     pub(super) fn write(
         &self,
         mut job: SnapshotJob<RealDisk>,
-    ) -> Result<Option<Box<CompleteSnapshot<RealDisk>>>, StorageError> {
+    ) -> Result<Option<FinishedSnapshot<RealDisk>>, StorageError> {
         let logged = || self.stats.sync_processor_request_queued.load(Ordering::Relaxed);
         let mut before = logged();
         let mut pauses = Pauses::new(self.min_pause);
@@ -71,7 +71,11 @@ impl Pacer {
                 SnapshotStep::More => {
                     let now = logged();
                     let has_writes = std::mem::replace(&mut before, now) != now;
-                    if !self.lifecycle.sleep(pauses.after_piece(begun.elapsed(), has_writes)) {
+                    let pause = match job.is_urgent() {
+                        true => Duration::ZERO,
+                        false => pauses.after_piece(begun.elapsed(), has_writes),
+                    };
+                    if !self.lifecycle.sleep(pause) {
                         break None;
                     }
                 }

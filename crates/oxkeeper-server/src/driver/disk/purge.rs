@@ -1,6 +1,7 @@
 //! The purge thread, which removes old snapshots and logs without delaying the log thread.
 
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use oxkeeper_storage::{DiskError, PurgeJob, PurgeStep, Purged, Purger, RealDisk, StorageError};
@@ -17,10 +18,12 @@ const MIN_PAUSE: Duration = Duration::from_millis(1);
 /// Longest pause after a step.
 const MAX_PAUSE: Duration = Duration::from_millis(100);
 
-/// Starts the thread that purges at once, and then at the configured interval.
+/// Starts the thread that purges at once, and then at the configured interval or when `due`
+/// receives a message. The thread ends when the sender is dropped.
 pub(super) fn schedule(
     purger: Purger<RealDisk>,
     settings: DiskSettings,
+    due: Receiver<()>,
     lifecycle: &Arc<Lifecycle>,
 ) -> std::io::Result<()> {
     if settings.purge_interval.is_zero() {
@@ -43,7 +46,7 @@ pub(super) fn schedule(
                 }
                 Err(error) => return server.fail(error),
             }
-            if !server.sleep(settings.purge_interval) {
+            if due.recv_timeout(settings.purge_interval) == Err(RecvTimeoutError::Disconnected) {
                 return;
             }
         }

@@ -68,6 +68,8 @@ pub fn load_with(
     };
     let loaded = load(disk, options, || StateDatabase::new(1, state_options))?;
     let rest = Loaded {
+        replayed_bytes: 0,
+        log_tail: None,
         database: (),
         snapshot: loaded.snapshot,
         last_zxid: loaded.last_zxid,

@@ -1,0 +1,156 @@
+"""A disk that fills up: with purging on, the writes go on, and with purging off, the reads do."""
+
+import contextlib
+import os
+import shutil
+import subprocess
+
+import pytest
+
+from compat.availability.servers import APACHE, LIMIT_S, connect, production
+from compat.support import harness
+from compat.support import rawclient as wire
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")
+PURGING = {"autopurge.purgeInterval": 1}
+REFUSED = -8
+
+
+@pytest.fixture
+def on_disks(tmp_path):
+    with contextlib.ExitStack() as stack:
+
+        def mount(directory, mebibytes):
+            directory.mkdir(exist_ok=True)
+            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mebibytes}m", "tmpfs", directory], check=True)
+            stack.callback(subprocess.run, ["umount", "--lazy", directory], check=True)
+            return directory
+
+        def make(settings, data, log=None, members=1):
+            group = production("oxkeeper", tmp_path, settings, members)
+            for server in group:
+                mount(server.data, data)
+                if log:
+                    server.settings["dataLogDir"] = mount(server.directory / "txlog", log)
+            stack.callback(group.kill_all)
+            return group
+
+        yield make
+
+
+def start(group):
+    for server in group:
+        server.start()
+    for server in group:
+        server.wait_serving(LIMIT_S)
+
+
+def rewrite(client, count, data, znodes=1):
+    """Yields the error code of each write. Ten writes are in flight."""
+    for first in range(0, count, 10):
+        xids = client.send_all([wire.set_data(f"/{n % znodes}", data) for n in range(first, first + 10)])
+        yield from (client.reply(xid, LIMIT_S).err for xid in xids)
+
+
+def version(server):
+    with connect(server) as client:
+        client.call(*wire.sync("/")).ok()
+        return client.call(*wire.exists("/0")).ok().version
+
+
+def fill_up(path):
+    with contextlib.suppress(OSError), path.open("ab", buffering=0) as file:
+        while True:
+            file.write(bytes(1 << 20))
+
+
+@pytest.mark.parametrize(
+    ("members", "data", "log", "znodes", "writes"),
+    [(1, 32, None, 1, 200), (3, 64, None, 1, 600), (3, 32, 48, 10, 600), (3, 1024, None, 150, 3000)],
+)
+def test_rewrites_go_on_for_ever(on_disks, members, data, log, znodes, writes):
+    group = on_disks(PURGING, data, log, members)
+    start(group)
+    with connect(group[0]) as client:
+        for number in range(znodes):
+            client.call(*wire.create(f"/{number}")).ok()
+        assert set(rewrite(client, writes, os.urandom(1_000_000), znodes)) == {wire.OK}
+    assert all(server.alive() for server in group)
+    group.kill_all()
+    start(group)
+    assert {version(server) for server in group} == {writes // znodes}
+
+
+@pytest.mark.parametrize("log", [None, 32])
+@pytest.mark.parametrize(("filler", "members"), [("oxkeeper", 1), ("oxkeeper", 3), (APACHE, 1)])
+def test_a_server_starts_on_a_disk_that_one_log_has_filled(on_disks, filler, members, log):
+    if reason := harness.unavailable(APACHE):
+        pytest.skip(reason)
+    group = on_disks({**PURGING, "oxkeeper.guard": "off"}, 32, log, members)
+    group[0].kind, acknowledged = filler, 0
+    start(group)
+    with contextlib.suppress(OSError, wire.Closed), connect(group[0]) as client:
+        client.call(*wire.create("/0")).ok()
+        for error in rewrite(client, 1000, b"some text " * 10_000):
+            acknowledged += error == wire.OK
+    for server in group:
+        server.kill()
+    assert 200 < acknowledged < 400
+    for server in group:
+        fill_up(server.settings.get("dataLogDir", server.data) / "foreign")
+        server.kind, server.settings["oxkeeper.guard"] = "oxkeeper", "enforce"
+    start(group)
+    assert version(group[0]) >= acknowledged
+    with connect(group[0]) as client:
+        last = client.call(*wire.set_data("/0")).ok().version
+    group.kill_all()
+    for server in group:
+        server.kind = APACHE
+    start(group)
+    assert version(group[0]) == last
+
+
+@pytest.mark.parametrize("members", [1, 3])
+def test_without_purging_writes_are_refused_until_there_is_room(on_disks, members):
+    group = on_disks({}, 128, members=members)
+    for server in group:
+        (server.data / "foreign").write_bytes(bytes(30 << 20))
+    start(group)
+    with connect(group[0]) as client:
+        client.call(*wire.create("/0")).ok()
+        errors = []
+        while REFUSED not in errors:
+            errors += rewrite(client, 10, bytes(300_000))
+    assert set(errors) == {wire.OK, REFUSED}
+    assert min(shutil.disk_usage(server.data).free for server in group) < 32 << 20
+    assert {version(server) for server in group} == {errors.count(wire.OK)}
+    group.kill_all()
+    start(group)
+    for server in group:
+        assert (server.data / "version-2/snapshot.0").exists()
+        (server.data / "foreign").unlink()
+    with connect(group[0]) as client:
+        harness.until(lambda: client.call(*wire.set_data("/0")).err == wire.OK, LIMIT_S, "writes pass")
+
+
+@pytest.mark.parametrize("members", [1, 3])
+def test_a_disk_that_another_program_fills_serves_reads_and_restarts(on_disks, members):
+    group = on_disks(PURGING, 64, members=members)
+    start(group)
+    with connect(group[0]) as client:
+        client.call(*wire.create("/0")).ok()
+        for server in group:
+            ballast = server.data / "version-2/tmp-ballast"
+            harness.until(lambda it=ballast: it.exists() and it.stat().st_size >= 512 << 10, LIMIT_S, "a ballast")
+            server.pause()
+            fill_up(server.data / "foreign")
+            server.resume()
+        harness.until(lambda: client.call(*wire.set_data("/0")).err == REFUSED, LIMIT_S, "writes are refused")
+    before = version(group[0])
+    group.kill_all()
+    start(group)
+    assert version(group[0]) == before
+    for server in group:
+        (server.data / "foreign").unlink()
+    with connect(group[0]) as client:
+        harness.until(lambda: client.call(*wire.set_data("/0")).err == wire.OK, LIMIT_S, "writes pass")
