@@ -129,7 +129,7 @@ def test_no_member_is_killed_by_clients_that_do_not_read_their_notifications(lim
         assert memory_limit.peak_mebibytes(group[2]) < LIMIT_MIB // 2
 
 
-def test_a_follower_whose_data_does_not_fit_twice_gets_a_diff_and_a_warning(limited):
+def test_a_follower_whose_data_does_not_fit_twice_gets_a_diff(limited):
     group, _ = limited
     bench(group.hosts, 0.1, "--znodes", 12_000, "--size", 10_000, "--keep")
     group[0].stop()
@@ -137,8 +137,7 @@ def test_a_follower_whose_data_does_not_fit_twice_gets_a_diff_and_a_warning(limi
     version = write([group[2]], 30, 2000)
     group[0].start()
     assert_caught_up(group, version)
-    log = group[0].log_text()[earlier:]
-    assert "Getting a diff from" in log and "holds them twice" in log
+    assert "Getting a diff from" in group[0].log_text()[earlier:]
 
 
 def test_no_member_is_killed_by_many_connections_with_large_writes(limited):

@@ -94,7 +94,7 @@ def test_a_server_starts_on_a_disk_that_one_log_has_filled(on_disks, filler, mem
         for error in rewrite(client, 1000, b"some text " * 10_000):
             acknowledged += error == wire.OK
     for server in group:
-        server.kill()
+        server.kill() if server.alive() else server.wait_exit(LIMIT_S)
     assert 200 < acknowledged < 400
     for server in group:
         fill_up(server.settings.get("dataLogDir", server.data) / "foreign")

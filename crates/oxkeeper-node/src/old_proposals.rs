@@ -86,11 +86,11 @@ impl<D: Disk> OldProposals<D> {
 
     /// Returns the size of the largest DIFF from `from`, or `None` if a snapshot is preferred.
     fn limit(&self, from: Zxid) -> Result<Option<usize>, StorageError> {
-        let tree = self.shared.state.read().tree.memory();
+        let tree = self.shared.state.read().live_bytes() as usize;
         // The program and its other buffers get as much as a normal DIFF.
         let free = self.memory_bytes.saturating_sub(tree).saturating_sub(self.max_bytes);
-        // A learner holds two trees while it receives a snapshot. If they might not fit, any DIFF
-        // is better that fits twice into this server's memory, and once into a queue.
+        // A learner of an earlier release holds two trees while it receives a snapshot. If they
+        // might not fit, any DIFF is better that fits twice into the memory, and once into a queue.
         if free < tree && self.factor >= 0.0 {
             return Ok(Some((free / 2).min((self.max_bytes / 4).saturating_mul(7))));
         }

@@ -14,6 +14,9 @@ use oxkeeper_storage::{
 
 use crate::store::HistoryId;
 
+/// A walk may always keep this many bytes of pre-images, which one batch of writes can cause.
+const MIN_PRE_IMAGE_BYTES: usize = 12 << 20;
+
 /// How snapshots are written.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotSettings {
@@ -286,7 +289,7 @@ impl<D: Disk> SnapshotJob<D> {
         }
         let (walk, state) = {
             let state = self.shared.state.read();
-            (begin_walk(&state, self.fuzzy), self.shared.state_id())
+            (begin_walk(&self.shared, &state, self.fuzzy), self.shared.state_id())
         };
         if walk.zxid() < Zxid::ZERO {
             // This server has no tree, and waits for one.
@@ -315,9 +318,11 @@ impl<D: Disk> SnapshotJob<D> {
 }
 
 /// Begins a walk over the tree, with a memory limit on the old znode versions that it keeps.
-pub(crate) fn begin_walk(state: &State, fuzzy: bool) -> Walk {
+pub(crate) fn begin_walk(shared: &Shared, state: &State, fuzzy: bool) -> Walk {
     let mut walk = Walk::begin(state);
-    walk.limit_memory(Walk::usual_memory_limit(state));
+    // The program, its buffers and the walks for learners need the rest.
+    let free = shared.memory_bytes.saturating_sub(state.live_bytes() as usize);
+    walk.limit_memory(Walk::usual_memory_limit(state).min((free / 4).max(MIN_PRE_IMAGE_BYTES)));
     if fuzzy {
         #[cfg(feature = "test-support")]
         walk.imitate_fuzzy();

@@ -30,6 +30,7 @@ mod leases;
 mod maintenance;
 mod moves;
 mod notifications;
+mod old_tree;
 mod proposals;
 mod protocol;
 mod reports;
@@ -103,6 +104,8 @@ pub struct Replica {
     last_applied: Zxid,
     /// The state from the leader's snapshot or from a restore, until Zab asks to install it.
     received: Option<Box<State>>,
+    /// Set while the state is only a placeholder for the next tree.
+    dropped_tree: Option<old_tree::DroppedTree>,
     restored: Restored,
     /// The buffer for Zab's outputs, which is reused to save allocations.
     zab_out: Vec<oxkeeper_zab::Output>,
@@ -182,6 +185,7 @@ impl Replica {
             to_apply: Vec::new(),
             last_applied,
             received: None,
+            dropped_tree: None,
             restored: Restored::Never,
             zab_out: Vec::new(),
             stream_state: StateId::default(),

@@ -29,6 +29,7 @@ pub struct AclTable {
     /// The same lists as in `lists`, in the form that a snapshot can copy cheaply.
     sorted: CowMap<Arc<[Acl]>>,
     open: Arc<[Acl]>,
+    encoded_bytes: usize,
     /// Given out last.
     last_id: AclId,
     /// The one that a node got last: most nodes have the same.
@@ -44,6 +45,11 @@ struct Entry {
     nodes: u64,
 }
 
+/// The bytes of an entry in a snapshot.
+fn encoded_len(list: &[Acl]) -> usize {
+    12 + list.iter().map(|acl| 12 + acl.id.scheme.len() + acl.id.id.len()).sum::<usize>()
+}
+
 impl AclTable {
     /// An empty table. `seed` only decides where entries lie in memory.
     pub fn new(seed: u64) -> AclTable {
@@ -51,12 +57,18 @@ impl AclTable {
             lists: ShardedMap::new(seed),
             ids: ShardedMap::new(seed),
             sorted: CowMap::default(),
+            encoded_bytes: 0,
             open: Acl::open_unsafe().into(),
             last_id: 0,
             recent: 0,
             recent_list: None,
             live_bytes: 0,
         }
+    }
+
+    /// The bytes of all entries in a snapshot.
+    pub fn encoded_bytes(&self) -> usize {
+        self.encoded_bytes
     }
 
     /// The list with this id. `None`: the table of a fuzzy snapshot lacked it and the transaction
@@ -114,6 +126,7 @@ impl AclTable {
     pub fn restore(&mut self, id: AclId, list: Arc<[Acl]>) {
         self.reserve(id);
         self.recent_list.take_if(|_| id == self.recent);
+        self.encoded_bytes += encoded_len(&list);
         if self.ids.get(&list).is_none() {
             self.ids.insert(list.clone(), id);
         }
@@ -173,6 +186,7 @@ impl AclTable {
 
     fn drop_entry(&mut self, id: AclId) {
         let Some(entry) = self.lists.remove(&id) else { return };
+        self.encoded_bytes -= encoded_len(&entry.list);
         self.recent_list.take_if(|_| id == self.recent);
         self.sorted.remove(&id);
         self.live_bytes -= acl_bytes(&entry.list);

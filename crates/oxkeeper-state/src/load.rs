@@ -34,6 +34,8 @@ pub struct StateLoader {
 
 /// Parents that are remembered.
 const PARENTS: usize = 4096;
+/// A parent with a longer path is not remembered, or the paths could take as much as the tree.
+const MAX_PARENT_BYTES: usize = 1024;
 
 impl StateLoader {
     /// Starts with nothing. `seed` as in [`State::new`].
@@ -132,7 +134,9 @@ impl StateLoader {
                 if self.parents.len() == PARENTS {
                     self.parents.clear();
                 }
-                self.parents.insert(path.into(), found);
+                if path.len() <= MAX_PARENT_BYTES {
+                    self.parents.insert(path.into(), found);
+                }
                 found
             }
         };

@@ -23,6 +23,9 @@ use crate::tree::{FrozenView, NodeId, Tree};
 /// When pre-images take more bytes than this, the walk writes their nodes first, to free them.
 const BACKLOG_BYTES: usize = 4 << 20;
 
+/// A node's unwritten ancestors are written at once up to this many bytes. They may be the whole tree.
+const MAX_LINE_BYTES: usize = 1 << 20;
+
 /// The smallest value of [`Walk::usual_memory_limit`].
 const MIN_MEMORY_LIMIT: usize = 64 << 20;
 
@@ -101,7 +104,7 @@ impl Walk {
     pub fn snapshot_bytes(state: &State) -> u64 {
         // A znode has 76 bytes in addition to its path and data, and a session has 12.
         let fixed = 128 + 76 * state.tree.len() + 12 * state.sessions().len();
-        state.approximate_data_size() + fixed as u64
+        state.approximate_data_size() + (fixed + state.acls.encoded_bytes()) as u64
     }
 
     /// Abandons the walk as soon as its pre-images take more than `bytes`, which happens when the
@@ -184,10 +187,12 @@ impl Walk {
             let node = if view.saved_bytes() > BACKLOG_BYTES {
                 view.any_saved().expect("the saved bytes belong to a node")
             } else {
-                self.next += 1;
-                NodeId::from_slot(self.next - 1)
+                NodeId::from_slot(self.next)
             };
-            self.nodes += put_with_ancestors(&mut view, &state.tree, node, &mut parent, out);
+            let (written, left) =
+                put_with_ancestors(&mut view, &state.tree, node, &mut parent, out);
+            self.nodes += written as u64;
+            self.next += u32::from(left == 0 && node == NodeId::from_slot(self.next));
         }
         let done = self.next >= self.slots;
         if done {
@@ -213,27 +218,32 @@ impl Drop for Walk {
 }
 
 /// Writes `node` unless it is written already or not part of the snapshot, and its unwritten
-/// ancestors before it. Returns the number of nodes written.
+/// ancestors before it. Returns the number of nodes written, and the number of those that are
+/// left because of [`MAX_LINE_BYTES`].
 fn put_with_ancestors(
     view: &mut FrozenView,
     tree: &Tree,
     node: NodeId,
     parent: &mut Parent,
     out: &mut Vec<u8>,
-) -> u64 {
+) -> (usize, usize) {
     let mut unwritten = SmallVec::<[NodeId; 16]>::new();
     let mut next = Some(node);
     while let Some(node) = next.filter(|node| view.contains(tree, *node)) {
         unwritten.push(node);
         next = view.parent(tree, node);
     }
-    for node in unwritten.iter().rev() {
+    let start = out.len();
+    for (written, node) in unwritten.iter().rev().enumerate() {
+        if MAX_LINE_BYTES < out.len() - start {
+            return (written, unwritten.len() - written);
+        }
         match view.take_record(*node) {
             Some(record) => out.extend_from_slice(&record.bytes),
             None => put_from_tree(view, tree, *node, parent, out),
         }
     }
-    unwritten.len() as u64
+    (unwritten.len(), 0)
 }
 
 /// Writes a node whose path and data have not changed since the beginning.

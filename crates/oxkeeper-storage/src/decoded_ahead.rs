@@ -23,6 +23,8 @@ struct Batch {
     paths: String,
     /// The data of all znodes, concatenated.
     data: Vec<u8>,
+    /// The approximate memory of the sessions and ACLs.
+    table_bytes: usize,
 }
 
 enum Item {
@@ -96,6 +98,16 @@ pub(crate) struct BatchSender {
 }
 
 impl BatchSender {
+    /// Adds a session or an ACL that owns `bytes`.
+    fn push_table_entry(&mut self, item: Item, bytes: usize) {
+        self.batch.items.push(item);
+        self.batch.table_bytes += size_of::<Item>() + bytes;
+        if BATCH_BYTES <= self.batch.table_bytes {
+            // If the receiver is gone, the next batch of znodes reports that.
+            let _ = self.send();
+        }
+    }
+
     /// Sends the current batch. Fails if the receiver is gone.
     fn send(&mut self) -> Result<(), String> {
         let batch = std::mem::take(&mut self.batch);
@@ -107,11 +119,12 @@ impl BatchSender {
 
 impl SnapshotSink for BatchSender {
     fn session(&mut self, id: i64, timeout_ms: i32) {
-        self.batch.items.push(Item::Session(id, timeout_ms));
+        self.push_table_entry(Item::Session(id, timeout_ms), 0);
     }
 
     fn acl(&mut self, id: i64, acl: Vec<Acl>) {
-        self.batch.items.push(Item::Acl(id, acl));
+        let bytes = acl.iter().map(|entry| size_of::<Acl>() + entry.id.id.len()).sum();
+        self.push_table_entry(Item::Acl(id, acl), bytes);
     }
 
     fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {

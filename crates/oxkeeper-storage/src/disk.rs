@@ -191,6 +191,10 @@ pub(crate) fn copy_bytes(
             return Err(DiskError::new("read", source.path(), io::ErrorKind::UnexpectedEof.into()));
         }
         target.write_at(chunk, offset - range.start)?;
+        // Dirty pages count against a container's memory limit.
+        if (offset - range.start) / CHUNK % 8 == 7 {
+            target.sync()?;
+        }
     }
     target.sync().map(drop)
 }

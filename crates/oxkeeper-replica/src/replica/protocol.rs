@@ -54,7 +54,11 @@ impl Replica {
         let saved = matches!(input, Input::SnapshotSaved);
         let answers_ping = matches!(&input, Input::FromLearner(_, packet)
             if packet.known_kind() == Some(PacketKind::Ping));
+        let is_snap = matches!(&input, Input::FromLeader(it) if it.kind == PacketKind::Snap as i32);
         self.zab_input(now, input, out);
+        if is_snap {
+            self.make_room_for_snapshot(now);
+        }
         if answers_ping {
             self.renew_leader_lease(now);
         }
@@ -151,12 +155,13 @@ impl Replica {
                 if self.holds_clients() {
                     self.stop_serving(now);
                 }
+                self.drop_large_tree(now);
             }
             DiskRequest::Replacing(relation) => {
                 // After a digest mismatch, this tree may have data that the leader lacks, even if
                 // the ensemble ids are equal. Set the data aside as if it came from another
                 // ensemble.
-                if self.shared.state.read().first_digest_mismatch().is_some() {
+                if self.had_digest_mismatch() {
                     *relation = HistoryRelation::Foreign;
                 }
             }

@@ -84,6 +84,7 @@ impl Replica {
         if !matches!(self.serving, Serving::No) {
             self.stop_serving(now);
         }
+        self.dropped_tree = None;
         self.session_ends.state_replaced(&state);
         self.last_applied = state.last_zxid();
         let old = {

@@ -351,6 +351,8 @@ impl Replica {
     /// Whether the tree is exactly the state after some zxid. False if the tree comes from a fuzzy
     /// snapshot, and transactions that overlap the snapshot are still missing.
     fn has_exact_tree(&self) -> bool {
-        self.zab().is_none_or(Zab::has_exact_tree) && self.shared.state.read().is_exact()
+        !self.has_dropped_tree()
+            && self.zab().is_none_or(Zab::has_exact_tree)
+            && self.shared.state.read().is_exact()
     }
 }

@@ -40,19 +40,6 @@ impl BufferLimits {
         (self.memory / 4).min(512 << 20)
     }
 
-    /// Warns if a member with `tree` bytes of znodes could not receive a snapshot.
-    pub fn warn_if_too_small_for(&self, tree: usize) {
-        if self.memory < 2 * tree + self.diff {
-            tracing::warn!(
-                "The znodes take {} of the {} MiB that this server may use. It holds them twice \
-                 while it receives a snapshot from the leader, and may then run out of memory. \
-                 Raise the limit; see \"Sizing\" in the manual",
-                tree >> 20,
-                self.memory >> 20
-            );
-        }
-    }
-
     fn within(memory: usize, max_record: usize) -> BufferLimits {
         let queue = (memory / 4).clamp(MIN_QUEUED_BYTES, MAX_QUEUED_BYTES);
         BufferLimits {

@@ -445,7 +445,13 @@ impl Answers {
             }
             // If the channel is full, a purge is due already.
             Done::PurgeDue => _ = self.purge_due.try_send(()),
-            Done::Reached(milestone) => self.timer.reached(milestone),
+            Done::Reached(milestone) => {
+                if milestone == Milestone::Begun {
+                    // The replica may have dropped its tree to make room for this load.
+                    oxkeeper_host::heap::give_back_free_memory();
+                }
+                self.timer.reached(milestone);
+            }
         }
     }
 

@@ -258,6 +258,7 @@ impl Driver {
 
     /// Handles events and does what follows from them. False: it is to end.
     fn step(&mut self, events: &mut Vec<Event>) -> bool {
+        let had_tree = !self.node.replica().has_dropped_tree();
         let now = self.clock.now();
         for event in events.drain(..) {
             if matches!(event, Event::Node(oxkeeper_node::Event::Port { .. })) {
@@ -276,6 +277,10 @@ impl Driver {
                     self.node.handle(now, handover);
                 }
             }
+        }
+        if had_tree && self.node.replica().has_dropped_tree() {
+            // Another thread builds the next tree, and cannot reuse this memory.
+            oxkeeper_host::heap::give_back_free_memory();
         }
         self.node.finish(now, &mut self.io);
         let took_us = self.clock.mono_us() - now.mono_us;

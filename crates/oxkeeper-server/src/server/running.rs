@@ -145,9 +145,6 @@ impl Prepared {
         let timer = LoadTimer::new(stats.clone());
         let loaded = load_state(&disk, load, &|milestone| timer.reached(milestone))?;
         after_load();
-        if config.quorum.is_some() {
-            BufferLimits::of(config).warn_if_too_small_for(loaded.state.tree.memory());
-        }
         for warning in &loaded.warnings {
             tracing::warn!("{warning}");
         }

@@ -48,6 +48,11 @@ impl Learner {
         Ok(())
     }
 
+    /// Whether the stream after a SNAP packet is arriving.
+    pub fn receives_snapshot(&self) -> bool {
+        matches!(self.step, Step::Receiving { .. })
+    }
+
     /// Installs the snapshot once its stream is complete.
     pub fn on_snapshot_received(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.heard(core);

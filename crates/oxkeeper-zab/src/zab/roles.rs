@@ -231,6 +231,17 @@ impl Zab {
         }
     }
 
+    /// Whether the stream of a leader's snapshot is arriving.
+    pub fn receives_snapshot(&self) -> bool {
+        matches!(&self.role, Role::Learning(learner) if learner.receives_snapshot())
+    }
+
+    /// Records that the replica has freed its tree while it waits for a snapshot or a reload. If
+    /// the role ends without a new tree, the history is reloaded.
+    pub fn note_dropped_tree(&mut self) {
+        self.core.has_unsaved_tree = true;
+    }
+
     /// Goes on to the election once the disk has caught up.
     pub(super) fn finish_stop(&mut self, out: &mut Vec<Output>) {
         if !matches!(self.role, Role::Stopping) || !self.core.disk_idle() {
