@@ -61,6 +61,8 @@ pub enum Feature {
     Recipes,
     /// Members run short of memory and disk space, so that the guard refuses requests.
     Guard,
+    /// The disks are small, other programs fill them, and the memory holds only one tree.
+    SmallDisks,
     /// As `Uploads`, with clones, clock jumps, and emptied, slow, full and write-once stores.
     BackupFaults,
     /// Pauses, packet loss and bulk traffic on narrow links, with clients that only keep a session.
@@ -97,6 +99,7 @@ impl Feature {
         (Feature::Controls, "controls", 12),
         (Feature::Recipes, "recipes", 20),
         (Feature::Guard, "guard", 20),
+        (Feature::SmallDisks, "small-disks", 15),
         (Feature::BackupFaults, "backup-faults", 15),
         (Feature::GreyFaults, "grey-faults", 12),
         (Feature::LongInitLimit, "long-init-limit", 7),
@@ -189,6 +192,7 @@ impl Features {
                 Feature::Recipes => Dice::new(seed.rotate_left(9) ^ STREAM).below(100),
                 Feature::BackupFaults => Dice::new(seed.rotate_left(26) ^ !STREAM).below(100),
                 Feature::Controls => Dice::new(seed.rotate_left(37) ^ !STREAM).below(100),
+                Feature::SmallDisks => Dice::new(seed.rotate_left(39) ^ !STREAM).below(100),
                 Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),
                 Feature::Keeper | Feature::KeeperMixed | Feature::WideXids => {

@@ -9,8 +9,9 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 /// What disks are made to do is no server's fault.
-const OF_DISKS: [&str; 5] = [
+const OF_DISKS: [&str; 6] = [
     "oxkeeper_node::store",
+    "oxkeeper_node::space",
     "oxkeeper_node::loading",
     "oxkeeper_node::old_proposals",
     "oxkeeper_storage::purge",

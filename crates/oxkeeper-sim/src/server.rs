@@ -222,6 +222,7 @@ impl World<'_> {
             let nth = self.dice.between(1, 12);
             self.servers[server].disk.set_fuse(nth);
         }
+        self.vary_space(server);
         let loaded = self.load(server);
         if let Ok(loaded) = &loaded
             && !self.servers[server].disk.is_blown()
@@ -319,6 +320,9 @@ impl World<'_> {
         self.after_for(server, 1_000_000, Due::ReapIdle);
         let delay = self.dice.between(10_000, 3_000_000);
         self.after_for(server, delay, Due::Purge);
+        if self.small_disks().is_some() {
+            self.after_for(server, 1_000, Due::PollSpace);
+        }
         self.after_for(server, delay % 1_000_000, Due::SyncMark);
         self.after_verification(server);
         // Performs what the start has left to do.

@@ -9,11 +9,12 @@ use oxkeeper_node::{
     Store, StoreSettings, load_state,
 };
 use oxkeeper_proto::Zxid;
+use oxkeeper_replica::guard::Level;
 use oxkeeper_replica::{Input, Shared, StateId};
 use oxkeeper_state::Options;
 use oxkeeper_storage::{
-    EpochPreparer, LoadOptions, LogOptions, OnLostTail, PurgeJob, PurgeStep, StorageError,
-    WatermarkSync,
+    Dir, Disk, EpochPreparer, LoadOptions, LogOptions, OnLostTail, PurgeJob, PurgeStep,
+    StorageError, WatermarkSync,
 };
 use oxkeeper_zab::DiskRequest;
 use oxkeeper_zab::Input as Z;
@@ -50,6 +51,8 @@ pub struct Queue {
     snapshot: Option<SnapshotJob<FuseDisk>>,
     /// A purge that removes files in parallel with the queue.
     purge: Option<PurgeJob<FuseDisk>>,
+    /// The level of disk space that the store has reported last.
+    level: Level,
     /// Backups that an operator has asked for.
     pub backup: BackupProgress,
     /// A backup whose file has just been published and is not checked yet.
@@ -69,6 +72,7 @@ impl Queue {
             busy_since: 0,
             snapshot: None,
             purge: None,
+            level: Level::Normal,
             backup: BackupProgress::default(),
             published: None,
         })
@@ -123,10 +127,10 @@ impl World<'_> {
             snap_count: self.plan.snap_count,
             snap_size_kib: -1,
             log_size_kib: -1,
-            purge_retain: None,
+            purge_retain: self.small_disks().and_then(|plan| plan.retain),
             snapshot_size_factor: self.plan.snapshot_size_factor,
             max_diff_bytes: self.plan.shape.outbox / 2,
-            memory_bytes: usize::MAX,
+            memory_bytes: self.small_disks().map_or(usize::MAX, |_| 16 << 10),
             snapshot: SnapshotSettings {
                 compression: self.plan.disk.compression,
                 last_zxid_section: true,
@@ -212,12 +216,14 @@ impl World<'_> {
             self.check_op(server, op)?;
         }
         let replaces = busy.iter().any(|op| matches!(phase(op), Phase::Cut | Phase::Adoption));
+        let files = busy.iter().all(is_append).then(|| self.history_files(server));
         let result = self.carry_out(server, busy);
         // Checked now, or a warning would be blamed on the next server that takes a step.
         self.check_overheard(server)?;
         if !self.survives(server, result, "disk queue")? {
             return Ok(());
         }
+        self.check_reclaimed(server, &files.unwrap_or_default())?;
         if replaces {
             self.check_kept()?;
         }
@@ -335,6 +341,11 @@ impl World<'_> {
 
     fn done(&mut self, server: usize, done: Done<FuseDisk>) {
         match done {
+            Done::Input(Input::DiskLevel(level)) => {
+                if let Some(queue) = self.queue(server) {
+                    queue.level = level;
+                }
+            }
             Done::Input(input) => {
                 self.note_durable(server, &input);
                 self.mail(server, Mail::Input(input));
@@ -451,6 +462,27 @@ impl World<'_> {
         let Some(queue) = self.queue(server) else { return Ok(()) };
         let result = queue.mark.sync().and_then(|_| queue.epochs.prepare());
         self.survives(server, result, "sync of the mark").map(|_| ())
+    }
+
+    /// Changes the free space, and lets the store look at it.
+    pub fn poll_space(&mut self, server: usize) -> Result<(), Violation> {
+        if self.hangs(server, Due::PollSpace) {
+            return Ok(());
+        }
+        self.after_for(server, 500_000, Due::PollSpace);
+        self.vary_space(server);
+        self.servers[server].disk.enter(Phase::Purge);
+        let files = self.history_files(server);
+        let (data, mut all) = (self.servers[server].disk.space(Dir::Snapshots), Vec::new());
+        let Some(queue) = self.queue(server) else { return Ok(()) };
+        let result = queue.store.poll_space(data, &mut |done| all.push(done));
+        if !self.survives(server, result, "look at the free space")? {
+            return Ok(());
+        }
+        all.into_iter().for_each(|done| self.done(server, done));
+        self.check_reclaimed(server, &files)?;
+        let level = self.queue(server).map(|queue| queue.level).unwrap_or_default();
+        self.check_disk_level(server, level)
     }
 
     /// Takes one step of a purge, whatever else the disk is doing.

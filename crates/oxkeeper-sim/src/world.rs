@@ -129,6 +129,7 @@ pub enum Due {
     },
     ReapIdle,
     Purge,
+    PollSpace,
     SyncMark,
     Verify,
     /// A graceful stop has waited long enough for the leadership transfer.
@@ -414,6 +415,7 @@ impl<'t> World<'t> {
             Due::Dial { role, target, begun } => self.dial(server, role, target, begun),
             Due::ReapIdle => self.reap_idle(server),
             Due::Stop => self.crash(server, Death::Stop),
+            Due::PollSpace => self.poll_space(server)?,
             Due::Purge => self.purge(server)?,
             Due::Verify => return self.verify(server),
         }

@@ -65,6 +65,17 @@ fn an_operator_closes_sessions_and_limits_rates_through_faults() {
 }
 
 #[test]
+fn small_disks_are_reclaimed_and_lose_nothing() {
+    let wishes = Wishes { features: [Feature::SmallDisks].into(), ..without_grey_faults() };
+    let mut all = oxkeeper_sim::Summary::default();
+    for seed in 0..6 {
+        all +=
+            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
+    }
+    assert!(all.events.contains_key("disk space reclaimed down to one snapshot"));
+}
+
+#[test]
 fn grey_faults_end_no_live_session_and_keep_no_dead_one() {
     let features = [Feature::LongInitLimit, Feature::ChangedTimeouts].into();
     let wishes = Wishes { features, ..Wishes::default() };

@@ -9,3 +9,4 @@ mod gaps;
 mod node;
 mod restore;
 mod roles;
+mod space;

@@ -272,3 +272,32 @@ fn replace_tree(server: &mut Started<MemDisk>) {
     let input = Input::Reloaded(state, History::default());
     server.node.handle(NOW, oxkeeper_node::Event::Input(input));
 }
+
+#[test]
+fn a_long_line_of_large_ancestors_is_streamed_in_pieces() {
+    let server = standalone(&MemDisk::new("d"));
+    let (data, paths) = (vec![1; 1 << 20], (1..=20).map(|depth| "/a".repeat(depth)));
+    for path in paths.clone() {
+        let create = CreateTxn {
+            op: OpCode::Create,
+            path: path.into(),
+            data: Some(&data),
+            acl: Acl::open_unsafe().into(),
+            mode: CreateMode::Persistent,
+            parent_cversion: -1,
+        };
+        apply(&server, Txn::Create(create));
+    }
+    let mut stream =
+        oxkeeper_node::TreeStream::new(server.shared.clone(), server.shared.state_id());
+    let mut out = Vec::new();
+    stream.step(1, 1, &mut out);
+    for path in paths.rev().take(5) {
+        apply(&server, Txn::Delete { op: OpCode::Delete, path: path.into() });
+    }
+    let mut before = out.len();
+    while stream.next_chunk(&mut out) == StreamStep::More {
+        assert!(out.len() - std::mem::replace(&mut before, out.len()) < 3 << 20);
+    }
+    assert_eq!(out.len() >> 20, 20);
+}

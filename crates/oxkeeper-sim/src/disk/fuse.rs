@@ -249,6 +249,9 @@ impl Disk for FuseDisk {
         self.fuse.spend("sync directory", "")?;
         self.mem.sync_dir(place)
     }
+    fn space(&self, dir: Dir) -> Option<oxkeeper_storage::Space> {
+        self.mem.space(dir)
+    }
     fn take_initialize(&self) -> Result<bool, DiskError> {
         self.mem.take_initialize()
     }

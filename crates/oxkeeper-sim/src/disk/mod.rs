@@ -9,6 +9,7 @@
 //! | [`trust`] | who kept his promises; how many may break them; when another disk may take a place |
 //! | [`hang`] | disks that do nothing |
 //! | [`loaded`] | what a start must find |
+//! | [`space`] | disks that fill up |
 //! | [`rot`] | damage to files |
 
 pub mod apache;
@@ -18,6 +19,7 @@ pub mod heritage;
 pub mod loaded;
 pub mod plan;
 pub mod rot;
+pub mod space;
 pub mod trust;
 
 pub use fuse::{Aims, FuseDisk, Phase};

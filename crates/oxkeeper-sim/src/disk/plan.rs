@@ -3,6 +3,7 @@
 use oxkeeper_storage::{Compression, MemDisk};
 
 use crate::dice::Dice;
+use crate::disk::space::SpacePlan;
 
 /// A stream of its own: what other parts of the plan draw does not change this one.
 const STREAM: u64 = 0x6469_736b_5f70_6c61;
@@ -27,6 +28,8 @@ pub struct DiskPlan {
     pub apache: bool,
     /// Disks also break their promises, at a minority of the voters at a time.
     pub harm: bool,
+    /// The size of the disks, if the run gives them one.
+    pub space: SpacePlan,
 }
 
 impl DiskPlan {
@@ -37,6 +40,7 @@ impl DiskPlan {
         DiskPlan {
             preallocate_kib: dice.pick(&[4, 4, 1, 16, 64, 0]),
             force_sync,
+            space: SpacePlan::of(seed),
             autocreate: !dice.one_in(4),
             two_directories: dice.one_in(4),
             blocks: dice.one_in(2),

@@ -12,10 +12,12 @@ pub struct Capacity {
     pub total: u64,
     /// The bytes that other programs use.
     pub foreign: u64,
+    /// Whether writes beyond the size fail. Otherwise the disk only reports that it is full.
+    pub is_enforced: bool,
 }
 
 impl MemDisk {
-    /// Makes writes beyond `capacity` fail. Existing files stay, even if they exceed it.
+    /// Gives the disk a size. Existing files stay, even if they exceed it.
     pub fn set_capacity(&self, capacity: Capacity) {
         self.lock().capacity = Some(capacity);
     }
@@ -33,13 +35,16 @@ impl Inner {
     }
 
     pub(super) fn space(&mut self, dir: Dir) -> Option<Space> {
-        let Capacity { total, foreign } = self.capacity?;
+        let Capacity { total, foreign, .. } = self.capacity?;
         Some(Space { free: total.saturating_sub(foreign + self.used(dir)), total })
     }
 
     /// The length to which a file in `dir` can grow.
     pub(super) fn max_len(&mut self, dir: Dir, inode: usize) -> u64 {
         let len = self.inodes[inode].visible.len() as u64;
+        if self.capacity.is_none_or(|it| !it.is_enforced) {
+            return u64::MAX;
+        }
         self.space(dir).map_or(u64::MAX, |space| len + space.free)
     }
 }
