@@ -35,7 +35,7 @@ pub mod start;
 pub mod store;
 pub mod stream;
 
-pub use loading::{LoadSettings, LoadedState, Milestone, load_state};
+pub use loading::{LoadSettings, LoadedState, Milestone, load_at_start, load_state};
 pub use node::{Driver, Event, Node};
 pub use old_proposals::OldProposals;
 pub use port::{PortEvent, RoleId};

@@ -4,8 +4,11 @@ use oxkeeper_proto::snapshot::{Database, DigestCheck, NodeRecord, SnapshotDigest
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::{Options, State, StateDatabase};
-use oxkeeper_storage::{Disk, LoadOptions, LoggedTxn, StorageError, load};
+use oxkeeper_storage::purge::urgent;
+use oxkeeper_storage::{Disk, LoadOptions, LoggedTxn, StorageError, is_disk_full, load};
 use oxkeeper_zab::{History, Proposal};
+
+use crate::store::StoreSettings;
 
 /// How a data directory is read.
 #[derive(Clone, Copy, Debug)]
@@ -135,6 +138,22 @@ pub fn load_state<D: Disk>(
         log_tail: loaded.log_tail,
         warnings: loaded.warnings,
     })
+}
+
+/// As [`load_state`], but with purging on, a load that fails on a full disk is repeated after a
+/// purge. A load needs space on a copy-on-write file system, or to save a damaged log.
+pub fn load_at_start<D: Disk>(
+    disk: &D,
+    settings: &StoreSettings,
+    reached: &dyn Fn(Milestone),
+) -> Result<LoadedState, StorageError> {
+    match (load_state(disk, &settings.load, reached), settings.purge_retain) {
+        (Err(StorageError::Disk(error)), Some(retain)) if is_disk_full(&error) => {
+            urgent::purge_unloaded(disk, retain, settings.load.options.record_limit)?;
+            load_state(disk, &settings.load, reached)
+        }
+        (loaded, _) => loaded,
+    }
 }
 
 /// Converts a logged transaction to a Zab proposal.

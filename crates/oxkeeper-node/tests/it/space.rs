@@ -216,3 +216,12 @@ fn a_history_that_may_be_the_last_copy_is_never_reclaimed() {
         assert_eq!(last_on(&copy), 30);
     }
 }
+
+#[test]
+fn a_load_that_needs_space_is_repeated_after_a_purge() {
+    let disk = small(MemDisk::new("d"));
+    Server::start(&disk, None).unwrap().write(FILL * 8 / 10).unwrap();
+    disk.fail_write(1);
+    assert_eq!(Server::purging(&disk).acknowledged as usize, FILL * 8 / 10);
+    assert_eq!(names(&disk, "snapshot.").len(), 3);
+}

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use oxkeeper_backup_store::Service;
-use oxkeeper_node::{LoadSettings, LoadedState, Started, load_state};
+use oxkeeper_node::{LoadSettings, LoadedState, Started, StoreSettings, load_at_start};
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_replica::{Audit, Input, Shared};
 use oxkeeper_storage::RealDisk;
@@ -75,7 +75,7 @@ impl Running {
     ) -> Result<Running, StartError> {
         let _inside = resources.runtime().enter();
         let store = settings::store_settings(&config);
-        let started = Prepared::new(resources, &mut config, &store.load, after_load)
+        let started = Prepared::new(resources, &mut config, &store, after_load)
             .and_then(|prepared| prepared.connect(resources, config, store));
         if let Ok(running) = &started {
             running.accept();
@@ -129,7 +129,7 @@ impl Prepared {
     fn new(
         resources: &Resources,
         config: &mut ServerConfig,
-        load: &LoadSettings,
+        store: &StoreSettings,
         after_load: fn(),
     ) -> Result<Prepared, StartError> {
         config.data.prepare()?;
@@ -143,7 +143,7 @@ impl Prepared {
         let clock = Clock::start();
         let stats = Arc::new(DiskStats::default());
         let timer = LoadTimer::new(stats.clone());
-        let loaded = load_state(&disk, load, &|milestone| timer.reached(milestone))?;
+        let loaded = load_at_start(&disk, store, &|milestone| timer.reached(milestone))?;
         after_load();
         for warning in &loaded.warnings {
             tracing::warn!("{warning}");
@@ -163,7 +163,7 @@ impl Prepared {
         self,
         resources: &Resources,
         config: ServerConfig,
-        store: oxkeeper_node::StoreSettings,
+        store: StoreSettings,
     ) -> Result<Running, StartError> {
         let Prepared {
             disk,

@@ -8,6 +8,7 @@ use oxkeeper_proto::Zxid;
 use super::{Keep, MIN_RETAIN, Plan, Purged};
 use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::StorageError;
+use crate::installation::ADOPTING;
 use crate::set_aside;
 use crate::snapshot_reader::snapshot_files;
 
@@ -28,6 +29,19 @@ pub fn purge<D: Disk>(
         plan.removed = None;
     }
     Ok(purged)
+}
+
+/// Runs a usual purge on a directory that could not be loaded for lack of space. Does nothing
+/// during the installation of a snapshot, when the directory has files of two histories.
+pub fn purge_unloaded<D: Disk>(
+    disk: &D,
+    retain: usize,
+    max_len: usize,
+) -> Result<(), StorageError> {
+    if disk.open(Dir::Snapshots, ADOPTING).is_err_and(|error| error.is_not_found()) {
+        super::purge_verified(disk, retain, max_len)?;
+    }
+    Ok(())
 }
 
 /// Returns the bytes on the file system of `dir` that a purge would remove if it kept only a

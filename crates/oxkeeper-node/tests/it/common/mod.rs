@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use oxkeeper_node::{
     Driver, LoadSettings, NodeSettings, RoleId, SnapshotSettings, Started, StoreSettings,
-    TreeStream, load_state, start,
+    TreeStream, load_at_start, start,
 };
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::Notification;
@@ -46,7 +46,7 @@ pub fn server_with(
     zab: Option<oxkeeper_zab::Config>,
     store: StoreSettings,
 ) -> Result<Started<MemDisk>, StorageError> {
-    let loaded = load_state(disk, &store.load, &|_| {})?;
+    let loaded = load_at_start(disk, &store, &|_| {})?;
     let settings = NodeSettings {
         store,
         clients: oxkeeper_replica::ClientPortSettings::default(),
