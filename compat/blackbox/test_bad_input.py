@@ -174,6 +174,8 @@ class TestDiskFull:
     @pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")
     def test_a_full_disk_ends_the_server_and_loses_nothing(self, kind, tmp_path):
         server = standalone(kind, tmp_path, preAllocSize=64, snapCount=1000000)
+        # With the guard, the writes are refused before the disk is full.
+        server.settings["oxkeeper.guard"] = "off"
         subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8m", "tmpfs", server.data], check=True, timeout=10)
         try:
             server.start().wait_serving()
