@@ -11,7 +11,6 @@ from compat.support import rawclient as wire
 from compat.support.measure import memory_mib
 
 LIMIT_MIB = 256
-TREE_MIB = 180
 
 
 def with_acl(path):
@@ -32,8 +31,7 @@ def group(tmp_path):
     parent = memory_limit.own_cgroup()
     if parent is None:
         pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
-    # The guard would stop the tree earlier.
-    group = production("oxkeeper", tmp_path, {"oxkeeper.guard": "warn", "autopurge.purgeInterval": 1, "initLimit": 60})
+    group = production("oxkeeper", tmp_path, {"autopurge.purgeInterval": 1, "initLimit": 60})
     with memory_limit.limited(group, parent, LIMIT_MIB):
         yield group
     for server in group:
@@ -41,13 +39,18 @@ def group(tmp_path):
 
 
 def fill(group, shape):
-    """Grows the tree to about `TREE_MIB`, and returns the number of znodes."""
+    """Grows the tree until the guard refuses that, at about 70% of the limit, and counts the znodes."""
     (batch, create), count = SHAPES[shape], 0
     with connect(group[2]) as client:
-        while float(group[2].metrics()["zk_guard_used_bytes"]) < TREE_MIB << 20:
-            client.call(*wire.multi([create(f"/{count + n}") for n in range(batch)])).ok()
+        while (created := client.call(*wire.exists("/")).ok().numChildren - 1) == count:
+            client.call(*wire.multi([create(f"/{count + n}") for n in range(batch)]))
             count += batch
-    return count
+    return created
+
+
+def peak(server):
+    """The highest resident memory in MiB, without the program's file, which the kernel can drop."""
+    return memory_limit.peak_mebibytes(server) - int(memory_mib(server, "RssFile"))
 
 
 def assert_whole(group, count):
@@ -62,7 +65,7 @@ def test_members_restart_and_synchronize(group, shape, summary):
     for server in group:
         server.settings["forceSnapshotSync"] = "true"
     count = fill(start_led_by_last(group), shape)
-    resident = int(memory_mib(group[0], "VmRSS"))
+    tree = int(float(group[0].metrics()["zk_guard_used_bytes"])) >> 20
     peaks = []
     # The first start replays the log, and the last one loads a snapshot.
     for is_emptied in (False, True, False):
@@ -73,8 +76,8 @@ def test_members_restart_and_synchronize(group, shape, summary):
         group[0].start()
         assert_whole(group, count)
         assert "Getting a snapshot from" in group[0].log_text()[earlier:]
-        peaks.append(memory_limit.peak_mebibytes(group[0]))
-    summary(f"{shape}: {resident} MiB, peaks of {peaks}, and {memory_limit.peak_mebibytes(group[2])} on the leader")
+        peaks.append(peak(group[0]))
+    summary(f"{shape}: {tree} MiB, peaks of {peaks}, and {peak(group[2])} on the leader")
 
 
 def test_a_former_leader_truncates_its_history(group, summary):
@@ -88,11 +91,12 @@ def test_a_former_leader_truncates_its_history(group, summary):
         client.drop()
     for server in group[:2]:
         server.start()
-    assert_whole(group[:2], count)
+    # A write in the new epoch would lead to a SNAP.
+    group.wait_serving(LIMIT_S)
     leader.start()
     assert_whole(group, count)
     assert "Truncating log" in leader.log_text()
-    summary(f"TRUNC: a peak of {memory_limit.peak_mebibytes(leader)} MiB")
+    summary(f"TRUNC: a peak of {peak(leader)} MiB")
 
 
 @pytest.mark.parametrize("force_sync", ["yes", "no"])
@@ -103,11 +107,13 @@ def test_snapshots_run_beside_rewrites_and_deletes(group, force_sync, summary):
     paths = [f"/{number}" for number in reversed(range(count))]
     group[0].kill()
     group[0].wipe()
+    earlier = len(group[0].log_text())
     group[0].start()
     with connect(group[2]) as client:
         for request in [lambda path: wire.set_data(path, bytes(1_000_000))] * 3 + [wire.delete]:
+            assert request is not wire.delete or "received UPTODATE" in group[0].log_text()[earlier:]
             for first in range(0, count, 20):
                 for xid in client.send_all([request(path) for path in paths[first : first + 20]]):
                     client.reply(xid, LIMIT_S).ok()
     assert_whole(group, 0)
-    summary(f"rewrites: peaks of {[memory_limit.peak_mebibytes(server) for server in group]} MiB")
+    summary(f"rewrites: peaks of {[peak(server) for server in group]} MiB")

@@ -119,15 +119,17 @@ def test_without_purging_writes_are_refused_until_there_is_room(on_disks, member
     with connect(group[0]) as client:
         client.call(*wire.create("/0")).ok()
         errors = []
+        assert {version(server) for server in group} == {0}
+        files = [file for it in group for kind in ("log", "snapshot") for file in it.data.glob(f"*/{kind}.*")]
         while REFUSED not in errors:
             errors += rewrite(client, 10, bytes(300_000))
+    assert all(file.exists() for file in files)
     assert set(errors) == {wire.OK, REFUSED}
     assert min(shutil.disk_usage(server.data).free for server in group) < 32 << 20
     assert {version(server) for server in group} == {errors.count(wire.OK)}
     group.kill_all()
     start(group)
     for server in group:
-        assert (server.data / "version-2/snapshot.0").exists()
         (server.data / "foreign").unlink()
     with connect(group[0]) as client:
         harness.until(lambda: client.call(*wire.set_data("/0")).err == wire.OK, LIMIT_S, "writes pass")

@@ -23,13 +23,15 @@ pub fn give_back_free_memory() {
     }
 }
 
-/// Makes glibc return each large block to the system when it is freed. By default, the first such
-/// block raises the limit, and later buffers of several MiB stay in the heap of each thread.
+/// Makes glibc return each block of at least `bytes` to the system when it is freed.
+/// By default, the first such block raises the limit, and later buffers stay in each heap.
 #[allow(unsafe_code)]
-pub fn unmap_large_blocks() {
+pub fn unmap_large_blocks(bytes: i32) {
     // SAFETY: it has no preconditions, and takes the allocator's lock.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     unsafe {
-        libc::mallopt(libc::M_MMAP_THRESHOLD, 1 << 20);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, bytes);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 128 << 10);
     }
+    let _ = bytes;
 }

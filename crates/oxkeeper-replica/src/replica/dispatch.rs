@@ -127,7 +127,7 @@ impl Replica {
     pub(super) fn release_backlog(&mut self, now: Now, out: &mut Vec<Output>) {
         let Some(leading) = &mut self.leading else { return };
         if let Some(zab) = self.sequencer.zab() {
-            leading.bursts.update(zab, now.mono_ms);
+            leading.bursts.update(zab, &self.shared.guard, now.mono_ms);
         }
         leading.backlog.is_stalled = false;
         self.propose_repeated_deletes(now, out);

@@ -20,6 +20,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const SHORT_INTERVAL: Duration = Duration::from_millis(100);
 /// Reclaiming delays other threads, so it is followed by a pause of this many times its duration.
 const PAUSE_FACTOR: u32 = 100;
+/// With fewer bytes than this beside the data, large buffers are no longer kept for reuse. That is
+/// slower, but the heaps of all threads would otherwise keep tens of MiB.
+const SMALL_REST: i64 = 256 << 20;
 
 /// Measures the memory. Returns `None` on a system that does not tell its size.
 pub fn sample() -> Option<MemorySample> {
@@ -42,6 +45,7 @@ pub async fn measure(
     let (mut limit_read_at, mut pause_until) = (Instant::now(), Instant::now());
     // The lowest overhead since memory was last reclaimed.
     let mut remaining = 0;
+    let mut unmaps = false;
     loop {
         sleep(if last.resident < last.limit / 4 { INTERVAL } else { SHORT_INTERVAL }).await;
         if INTERVAL <= limit_read_at.elapsed() {
@@ -50,6 +54,10 @@ pub async fn measure(
             last.resident = resident();
         }
         let live = shared.guard.status().used.live();
+        if !unmaps && last.limit - live < live.min(SMALL_REST) {
+            unmaps = true;
+            heap::unmap_large_blocks(128 << 10);
+        }
         let overhead = last.overhead(live);
         remaining = overhead.min(remaining);
         let is_urgent =

@@ -5,14 +5,21 @@
 //! every voter has logged, including itself. That is 64 MiB/s with 256 MiB of memory. Older
 //! proposals do not count, so writes keep this rate however slow a minority is, and a member that
 //! cannot follow is disconnected when its queue is full.
+//!
+//! Once the data takes half of the memory, the queues shrink, and the rate with them. It is lower
+//! still during a SNAP, because a queue must then hold all proposals until the snapshot is saved.
 
 use std::collections::VecDeque;
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_zab::{Proposal, Zab};
 
+use crate::guard::Guard;
+
 /// A proposal counts for this long, or for a tick if that is shorter.
 const PERIOD_MS: u64 = 500;
+/// With little memory, a SNAP may last for this many periods before it has filled half a queue.
+const SNAP_PERIODS: usize = 32;
 
 /// The recent proposals of the current leader that some voter may not have logged.
 #[derive(Debug)]
@@ -61,7 +68,13 @@ impl Bursts {
     }
 
     /// Forgets the proposals that are older than the period, or that every voter has logged.
-    pub fn update(&mut self, zab: &Zab, now_ms: u64) {
+    pub fn update(&mut self, zab: &Zab, guard: &Guard, now_ms: u64) {
+        let usual = zab.queue_limit() / 2;
+        self.max_bytes = match guard.fit(usual) {
+            fitted if usual / 2 < fitted => usual,
+            _ if zab.syncing().snap > 0 => usual / SNAP_PERIODS,
+            fitted => fitted,
+        };
         // Only a flood pays for looking at the links.
         let logged = if self.max_bytes / 2 < self.bytes { zab.logged_by_all() } else { Zxid::ZERO };
         let is_done = |group: &mut Group| group.last <= logged || group.expires_ms <= now_ms;
