@@ -148,7 +148,9 @@ impl World<'_> {
                 self.note(|| format!("s{} has {sample:?}, and its disk is {disk:?}", server + 1));
             }
             self.mail(server, Mail::Input(Input::Memory(sample)));
-            self.mail(server, Mail::Input(Input::DiskLevel(disk)));
+            if self.small_disks().is_none() {
+                self.mail(server, Mail::Input(Input::DiskLevel(disk)));
+            }
         }
         if left > 0 {
             let delay = self.dice.between(100_000, 2_500_000) * self.plan.time_scale;

@@ -24,6 +24,7 @@ use crate::backup::BackupProgress;
 use crate::disk::apache::Attic;
 use crate::disk::trust::UnderWay;
 use crate::disk::{FuseDisk, Phase};
+use crate::features::Feature;
 use crate::server::{Death, Mail, Server};
 use crate::violation::Violation;
 use crate::world::{Due, World};
@@ -482,6 +483,9 @@ impl World<'_> {
         all.into_iter().for_each(|done| self.done(server, done));
         self.check_reclaimed(server, &files)?;
         let level = self.queue(server).map(|queue| queue.level).unwrap_or_default();
+        if self.plan.features.has(Feature::Guard) && self.checks.clients.setup_done {
+            self.mail(server, Mail::Input(Input::DiskLevel(level)));
+        }
         self.check_disk_level(server, level)
     }
 

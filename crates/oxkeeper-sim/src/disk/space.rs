@@ -1,7 +1,7 @@
 //! Small disks, which other programs fill at times, and memory that holds only one tree.
 //!
 //! A write beyond the size succeeds, because failed writes are a fault of their own. The levels are
-//! checked here and do not reach the replica, so the load goes on while space is reclaimed.
+//! checked here. They reach the replica only in runs with [`Feature::Guard`].
 
 use std::collections::BTreeSet;
 
