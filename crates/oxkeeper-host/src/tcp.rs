@@ -1,10 +1,12 @@
-//! Sets a TCP option that no safe crate offers.
+//! The options and queries of TCP sockets that need system calls of their own.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 
 /// The option's number in `linux/tcp.h`.
 const TCP_RTO_MAX_MS: libc::c_int = 44;
+/// The request's number in `linux/sockios.h`.
+const SIOCOUTQNSD: libc::Ioctl = 0x894B;
 
 /// Limits the pause between two retransmissions to `ms`, which must be at least 1000.
 ///
@@ -22,4 +24,26 @@ pub fn limit_retransmission_pause(socket: &impl AsFd, ms: i32) -> io::Result<()>
         libc::setsockopt(fd, libc::IPPROTO_TCP, TCP_RTO_MAX_MS, (&raw const ms).cast(), len)
     };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// The bytes that were written to `socket` and that the kernel has not sent yet.
+///
+/// # Errors
+///
+/// Fails if the kernel does not know the request.
+#[allow(unsafe_code)]
+pub fn unsent_bytes(socket: &impl AsFd) -> io::Result<usize> {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: the descriptor is borrowed, and the kernel writes one `int` to `bytes`.
+    let result = unsafe { libc::ioctl(socket.as_fd().as_raw_fd(), SIOCOUTQNSD, &raw mut bytes) };
+    if result == 0 { Ok(bytes.max(0) as usize) } else { Err(io::Error::last_os_error()) }
+}
+
+/// Whether `socket` is not writable. If so, epoll reports when that changes.
+#[allow(unsafe_code)]
+pub fn is_full(socket: &impl AsFd) -> bool {
+    let mut entry =
+        libc::pollfd { fd: socket.as_fd().as_raw_fd(), events: libc::POLLOUT, revents: 0 };
+    // SAFETY: the descriptor is borrowed, and the kernel accesses only this one entry.
+    unsafe { libc::poll(&raw mut entry, 1, 0) == 0 }
 }

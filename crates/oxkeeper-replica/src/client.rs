@@ -1,7 +1,7 @@
 //! One client connection: its handshake, the order of its requests, and its output.
 //!
 //! The connection's task passes received bytes to [`Client::on_input`]. The replica answers through
-//! `establish`, `complete`, `complete_sync`, `fail` and `notify`. Both append to one output buffer.
+//! `establish`, `complete`, `complete_sync`, `fail` and `deliver`. Both append to one buffer.
 //! The task, or the replica's thread (see [`wake`]), takes that buffer with [`Client::take_output`]
 //! and writes it with one system call.
 //!
@@ -15,9 +15,10 @@ mod backlog;
 mod barrier;
 pub mod budget;
 mod estimate;
+pub(crate) mod fanout;
 mod input_budget;
 mod long_reads;
-pub(crate) mod output;
+mod output;
 mod queue;
 mod rate;
 mod reads;
@@ -29,6 +30,7 @@ mod stream;
 mod turn;
 mod usage;
 pub mod wake;
+mod watcher;
 mod wide_xids;
 
 use std::fmt;
@@ -36,10 +38,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicI64, AtomicU64, Ordering};
 
-use oxkeeper_proto::client::{ConnectResponse, EventKind, Id, ReplyHeader};
+use oxkeeper_proto::client::{ConnectResponse, Id, ReplyHeader};
 use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::keeper::Features;
-use oxkeeper_proto::{Encode, ErrorCode, SessionId, Zxid};
+use oxkeeper_proto::{Encode, ErrorCode, SessionId};
 use oxkeeper_state::auth;
 use oxkeeper_state::serve::{Dialect, work};
 use oxkeeper_state::watch::WatcherId;
@@ -440,19 +442,14 @@ impl Client {
     }
 
     /// Records that the output from the last [`Self::take_output`] was written and freed.
-    pub fn output_written(&self) {
-        self.inner.lock().out.written();
+    /// Returns true if so many notifications were written that [`Self::note_unsent`] is due.
+    pub fn output_written(&self) -> bool {
+        self.inner.lock().out.written()
     }
 
     /// Whether the connection's unsent output counts towards the server's limit; see [`budget`].
     pub fn has_large_output(&self) -> bool {
         self.inner.lock().out.is_charged()
-    }
-
-    /// Whether the client has left so many notifications unread that
-    /// [`slow_readers`](crate::replica::slow_readers) limits its output.
-    pub fn is_slow_reader(&self) -> bool {
-        output::SLOW_READER_BYTES <= self.unread()
     }
 
     /// Whether a part of a reply has been built, and the rest has not.
@@ -524,6 +521,7 @@ impl Client {
         let written = self.connection.write(self);
         let mut inner = self.inner.lock();
         let closing = inner.is_closing();
+        let written = if inner.out.has_backlog() { Written::NotAll } else { written };
         let wake = inner.wake.written(written, closing);
         drop(inner);
         if wake {
@@ -590,23 +588,6 @@ impl Client {
         inner.phase = ConnectionPhase::Closing;
     }
 
-    /// Queues a notification. A client that has left too much unread is closed instead.
-    pub(crate) fn notify(&self, shared: &Shared, zxid: Zxid, kind: EventKind, path: &str) {
-        let mut inner = self.inner.lock();
-        // A connection that has had its final reply, or was replaced, gets no more output.
-        if inner.is_closing() {
-            return;
-        }
-        if inner.out.is_too_long(shared) {
-            inner.cut_off_slow_reader(self);
-            return;
-        }
-        inner.out.put_notification(zxid, kind, path);
-        inner.out.measure(shared);
-        inner.stats.sent += 1;
-        shared.stats.sent.fetch_add(1, Ordering::Relaxed);
-    }
-
     /// The memory that the connection uses, in bytes, without the kernel's socket buffers.
     pub fn memory(&self) -> usize {
         let inner = self.inner.lock();
@@ -627,16 +608,6 @@ impl Client {
     /// Whether the connection has requests that it answers only when it is woken.
     pub(crate) fn has_deferred_requests(&self) -> bool {
         self.inner.lock().pending.is_deferred()
-    }
-
-    /// Bytes of unsent output that back-pressure does not bound.
-    pub(crate) fn unread(&self) -> usize {
-        self.inner.lock().out.unread()
-    }
-
-    /// Closes the connection and discards its unsent output.
-    pub(crate) fn cut_off(&self) {
-        self.inner.lock().cut_off();
     }
 }
 
@@ -672,20 +643,6 @@ impl Inner {
             Some(false) => Dialect::ExtendedZooKeeper,
             _ => Dialect::Keeper,
         }
-    }
-
-    fn cut_off(&mut self) {
-        self.phase = ConnectionPhase::Closing;
-        self.out.discard();
-    }
-
-    fn cut_off_slow_reader(&mut self, client: &Client) {
-        let bytes = self.out.unpaced_len();
-        tracing::warn!(
-            "Closing {client:?}: the client does not read fast enough, and {bytes} bytes of watch \
-             notifications and replies are waiting for it"
-        );
-        self.cut_off();
     }
 
     /// Whether more output is ready to follow as soon as the current output is taken.

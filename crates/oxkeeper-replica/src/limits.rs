@@ -81,8 +81,10 @@ pub struct FlowLimits {
     /// A connection's reads wait while its unread output exceeds this many bytes. A write also
     /// waits while the replies to the reads before it are expected to be larger than this.
     pub output_bytes: usize,
-    /// The slowest clients are closed once the unread notifications of all exceed this many bytes.
+    /// The slowest clients are closed before the unread notifications of all take this much memory.
     pub unread_bytes: usize,
+    /// Maximum bytes of shared notifications that are copied for one socket at once.
+    pub notification_part_bytes: usize,
     /// Units of [`work`](oxkeeper_state::serve::work) after which a connection yields to others. A
     /// costlier read is answered in steps. A write waits while the reads before it are expected to
     /// exceed this limit. A connection also waits while its multis in flight exceed the limit.
@@ -97,7 +99,8 @@ impl FlowLimits {
         light_connection_bytes: 64 << 10,
         light_server_bytes: 16 << 20,
         output_bytes: 1 << 20,
-        unread_bytes: 128 << 20,
+        unread_bytes: 256 << 20,
+        notification_part_bytes: 60 << 10,
         turn_work: 16_384,
     };
 }

@@ -12,6 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::activity::Activity;
 use crate::admission::Admission;
 use crate::client::budget::OutputBudget;
+use crate::client::fanout::Blocks;
 use crate::client::statistics::{FrameSizes, Lengths};
 use crate::guard::Guard;
 use crate::hot_paths::HotPaths;
@@ -248,9 +249,11 @@ pub struct Shared {
     pub(crate) closes_finish: AtomicBool,
     /// Bounds the unsent output of all connections.
     pub output_budget: Arc<OutputBudget>,
+    /// The notifications that connections share.
+    pub(crate) notifications: Blocks,
     /// Bytes of large requests in flight.
     pub(crate) large_bytes: AtomicI64,
-    /// Bytes that were queued for slow readers since their total was last checked.
+    /// Bytes by which the unread output may have grown since its total was last checked.
     pub(crate) unread: AtomicUsize,
 }
 
@@ -293,6 +296,7 @@ impl Shared {
             admission: Arc::default(),
             leader_serves_keeper_writes: AtomicBool::new(false),
             closes_finish: AtomicBool::new(false),
+            notifications: Blocks::default(),
             large_bytes: AtomicI64::new(0),
             unread: AtomicUsize::new(0),
         }

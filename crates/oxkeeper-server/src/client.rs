@@ -33,3 +33,4 @@ pub mod port;
 pub mod recorder;
 pub mod registry;
 pub mod socket;
+mod unsent;

@@ -128,6 +128,13 @@ impl Charge {
         self.bytes == 0
     }
 
+    /// Moves up to `bytes` of this charge to a new one.
+    pub fn split_off(&mut self, bytes: usize) -> Charge {
+        let bytes = bytes.min(self.bytes);
+        self.bytes -= bytes;
+        Charge { bytes, budget: self.budget.clone() }
+    }
+
     /// Sets the charge to the buffer's size of `bytes`, even if that exceeds the budget.
     pub fn set(&mut self, budget: &Arc<OutputBudget>, bytes: usize) {
         let bytes = if bytes < LARGE_OUTPUT { 0 } else { bytes };

@@ -2,19 +2,19 @@
 
 use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::client::{ConnectResponse, EventKind, ReplyHeader};
-use oxkeeper_proto::client::{XID_NOTIFICATION, put_frame, put_notification};
-use oxkeeper_proto::{Encode, Zxid};
+use oxkeeper_proto::Encode;
+use oxkeeper_proto::client::{ConnectResponse, ReplyHeader, XID_NOTIFICATION, put_frame};
 
 use super::Client;
-use super::backlog::Backlog;
+use super::backlog::{Backlog, Sizes};
 use super::budget::{Charge, LARGE_OUTPUT};
+use super::fanout::{HEAD_BYTES, Notification};
 use super::statistics::FrameSizes;
 use crate::limits::FlowLimits;
 use crate::shared::Shared;
 
 /// A client is a slow reader once it leaves this many bytes of [unpaced](Outgoing::unpaced_len)
-/// output, such as notifications, unread. The output of all slow readers together is bounded.
+/// output, such as notifications, unread.
 pub const SLOW_READER_BYTES: usize = 1 << 20;
 /// A client is closed if its unsent output that back-pressure cannot limit, such as notifications,
 /// exceeds this many bytes. The limit is raised to twice `jute.maxbuffer` if that is larger.
@@ -47,14 +47,18 @@ pub(super) struct Outgoing {
     taken: Taken,
     /// The notifications held back while a read is answered in steps. `None` at other times.
     held: Option<Box<Held>>,
+    /// The bytes of shared notifications that are taken at once; see [`super::fanout`].
+    part_bytes: usize,
+    /// The bytes of notifications that were copied since the socket was last checked for them.
+    unchecked: usize,
+    /// The bytes of notifications that wait in the kernel, because the client does not read.
+    unsent: usize,
 }
 
 /// Notifications that wait for a read to end. They are dropped if the connection closes first.
 #[derive(Debug, Default)]
 struct Held {
-    bytes: Vec<u8>,
-    /// How many of `bytes` [`Outgoing::measure`] has counted.
-    measured: usize,
+    notifications: Backlog,
     /// Whether the output ends with a part of the read's reply.
     is_in_frame: bool,
 }
@@ -64,7 +68,7 @@ struct Held {
 struct Taken {
     charge: Charge,
     /// The bytes of this output that back-pressure does not bound, such as notifications (see
-    /// [`Outgoing::unpaced_len`]). 0 if the output is too small to count towards the budget.
+    /// [`Outgoing::unpaced_len`]).
     unpaced: usize,
 }
 
@@ -72,7 +76,8 @@ impl Outgoing {
     /// Bytes that back-pressure does not bound: notifications, replies to writes, and replies to
     /// reads that turned out larger than expected. Only these can get a client closed.
     pub fn unpaced_len(&self) -> usize {
-        self.bytes.len() - self.paced + self.backlog_bytes() + self.held_bytes()
+        let unpaced = |sizes: Sizes| sizes.own - sizes.paced + sizes.notifications;
+        self.bytes.len() - self.paced + self.sum(|backlog| unpaced(backlog.sizes()))
     }
 
     /// Like [`Self::unpaced_len`], including what the writer has taken and not yet written.
@@ -80,9 +85,27 @@ impl Outgoing {
         self.unpaced_len() + self.taken.unpaced
     }
 
+    /// The memory that [`Self::unread`] takes, with the kernel's and without the shared blocks.
+    pub fn unread_memory(&self) -> usize {
+        self.unread() - self.sum(|it| it.sizes().notifications)
+            + self.sum(Backlog::overhead)
+            + self.unsent
+    }
+
+    /// The bytes of the shared blocks that this output keeps in memory.
+    pub fn block_memory(&self) -> usize {
+        self.sum(Backlog::block_memory)
+    }
+
+    /// Adds up a size of the backlog and of the held notifications.
+    fn sum(&self, size: impl Fn(&Backlog) -> usize) -> usize {
+        self.backlog.as_deref().map_or(0, &size)
+            + self.held.as_ref().map_or(0, |held| size(&held.notifications))
+    }
+
     /// Bytes that the writer has not taken yet, as the budget counts them.
     fn queued(&self) -> usize {
-        self.bytes.len() + self.dropped + self.backlog_bytes() + self.held_bytes()
+        self.bytes.len() + self.dropped + self.sum(|backlog| backlog.sizes().own)
     }
 
     /// Reserves about `bytes` in the output budget for a reply. Returns false if the reply must
@@ -114,9 +137,16 @@ impl Outgoing {
         !self.charge.is_empty() || !self.taken.charge.is_empty()
     }
 
-    /// Releases the charge for the output that the writer has written and freed.
-    pub fn written(&mut self) {
+    /// Releases the charge for the output that the writer has written and freed. Returns whether
+    /// [`Self::note_unsent`] is due.
+    pub fn written(&mut self) -> bool {
         self.taken = Taken::default();
+        self.part_bytes / 2 < self.unchecked
+    }
+
+    /// Records the unsent bytes in the socket, which may include replies.
+    pub fn note_unsent(&mut self, bytes: usize) {
+        self.unsent = bytes.min(std::mem::take(&mut self.unchecked));
     }
 
     /// Notes that the last `bytes` of the output were let through by back-pressure.
@@ -128,25 +158,30 @@ impl Outgoing {
         self.backlog.is_some()
     }
 
-    fn backlog_bytes(&self) -> usize {
-        self.backlog.as_ref().map_or(0, |backlog| backlog.stored_bytes())
+    /// Moves `bytes` to the end of the backlog, and returns the backlog.
+    fn extend_backlog(&mut self) -> &mut Backlog {
+        let backlog = self.backlog.get_or_insert_default();
+        if !self.bytes.is_empty() {
+            backlog.push_own(std::mem::take(&mut self.bytes), self.paced);
+            (self.measured, self.paced) = (0, 0);
+        }
+        backlog
     }
 
     /// Moves the output to the backlog. The last `bytes` of the output are the reply to `request`.
     /// If an equal request has had the same reply, the two replies share one stored body.
     pub fn move_to_backlog(&mut self, shared: &Shared, request: (i32, Box<[u8]>), bytes: usize) {
         self.record_sizes(shared);
-        let before = self.backlog_bytes();
         let (head, body) = self.bytes.split_at(self.bytes.len() - bytes + REPLY_HEAD);
-        self.backlog.get_or_insert_default().push(head, request, body);
-        shared.unread.fetch_add(self.backlog_bytes() - before, Ordering::Relaxed);
+        let stored = self.backlog.get_or_insert_default().push_reply(head, request, body);
+        shared.unread.fetch_add(stored, Ordering::Relaxed);
         self.bytes.clear();
         (self.measured, self.paced) = (0, 0);
     }
 
     /// The bytes that the buffers occupy, including unused capacity.
     pub fn capacity(&self) -> usize {
-        self.bytes.capacity() + self.backlog_bytes() + self.held_bytes()
+        self.bytes.capacity() + self.sum(|backlog| backlog.sizes().own + backlog.overhead())
     }
 
     /// Frees the buffer if it is empty.
@@ -158,7 +193,12 @@ impl Outgoing {
 
     /// Whether so much output is unsent that the client's requests must wait.
     pub fn is_full(&self, limits: &FlowLimits) -> bool {
-        self.bytes.len() + self.dropped > limits.output_bytes || self.has_backlog()
+        let older = match &self.backlog {
+            None => 0,
+            Some(backlog) if backlog.has_replies() => return true,
+            Some(backlog) => backlog.sizes().own + backlog.sizes().notifications,
+        };
+        older + self.bytes.len() + self.dropped > limits.output_bytes
     }
 
     /// Whether so much [unpaced](Self::unpaced_len) output is unsent that the client is closed.
@@ -171,24 +211,32 @@ impl Outgoing {
     pub fn take(&mut self, into: &mut Vec<u8>) {
         debug_assert!(into.is_empty());
         self.written();
-        if let Some(backlog) = &mut self.backlog {
-            backlog.take(into, SLOW_READER_BYTES);
-            if backlog.is_empty() {
-                into.extend_from_slice(&self.bytes);
-                let taken = Taken { charge: std::mem::take(&mut self.charge), unpaced: 0 };
-                *self = Outgoing { taken, ..Outgoing::default() };
-            }
-            return;
+        if self.has_backlog() {
+            return self.take_from_backlog(into);
         }
         if !self.bytes.is_empty() {
             self.typical_bytes = self.bytes.len().min(MAX_RESERVED_BYTES);
         }
-        if !self.charge.is_empty() {
-            let unpaced = self.unpaced_len();
-            self.taken = Taken { charge: std::mem::take(&mut self.charge), unpaced };
-        }
+        let unpaced = self.bytes.len() - self.paced;
+        self.taken = Taken { charge: std::mem::take(&mut self.charge), unpaced };
         std::mem::swap(&mut self.bytes, into);
         (self.measured, self.paced, self.dropped) = (0, 0, 0);
+    }
+
+    fn take_from_backlog(&mut self, into: &mut Vec<u8>) {
+        // A socket with unsent notifications takes nothing, so its writer waits with a few bytes.
+        let part_bytes = if self.unsent > 0 { 0 } else { self.part_bytes };
+        let backlog = self.extend_backlog();
+        let before = backlog.sizes();
+        backlog.take(into, part_bytes.max(HEAD_BYTES));
+        let after = backlog.sizes();
+        self.unchecked += before.notifications - after.notifications;
+        self.dropped = 0;
+        let charge = match self.backlog.take_if(|backlog| backlog.is_empty()) {
+            Some(_) => std::mem::take(&mut self.charge),
+            None => self.charge.split_off(before.own - after.own),
+        };
+        self.taken = Taken { charge, unpaced: into.len() - (before.paced - after.paced) };
     }
 
     /// Drops the output. What the writer has already taken is still in memory, and in the budget.
@@ -216,30 +264,39 @@ impl Outgoing {
         });
     }
 
-    /// Appends a watch notification. It reserves no extra capacity, because thousands of
-    /// connections may be notified at once.
-    pub fn put_notification(&mut self, zxid: Zxid, kind: EventKind, path: &str) {
-        let out = self.held.as_mut().map_or(&mut self.bytes, |held| &mut held.bytes);
-        put_notification(out, zxid, kind, path);
+    /// Appends a watch notification. It is copied only to short output, and without extra capacity,
+    /// because thousands of connections may be notified at once.
+    pub fn put_notification(&mut self, shared: &Shared, notification: &mut Notification<'_>) {
+        self.part_bytes = notification.part_bytes;
+        if let Some(held) = &mut self.held {
+            return held.notifications.push_notification(notification);
+        }
+        self.record_sizes(shared);
+        let len = notification.frame.len();
+        if self.has_backlog() || self.part_bytes / 4 < self.bytes.len() - self.paced + len {
+            return self.extend_backlog().push_notification(notification);
+        }
+        self.bytes.extend_from_slice(&notification.frame);
+        self.measured += len;
+        self.unchecked += len;
+        notification.growth += len;
     }
 
     /// Keeps further notifications out of the output until [`Self::release_notifications`].
     pub fn hold_notifications(&mut self) {
-        assert!(!self.has_backlog(), "no read begins while the output is full");
         self.held.get_or_insert_default();
     }
 
     /// Inserts the held notifications `before_last` bytes before the end of the output.
     /// [`Self::measure`] must not have counted those last bytes yet.
-    pub fn release_notifications(&mut self, before_last: usize) {
-        if let Some(held) = self.held.take() {
-            let at = self.bytes.len() - before_last;
-            self.bytes.splice(at..at, held.bytes);
-        }
-    }
-
-    fn held_bytes(&self) -> usize {
-        self.held.as_ref().map_or(0, |held| held.bytes.len())
+    pub fn release_notifications(&mut self, shared: &Shared, before_last: usize) {
+        let Some(held) = self.held.take().filter(|it| !it.notifications.is_empty()) else { return };
+        let last = self.bytes.split_off(self.bytes.len() - before_last);
+        let last_paced = self.paced.min(before_last);
+        self.paced -= last_paced;
+        self.record_sizes(shared);
+        self.extend_backlog().append(held.notifications);
+        (self.bytes, self.paced) = (last, last_paced);
     }
 
     /// Appends a reply frame that was built elsewhere, if possible without copying it.
@@ -272,8 +329,10 @@ impl Outgoing {
     }
 
     /// Queues notification frames to be sent when the current read ends.
-    pub fn hold(&mut self, notifications: &[u8]) {
-        self.held.get_or_insert_default().bytes.extend_from_slice(notifications);
+    pub fn hold(&mut self, shared: &Shared, notifications: Vec<u8>) {
+        record_frames(shared, &notifications);
+        shared.unread.fetch_add(notifications.len(), Ordering::Relaxed);
+        self.held.get_or_insert_default().notifications.push_own(notifications, 0);
     }
 
     /// Returns the buffer, to which the caller must append only whole frames.
@@ -287,42 +346,54 @@ impl Outgoing {
     /// Counts the newly appended frames in the budget and the statistics. Call it once per batch.
     pub fn measure(&mut self, shared: &Shared) {
         self.charge.set(&shared.output_budget, self.queued());
-        let mut new = self.bytes.len() - self.measured;
-        if let Some(held) = &mut self.held {
-            new += held.bytes.len() - std::mem::replace(&mut held.measured, held.bytes.len());
-        }
         if SLOW_READER_BYTES <= self.unread() {
-            shared.unread.fetch_add(new, Ordering::Relaxed);
+            shared.unread.fetch_add(self.bytes.len() - self.measured, Ordering::Relaxed);
         }
         self.record_sizes(shared);
     }
 
     fn record_sizes(&mut self, shared: &Shared) {
-        let mut new = &self.bytes[self.measured..];
-        let mut sizes = FrameSizes::default();
-        while let Some((len, rest)) = new.split_first_chunk::<4>() {
-            let (frame, rest) = rest.split_at(u32::from_be_bytes(*len) as usize);
-            sizes.add(frame.len(), frame.starts_with(&XID_NOTIFICATION.to_be_bytes()));
-            new = rest;
+        if self.measured < self.bytes.len() {
+            record_frames(shared, &self.bytes[self.measured..]);
+            self.measured = self.bytes.len();
         }
-        if sizes.replies > 0 {
-            shared.metrics.response_bytes.fetch_add(sizes.replies, Ordering::Relaxed);
-        }
-        shared.stats.responses(&sizes);
-        self.measured = self.bytes.len();
     }
+}
+
+/// Counts whole frames in the server's statistics.
+fn record_frames(shared: &Shared, mut new: &[u8]) {
+    let mut sizes = FrameSizes::default();
+    while let Some((len, rest)) = new.split_first_chunk::<4>() {
+        let (frame, rest) = rest.split_at(u32::from_be_bytes(*len) as usize);
+        sizes.add(frame.len(), frame.starts_with(&XID_NOTIFICATION.to_be_bytes()));
+        new = rest;
+    }
+    if sizes.replies > 0 {
+        shared.metrics.response_bytes.fetch_add(sizes.replies, Ordering::Relaxed);
+    }
+    shared.stats.responses(&sizes);
 }
 
 #[cfg(test)]
 mod tests {
+    use oxkeeper_proto::Zxid;
+    use oxkeeper_proto::client::EventKind;
+    use oxkeeper_state::State;
+
     use super::*;
+    use crate::ClientPortSettings;
 
     #[test]
     fn a_notification_reserves_little_capacity_after_long_replies() {
         let mut out = Outgoing::default();
         out.frames().resize(MAX_RESERVED_BYTES, 0);
         out.take(&mut Vec::new());
-        out.put_notification(Zxid::ZERO, EventKind::NodeDataChanged, "/watched");
+        let shared = Shared::new(State::new(1), ClientPortSettings::default(), 1);
+        let kind = EventKind::NodeDataChanged;
+        out.put_notification(
+            &shared,
+            &mut Notification::new(&shared, 1, Zxid::ZERO, kind, "/watched"),
+        );
         let len = out.unpaced_len();
         assert!(out.capacity() <= 2 * len, "{} for {len}", out.capacity());
     }

@@ -132,7 +132,7 @@ impl Inner {
         let unfinished = match served {
             Served::Done => {
                 if !self.close_if_watches_are_refused(request) && from.is_some() {
-                    self.out.release_notifications(REPLY_HEAD);
+                    self.out.release_notifications(request.shared, REPLY_HEAD);
                 }
                 return true;
             }
@@ -267,7 +267,7 @@ impl Inner {
                 self.out.put_long_reply(reply);
                 self.note_large_reply(request, bytes);
                 self.out.note_paced(bytes);
-                self.out.release_notifications(0);
+                self.out.release_notifications(shared, 0);
                 self.out.settle(shared, bytes);
                 self.stats.read_bytes += bytes as u64;
                 true

@@ -61,10 +61,10 @@ impl Inner {
             self.meter.note_read(shared, request.header.op, &part.bytes);
         }
         self.out.put_part(shared, part.bytes);
-        self.out.hold(&part.notifications);
+        self.out.hold(shared, part.notifications);
         self.out.settle(shared, bytes);
         if part.is_last {
-            self.out.release_notifications(0);
+            self.out.release_notifications(shared, 0);
             return true;
         }
         stream.charge.set(&shared.output_budget, stream.read.memory());

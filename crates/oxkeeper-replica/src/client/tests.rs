@@ -11,16 +11,23 @@ use std::thread;
 use std::time::Duration;
 
 use oxkeeper_proto::Encode;
-use oxkeeper_proto::client::{Acl, ConnectRequest, put_frame};
+use oxkeeper_proto::client::{Acl, ConnectRequest, EventKind, put_frame};
 use oxkeeper_proto::jute::put_string;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
 
-use oxkeeper_proto::OpCode;
 use oxkeeper_proto::client::RequestHeader;
+use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_state::State;
 
 use super::*;
 use crate::shared::ClientPortSettings;
+
+impl Client {
+    /// Notifies this connection alone.
+    fn notify(&self, shared: &Shared, zxid: Zxid, kind: EventKind, path: &str) {
+        self.deliver(shared, &mut fanout::Notification::new(shared, 1, zxid, kind, path));
+    }
+}
 
 /// A socket that accepts all output. During each write, the task handles `input` and pauses.
 struct Busy {

@@ -36,7 +36,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::client::EventKind;
 use oxkeeper_proto::{SessionId, Zxid};
 use oxkeeper_state::watch::WatcherId;
 use oxkeeper_zab::LinkId;
@@ -45,6 +44,7 @@ use super::work::{Action, ClientWork, Resume};
 use super::{MAX_IDLE_CAPACITY, Output, slow_readers};
 use crate::Map;
 use crate::client::Client;
+use crate::client::fanout::Notification;
 use crate::session::Owner;
 use crate::shared::Shared;
 use move_records::MoveRecords;
@@ -118,7 +118,7 @@ impl Connections {
         self.open.get(&id)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &Arc<Client>> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &Arc<Client>> {
         self.open.values()
     }
 
@@ -318,18 +318,17 @@ impl Connections {
         }
     }
 
-    /// Queues a watch notification, and enforces the limit on unread output.
-    pub fn notify(
-        &mut self,
-        shared: &Shared,
-        to: WatcherId,
-        zxid: Zxid,
-        kind: EventKind,
-        path: &str,
-    ) {
-        let Some(client) = self.open.get(&to) else { return };
-        client.notify(shared, zxid, kind, path);
-        queue_wake(&mut self.notified, client);
+    /// Queues a watch notification.
+    pub fn notify(&mut self, shared: &Shared, to: WatcherId, notification: &mut Notification<'_>) {
+        if let Some(client) = self.open.get(&to)
+            && client.deliver(shared, notification)
+        {
+            self.notified.push(client.clone());
+        }
+    }
+
+    /// Enforces the limit on unread output after new notifications.
+    pub fn limit_unread(&mut self, shared: &Shared) {
         for slow in slow_readers::disconnect_slowest(shared, &self.open) {
             queue_wake(&mut self.notified, &slow);
         }

@@ -7,6 +7,7 @@ use oxkeeper_state::path;
 use oxkeeper_state::watch::{Notifier, WatchTable};
 
 use super::connections::Connections;
+use crate::client::fanout::Notification;
 use crate::shared::Shared;
 use crate::usage::MIN_HERD;
 
@@ -27,6 +28,9 @@ impl Changes for Notifications<'_> {
             return;
         }
         let (shared, before) = (self.shared, *self.fired);
+        let connections = self.connections.iter().len();
+        // A change has at most two events: one of its znode, and one of the parent.
+        let mut events = [None, None];
         let notify = |watcher, zxid, kind, path: &str| {
             match kind {
                 EventKind::NodeCreated => self.fired[0] += 1,
@@ -34,9 +38,13 @@ impl Changes for Notifications<'_> {
                 EventKind::NodeDataChanged => self.fired[2] += 1,
                 EventKind::NodeChildrenChanged => self.fired[3] += 1,
             }
-            self.connections.notify(shared, watcher, zxid, kind, path);
+            let event = events[usize::from(kind == EventKind::NodeChildrenChanged)]
+                .get_or_insert_with(|| Notification::new(shared, connections, zxid, kind, path));
+            self.connections.notify(shared, watcher, event);
         };
         Notifier::new(self.watches, &shared.settings.auth, notify).changed(change);
+        drop(events);
+        self.connections.limit_unread(shared);
         let new = |kind: usize| self.fired[kind] - before[kind];
         let (of_znode, of_parent) = (new(0) + new(1) + new(2), new(3));
         if MIN_HERD <= of_znode {

@@ -1,8 +1,8 @@
 //! Limits the memory of clients that do not read their watch notifications fast enough.
 //!
-//! Back-pressure bounds the replies to reads, but it cannot hold back notifications. One client may
-//! leave a lot of such output unread (`client/output.rs`). A few dozen such clients would take all
-//! memory, so above a total limit the clients with the most unread output are closed.
+//! Back-pressure bounds the replies to reads, but it cannot hold back notifications. All such output
+//! counts towards one limit: the blocks that connections share, each connection's own bytes, and
+//! those in its socket. Near the limit, the clients that keep the most in memory are closed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,43 +11,56 @@ use oxkeeper_state::watch::WatcherId;
 
 use crate::Map;
 use crate::client::Client;
-use crate::client::output::SLOW_READER_BYTES;
 use crate::shared::Shared;
 
-/// Maximum unread bytes of all slow clients together, raised to twice `jute.maxbuffer` if that is
-/// larger. The total is checked whenever this many more bytes have been queued for slow clients.
+/// The total is checked whenever it may have grown by the limit divided by this.
+const CHECK_DIVISOR: usize = 8;
+
+/// Maximum memory of the unread output of all clients, in bytes. A few of the longest notifications
+/// always fit.
 pub fn limit(shared: &Shared) -> usize {
-    shared.settings.flow.unread_bytes
+    shared.settings.flow.unread_bytes.max(shared.settings.limits.max_buffer.saturating_mul(4))
 }
 
-/// The unread bytes of the slow clients among `clients`, which count towards [`limit`].
-pub fn unread<'a>(clients: impl Iterator<Item = &'a Arc<Client>>) -> usize {
-    clients.map(|client| client.unread()).filter(|unread| SLOW_READER_BYTES <= *unread).sum()
+/// The memory of the notifications that connections share, in bytes.
+pub fn shared_memory(shared: &Shared) -> usize {
+    shared.notifications.memory()
+}
+
+/// The bytes that count towards [`limit`], if `clients` are all connections of the server.
+pub fn unread<'a>(shared: &Shared, clients: impl Iterator<Item = &'a Arc<Client>>) -> usize {
+    clients.map(|client| client.unread_memory()).sum::<usize>() + shared_memory(shared)
 }
 
 /// Enforces [`limit`] if a check is due. Returns the closed connections, which must be woken.
-pub(super) fn disconnect_slowest(
+pub(crate) fn disconnect_slowest(
     shared: &Shared,
     clients: &Map<WatcherId, Arc<Client>>,
 ) -> Vec<Arc<Client>> {
-    if shared.unread.load(Ordering::Relaxed) < limit(shared) {
+    let limit = limit(shared);
+    if shared.unread.load(Ordering::Relaxed) < limit / CHECK_DIVISOR {
         return Vec::new();
     }
     shared.unread.store(0, Ordering::Relaxed);
-    let unread = clients.values().map(|client| (client.unread(), client));
-    let mut slow: Vec<_> = unread.filter(|(unread, _)| SLOW_READER_BYTES <= *unread).collect();
-    slow.sort_by_key(|(unread, _)| *unread);
-    let mut total: usize = slow.iter().map(|(unread, _)| unread).sum();
+    let allowed = limit - limit / CHECK_DIVISOR;
+    if unread(shared, clients.values()) <= allowed {
+        return Vec::new();
+    }
+    let sizes = clients.values().map(|it| (it.unread_memory(), it.block_memory(), it));
+    let mut slow: Vec<_> = sizes.filter(|(own, blocks, _)| own + blocks > 0).collect();
+    slow.sort_by_key(|(own, blocks, _)| own + blocks);
+    let mut total: usize = slow.iter().map(|(own, ..)| own).sum();
     let mut gone = Vec::new();
-    let limit = limit(shared).max(shared.settings.limits.max_buffer.saturating_mul(2));
-    while limit < total
-        && let Some((unread, client)) = slow.pop()
+    // A block is freed only with the last connection that needs it.
+    while allowed < total + shared_memory(shared)
+        && let Some((own, _, client)) = slow.pop()
     {
-        total -= unread;
+        total -= own;
+        let unread = client.unread();
         client.cut_off();
         tracing::warn!(
             "Closing {client:?}: the client has left {unread} bytes unread, and the unread output \
-             of all slow clients exceeds the limit of {limit} bytes"
+             of all slow clients exceeds the limit of {allowed} bytes"
         );
         gone.push(client.clone());
     }

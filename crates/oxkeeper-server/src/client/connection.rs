@@ -1,5 +1,6 @@
 //! The task of one client connection: moves bytes between its socket and its [`Client`].
 
+pub(super) mod backlog;
 mod full_socket;
 
 use std::cell::RefCell;
@@ -158,6 +159,9 @@ impl<'a> Task<'a> {
                 self.keep_alive();
             }
             yield_now().await;
+        }
+        if progress.paused && self.client.has_backlog() {
+            return Box::pin(self.send_backlog()).await;
         }
         match progress.paused {
             // What was in the way may have been the output that is written now, or the login.

@@ -24,7 +24,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::close_reason::CloseReason;
-use super::connection::Task;
+use super::connection::{Task, backlog};
 use super::large_buffers;
 use super::parked::Pool;
 use super::registry::{LimitReached, Registry};
@@ -111,6 +111,8 @@ pub struct ClientPort {
     connections: Mutex<Registry>,
     /// Answered words whose connections are still open.
     pub(super) lingering: Semaphore,
+    /// Limits the connections that send their [`backlog`] at the same time.
+    pub(super) backlog_turns: Semaphore,
     /// Monotonic ms from which a refusal is told again.
     refusals_told_ms: AtomicU64,
     /// This port, for the diagnostic queries that hand it to other threads.
@@ -148,6 +150,7 @@ impl ClientPort {
             next_id: AtomicU64::new(1),
             connections: Mutex::default(),
             lingering: Semaphore::new(MAX_LINGERING),
+            backlog_turns: Semaphore::new(backlog::AT_ONCE),
             refusals_told_ms: AtomicU64::new(0),
             me: me.clone(),
         })
@@ -256,8 +259,11 @@ impl ClientPort {
         tokio::spawn(async move {
             let socket = CloseOnDrop(socket);
             let reason = self.serve(&client, &socket.0, tcp, &acceptor).await;
-            let Writer { half, output, .. } = std::mem::take(&mut *socket.0.writer.lock());
+            let Writer { half, output, unsent, .. } = std::mem::take(&mut *socket.0.writer.lock());
             large_buffers::free(output);
+            if let (Some(half), Some(unsent), CloseReason::DoesNotRead) = (&half, unsent, &reason) {
+                unsent.discard(half.socket());
+            }
             let (session, gone) = (client.session(), matches!(reason, CloseReason::ClosedByClient));
             let disconnect = reason.to_disconnect();
             let close = move || {

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 
 use super::large_buffers;
 use super::parked::{Cutter, Full, Pool, Queue};
+use super::unsent::Unsent;
 use crate::net::stream::WriteHalf;
 
 /// An output buffer with a larger capacity is freed as soon as it is empty, so that a burst on
@@ -62,6 +63,8 @@ pub struct Writer {
     /// How many bytes of `output` are in the socket or parked.
     written: usize,
     cutter: Cutter,
+    /// Present while the socket takes no output, because it has unsent notifications.
+    pub unsent: Option<Unsent>,
     /// Close once it is written.
     pub closing: bool,
 }
@@ -126,6 +129,9 @@ impl Writer {
         if self.is_empty() {
             return Ok(true);
         }
+        if let Some(unsent) = &mut self.unsent {
+            return unsent.has_moved(half.socket());
+        }
         let written = half.probe_write(self.next_part())?;
         self.advance(written.unwrap_or(0));
         self.write_taken(client)?;
@@ -188,6 +194,10 @@ impl Writer {
             match half.try_write_packets(part) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(n) => {
+                    if let Some(unsent) = self.unsent.take() {
+                        unsent.unblock(half.socket())?;
+                        client.note_unsent(0);
+                    }
                     self.advance(n);
                     bytes += n;
                 }
@@ -195,18 +205,22 @@ impl Writer {
                 Err(error) => return Err(error),
             }
         }
-        self.release_output(client);
+        if self.release_output(client)
+            && let Some(half) = &self.half
+        {
+            self.unsent = Unsent::block(half.socket());
+            client.note_unsent(self.unsent.as_ref().map_or(0, |unsent| unsent.bytes));
+        }
         Ok(bytes)
     }
 
-    /// Frees `output`, all of which is in the socket or parked.
-    fn release_output(&mut self, client: &Client) {
+    /// Frees `output`, all of which is in the socket or parked. Returns the result of
+    /// [`Client::output_written`].
+    fn release_output(&mut self, client: &Client) -> bool {
         (self.written, self.cutter) = (0, Cutter::default());
         let was_taken = !self.output.is_empty();
         empty(&mut self.output);
-        if was_taken {
-            client.output_written();
-        }
+        was_taken && client.output_written()
     }
 }
 

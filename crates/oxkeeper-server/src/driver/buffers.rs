@@ -52,7 +52,7 @@ impl BufferLimits {
             flow: FlowLimits {
                 server_bytes: queue / 16,
                 light_server_bytes: queue / 32,
-                unread_bytes: queue / 4,
+                unread_bytes: queue / 2,
                 ..FlowLimits::DEFAULT
             },
         }

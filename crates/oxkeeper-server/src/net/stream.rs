@@ -96,7 +96,8 @@ impl Stream {
 }
 
 impl WriteHalf {
-    fn socket(&self) -> &TcpStream {
+    /// The TCP socket, for its options.
+    pub fn socket(&self) -> &TcpStream {
         match self {
             WriteHalf::Plain(half) => half.as_ref(),
             WriteHalf::Tls(half) => half.socket(),

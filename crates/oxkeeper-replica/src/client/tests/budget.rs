@@ -150,10 +150,15 @@ fn notifications_count_as_unread_until_they_are_written() {
     let shared = server();
     let peer = Peer::new(&shared, 2);
     peer.client.notify(&shared, Zxid(1), EventKind::NodeCreated, &"/x".repeat(NODE));
-    peer.receive();
-    assert!(peer.client.unread() > 2 * NODE && shared.output_budget.charged() > 2 * NODE);
+    peer.client.take_output(&mut Vec::new());
+    assert!(peer.client.unread() > 2 * NODE && shared.notifications.memory() > 2 * NODE);
+    assert_eq!(shared.output_budget.charged(), 0, "no read waits for a slow watcher");
+    while peer.client.has_backlog() {
+        peer.client.take_output(&mut Vec::new());
+    }
+    assert!(peer.client.unread() > 0);
     peer.client.output_written();
-    assert_eq!((peer.client.unread(), shared.output_budget.charged()), (0, 0));
+    assert_eq!((peer.client.unread(), shared.notifications.memory()), (0, 0));
 }
 
 impl Peer {

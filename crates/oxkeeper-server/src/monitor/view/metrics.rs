@@ -107,7 +107,9 @@ impl View<'_> {
         // Clients are locked while they are served, and want the state then: never one within the other.
         let clients = self.port.clients();
         let client_memory: usize = clients.iter().map(|client| client.memory()).sum();
-        let unread = (slow_readers::unread(clients.iter()), slow_readers::limit(&self.port.shared));
+        let shared = &self.port.shared;
+        let client_memory = client_memory + slow_readers::shared_memory(shared);
+        let unread = (slow_readers::unread(shared, clients.iter()), slow_readers::limit(shared));
         let watches = self.port.shared.watches.lock().memory();
         let state = self.port.shared.state.read();
         for (part, bytes) in [
