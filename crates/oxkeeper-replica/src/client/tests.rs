@@ -1,5 +1,6 @@
 mod back_pressure;
 mod budget;
+mod fan_out;
 mod hot_paths;
 mod keeper;
 mod turns;

@@ -45,6 +45,7 @@ impl Peer {
         client.on_input(shared, &connect(), 0, &mut Vec::new());
         client.establish(shared, id as i64, 10_000, false, 0);
         client.take_output(&mut Vec::new());
+        client.output_written();
         Peer { client, wakes, input: Vec::new(), next_xid: 1 }
     }
 
