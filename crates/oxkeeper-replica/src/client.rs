@@ -79,6 +79,9 @@ pub struct Progress {
     /// back-pressure, full output, or the need to yield to other tasks. Call [`Client::on_input`]
     /// again after taking output, and when woken.
     pub paused: bool,
+    /// Whether the task should leave its thread to other clients for about a millisecond, once it
+    /// has written the output.
+    pub rests: bool,
     /// If set, the pause ends at this time without a wake-up, in monotonic µs. Input that arrives
     /// meanwhile should also be passed on within a fraction of the session timeout.
     pub resume_us: Option<u64>,

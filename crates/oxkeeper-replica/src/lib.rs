@@ -40,6 +40,7 @@ pub mod client;
 pub mod control;
 pub mod ended;
 pub mod events;
+mod fairness;
 pub mod guard;
 pub mod histogram;
 pub mod hot_paths;

@@ -89,6 +89,9 @@ pub struct FlowLimits {
     /// costlier read is answered in steps. A write waits while the reads before it are expected to
     /// exceed this limit. A connection also waits while its multis in flight exceed the limit.
     pub turn_work: usize,
+    /// Units of work in writes and syncs that a connection may have in flight even while quiet
+    /// clients are active, in addition to one request.
+    pub fair_work: usize,
 }
 
 impl FlowLimits {
@@ -102,6 +105,7 @@ impl FlowLimits {
         unread_bytes: 256 << 20,
         notification_part_bytes: 60 << 10,
         turn_work: 16_384,
+        fair_work: 160,
     };
 }
 

@@ -50,6 +50,7 @@ use oxkeeper_zab::{History, Proposal, Zab};
 use crate::activity::Tally;
 use crate::client::statistics::Lengths;
 use crate::events::EventLog;
+use crate::fairness::SessionLoads;
 use crate::session::SessionTracker;
 use crate::shared::{Service, Shared, StateId};
 use connections::Connections;
@@ -95,6 +96,7 @@ pub struct Replica {
     quota_warnings: quota_warnings::QuotaWarnings,
     next_session: SessionId,
     touches: Touches,
+    loads: SessionLoads,
     leases: Leases,
     guarding: Guarding,
     /// The proposals that are ready to be applied to the tree, in zxid order.
@@ -180,6 +182,7 @@ impl Replica {
             quota_warnings: quota_warnings::QuotaWarnings::default(),
             next_session: owners.first_session_id(settings.server, now.wall_ms),
             touches: Touches::default(),
+            loads: SessionLoads::default(),
             leases: Leases::default(),
             guarding: Guarding::default(),
             to_apply: Vec::new(),

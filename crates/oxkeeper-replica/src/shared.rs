@@ -14,6 +14,7 @@ use crate::admission::Admission;
 use crate::client::budget::OutputBudget;
 use crate::client::fanout::Blocks;
 use crate::client::statistics::{FrameSizes, Lengths};
+use crate::fairness::Fairness;
 use crate::guard::Guard;
 use crate::hot_paths::HotPaths;
 use crate::keeper::KeeperSettings;
@@ -242,6 +243,8 @@ pub struct Shared {
     outstanding: AtomicI64,
     /// Bounds the bytes of writes and syncs in flight.
     pub(crate) admission: Arc<Admission>,
+    /// Shortens the pipelines of heavy connections while quiet clients are active.
+    pub(crate) fairness: Fairness,
     /// Whether the leader supports ClickHouse Keeper's writes, which is true if this server leads.
     /// The flag changes only under the state's write lock.
     leader_serves_keeper_writes: AtomicBool,
@@ -294,6 +297,7 @@ impl Shared {
             shutting_down: AtomicBool::new(false),
             outstanding: AtomicI64::new(0),
             admission: Arc::default(),
+            fairness: Fairness::default(),
             leader_serves_keeper_writes: AtomicBool::new(false),
             closes_finish: AtomicBool::new(false),
             notifications: Blocks::default(),

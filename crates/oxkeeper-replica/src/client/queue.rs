@@ -10,6 +10,7 @@ use oxkeeper_state::serve::work;
 
 use super::estimate::{self, Estimate};
 use crate::admission::Reservation;
+use crate::fairness;
 use crate::limits::FlowLimits;
 use crate::shared::Shared;
 
@@ -146,6 +147,12 @@ impl RequestQueue {
         MAX_REQUESTS <= self.requests.len()
             || limits.connection_bytes <= self.totals.bytes
             || limits.turn_work < self.totals.parts * work::REQUEST
+    }
+
+    /// The work of the writes and syncs in flight, as [`fairness`] counts it.
+    pub fn work_in_flight(&self) -> usize {
+        let Totals { in_flight, bytes, parts, .. } = self.totals;
+        if in_flight == 0 { 0 } else { fairness::work_of(in_flight, bytes, parts) }
     }
 
     /// Whether the queue holds a write or a sync.

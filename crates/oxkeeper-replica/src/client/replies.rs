@@ -56,6 +56,7 @@ impl Client {
         }
         shared.metrics.updatelatency.record(ms_between(since_us, now_us));
         shared.metrics.write_latency.record(now_us.saturating_sub(since_us), 1);
+        shared.fairness.note_latency(now_us.saturating_sub(since_us));
         inner.pending.pop(shared);
         inner.meter.note_write(shared, outcome);
         put_reply(inner.out.frames(), xid, state.last_zxid(), op, outcome);

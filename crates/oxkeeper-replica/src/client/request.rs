@@ -60,6 +60,9 @@ impl Batch<'_> {
     pub fn take(mut self, inner: &mut Inner, buf: &[u8]) -> Progress {
         let max_buffer = self.shared.settings.limits.max_buffer;
         let received = inner.stats.received;
+        let read_before = inner.stats.read_bytes;
+        let read_bytes = |inner: &Inner| (inner.stats.read_bytes - read_before) as usize;
+        let (fairness, session) = (&self.shared.fairness, self.client.session());
         let mut progress = Progress::default();
         let flow = &self.shared.settings.flow;
         let mut keeps_ticket = false;
@@ -99,6 +102,11 @@ impl Batch<'_> {
                             progress.paused = true;
                             break;
                         }
+                        let work = inner.pending.work_in_flight();
+                        if self.shared.exceeds_fair_share(work, self.now_ms()) {
+                            progress.paused = true;
+                            break;
+                        }
                         if !self.reserve(inner, frame) {
                             (progress.paused, keeps_ticket) = (true, true);
                             break;
@@ -109,6 +117,12 @@ impl Batch<'_> {
                     self.turn.spend(work::REQUEST);
                     if let Some(refused) = self.reservation.take() {
                         self.shared.admission.release(flow, refused);
+                    }
+                    if progress.consumed < buf.len()
+                        && fairness.must_rest(session, read_bytes(inner), self.now_ms())
+                    {
+                        progress.rests = true;
+                        self.turn.interrupt();
                     }
                 }
                 Err(len) => {
@@ -133,6 +147,9 @@ impl Batch<'_> {
         if self.reads > 0 {
             stats.sent.fetch_add(self.reads, Ordering::Relaxed);
             stats.answered(0, self.reads);
+        }
+        if self.reads == 1 && inner.stats.last_op != OpCode::Ping.code() && !progress.paused {
+            fairness.note_read(session, read_bytes(inner), self.now_ms());
         }
         self.operations.flush(&self.shared.activity);
         if progress.consumed > 0 {

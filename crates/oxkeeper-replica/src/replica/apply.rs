@@ -47,6 +47,16 @@ fn is_keeper_write(op: i32) -> bool {
     OpCode::from_code(op).is_some_and(OpCode::is_keeper_extension)
 }
 
+/// Whether the transaction is a client's write, and not the upkeep of sessions or containers.
+fn is_client_write(state: &State, payload: &Payload<'_>) -> bool {
+    let header = &payload.header;
+    let of_session = [OpCode::CreateSession, OpCode::CloseSession].map(OpCode::code);
+    header.client_id != 0
+        && !of_session.contains(&header.kind)
+        && !is_move_record(payload)
+        && !is_step(state, header)
+}
+
 impl Replica {
     /// Applies everything committed so far, answers the clients concerned and notifies watchers.
     pub(super) fn apply_committed(&mut self, now: Now) {
@@ -79,7 +89,11 @@ impl Replica {
             if payloads.len() > PREFETCH_THRESHOLD {
                 state.prefetch(payloads.iter());
             }
-            for payload in &payloads {
+            for (payload, proposal) in payloads.iter().zip(slice) {
+                if is_client_write(&state, payload) {
+                    let (session, bytes) = (payload.header.client_id, proposal.payload.len());
+                    self.loads.add(&shared, session, bytes, now.mono_ms);
+                }
                 self.apply(now, &mut state, payload);
                 let time_ms = payload.header.time_ms;
                 // Transactions from before this role would distort the latency metrics.

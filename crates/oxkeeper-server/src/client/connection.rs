@@ -15,7 +15,7 @@ use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::{Client, Input, Login, Progress};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::close_reason::CloseReason;
 use super::diagnostics;
@@ -36,6 +36,8 @@ const READ_AT_ONCE: usize = 64 * 1024;
 const MAX_RESERVED: usize = 1 << 20;
 /// After writing more bytes than this at once, a task with more to do lets other tasks run.
 const LONG_WRITE: usize = 256 << 10;
+/// See [`Progress::rests`]. The timer rounds this up to its next millisecond.
+const REST: Duration = Duration::from_micros(500);
 /// Room for more requests than this is not kept.
 const MANY_INPUTS: usize = 16;
 /// A client that is being closed gets this long to read what is left for it.
@@ -150,7 +152,17 @@ impl<'a> Task<'a> {
             }
         }
         if !complete {
-            return Box::pin(self.write_slowly()).await;
+            Box::pin(self.write_slowly()).await?;
+            if self.client.has_backlog() {
+                // The socket may be full again after each part, and requests must still arrive.
+                self.read_ahead().await;
+            }
+        }
+        if progress.rests {
+            Box::pin(sleep(REST)).await;
+        }
+        if !complete {
+            return Ok(());
         }
         if self.socket.take_turn_ended() || progress.paused && written > LONG_WRITE {
             // A client that reads as fast as its replies are built never makes this task wait. Its

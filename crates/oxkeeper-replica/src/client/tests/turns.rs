@@ -257,3 +257,19 @@ fn the_watches_of_a_closed_connection_are_removed_in_turns() {
     assert_eq!(unfinished + 1, 500_usize.div_ceil(TURN_WORK / work::WATCH));
     assert!(shared.watches.lock().is_empty());
 }
+
+#[test]
+fn a_pipeline_of_large_reads_rests_only_while_another_session_is_active() {
+    let (shared, _) = connected();
+    let [mut heavy, mut quiet] = [2, 3].map(|id| Peer::new(&shared, id));
+    heavy.send(3, OpCode::GetData, 0);
+    let turn = |now_us| {
+        let progress = heavy.client.on_input(&shared, &heavy.input, now_us, &mut Vec::new());
+        (heavy.receive().len(), progress.rests)
+    };
+    assert_eq!(turn(0), (2, false));
+    quiet.send(1, OpCode::Exists, 0).run(&shared);
+    assert_eq!(turn(0), (1, true));
+    assert!(heavy.woken());
+    assert_eq!(turn(1_000_000), (2, false));
+}

@@ -5,6 +5,7 @@ mod congestion;
 mod ending_sessions;
 mod expiry;
 mod failover;
+mod fairness;
 mod guard;
 mod keeper;
 mod leases;
