@@ -37,6 +37,8 @@ pub enum Feature {
     UnlistedCloses,
     /// The client port has small limits for the bytes of requests and replies.
     BackPressure,
+    /// Notifications are shared and sent in tiny parts, and a few writes make a client heavy.
+    Flow,
     /// A majority of disks is lost, and an operator runs `oxkeeper recover`.
     Recover,
     /// The installation grows, and then loses a minority of its volumes.
@@ -87,6 +89,7 @@ impl Feature {
         (Feature::SizeLimits, "size-limits", 30),
         (Feature::UnlistedCloses, "unlisted-closes", 8),
         (Feature::BackPressure, "back-pressure", 30),
+        (Feature::Flow, "flow", 25),
         (Feature::Recover, "recover", 30),
         (Feature::Scaling, "scaling", 100),
         (Feature::HugeMultis, "huge-multis", 15),
@@ -193,6 +196,7 @@ impl Features {
                 Feature::BackupFaults => Dice::new(seed.rotate_left(26) ^ !STREAM).below(100),
                 Feature::Controls => Dice::new(seed.rotate_left(37) ^ !STREAM).below(100),
                 Feature::SmallDisks => Dice::new(seed.rotate_left(39) ^ !STREAM).below(100),
+                Feature::Flow => Dice::new(seed ^ crate::flow::STREAM).below(100),
                 Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),
                 Feature::Keeper | Feature::KeeperMixed | Feature::WideXids => {
@@ -248,6 +252,9 @@ impl Features {
         };
         if used.contains(&Feature::BackPressure) {
             limits.unsent_output_bytes = bytes(1, 150_000);
+        }
+        if used.contains(&Feature::Flow) {
+            crate::flow::lower_limits(seed, &mut flow_limits);
         }
         // Half of the runs answer even small reads in steps. A stream of its own leaves the other
         // draws of a seed as they are.

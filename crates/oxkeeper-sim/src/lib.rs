@@ -46,6 +46,7 @@ mod disk;
 mod election_port;
 mod faults;
 pub mod features;
+mod flow;
 mod grey;
 mod guard;
 mod members;

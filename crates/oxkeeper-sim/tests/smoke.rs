@@ -65,6 +65,19 @@ fn an_operator_closes_sessions_and_limits_rates_through_faults() {
 }
 
 #[test]
+fn shared_notifications_and_short_pipelines_keep_every_order() {
+    let wishes = Wishes { features: [Feature::Flow].into(), ..Wishes::default() };
+    let mut all = oxkeeper_sim::Summary::default();
+    for seed in 14..20 {
+        all +=
+            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
+    }
+    for event in ["output taken in parts", "pipeline filled half of the fair window"] {
+        assert!(all.events.contains_key(event), "no run had the event: {event}");
+    }
+}
+
+#[test]
 fn small_disks_are_reclaimed_and_lose_nothing() {
     let wishes = Wishes { features: [Feature::SmallDisks].into(), ..without_grey_faults() };
     let mut all = oxkeeper_sim::Summary::default();

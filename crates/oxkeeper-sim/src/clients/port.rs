@@ -165,7 +165,9 @@ impl World<'_> {
         let mut taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
         let (stalled, reads_at) = self.faults.stalled_reader;
         let closing = (stalled != id || reads_at <= self.now) && client.take_output(&mut output);
-        if keep_partial_frame(&mut accepted.partial_reply, &mut output) {
+        let has_next_part = !output.is_empty() && client.has_backlog();
+        if keep_partial_frame(&mut accepted.partial_reply, &mut output) && client.is_in_long_reply()
+        {
             self.summary.count_event("Keeper reply sent in parts");
         }
         if !client.is_closing() {
@@ -216,6 +218,7 @@ impl World<'_> {
             self.check_not_expired(server, client.session(), client.timeout_ms(), punctual_since)?;
         }
         self.check_admitted(server)?;
+        self.check_flow(server, &client, inputs.len())?;
         if exhausts_budget {
             self.summary.count_event("output budget exhausted");
         }
@@ -240,6 +243,9 @@ impl World<'_> {
                 let delay = self.dice.below(if client.has_large_output() { 30_000 } else { 2_000 });
                 self.after(delay, Event::ClientTask { conn: id });
             }
+        } else if has_next_part {
+            // The socket has taken a part that completes no frame.
+            self.after(10, Event::ClientTask { conn: id });
         }
         if closing {
             self.unregister(server, id);

@@ -1,0 +1,53 @@
+//! The feature `flow`: notifications are shared and sent in tiny parts, and a few writes make a
+//! client heavy. The other checks then show that no event or reply is lost, late or out of order.
+
+use oxkeeper_replica::replica::slow_readers;
+use oxkeeper_replica::{Client, FlowLimits};
+use oxkeeper_state::serve::work;
+
+use crate::dice::Dice;
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// Selects an RNG stream of its own, so that the other draws of a seed stay as they are.
+pub const STREAM: u64 = 0x666c_6f77;
+
+/// Lowers the limits so that ordinary requests reach them.
+pub fn lower_limits(seed: u64, limits: &mut FlowLimits) {
+    let mut dice = Dice::new(!seed ^ STREAM);
+    limits.notification_part_bytes = dice.pick(&[33, 50, 100, 400]);
+    limits.fair_work = dice.pick(&[1, 2, 10]);
+}
+
+impl World<'_> {
+    /// Checks a server after a connection's task has submitted this many `requests`.
+    pub fn check_flow(
+        &mut self,
+        server: usize,
+        client: &Client,
+        requests: usize,
+    ) -> Result<(), Violation> {
+        let Some(process) = &self.servers[server].process else { return Ok(()) };
+        let broken = |text| Err(Rule::Bounds.broken(format!("s{} {text}", server + 1)));
+        if let Some(window) = process.shared.fair_window(self.clocks(server).mono_ms) {
+            if window < requests.saturating_sub(1) * work::REQUEST {
+                return broken(format!(
+                    "takes {requests} requests into a window of {window} units"
+                ));
+            }
+            if window < requests * 2 * work::REQUEST {
+                self.summary.count_event("pipeline filled half of the fair window");
+            }
+        }
+        if client.has_backlog() {
+            self.summary.count_event("output taken in parts");
+        }
+        // A read in progress holds notifications back.
+        let may_need_blocks = |it: &Client| it.has_backlog() || it.queued() > 0;
+        let bytes = slow_readers::shared_memory(&process.shared);
+        if bytes > 0 && !process.clients.values().any(|it| may_need_blocks(&it.client)) {
+            return broken(format!("keeps {bytes} bytes of notifications that all have read"));
+        }
+        Ok(())
+    }
+}
