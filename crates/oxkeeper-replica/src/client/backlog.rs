@@ -85,14 +85,11 @@ impl Backlog {
         self.chunks.capacity() * size_of::<Chunk>() + self.gap_bytes
     }
 
-    /// The bytes of the shared blocks that this backlog keeps in memory.
-    pub fn block_memory(&self) -> usize {
-        let mut previous = None;
-        let memory = self.chunks.iter().map(|chunk| match chunk {
-            Chunk::Notifications(selection) => selection.block_memory(previous.replace(selection)),
-            Chunk::Own { .. } | Chunk::Reply { .. } => 0,
-        });
-        memory.sum()
+    pub fn oldest_notifications(&self) -> Option<&Selection> {
+        self.chunks.iter().find_map(|chunk| match chunk {
+            Chunk::Notifications(selection) => Some(selection),
+            Chunk::Own { .. } | Chunk::Reply { .. } => None,
+        })
     }
 
     /// Appends ordinary output, of which back-pressure has let `paced` bytes through.

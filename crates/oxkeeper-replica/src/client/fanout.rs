@@ -8,8 +8,8 @@
 //! has, the smaller a part is, so that one part for each connection always fits into memory.
 
 use std::ops::Range;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 
 use oxkeeper_proto::Zxid;
@@ -17,6 +17,7 @@ use oxkeeper_proto::client::{EventKind, put_notification};
 use parking_lot::{Mutex, RwLock};
 
 use super::statistics::FrameSizes;
+use crate::replica::slow_readers;
 use crate::shared::Shared;
 
 /// A block has room for this many of the largest parts, unless one frame needs more.
@@ -34,6 +35,8 @@ pub(crate) struct Blocks {
     /// The block to which frames are appended. It is freed when every connection has read it.
     newest: Mutex<Weak<Block>>,
     memory: Arc<AtomicUsize>,
+    /// The bytes of all frames that were ever stored.
+    stored: AtomicU64,
 }
 
 /// Notification frames in the order in which they were fired.
@@ -41,6 +44,8 @@ pub(crate) struct Blocks {
 struct Block {
     /// Take this lock after all others.
     frames: RwLock<Frames>,
+    /// The bytes of the frames of all earlier blocks.
+    position: u64,
     memory: usize,
     total: Arc<AtomicUsize>,
 }
@@ -61,6 +66,7 @@ impl Blocks {
     /// Appends a frame. Returns its block and its index there.
     fn store(&self, frame: &[u8], block_bytes: usize) -> (Arc<Block>, usize) {
         let mut newest = self.newest.lock();
+        let position = self.stored.fetch_add(frame.len() as u64, Relaxed);
         let has_room =
             |block: &Arc<Block>| block.frames.read().bytes.len() + frame.len() <= block_bytes;
         let block = newest.upgrade().filter(has_room).unwrap_or_else(|| {
@@ -68,8 +74,12 @@ impl Blocks {
             let memory = capacity + block_bytes / HEAD_BYTES * size_of::<u32>();
             self.memory.fetch_add(memory, Relaxed);
             let frames = Frames { bytes: Vec::with_capacity(capacity), bounds: vec![0] };
-            let block =
-                Arc::new(Block { frames: frames.into(), memory, total: self.memory.clone() });
+            let block = Arc::new(Block {
+                frames: frames.into(),
+                position,
+                memory,
+                total: self.memory.clone(),
+            });
             *newest = Arc::downgrade(&block);
             block
         });
@@ -112,7 +122,7 @@ impl<'a> Notification<'a> {
         path: &str,
     ) -> Self {
         let flow = &shared.settings.flow;
-        let share = flow.unread_bytes / 4 / connections.max(1);
+        let share = slow_readers::limit(shared) / 4 / connections.max(1);
         let part_bytes = share.max(MIN_PART_BYTES).min(flow.notification_part_bytes);
         let mut frame = Vec::new();
         put_notification(&mut frame, zxid, kind, path);
@@ -189,12 +199,10 @@ impl Selection {
         self.skipped.capacity() * size_of::<u64>()
     }
 
-    /// The bytes of the block, or 0 if `previous` has the same block.
-    pub fn block_memory(&self, previous: Option<&Selection>) -> usize {
-        match previous {
-            Some(previous) if Arc::ptr_eq(&previous.block, &self.block) => 0,
-            _ => self.block.memory,
-        }
+    /// The bytes that were stored for any connection, from the first frame of this selection on.
+    pub fn lag(&self, blocks: &Blocks) -> u64 {
+        let offset = self.block.frames.read().bounds[self.frames.start];
+        blocks.stored.load(Relaxed) - self.block.position - u64::from(offset)
     }
 
     /// Moves up to `limit` bytes to `into`, or a few more to end the head of a frame. Returns how

@@ -92,9 +92,13 @@ impl Outgoing {
             + self.unsent
     }
 
-    /// The bytes of the shared blocks that this output keeps in memory.
-    pub fn block_memory(&self) -> usize {
-        self.sum(Backlog::block_memory)
+    /// See [`Client::lag`].
+    pub fn lag(&self, shared: &Shared) -> u64 {
+        let held = self.held.as_ref().map(|held| &held.notifications);
+        let mut backlogs = self.backlog.as_deref().into_iter().chain(held);
+        backlogs
+            .find_map(Backlog::oldest_notifications)
+            .map_or(0, |it| it.lag(&shared.notifications))
     }
 
     /// Adds up a size of the backlog and of the held notifications.

@@ -55,9 +55,10 @@ impl Client {
         self.inner.lock().out.unread_memory()
     }
 
-    /// The bytes of the shared blocks that this connection keeps in memory.
-    pub(crate) fn block_memory(&self) -> usize {
-        self.inner.lock().out.block_memory()
+    /// The bytes of shared notifications that the server has stored since the oldest one that this
+    /// client has not read.
+    pub(crate) fn lag(&self, shared: &Shared) -> u64 {
+        self.inner.lock().out.lag(shared)
     }
 
     /// Closes the connection and discards its unsent output.

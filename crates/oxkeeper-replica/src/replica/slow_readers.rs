@@ -2,7 +2,7 @@
 //!
 //! Back-pressure bounds the replies to reads, but it cannot hold back notifications. All such output
 //! counts towards one limit: the blocks that connections share, each connection's own bytes, and
-//! those in its socket. Near the limit, the clients that keep the most in memory are closed.
+//! those in its socket. Near the limit, the clients that are furthest behind are closed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -46,9 +46,9 @@ pub(crate) fn disconnect_slowest(
     if unread(shared, clients.values()) <= allowed {
         return Vec::new();
     }
-    let sizes = clients.values().map(|it| (it.unread_memory(), it.block_memory(), it));
-    let mut slow: Vec<_> = sizes.filter(|(own, blocks, _)| own + blocks > 0).collect();
-    slow.sort_by_key(|(own, blocks, _)| own + blocks);
+    let sizes = clients.values().map(|it| (it.unread_memory(), it.lag(shared), it));
+    let mut slow: Vec<_> = sizes.filter(|(own, lag, _)| *own > 0 || *lag > 0).collect();
+    slow.sort_by_key(|(own, lag, _)| *own as u64 + lag);
     let mut total: usize = slow.iter().map(|(own, ..)| own).sum();
     let mut gone = Vec::new();
     // A block is freed only with the last connection that needs it.
