@@ -37,7 +37,7 @@ const MAX_RESERVED: usize = 1 << 20;
 /// After writing more bytes than this at once, a task with more to do lets other tasks run.
 const LONG_WRITE: usize = 256 << 10;
 /// See [`Progress::rests`]. The timer rounds this up to its next millisecond.
-const REST: Duration = Duration::from_micros(500);
+const REST: Duration = Duration::from_micros(1);
 /// Room for more requests than this is not kept.
 const MANY_INPUTS: usize = 16;
 /// A client that is being closed gets this long to read what is left for it.
