@@ -128,3 +128,13 @@ def test_one_stalled_client_cannot_keep_the_memory_that_a_sender_needs(connect):
     send(stalled, changing_reads("/a", 70))
     for xid in send(sender, changing_reads("/b", 40)):
         sender.reply(xid, WAIT_S).ok()
+
+
+def test_a_watcher_that_has_stalled_gets_every_notification_in_order(connect):
+    watcher, writer = connect(), connect()
+    watcher.call(*wire.add_watch("/", 1)).ok()
+    paths = [f"/{number}-" + "x" * (100_000 if number % 50 == 0 else 1000) for number in range(300)]
+    for xid in send(writer, map(wire.create, paths)):
+        writer.reply(xid, WAIT_S).ok()
+    watcher.reply(watcher.send(*wire.sync()), WAIT_S).ok()
+    assert [event.path for event in watcher.take_events()] == paths

@@ -30,6 +30,8 @@ CHILDREN = 80_000
 MEGABYTE = 1_000_000
 #: The quiet clients join this long after the neighbour has begun.
 LEAD_S = 0.3
+#: Oxkeeper limits a heavy client for up to this long after the last request of another one.
+HOLD_S = 5
 
 
 def pipeline(repeated: bulk.Request, depth: int, server: harness.Server, seconds: float) -> float:
@@ -89,7 +91,10 @@ def measure(group: harness.Ensemble, names: list[str], seconds: float) -> Result
         bulk.create_many(client, CHILDREN, ops.create("/list/########"))
     bench(group.hosts, seconds, "--workload", "mixed", "--outstanding", 8, "--keep")
     results = Results()
+    time.sleep(HOLD_S)
     for name in reversed(names):
+        # A single earlier client counts for a second.
+        time.sleep(1.2)
         results.rates[f"{name}, alone"] = f"{NEIGHBOURS[name](group[0], seconds / 2):,.0f}"
     for name in [IDLE, *names]:
         for place, server in zip(PLACES, group, strict=False):
