@@ -18,6 +18,7 @@ from compat.availability import bulk, memory_limit
 from compat.availability.grey import network
 from compat.availability.servers import LIMIT_S, leader_of, slow_disk
 from compat.diagnosis.scene import Scene
+from compat.hostile import leaks
 from compat.support import harness, rawclient
 from compat.support.commands import oxkeeper
 from compat.support.measure import memory_mib
@@ -98,13 +99,24 @@ def wrong_quorum_port(scene: Scene) -> Steps:
     scene.follower.start(write_config=False).wait_serving(LIMIT_S)
 
 
-def full_memory(scene: Scene) -> Steps:
+def _limit_memory(scene: Scene) -> None:
     parent = memory_limit.own_cgroup()
     assert parent, "this incident needs the memory controller of cgroup v1"
     # Files in memory would count against the limit.
     for server in scene.ensemble:
         server.settings["dataLogDir"] = server.directory / "log"
     scene.enter_context(memory_limit.limited(scene.ensemble, parent, 256))
+
+
+def guarded_leak(scene: Scene) -> Steps:
+    _limit_memory(scene)
+    yield
+    scene.enter_context(leaks.Leak(scene.ensemble, leaks.values)).wait_until_refused()
+
+
+def full_memory(scene: Scene) -> Steps:
+    _limit_memory(scene)
+    scene.configure({"oxkeeper.guard": "off"})
     yield
     client = scene.client()
     while memory_mib(scene.follower, "RssAnon") < 0.83 * 256:

@@ -46,6 +46,7 @@ INCIDENTS = [
     Incident(faults.flapping_follower, "repeated-rejoins", "problem", "RepeatedRejoins"),
     Incident(faults.wrong_quorum_port, "settings-differ", "warning", None),
     Incident(faults.full_memory, "memory-full", "problem", "Memory", ("slow-disk", "disk-low")),
+    Incident(faults.guarded_leak, "guard-memory", "problem", "GuardRefusals", ("slow-disk", "disk-low")),
     Incident(faults.filling_disk, "disk-low", "warning", "DiskSpaceLow"),
     Incident(faults.full_data_disk, "disk-full", "problem", "DiskAlmostFull"),
     Incident(faults.full_log_disk, "disk-full", "problem", "DiskAlmostFull"),

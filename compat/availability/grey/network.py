@@ -9,6 +9,7 @@ import re
 import shutil
 import socket
 import subprocess
+import sys
 import time
 from collections.abc import Iterable
 from pathlib import Path
@@ -24,6 +25,16 @@ _RULES = """table ip grey {
     chain firewall { type filter hook forward priority 1; }
 }
 """
+
+
+def isolate_this_program() -> None:
+    """Starts the running program again in network and mount namespaces of its own, unless it already has them."""
+    marker = "COMPAT_IS_ISOLATED"
+    if marker not in os.environ:
+        if reason := unavailable():
+            sys.exit(f"This program {reason}.")
+        os.execvpe(ISOLATED[0], [*ISOLATED, *sys.orig_argv], os.environ | {marker: "1"})
+    run("ip", "link", "set", "lo", "up")
 
 
 def unavailable() -> str | None:

@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 import org.apache.kafka.clients.admin.Admin;
@@ -22,7 +23,8 @@ import org.apache.kafka.common.serialization.IntegerSerializer;
  * Numbers go through Kafka, and each must arrive. Argument: the brokers.
  *
  * <p>"topic NAME" makes a topic, which from then on takes its share; "gaps" tells the longest gaps since it was last
- * asked; "count" prints the number of acknowledged messages; "end" ends with the figures.
+ * asked; "count" prints the number of acknowledged messages; "attempt NAME" tries to create an unused topic; "end" ends
+ * with the figures.
  */
 public final class KafkaLoad {
     private static final long PERIOD_MS = 5;
@@ -56,7 +58,7 @@ public final class KafkaLoad {
             System.out.println(switch (line) {
                 case "gaps" -> gaps();
                 case "count" -> Integer.toString(acknowledged.count());
-                default -> create(line.split(" ")[1]);
+                default -> line.startsWith("attempt ") ? attempt(line.split(" ")[1]) : create(line.split(" ")[1]);
             });
         }
         ending = true;
@@ -83,6 +85,16 @@ public final class KafkaLoad {
         }
         topics.add(topic);
         return "topic " + topic + " created in " + (System.currentTimeMillis() - began) + " ms";
+    }
+
+    /** Tries to create a topic that gets no messages. Returns "created", or the error. */
+    private String attempt(String topic) throws InterruptedException {
+        try (Admin admin = Admin.create(common)) {
+            admin.createTopics(List.of(new NewTopic(topic, 2, (short) 2))).all().get();
+            return "created";
+        } catch (ExecutionException error) {
+            return error.getCause().toString();
+        }
     }
 
     private void produce() {

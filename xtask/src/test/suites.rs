@@ -170,6 +170,7 @@ impl Suites<'_> {
         let replicas = ["compat.availability", "clients", "--only", "clickhouse", "--rounds", "3"];
         Ok(vec![
             job(&[CLICKHOUSE_TESTS]),
+            job(&["compat/clickhouse/test_guard.py"]),
             // As one job, the scenario could reach the time limit on a busy machine.
             job(&[CLICKHOUSE_SCENARIO, "-k", "25.8"]),
             job(&[CLICKHOUSE_SCENARIO, "-k", "not 25.8"]),

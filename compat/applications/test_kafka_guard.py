@@ -1,0 +1,55 @@
+"""Kafka keeps working beside a leak, and recovers after the guard has refused its own writes."""
+
+import pytest
+
+from compat.applications.conftest import SETTINGS
+from compat.applications.steps import STEP_LIMIT_S, wait_for_writes
+from compat.availability import memory_limit
+from compat.hostile import leaks, limited
+from compat.migration.applications.kafka import Kafka
+from compat.support import harness
+
+pytestmark = pytest.mark.limit(1200)
+
+
+@pytest.fixture
+def group(tmp_path):
+    if not memory_limit.own_cgroup():
+        pytest.skip(limited.NEEDS_CGROUP)
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, SETTINGS)
+    with limited.small_memory(group):
+        yield group.start()
+
+
+def test_kafka_works_beside_a_leak_and_recovers_from_refusals(launch, group, summary):
+    kafka = launch(Kafka)
+    kafka.create("stage-first")
+    with leaks.Leak(group, leaks.values) as other:
+        other.wait_until_refused()
+        kafka.create("stage-beside-the-leak")
+        kafka.end_controller(9)
+        wait_for_writes(kafka.load)
+        finding = limited.memory_finding(group)
+        assert other.root in finding and "/kafka" not in finding
+
+    with leaks.Leak(group, leaks.values, "/kafka/leak") as own:
+        own.wait_until_refused(100)
+        answers = [kafka.load.ask(f"attempt refused-{number}").strip() for number in range(10)]
+        assert any(answer != "created" for answer in answers)
+        wait_for_writes(kafka.load)
+        old = kafka.controller()
+        old.end()
+        harness.until(lambda: kafka.controller() not in (None, old), STEP_LIMIT_S, "the other broker is the controller")
+        wait_for_writes(kafka.load)
+
+    for leak in (own, other):
+        limited.prune(group, leak.root)
+    limited.wait_until_lifted(group)
+    old.start()
+    kafka.wait_registered(old)
+    harness.until(kafka.in_sync, STEP_LIMIT_S, "all replicas are in sync")
+    kafka.create("stage-afterwards")
+    wait_for_writes(kafka.load)
+    figures, problems = kafka.end()
+    assert problems == []
+    summary(f"Refused Kafka: new topics gave {set(answers)}; {figures}")

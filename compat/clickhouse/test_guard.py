@@ -1,0 +1,49 @@
+"""ClickHouse keeps working beside a leak, and recovers after the guard has refused its own writes."""
+
+import itertools
+
+import pytest
+
+from compat.availability import memory_limit
+from compat.clickhouse.cluster import Cluster
+from compat.clickhouse.server import VERSIONS
+from compat.hostile import leaks, limited
+
+pytestmark = pytest.mark.limit(900)
+
+
+def test_clickhouse_works_beside_a_leak_and_recovers_from_refusals(tmp_path, summary):
+    if not memory_limit.own_cgroup():
+        pytest.skip(limited.NEEDS_CGROUP)
+    if not VERSIONS["25.8"].exists():
+        pytest.skip("chDB is not installed; run `cargo xtask test clickhouse`")
+    cluster, ids = Cluster("oxkeeper", "25.8", tmp_path), itertools.count()
+    group = cluster.ensemble
+
+    def insert(times):
+        return [cluster.first.refusal(f"INSERT INTO events VALUES ({next(ids)}, 1)") for _ in range(times)]
+
+    with limited.small_memory(group), cluster.running(), cluster.table("events"):
+        with leaks.Leak(group, leaks.values) as other:
+            other.wait_until_refused()
+            with cluster.table("created_meanwhile"):
+                assert insert(100) == [None] * 100
+            cluster.kill_member_of(cluster.first)
+            assert insert(100) == [None] * 100
+            assert cluster.totals("events") == [[200, 200]] * 2
+            finding = limited.memory_finding(group)
+            assert other.root in finding and "/clickhouse" not in finding
+        with leaks.Leak(group, leaks.values, "/clickhouse/leak") as own:
+            own.wait_until_refused(100)
+            results = insert(30)
+            assert any(results)
+            read_only = cluster.on_both("SELECT is_readonly, is_session_expired FROM system.replicas")
+            rows = 200 + results.count(None)
+            assert cluster.first.query("SELECT count() FROM events") == [[rows]]
+        for leak in (own, other):
+            limited.prune(group, leak.root)
+        limited.wait_until_lifted(group)
+        cluster.wait_until_writable()
+        assert insert(10) == [None] * 10
+        assert cluster.totals("events") == [[rows + 10, rows + 10]] * 2
+    summary(f"Refused ClickHouse: the inserts gave {set(results)}; read-only and expired: {read_only}")

@@ -1,0 +1,1 @@
+"""Leaking applications on an ensemble with real limits of memory and disk."""
