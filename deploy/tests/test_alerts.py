@@ -146,6 +146,11 @@ def test_healthy_busy_ensembles_raise_nothing(check):
     check(series, dict.fromkeys(["10m", "20m", "30m"], ""))
 
 
+REFUSING = {
+    "guard_refused_writes_total": "0x30",
+    "guard_refused_watches_total": "0x22 1x8",
+    "guard_refused_sessions_total": "0x30",
+}
 FAULTS = [
     ("OutstandingRequests", {"readlatency_count": "7x30", "updatelatency_count": "7x30"}),
     # This is 2% of one member's writes, but less than 1% of the ensemble's.
@@ -161,6 +166,9 @@ FAULTS = [
     ("ManyConnections", {"connection_rejected_total": "0+5x30"}),
     ("ConnectionsRefused", {"connection_drop_count": "0x22 50x8"}),
     ("Memory", {"memory_used_bytes": "90x30", "memory_limit_bytes": "100x30"}),
+    ("GuardMemory", {"guard_memory_level": "1x30"}),
+    ("GuardRefusals", REFUSING | {"guard_enforcing": "1x30"}),
+    ("", REFUSING | {"guard_enforcing": "0x30"}),
     ("LinkBroken", {"unreachable_voters": "1x30"}),
     ("RepeatedElections", {"unplanned_elections_total": "0x22 3x8"}),
     ("RepeatedRejoins", {"unplanned_rejoins_total": "0+1x30"}),

@@ -15,6 +15,7 @@ use crate::situation::{Situation, refuses_leader};
 
 mod agreement;
 pub(crate) mod bursts;
+pub(crate) mod guard;
 mod identity;
 mod limits;
 mod links;
@@ -68,6 +69,7 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
 /// needs no member list, and no other answers than those to `srvr` and `oxst`.
 pub fn outlook(servers: &[Server]) -> Vec<Problem> {
     let mut found = links::problems(servers);
+    found.extend(guard::problems(servers));
     found.extend(bursts::elections(servers));
     found.extend(bursts::scattered_restarts(servers));
     for server in servers {

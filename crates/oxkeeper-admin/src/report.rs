@@ -2,8 +2,8 @@
 
 use oxkeeper_config::report as wire;
 pub use oxkeeper_config::report::{
-    BackupReport, COMMAND, DigestMismatches, Evidence, ForeignMember, HexZxid, Recent, SetAside,
-    UnreachableVoter, Usage,
+    BackupReport, COMMAND, DigestMismatches, Evidence, ForeignMember, Guard, GuardLevel,
+    GuardMemory, GuardUser, HexZxid, Recent, SetAside, UnreachableVoter, Usage,
 };
 use oxkeeper_proto::ServerId;
 

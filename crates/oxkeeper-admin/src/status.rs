@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::answers::Mode;
 use crate::backup::{self, Backup};
-use crate::diagnosis::{diagnose, ensembles, fsync_p99, lag};
+use crate::diagnosis::{diagnose, ensembles, fsync_p99, guard, lag};
 use crate::ensemble::{Ensemble, Server, unknown_addresses};
 use crate::health::{Availability, Health, State, any_serves, voters_in};
 use crate::problem::{Kind, Problem};
@@ -154,6 +154,7 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
     hints.extend(regaining_the_quorum(ensemble));
     hints.extend(expiry_delay(ensemble));
     hints.extend(unchecked_links(&ensemble.servers));
+    hints.extend(guard::hints(&ensemble.servers));
     hints.extend(backup::several_uploaders(ensemble));
     hints.extend(backup::hint(ensemble));
     hints.extend(unknown_addresses(&ensemble.servers));

@@ -13,9 +13,10 @@ use oxkeeper_client::diagnostics;
 use tokio::time::{sleep, timeout};
 
 use self::trend::Trend;
-use crate::ensemble::{Ensemble, Inspector, METRICS, SETTINGS, Server};
+use crate::diagnosis::guard;
+use crate::ensemble::{Ensemble, Inspector, METRICS, OwnCommand, SETTINGS, Server};
 use crate::join_all;
-use crate::report::Recent;
+use crate::report::{Guard, Recent};
 use crate::settings::Settings;
 
 /// How often the settings and the super user's credentials are checked.
@@ -40,6 +41,8 @@ pub struct Tracked {
     pub settings: Settings,
     /// Whether it accepts the caller's credentials as the super user's, if that could be tested.
     pub accepts_super_user: Option<bool>,
+    /// Its guard with the users that have grown most, if the memory is low and the caller may ask.
+    pub guard: Option<Guard>,
     /// Its last figures, if it gives none now.
     pub last_known: Option<LastKnown>,
 }
@@ -110,6 +113,7 @@ impl Tracker {
             self.member(&server).probe = Some((now, probe));
         }
         self.record(ensemble, now);
+        ask_guards(inspector, &mut ensemble.servers).await;
     }
 
     /// Remembers the answers in `ensemble`, and fills in [`Server::tracked`].
@@ -138,6 +142,15 @@ impl Tracker {
 /// Identifies a server by its address, because a silent one may have no id, and a split repeats ids.
 fn key(server: &Server) -> String {
     server.address.as_ref().map_or_else(|| server.name(), ToString::to_string)
+}
+
+async fn ask_guards(inspector: &Arc<Inspector>, servers: &mut [Server]) {
+    let low = Vec::from_iter(servers.iter_mut().filter(|server| guard::has_users(server)));
+    let asked = Vec::from_iter(low.iter().map(|server| Server::clone(server)));
+    let answers = inspector.ask_own_all(&asked, &OwnCommand::restricted("guard")).await;
+    for (server, answer) in low.into_iter().zip(answers) {
+        server.tracked.guard = answer.ok();
+    }
 }
 
 async fn probe(inspector: &Inspector, server: &Server) -> Probe {

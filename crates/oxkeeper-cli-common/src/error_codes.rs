@@ -97,8 +97,9 @@ pub const ERRORS: &[Entry] = &[
         "The request has an invalid argument.",
         "The path does not begin with a slash, ends with one, or has an empty, \".\" or \"..\" \
          component. Other causes are an invalid TTL, an attempt to delete / or /zookeeper, and an \
-         invalid list of servers in a reconfig.",
-        "Correct the request.",
+         invalid list of servers in a reconfig. Oxkeeper also refuses a write or a watch with this \
+         error if its memory or its disk is nearly full.",
+        "Correct the request. If it is valid, run `oxkeeper status`.",
     ),
     entry(
         -9,

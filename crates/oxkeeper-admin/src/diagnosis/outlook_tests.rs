@@ -12,7 +12,7 @@ use crate::status::{Overview, Status};
 use crate::tracker::Tracker;
 
 /// Builds an ensemble whose last member leads, and whose first member has this evidence.
-fn ensemble(size: i64, first: &Value) -> Ensemble {
+pub(super) fn ensemble(size: i64, first: &Value) -> Ensemble {
     let server = |id| {
         let mut server = Server::at(HostPort { host: format!("zk{id}"), port: 2181 });
         server.summary.mode = Some(if id == size { Mode::Leader } else { Mode::Follower });
@@ -33,7 +33,7 @@ fn usage(percent: u8, free_mib: u64) -> Value {
     json!({"used_percent": percent, "free_bytes": free_mib << 20})
 }
 
-fn recent(minute: u64, ten: u64, age_s: u64) -> Value {
+pub(super) fn recent(minute: u64, ten: u64, age_s: u64) -> Value {
     json!({"last_minute": minute, "last_10_minutes": ten, "age_ms": age_s * 1000})
 }
 
@@ -42,7 +42,7 @@ fn cut_from_second() -> Value {
 }
 
 /// Lists the kinds, with `!` after a problem, and `!!` after one that blocks a migration.
-fn kinds(ensemble: &Ensemble) -> String {
+pub(super) fn kinds(ensemble: &Ensemble) -> String {
     let marks = |it: &Problem| usize::from(it.is_urgent()) + usize::from(it.blocks_restarts());
     let show = |it: &Problem| it.kind.name().to_owned() + &"!".repeat(marks(it));
     Vec::from_iter(Status::of(ensemble).findings().map(show)).join(" ")

@@ -63,6 +63,9 @@ kinds! {
     Descriptors         "descriptors"           BLOCKS "Connections are refused";
     CertificateExpiry   "certificate-expiry"    BLOCKS "A certificate expires";
     CertificateRefused  "certificate-refused"   BLOCKS "A certificate expires";
+    GuardMemory         "guard-memory"          ALLOWS "The guard refuses requests";
+    GuardRefusals       "guard-refusals"        ALLOWS "The guard refuses requests";
+    GuardDisk           "guard-disk"            ALLOWS "A disk is full";
     MemoryFull          "memory-full"           ALLOWS "Memory grows";
     DiskLow             "disk-low"              ALLOWS "A disk is full";
     DiskFull            "disk-full"             ALLOWS "A disk is full";

@@ -38,6 +38,8 @@ fn the_alerts_have_the_thresholds_and_the_runbooks_of_their_kinds() {
         ("ConnectionsRefused", Kind::RefusedConnections, format!(">= {REFUSED_CONNECTIONS}")),
         ("FailingRequests", Kind::FailingRequests, format!(">= {FAILED_REQUESTS}")),
         ("FailingRequests", Kind::FailingRequests, routine),
+        ("GuardMemory", Kind::GuardMemory, any()),
+        ("GuardRefusals", Kind::GuardRefusals, any()),
         ("LinkBroken", Kind::BrokenLink, any()),
         ("SettingsDiffer", Kind::SettingsDiffer, "!=".to_owned()),
         ("OversizedRequests", Kind::OversizedRequest, any()),

@@ -159,7 +159,8 @@ fn known(code: ErrorCode) -> Option<(&'static str, &'static str)> {
         ErrorCode::BadArguments => (
             "the server rejected the arguments",
             "Check the path for forbidden characters, and the size of the data. The znodes / and \
-             /zookeeper cannot be deleted.",
+             /zookeeper cannot be deleted. `oxkeeper status` shows whether the server is out of \
+             memory or disk space.",
         ),
         ErrorCode::Unimplemented => (
             "the server does not support this operation",

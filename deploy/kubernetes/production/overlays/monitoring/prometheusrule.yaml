@@ -268,6 +268,24 @@ spec:
       annotations:
         summary: "{{ or $labels.pod $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit."
         runbook: docs/operations.md, "Memory grows"
+    - alert: ZooKeeperGuardMemory
+      expr: max by (namespace) (guard_memory_level{job="zk"}) > 0
+      for: 1m
+      labels:
+        severity: warning
+      annotations:
+        summary: "The memory of the ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} is running out."
+        runbook: docs/operations.md, "The guard refuses requests"
+    - alert: ZooKeeperGuardRefusals
+      expr: |
+        sum by (namespace) ((increase(guard_refused_writes_total{job="zk"}[5m])
+          + increase(guard_refused_watches_total{job="zk"}[5m])
+          + increase(guard_refused_sessions_total{job="zk"}[5m])) * guard_enforcing{job="zk"}) > 0
+      labels:
+        severity: critical
+      annotations:
+        summary: "The ensemble{{ with $labels.namespace }} in {{ . }}{{ end }} refuses requests, because its memory or its disks are nearly full."
+        runbook: docs/operations.md, "The guard refuses requests"
     - alert: ZooKeeperDiskSpaceLow
       # As in df, the share leaves out reserved blocks.
       # The last report still counts after the server has exited, as long as it is a scrape target.

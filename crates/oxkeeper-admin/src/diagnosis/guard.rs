@@ -1,0 +1,200 @@
+//! Findings about the guard, which refuses growth shortly before the memory or a disk ends.
+//!
+//! All members hold the same data and act together, so each finding is given once.
+
+use std::cmp::Reverse;
+
+use oxkeeper_common::quote;
+use oxkeeper_host::units::{count, size};
+
+use crate::ensemble::Server;
+use crate::problem::thresholds::BURST_PAUSE_MS;
+use crate::problem::{Kind, Problem, Severity};
+use crate::report::{Guard, GuardLevel, GuardMemory, GuardUser, Recent};
+use crate::text::name_list;
+
+/// A finding names at most this many subtrees, sessions and hosts.
+const MAX_USERS: usize = 3;
+/// A longer path is left out of a finding, because a client can choose one of a megabyte.
+const MAX_PATH_BYTES: usize = 200;
+
+/// Returns a server's guard, with its users if the caller may see them.
+fn guard_of(server: &Server) -> Option<&Guard> {
+    server.tracked.guard.as_ref().or_else(|| server.evidence()?.guard.as_ref())
+}
+
+fn enforces(guard: &Guard) -> bool {
+    guard.mode == "enforce"
+}
+
+/// Whether the server's guard attributes growth to users, so that it is worth asking for them.
+pub(crate) fn has_users(server: &Server) -> bool {
+    guard_of(server).is_some_and(|guard| guard.memory.level != GuardLevel::Normal)
+}
+
+pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
+    let guards = servers.iter().filter_map(|server| Some((server, guard_of(server)?)));
+    let guards = Vec::from_iter(guards.filter(|(_, guard)| guard.mode != "off"));
+    let mut found = Vec::from_iter(memory(&guards).into_iter().chain(disk(&guards)));
+    if !found.iter().any(Problem::is_urgent) {
+        found.extend(refusals(&guards));
+    }
+    found
+}
+
+fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
+    let (server, guard) = guards.iter().max_by_key(|(_, it)| (it.memory.level, it.used_percent))?;
+    let effect = match guard.memory.level {
+        GuardLevel::Normal => return None,
+        _ if !enforces(guard) => {
+            "the memory is running out, and oxkeeper.guard=warn refuses nothing"
+        }
+        GuardLevel::Low => "the memory is running out, and the guard will soon refuse growth",
+        GuardLevel::Short => "the memory is short, so the guard refuses those that have grown most",
+        _ => "the memory is full, so the guard refuses all growth except for sessions and locks",
+    };
+    let usage = match (guard.memory.member, guard.used_percent) {
+        (Some(member), _) if guard.memory.own_level < guard.memory.level => {
+            format!(": server {member} has the least memory left")
+        }
+        (_, Some(percent)) => {
+            let largest = guard.bytes.map(largest_use).unwrap_or_default();
+            format!(": {} uses {percent}% of its budget{largest}", server.name())
+        }
+        _ => String::new(),
+    };
+    let text = format!("{effect}{usage}. {}", users(guards));
+    let severity = Severity::problem_if(guard.memory.level >= GuardLevel::Short);
+    Some(Problem::of_ensemble(Kind::GuardMemory, text).rated(severity))
+}
+
+fn largest_use(bytes: GuardMemory) -> String {
+    let others = [
+        (bytes.acls, "ACLs"),
+        (bytes.watches, "watches"),
+        (bytes.sessions.saturating_add(bytes.connections), "sessions and connections"),
+        (bytes.overhead, "buffers and unused memory"),
+    ];
+    let (most, kind) = others.into_iter().fold((bytes.znodes, "znodes"), Ord::max);
+    format!(", with {} of {kind}", size(most))
+}
+
+/// Names those that have grown most, each with the command for the next step.
+fn users(guards: &[(&Server, &Guard)]) -> String {
+    let mut all = Vec::from_iter(guards.iter().flat_map(|(_, guard)| &guard.users));
+    all.sort_by_key(|user| Reverse((user.is_refused, user.grown_bytes)));
+    // An application that is served as usual must not be named beside the leak.
+    let is_any_refused = all.iter().any(|user| user.is_refused);
+    let (mut commands, mut sentences) = (Vec::new(), Vec::new());
+    for user in all.iter().filter(|user| user.is_refused == is_any_refused) {
+        if let Some((sentence, command)) = describe(user, &all)
+            && commands.len() < MAX_USERS
+            && !commands.contains(&command)
+        {
+            sentences.push(format!("{sentence} by {}: `{command}`", size(user.grown_bytes)));
+            commands.push(command);
+        }
+    }
+    if !sentences.is_empty() {
+        return format!("Since the memory became low, {}", sentences.join("; "));
+    }
+    let is_hidden = guards.iter().all(|(server, _)| server.tracked.guard.is_none());
+    format!(
+        "Raise the limit, or find the cause with `oxkeeper sizes` and `oxkeeper sessions --by-host`{}",
+        if is_hidden { ". With the super user's --auth, this finding names it" } else { "" }
+    )
+}
+
+/// Returns the beginning of a sentence about a user's growth, and the command for the next step.
+/// Only a user that is refused gets a command that changes anything.
+fn describe(user: &GuardUser, all: &[&GuardUser]) -> Option<(String, String)> {
+    let action = if user.is_refused { "--close" } else { "--long --session" };
+    match (user.path.as_deref(), &user.session, &user.host) {
+        (Some(path), ..) if path == "/" || path.len() > MAX_PATH_BYTES => {
+            Some(("top-level znodes have grown".to_owned(), "oxkeeper sizes".to_owned()))
+        }
+        (Some(path), ..) => {
+            Some(("a subtree has grown".to_owned(), format!("oxkeeper sizes {}", quote(path))))
+        }
+        (_, Some(session), _) => {
+            // Only the member that has the connection knows the host.
+            let mut same = all.iter().filter(|it| it.session == user.session);
+            let host = same.find_map(|it| it.host.as_ref()).map(|host| format!(" from {host}"));
+            let what = if user.kind == "watcher" { "watches and identities" } else { "znodes" };
+            let sentence =
+                format!("the {what} of a session{} have grown", host.unwrap_or_default());
+            Some((sentence, format!("oxkeeper sessions {action} {}", quote(session))))
+        }
+        (.., Some(host)) => {
+            let close = if user.is_refused { " --close" } else { "" };
+            let command = format!("oxkeeper sessions{close} --from {}", quote(host));
+            Some(("the sessions of a host have grown".to_owned(), command))
+        }
+        _ => None,
+    }
+}
+
+fn disk(guards: &[(&Server, &Guard)]) -> Option<Problem> {
+    let (server, guard) = guards.iter().max_by_key(|(_, it)| (it.disk.level, enforces(it)))?;
+    let effect = match guard.disk.level {
+        GuardLevel::Normal | GuardLevel::Low => return None,
+        _ if !enforces(guard) => "and oxkeeper.guard=warn refuses nothing",
+        GuardLevel::Short => {
+            "so the guard refuses all writes except for deletes, sessions and locks"
+        }
+        _ => "so the guard refuses all writes except for deletes and sessions",
+    };
+    let name = guard.disk.member.map_or_else(|| server.name(), |id| format!("server {id}"));
+    let text = format!(
+        "a disk of {name} is nearly full, {effect}. Remove old files with `oxkeeper purge`, or \
+         enlarge the disks. `oxkeeper top` names the hosts that write most"
+    );
+    Some(Problem::of_ensemble(Kind::GuardDisk, text))
+}
+
+/// Reports refusals that the present levels do not explain. The guard lifts at once if a client
+/// with too many watches disconnects, for example.
+fn refusals(guards: &[(&Server, &Guard)]) -> Option<Problem> {
+    let of_guard = |it: &Guard| [it.refused_writes, it.refused_watches, it.refused_sessions];
+    let enforcing = guards.iter().filter(|(_, guard)| enforces(guard));
+    let recent: Vec<Recent> = enforcing.flat_map(|(_, guard)| of_guard(guard)).collect();
+    let total = recent.iter().map(|it| it.last_10_minutes).fold(0, u64::saturating_add);
+    let is_ongoing = recent.iter().any(|it| it.age_ms.is_some_and(|ms| ms < BURST_PAUSE_MS));
+    let text = format!(
+        "the guard has refused {} in the last 10 minutes. `oxkeeper events` shows the super user \
+         the clients and the causes",
+        count(total, "request")
+    );
+    let severity = Severity::problem_if(is_ongoing);
+    (total > 0).then(|| Problem::of_ensemble(Kind::GuardRefusals, text).rated(severity))
+}
+
+/// Says which protection is missing because some members have no guard, or do not enforce it.
+pub(crate) fn hints(servers: &[Server]) -> Vec<String> {
+    let (guarded, unguarded): (Vec<_>, Vec<_>) =
+        servers.iter().filter(|it| it.serves()).partition(|it| guard_of(it).is_some());
+    let mut hints = Vec::new();
+    if !guarded.is_empty() && !unguarded.is_empty() {
+        let clients = match unguarded.iter().any(|server| server.leads()) {
+            true => "Under this leader, nothing limits the writes and watches of the clients there",
+            false => "Nothing limits the watches of the clients there",
+        };
+        hints.push(format!(
+            "There is no guard on {}, whose memory and disk can run out unnoticed. {clients}.",
+            name_list(&unguarded)
+        ));
+    }
+    let lenient =
+        Vec::from_iter(guarded.into_iter().filter(|it| !guard_of(it).is_some_and(enforces)));
+    if !lenient.is_empty() {
+        hints.push(format!(
+            "The setting oxkeeper.guard is not enforce on {}, so one client can use up the memory \
+             or the disk.",
+            name_list(&lenient)
+        ));
+    }
+    hints
+}
+
+#[cfg(test)]
+mod tests;

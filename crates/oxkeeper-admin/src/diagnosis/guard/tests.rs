@@ -1,0 +1,60 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::diagnosis::outlook_tests::{ensemble, kinds, recent};
+use crate::ensemble::Ensemble;
+
+fn guarded(mode: &str, key: &str, value: &Value) -> Ensemble {
+    ensemble(3, &json!({"guard": {"mode": mode, "used_percent": 86, key: value}}))
+}
+
+fn level(name: &str) -> Value {
+    json!({"level": name, "own_level": name})
+}
+
+#[test]
+fn every_state_that_refuses_has_a_finding() {
+    for (mode, key, value, expected) in [
+        ("enforce", "memory", level("normal"), ""),
+        ("enforce", "memory", level("low"), "guard-memory"),
+        ("enforce", "memory", level("short"), "guard-memory!"),
+        ("warn", "memory", level("full"), "guard-memory!"),
+        ("off", "memory", level("full"), ""),
+        ("enforce", "disk", level("low"), ""),
+        ("enforce", "disk", level("short"), "guard-disk!"),
+        ("enforce", "refused_watches", recent(1, 1, 2), "guard-refusals!"),
+        ("enforce", "refused_sessions", recent(0, 1, 200), "guard-refusals"),
+        ("warn", "refused_writes", recent(1, 1, 2), ""),
+    ] {
+        assert_eq!(kinds(&guarded(mode, key, &value)), expected, "{mode}, {key}: {value}");
+    }
+}
+
+#[test]
+fn only_the_refused_users_are_named_and_each_once() {
+    let mut servers = guarded("enforce", "memory", &level("short")).servers;
+    assert!(problems(&servers)[0].text.contains("--auth"));
+    for (server, host) in servers.iter_mut().zip([None, Some("10.0.0.7")]) {
+        let users = json!([
+            {"kind": "subtree", "path": "/a leak", "grown_bytes": 9 << 20, "is_refused": true},
+            {"kind": "writer", "session": "0x1", "host": host, "grown_bytes": 8 << 20, "is_refused": true},
+            {"kind": "subtree", "path": "/kafka", "grown_bytes": 1000},
+        ]);
+        let guard = json!({"mode": "enforce", "memory": level("short"), "users": users});
+        server.tracked.guard = serde_json::from_value(guard).unwrap();
+    }
+    let text = &problems(&servers)[0].text;
+    for part in ["`oxkeeper sizes '/a leak'`", "from 10.0.0.7", "`oxkeeper sessions --close 0x1`"] {
+        assert_eq!(text.matches(part).count(), 1, "{text}");
+    }
+    assert!(!text.contains("kafka"), "{text}");
+}
+
+#[test]
+fn missing_protection_is_named() {
+    assert_eq!(hints(&ensemble(3, &json!({})).servers), [""; 0]);
+    let servers = guarded("warn", "memory", &level("normal")).servers;
+    let [missing, lenient] = &hints(&servers)[..] else { panic!("{:?}", hints(&servers)) };
+    assert!(missing.contains("2 and 3") && missing.contains("Under this leader"), "{missing}");
+    assert!(lenient.contains("server 1"), "{lenient}");
+}
