@@ -19,7 +19,8 @@ const CHECK_DIVISOR: usize = 8;
 /// Maximum memory of the unread output of all clients, in bytes. A few of the longest notifications
 /// always fit.
 pub fn limit(shared: &Shared) -> usize {
-    shared.settings.flow.unread_bytes.max(shared.settings.limits.max_buffer.saturating_mul(4))
+    let fitted = shared.guard.fit(shared.settings.flow.unread_bytes);
+    fitted.max(shared.settings.limits.max_buffer.saturating_mul(4))
 }
 
 /// The memory of the notifications that connections share, in bytes.
