@@ -68,7 +68,7 @@ impl Client {
 }
 
 impl Inner {
-    fn cut_off(&mut self) {
+    pub(super) fn cut_off(&mut self) {
         self.phase = super::ConnectionPhase::Closing;
         self.out.discard();
     }
