@@ -91,7 +91,7 @@ mod tests {
             shown,
             ["10.0.0.7 5 requests/s", "x509:CN=a b,O=c 2 requests/s and 1024 bytes/s"]
         );
-        for text in ["::1", "::1=0", "::1=1k", "::1=1,000", "a=1", "digest:a:b=1", "sasl:a=1, 1MB"]
+        for text in ["::1", "::1=0", "::1=1k", "::1=1,000", "a=1", "digest:a:b=1", "sasl:a=1B,1MB"]
         {
             assert!(parse(text).is_err(), "{text}");
         }
