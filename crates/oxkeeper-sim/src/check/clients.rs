@@ -451,7 +451,10 @@ impl ClientChecks {
             let mut others = other.into_iter().chain(expired);
             others.find_map(|other| attempt(other).ok()).ok_or(wrong)
         })?;
-        if self.new_sessions == NewSessions::Local && reply.err == ErrorCode::SessionExpired.code()
+        let is_refused_ephemeral =
+            self.refused_at.contains(&header.zxid) && is_ephemeral(&asked.op);
+        if self.new_sessions == NewSessions::Local
+            && (reply.err == ErrorCode::SessionExpired.code() || is_refused_ephemeral)
         {
             // The leader does not know the session; the learner that does replaces the error.
             reply.err = ErrorCode::EphemeralOnLocalSession.code();
@@ -593,21 +596,25 @@ impl ClientChecks {
                 self.model.delete(header.zxid, &path, &mut changes);
             }
         }
-        let ephemeral = |op: &Op| match op {
-            Op::Create(create) | Op::KeeperWrite(KeeperWrite::CreateIfNotExists(create)) => {
-                create.mode == Mode::Ephemeral
-            }
-            _ => false,
-        };
         let any = match op {
-            Op::Multi(ops) => ops.iter().any(ephemeral),
-            op => ephemeral(op),
+            Op::Multi(ops) => ops.iter().any(is_ephemeral),
+            op => is_ephemeral(op),
         };
         if any && let Some(record) = self.model.sessions.get_mut(&header.client_id) {
             // More than are its own do no harm: the model asks the nodes.
             record.ephemerals.extend(changes.iter().map(|change| change.path.clone()));
         }
         changes
+    }
+}
+
+/// Whether this single operation creates an ephemeral.
+fn is_ephemeral(op: &Op) -> bool {
+    match op {
+        Op::Create(create) | Op::KeeperWrite(KeeperWrite::CreateIfNotExists(create)) => {
+            create.mode == Mode::Ephemeral
+        }
+        _ => false,
     }
 }
 
