@@ -64,6 +64,7 @@ def fill_up(path):
             file.write(bytes(1 << 20))
 
 
+@pytest.mark.limit(600)
 @pytest.mark.parametrize(
     ("members", "data", "log", "znodes", "writes"),
     [(1, 32, None, 1, 200), (3, 64, None, 1, 600), (3, 32, 48, 10, 600), (3, 1024, None, 150, 3000)],
