@@ -19,6 +19,8 @@ use crate::summary::{Group, Summary};
 
 /// Maximum number of namespaces that are counted separately, because any client can create more.
 const MAX_NAMESPACES: usize = 256;
+/// A longer name is cut to this many bytes, because each of its metrics repeats it.
+const MAX_NAME_BYTES: usize = 255;
 /// The name under which all namespaces beyond the limit are counted together.
 pub const OTHERS: &str = "*";
 /// Bytes of the stat that a reply has in addition to its data or child names.
@@ -62,7 +64,7 @@ impl Namespace {
 fn namespace(path: &str) -> Option<&str> {
     let name = path.strip_prefix('/')?;
     let name = name.split_once('/').map_or(name, |(name, _)| name);
-    (!name.is_empty()).then_some(name)
+    (!name.is_empty()).then(|| &name[..name.floor_char_boundary(MAX_NAME_BYTES)])
 }
 
 impl Activity {
@@ -232,6 +234,11 @@ impl Changes for CountWrites<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_name_is_cut_between_characters() {
+        assert_eq!(namespace(&format!("/{}/a", "é".repeat(50_000))), Some(&*"é".repeat(127)));
+    }
 
     #[test]
     fn a_namespace_is_the_first_part_of_a_path() {
