@@ -94,7 +94,7 @@ def test_a_former_leader_truncates_its_history(group, summary):
         server.start()
     # A write in the new epoch would lead to a SNAP.
     group.wait_serving(LIMIT_S)
-    leader.start()
+    leader.start().wait_serving(3 * LIMIT_S)
     assert_whole(group, count)
     assert "Truncating log" in leader.log_text()
     summary(f"TRUNC: a peak of {peak(leader)} MiB")

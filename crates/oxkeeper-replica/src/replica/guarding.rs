@@ -127,7 +127,9 @@ impl Replica {
         shared.guard.publish(guarding.status, is_enforced);
         let output_bytes = shared.settings.limits.unsent_output_bytes;
         shared.output_budget.set_limit(shared.guard.fit(output_bytes));
-        self.report_levels(now);
+        if !self.has_dropped_tree() {
+            self.report_levels(now);
+        }
         self.report_refused_watches(now);
     }
 
