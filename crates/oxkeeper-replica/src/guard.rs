@@ -12,6 +12,7 @@
 //!
 //! `replica/guarding.rs` connects them. The watch table decides about watches and identities.
 
+pub(crate) mod allowances;
 pub(crate) mod budget;
 pub(crate) mod hosts;
 pub(crate) mod members;

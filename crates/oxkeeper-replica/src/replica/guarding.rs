@@ -2,7 +2,7 @@
 
 mod reporting;
 
-use oxkeeper_proto::{ServerId, SessionId};
+use oxkeeper_proto::{OpCode, ServerId, SessionId};
 use oxkeeper_state::State;
 use oxkeeper_state::memory::{SESSION_BYTES, Thresholds};
 use oxkeeper_state::prepare::Growth;
@@ -11,10 +11,11 @@ use oxkeeper_zab::{UNSOLICITED, Zab};
 use super::proposals::Requester;
 use super::{Now, Output, Replica};
 use crate::client::Client;
+use crate::guard::allowances::{Allowances, Spender};
 use crate::guard::budget::proposal_window;
 use crate::guard::hosts::{self, Hosts};
 use crate::guard::members::{Notice, Resources, Voters};
-use crate::guard::writes::Rules;
+use crate::guard::writes::{Cause, Rules};
 use crate::guard::{Level, MemorySample, MemoryUse, Mode, Shortage, Status};
 
 /// The number of counted sessions that one measurement checks for their end.
@@ -26,6 +27,7 @@ pub(super) struct Guarding {
     status: Status,
     rules: Rules,
     voters: Voters,
+    allowances: Allowances,
     /// Present while the memory is low.
     hosts: Option<Hosts>,
     /// The live bytes of the state at the last update.
@@ -49,6 +51,11 @@ impl Guarding {
     /// Whether the leader must wait for commits while `bytes` of proposals are uncommitted.
     pub fn delays_proposals(&self, bytes: usize) -> bool {
         self.window.is_some_and(|window| window < bytes)
+    }
+
+    /// Whether a request of `len` bytes may take log space. On a short disk, `spender` pays for it.
+    fn may_log(&mut self, spender: Spender, len: usize, now: Now) -> bool {
+        self.rules.disk < Level::Short || self.allowances.spend(spender, len, now.mono_ms)
     }
 
     /// This server's thresholds for one kind of use, which has `bytes` now.
@@ -76,6 +83,7 @@ impl Replica {
         let status = &mut self.guarding.status;
         (status.sample, status.used.overhead) = (Some(sample), overhead);
         self.forget_ended_sessions(SESSION_CHECKS);
+        self.guarding.allowances.forget_paid(now.mono_ms);
         self.update_guard(now);
     }
 
@@ -194,7 +202,7 @@ impl Replica {
     /// Returns the effect of a write if the guard refuses it. A forwarded write has no `client`.
     #[inline]
     pub(super) fn refused_growth(
-        &self,
+        &mut self,
         now: Now,
         from: Requester<'_>,
         client: Option<&Client>,
@@ -210,7 +218,7 @@ impl Replica {
 
     #[cold]
     fn judge_write(
-        &self,
+        &mut self,
         now: Now,
         from: Requester<'_>,
         client: Option<&Client>,
@@ -223,15 +231,23 @@ impl Replica {
         }
         let state = self.shared.state.read();
         let growth = Growth::of(&state, &self.shared.settings.auth, op, body, from.ids);
-        let cause = self.guarding.rules.refusal(&state, from.session, body.len(), &growth)?;
+        let cause = self.guarding.rules.refusal(&state, from.session, body.len(), &growth);
         drop(state);
+        let cause = cause.or_else(|| {
+            let is_free = !growth.stores && !growth.may_fail && growth.bytes() < 0
+                || [OpCode::CloseSession, OpCode::CreateSession, OpCode::Reconfig]
+                    .map(OpCode::code)
+                    .contains(&op);
+            let spender = Spender::Session(from.session);
+            (!is_free && !self.guarding.may_log(spender, body.len(), now)).then_some(Cause::Disk)
+        })?;
         self.report_refused_write(now, from.session, client, op, (&growth, cause));
         (mode == Mode::Enforce).then_some(growth)
     }
 
     /// Whether the client's host may have the new `session`, which is then counted.
     pub(super) fn admits_session(&mut self, now: Now, client: &Client, session: SessionId) -> bool {
-        if self.guarding.hosts.is_none() {
+        if self.guarding.hosts.is_none() && !self.guarding.rules.apply() {
             return true;
         }
         // Checking more sessions than are added keeps the ended ones few.
@@ -239,8 +255,15 @@ impl Replica {
         let (host, mode) = (client.peer.ip(), self.shared.guard.mode());
         let grown =
             self.guarding.hosts.as_ref().map_or(0, |it| it.growth(host, self.session_count()));
-        if mode != Mode::Off && self.is_host_refused(grown) {
-            self.report_refused_session(now, client);
+        let reason = if self.is_host_refused(grown) {
+            Some("the memory is short and its host has had its share")
+        } else {
+            let fits =
+                self.makes_local_sessions() || self.guarding.may_log(Spender::Host(host), 0, now);
+            (!fits).then_some("a disk is nearly full and its host opens many sessions")
+        };
+        if let Some(reason) = reason.filter(|_| mode != Mode::Off) {
+            self.report_refused_session(now, client, reason);
             if mode == Mode::Enforce {
                 return false;
             }

@@ -30,6 +30,8 @@ pub struct Growth {
     pub adds_persistent: bool,
     /// Whether it is the first change of some znode, whose stat then takes more memory.
     pub expands_stat: bool,
+    /// Whether it deletes a znode that is missing, has another version, or has children left.
+    pub may_fail: bool,
 }
 
 impl Growth {
@@ -82,15 +84,18 @@ impl<'a> Estimate<'a> {
                 let added = self.added_acl_bytes(acl.as_deref());
                 self.rewrite(path, added, freed);
             }
-            Operation::Delete { path, .. } => self.delete(path.as_deref().unwrap_or_default()),
+            Operation::Delete { path, version } => {
+                let path = path.as_deref().unwrap_or_default();
+                // The earlier operations of a multi may have deleted the children.
+                self.growth.may_fail |= !self.can_delete(path, *version, self.changed.len());
+                self.delete(path);
+            }
             Operation::Keeper(KeeperWrite::RemoveRecursive { path, .. }) => self.delete(path),
             // It frees nothing if the znode has children or another version, and still succeeds.
             Operation::Keeper(KeeperWrite::TryRemove(it)) => {
-                let tree = &self.state.tree;
-                let stat = tree.lookup(&it.path).map(|node| tree.stat(node));
-                match stat.filter(|stat| stat.num_children == 0) {
-                    Some(stat) if [-1, stat.version].contains(&it.version) => self.delete(&it.path),
-                    _ => drop(self.changed.insert(&it.path, None)),
+                match self.can_delete(&it.path, it.version, 0) {
+                    true => self.delete(&it.path),
+                    false => drop(self.changed.insert(&it.path, None)),
                 }
             }
             Operation::Multi(parts) => {
@@ -141,6 +146,13 @@ impl<'a> Estimate<'a> {
         (self.growth.stores, self.growth.stores_data) = (true, true);
         self.growth.expands_stat |= tree.lookup(path).is_some_and(|it| tree.has_short_stat(it));
         self.add(subtree_of(path), added, freed);
+    }
+
+    fn can_delete(&self, path: &str, version: i32, max_children: usize) -> bool {
+        let tree = &self.state.tree;
+        tree.lookup(path).map(|node| tree.stat(node)).is_some_and(|stat| {
+            stat.num_children as usize <= max_children && [-1, stat.version].contains(&version)
+        })
     }
 
     fn delete(&mut self, path: &'a str) {

@@ -134,10 +134,9 @@ impl Replica {
         self.report_refusal(now, (counter, 1), "a write", reason, subject);
     }
 
-    pub(super) fn report_refused_session(&self, now: Now, client: &Client) {
+    pub(super) fn report_refused_session(&self, now: Now, client: &Client, reason: &str) {
         let subject = Subject::default().sent_by(client, Some(OpCode::CreateSession));
         let counter = &self.shared.metrics.guard_refused_sessions_total;
-        let reason = "the memory is short and its host has had its share";
         self.report_refusal(now, (counter, 1), "a new session", reason, subject);
     }
 

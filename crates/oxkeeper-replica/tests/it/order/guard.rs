@@ -163,3 +163,17 @@ fn short_disks_let_only_deletes_and_locks_pass_once_no_quorum_has_space() {
     run(&mut world, "crash 2 | pass 2000");
     assert!(!passes(&mut world, "A", "set /junk y"));
 }
+
+#[test]
+fn a_loop_of_failing_writes_cannot_use_up_the_reserve_of_a_disk() {
+    for request in ["delete /missing", "delete /junk", "create /junk/lock x ephemeral"] {
+        let mut world = guarded("standalone", &[]);
+        world.input(1, Input::DiskLevel(Level::Short));
+        assert!(passes(&mut world, "A", "create /junk/lock x ephemeral"));
+        assert!((0..2000).any(|_| !passes(&mut world, "A", request)), "{request}");
+        assert!(passes(&mut world, "A", "delete /junk/lock"));
+        assert!(passes(&mut world, "B", "create /junk/lock x ephemeral"));
+        run(&mut world, "pass 1000");
+        assert!(passes(&mut world, "A", request), "{request}");
+    }
+}
