@@ -8,6 +8,7 @@ import shutil
 import time
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from kazoo.client import KazooClient
@@ -246,3 +247,19 @@ def test_the_buffers_fit_beside_a_refused_leak(start, fault):
         end()
     group.wait_serving(2 * LIMIT_S)
     assert_others_work(group[0])
+
+
+def test_large_requests_under_a_rate_limit_stay_in_their_sockets(start):
+    server = start(128, prepare=lambda group: group[0].settings.update({"oxkeeper.rateLimits": "127.0.0.2=10"}))
+    leak(leaking_client(server), large_znode)
+
+    def send(_):
+        with wire.Client(("127.0.0.1", server.client_port), LIMIT_S, source=("127.0.0.2", 0)) as client:
+            client.handshake(timeout_ms=60_000)
+            client.sock.settimeout(LIMIT_S)
+            return client.call(*wire.create("/junk/large", bytes(1_000_000)), timeout=LIMIT_S).err
+
+    with ThreadPoolExecutor(100) as pool:
+        errors = pool.map(send, range(100))
+        assert_others_work(server)
+        assert set(errors) == {REFUSED}

@@ -14,6 +14,7 @@
 //! | [`connection`] | runs the task of one connection |
 //! | [`diagnostics`] | authenticates the super user for a diagnostic query |
 //! | [`socket`] | writes a connection's output, from its task or from the replica task |
+//! | `upload_slots` | limits the large requests of one host while the memory is short |
 //! | [`parked`] | holds the output of stalled clients, and stores equal replies once |
 //! | [`large_buffers`] | frees large output in steps |
 //! | [`liveness`] | keeps the session of a connection alive while it is held back |
@@ -34,3 +35,4 @@ pub mod recorder;
 pub mod registry;
 pub mod socket;
 mod unsent;
+mod upload_slots;

@@ -2,6 +2,7 @@
 
 pub(super) mod backlog;
 mod full_socket;
+mod uploads;
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -25,6 +26,7 @@ use super::oversized::{self, Head};
 use super::parked::Reservation;
 use super::port::ClientPort;
 use super::socket::Socket;
+use super::upload_slots::Slot;
 use crate::auth::identities::Exchange;
 use crate::driver::task::Event;
 use crate::net::stream::ReadHalf;
@@ -88,6 +90,8 @@ pub(super) struct Task<'a> {
     input: Vec<u8>,
     /// Lets `input` grow beyond its usual limit while the socket is full.
     more_input: Option<Reservation>,
+    /// Lets the large request at the start of `input` arrive while the memory is short.
+    upload_slot: Option<Slot>,
     /// Requests to the replica; empty between batches, kept for its memory.
     inputs: Vec<Input>,
     login: Exchange,
@@ -115,6 +119,7 @@ impl<'a> Task<'a> {
             read_half,
             input: Vec::new(),
             more_input: None,
+            upload_slot: None,
             inputs: Vec::new(),
             login: Exchange::default(),
             greeted: false,
@@ -180,6 +185,10 @@ impl<'a> Task<'a> {
             true if written > 0 || progress.login.is_some() => Ok(()),
             true => self.wait_for_server(progress.resume_us).await,
             false if progress.is_partial => Box::pin(self.wait_for_next_part()).await,
+            false if self.lacks_upload_slot() => {
+                Box::pin(self.wait_for_upload_slot()).await;
+                Ok(())
+            }
             false => self.wait_for_input().await,
         }
     }
@@ -201,6 +210,9 @@ impl<'a> Task<'a> {
             // Most connections are idle most of the time.
             true => (self.input, self.more_input) = (Vec::new(), None),
             false => drop(self.input.drain(..progress.consumed)),
+        }
+        if self.upload_slot.take_if(|_| progress.consumed > 0).is_some() {
+            self.input.shrink_to_fit();
         }
         if !self.inputs.is_empty() {
             self.port.mailbox.extend(self.inputs.drain(..).map(Event::input));
@@ -325,6 +337,7 @@ impl<'a> Task<'a> {
 
     fn input_is_full(&self) -> bool {
         liveness::input_is_full(&self.input, self.port.shared.settings.limits.max_buffer)
+            || self.lacks_upload_slot()
     }
 
     fn keep_alive(&self) {

@@ -29,6 +29,7 @@ use super::large_buffers;
 use super::parked::Pool;
 use super::registry::{LimitReached, Registry};
 use super::socket::{CloseOnDrop, Socket, Writer};
+use super::upload_slots::UploadSlots;
 use crate::auth::identities::Identities;
 use crate::base::clock::Clock;
 use crate::base::logging::connection_line;
@@ -101,6 +102,7 @@ pub struct ClientPort {
     pub entries: Entries,
     /// The output of stalled clients.
     pub parked: Arc<Pool>,
+    pub(super) upload_slots: UploadSlots,
     pub(super) recorder: Arc<Recorder>,
     pub(super) clock: Clock,
     pub(super) events: Arc<EventLog>,
@@ -141,6 +143,7 @@ impl ClientPort {
             mailbox,
             entries: Entries::default(),
             parked,
+            upload_slots: UploadSlots::default(),
             recorder: Arc::default(),
             clock,
             events,
