@@ -263,3 +263,12 @@ def test_large_requests_under_a_rate_limit_stay_in_their_sockets(start):
         errors = pool.map(send, range(100))
         assert_others_work(server)
         assert set(errors) == {REFUSED}
+
+
+def test_listing_a_leak_kills_no_member(start):
+    server = start(128)
+    client = leaking_client(server)
+    leak(client, LEAKS["names"][0])
+    assert client.call(*wire.get_children("/junk")).err == REFUSED
+    assert "refused a read" in server.log_text()
+    assert_others_work(server)

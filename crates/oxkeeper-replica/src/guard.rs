@@ -153,6 +153,14 @@ impl Guard {
         limit - limit / 16 * self.taken.load(Ordering::Relaxed)
     }
 
+    /// The size of the largest reply that may be built as a whole. The program and its other buffers
+    /// need the remaining two thirds of the memory beside the data.
+    pub(crate) fn max_reply_bytes(&self) -> usize {
+        let Status { sample, used, .. } = self.status();
+        let sample = sample.filter(|_| self.mode() == Mode::Enforce);
+        sample.map_or(usize::MAX, |it| ((it.limit - used.live()).max(it.limit / 16) / 3) as usize)
+    }
+
     pub(crate) fn publish(&self, status: Status, is_enforced: bool) {
         *self.status.lock() = status;
         let is_short = Level::Short <= status.memory.level.max(status.disk.level);

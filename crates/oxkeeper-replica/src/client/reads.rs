@@ -236,7 +236,8 @@ impl Inner {
         if self.dialect().streams(header.op) {
             return self.begin_stream(request, charge, position, turn);
         }
-        let read = self.with_call(request, |call, _| LongRead::begin(call));
+        let mut read = self.with_call(request, |call, _| LongRead::begin(call));
+        read.limit_memory(shared.guard.max_reply_bytes());
         let running = Unfinished::Running { read, charge, _position: position };
         self.continue_long_read(request, running, turn)
     }
@@ -262,6 +263,9 @@ impl Inner {
                 false
             }
             Step::Done(reply) => {
+                if read.lacks_memory() {
+                    super::refusals::report_refused_read(request);
+                }
                 let bytes = reply.len();
                 self.meter.note_read(shared, request.header.op, &reply);
                 self.out.put_long_reply(reply);

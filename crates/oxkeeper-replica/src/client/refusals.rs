@@ -1,5 +1,7 @@
 //! The [guard](crate::guard)'s effects on a connection. Source: `docs/spec/guard.md` 4.
 
+use std::sync::atomic::Ordering;
+
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::memory::identity_bytes;
@@ -45,6 +47,15 @@ pub(super) fn admit_identities(
         return Ok(());
     }
     Err("the memory is short, and the connection has had its share (oxkeeper.guard)".to_owned())
+}
+
+/// Logs and counts a read whose reply did not fit into the memory.
+pub(super) fn report_refused_read(ReadRequest { client, shared, .. }: ReadRequest<'_>) {
+    shared.metrics.guard_refused_watches_total.fetch_add(1, Ordering::Relaxed);
+    tracing::warn!(
+        "The guard refused a read of {client:?}, because its reply does not fit into the memory. \
+         `oxkeeper shell prune` can still list and delete many children"
+    );
 }
 
 impl Inner {

@@ -63,6 +63,9 @@ pub struct LongRead {
     /// Bytes of data and names so far, and their limit, as `multiRead.maxResponseBytes` has them.
     payload: usize,
     max_payload: usize,
+    /// See [`Self::limit_memory`].
+    max_bytes: usize,
+    lacks_memory: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -122,7 +125,19 @@ impl LongRead {
             estimate,
             payload: 0,
             max_payload,
+            max_bytes: usize::MAX,
+            lacks_memory: false,
         }
+    }
+
+    /// Makes the read fail with `BadArguments` once its reply has more than `bytes`.
+    pub fn limit_memory(&mut self, bytes: usize) {
+        self.max_bytes = bytes;
+    }
+
+    /// Whether the read has failed because of [`Self::limit_memory`].
+    pub fn lacks_memory(&self) -> bool {
+        self.lacks_memory
     }
 
     /// The expected size of the reply in bytes, or its size so far if that is more.
@@ -140,7 +155,9 @@ impl LongRead {
         let mut spent = 0;
         while !self.gaps.is_empty() {
             self.fill_first_gap(state, reads, limit, &mut spent);
-            if self.max_payload < self.payload
+            self.lacks_memory = self.max_bytes < self.reply.len();
+            if self.lacks_memory
+                || self.max_payload < self.payload
                 || MAX_REPLY_BYTES < self.reply.len().max(self.payload)
             {
                 self.reply = self.outline[..REPLY_HEAD].to_vec();
