@@ -81,7 +81,8 @@ impl Rules {
         let (Thresholds { full, margin }, used) = (self.thresholds, state.live_bytes());
         let share = self.thresholds.share(used);
         let has_room = margin / 3 < full - used;
-        let has_reserve = self.full_since.is_none_or(|since| used < since + margin / 4);
+        let reserve_used = self.full_since.map_or(0, |since| used - since);
+        let has_reserve = reserve_used < margin / 4;
         if growth.bytes() <= 0 {
             let passes = !growth.expands_stat
                 || has_room
@@ -90,7 +91,8 @@ impl Rules {
         }
         let mut growing = growth.subtrees.iter().filter(|(_, bytes)| **bytes > 0);
         // A leak can look like locks. Its subtree loses them before the others lose their room.
-        let is_small = growing.clone().all(|(name, _)| of_subtree(name) < margin / 16);
+        let small = if reserve_used < margin / 8 { margin / 16 } else { margin / 1024 };
+        let is_small = growing.clone().all(|(name, _)| of_subtree(name) < small);
         // A leak directly below the root must not keep other applications from starting.
         let starts_subtree = is_little
             && of_writer < share / 4

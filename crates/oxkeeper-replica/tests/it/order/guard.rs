@@ -177,3 +177,20 @@ fn a_loop_of_failing_writes_cannot_use_up_the_reserve_of_a_disk() {
         assert!(passes(&mut world, "A", request), "{request}");
     }
 }
+
+#[test]
+fn a_leak_that_looks_like_locks_in_many_subtrees_leaves_room_for_real_ones() {
+    let mut world = guarded("standalone", &[1]);
+    (0..60).for_each(|n| run(&mut world, &format!("A: create /old{n} x")));
+    for job in 0..30 {
+        run(&mut world, &format!("C{job} connects 1"));
+        for n in job * 30..(job + 1) * 30 {
+            run(
+                &mut world,
+                &format!("C{job}: create /old{}/{n:01000} x ephemeral | pass 1", n % 60),
+            );
+        }
+    }
+    assert_eq!(level(&world, 1), Level::Full);
+    assert!(passes(&mut world, "B", "create /steady/lock x ephemeral"));
+}
