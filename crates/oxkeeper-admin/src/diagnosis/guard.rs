@@ -15,6 +15,8 @@ use crate::text::name_list;
 
 /// A finding names at most this many subtrees, sessions and hosts.
 const MAX_USERS: usize = 3;
+/// A user that is not refused is named only from this growth on. A restart resets all growth.
+const MIN_GROWTH_BYTES: u64 = 1 << 20;
 /// A longer path is left out of a finding, because a client can choose one of a megabyte.
 const MAX_PATH_BYTES: usize = 200;
 
@@ -63,7 +65,15 @@ fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
         }
         _ => String::new(),
     };
-    let text = format!("{effect}{usage}. {}", users(guards));
+    let advice = match guard.bytes.filter(|it| it.overhead > it.used / 3) {
+        // Deleted znodes leave holes in the heap, for which the present clients are not to blame.
+        Some(bytes) => format!(
+            "{} hold no data, as after a partial cleanup. Finish the cleanup, or raise the limit",
+            size(bytes.overhead)
+        ),
+        None => users(guards),
+    };
+    let text = format!("{effect}{usage}. {advice}");
     let severity = Severity::problem_if(guard.memory.level >= GuardLevel::Short);
     Some(Problem::of_ensemble(Kind::GuardMemory, text).rated(severity))
 }
@@ -82,6 +92,7 @@ fn largest_use(bytes: GuardMemory) -> String {
 /// Names those that have grown most, each with the command for the next step.
 fn users(guards: &[(&Server, &Guard)]) -> String {
     let mut all = Vec::from_iter(guards.iter().flat_map(|(_, guard)| &guard.users));
+    all.retain(|user| user.is_refused || user.grown_bytes >= MIN_GROWTH_BYTES);
     all.sort_by_key(|user| Reverse((user.is_refused, user.grown_bytes)));
     // An application that is served as usual must not be named beside the leak.
     let is_any_refused = all.iter().any(|user| user.is_refused);
@@ -161,8 +172,8 @@ fn refusals(guards: &[(&Server, &Guard)]) -> Option<Problem> {
     let total = recent.iter().map(|it| it.last_10_minutes).fold(0, u64::saturating_add);
     let is_ongoing = recent.iter().any(|it| it.age_ms.is_some_and(|ms| ms < BURST_PAUSE_MS));
     let text = format!(
-        "the guard has refused {} in the last 10 minutes. `oxkeeper events` shows the super user \
-         the clients and the causes",
+        "the guard has refused {} in the last 10 minutes. `oxkeeper events` (as the super \
+         user) or the log has the clients and the causes",
         count(total, "request")
     );
     let severity = Severity::problem_if(is_ongoing);

@@ -58,3 +58,18 @@ fn missing_protection_is_named() {
     assert!(missing.contains("2 and 3") && missing.contains("Under this leader"), "{missing}");
     assert!(lenient.contains("server 1"), "{lenient}");
 }
+
+#[test]
+fn nobody_is_blamed_for_little_growth_or_for_unused_memory() {
+    for (grown, overhead) in [(8000, 0), (9 << 20, 50)] {
+        let mut servers = ensemble(3, &json!({})).servers;
+        let guard = json!({
+            "mode": "enforce",
+            "memory": level("short"),
+            "bytes": {"used": 100, "overhead": overhead},
+            "users": [{"kind": "host", "host": "10.0.0.7", "grown_bytes": grown}],
+        });
+        servers[0].tracked.guard = serde_json::from_value(guard).unwrap();
+        assert!(!problems(&servers)[0].text.contains("10.0.0.7"));
+    }
+}
