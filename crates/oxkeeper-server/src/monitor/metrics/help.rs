@@ -212,7 +212,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("guard_used_bytes", Gauge, "bytes", "Memory of the znodes, ACLs, sessions, watches and connections in bytes, plus any overhead beyond the reserve.").own(),
         entry("guard_budget_bytes", Gauge, "bytes", "Memory limit without the reserve for the program and its buffers, in bytes.").own(),
         entry("guard_refused_writes_total", Counter, "requests", "Number of writes that the guard has refused on this server.").own(),
-        entry("guard_refused_watches_total", Counter, "requests", "Number of requests for watches or further identities that the guard has refused.").own(),
+        entry("guard_refused_watches_total", Counter, "requests", "Number of requests for watches, further identities or huge replies that the guard has refused.").own(),
         entry("guard_refused_sessions_total", Counter, "sessions", "Number of new sessions that the guard has refused.").own(),
     ] },
     Section { title: "Signs of trouble", note: "`oxkeeper status` reads the same facts from [`oxst`](diagnostics.md#the-evidence).", entries: &[
