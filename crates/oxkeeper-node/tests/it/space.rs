@@ -156,7 +156,8 @@ fn a_start_on_a_full_disk_loses_nothing_wherever_the_power_fails() {
             drop(Server::start(&disk, Some(3)));
             disk.crash(|n| nth % n);
             let mut again = Server::purging(&disk);
-            assert_eq!(again.acknowledged, server.acknowledged);
+            // The write that failed may have reached the log all the same.
+            assert!((0..=1).contains(&(again.acknowledged - server.acknowledged)));
             assert_eq!(again.write(20).unwrap(), 20);
         }
     }
