@@ -206,7 +206,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("backup_failures_total", Counter, "failures", "Number of times that this process has failed to open, read, upload, prune or verify the backup.").own(),
     ] },
     Section { title: "The guard", note: "[The guard](spec/guard.md) refuses growth shortly before the memory or a disk ends. With `oxkeeper.guard=warn`, the counters show what it would refuse.", entries: &[
-        entry("guard_enforcing", Gauge, "0 or 1", "1 with oxkeeper.guard=enforce, and otherwise 0.").own(),
+        entry("guard_enforcing", Gauge, "0 or 1", "Whether the setting oxkeeper.guard has the value enforce.").own(),
         entry("guard_memory_level", Gauge, "number", "How short the memory of this server or of any voter is: 0 is normal, 1 low, 2 short and 3 full. Refusals begin at 2.").own(),
         entry("guard_disk_level", Gauge, "number", "How short the disks of the quorum with the most space are: 0 is normal, 1 low, 2 short and 3 full. Refusals begin at 2.").own(),
         entry("guard_used_bytes", Gauge, "bytes", "Memory of the znodes, ACLs, sessions, watches and connections in bytes, plus any overhead beyond the reserve.").own(),
