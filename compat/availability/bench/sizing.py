@@ -48,6 +48,7 @@ def measure(millions: int, seconds: float, directory: Path) -> list[int]:
 
     def note_peak() -> None:
         assert all(server.alive() for server in group), "a member was killed"
+        assert not any("The memory of member" in server.log_text() for server in group), "the guard has warned"
         peaks.append(max(map(memory_limit.peak_mebibytes, group)))
         progress(f"{millions} million znodes: {peaks[-1]} of {limit} MiB")
 
