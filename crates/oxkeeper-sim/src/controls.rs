@@ -155,6 +155,10 @@ impl World<'_> {
         let Some(limit) = limits.get_mut(&(server, incarnation, client.peer.ip())) else {
             return Ok(());
         };
+        if client.identities().iter().any(|id| id.scheme == "super") && resume_us.is_none() {
+            // No limit applies to the super user.
+            return Ok(());
+        }
         let longest = client.timeout_ms() as u64 * 1000 / 6;
         for op in frames(taken).filter_map(op_of).filter(|_| !client.is_closing()) {
             let is_overdue =
