@@ -483,7 +483,9 @@ impl World<'_> {
         all.into_iter().for_each(|done| self.done(server, done));
         self.check_reclaimed(server, &files)?;
         let level = self.queue(server).map(|queue| queue.level).unwrap_or_default();
-        if self.plan.features.has(Feature::Guard) && self.checks.clients.setup_done {
+        // A restore can undo the set-up, and a shortage must end all the same.
+        let may_report = self.checks.clients.setup_done || self.plan.faults_end <= self.now;
+        if self.plan.features.has(Feature::Guard) && may_report {
             self.mail(server, Mail::Input(Input::DiskLevel(level)));
         }
         self.check_disk_level(server, level)
