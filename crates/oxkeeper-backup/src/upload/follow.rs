@@ -55,11 +55,9 @@ pub(super) struct Timeline {
     pub claimed_ms: Option<u64>,
     /// When a member without proof has found that the store accepts writes, and nobody uploads.
     pub writable_ms: Option<u64>,
-    /// The longest estimate of a round since `writable_ms`. Other members wait longer on a slow
+    /// The longest estimate of a round since the last upload. Other members wait longer on a slow
     /// store, so their time must not run out at the moment at which it becomes fast again.
     slowest_round_ms: u64,
-    /// Until when another member may take the store for slow, because it has not read it again.
-    seems_slow_until_ms: u64,
     pub audits: Audits,
     pub neighbors: Neighbors,
     /// The end of the backup when the member found itself behind it, and since when it has been.
@@ -144,6 +142,10 @@ impl Uploader {
                 !self.is_round_due(now_ms) || catalog::is_newest(store, &timeline.manifest).await?
             }
             Some(read_ms) if is_overdue(&timeline.standby) => now_ms < read_ms + interval_ms / 5,
+            // A member that waits longer because of a slow read must notice a faster store in time.
+            Some(read_ms) if timeline.standby.lag_ms(now_ms) >= self.settings.takeover_ms() => {
+                now_ms < read_ms + interval_ms
+            }
             Some(read_ms) => now_ms < read_ms + READ_INTERVALS * interval_ms,
         };
         if !is_fresh && let Some(next) = self.refresh(store, source, Some(view), timeline).await? {
@@ -171,6 +173,7 @@ impl Uploader {
         {
             return Ok(next);
         }
+        timeline.slowest_round_ms = self.slow_round_ms;
         self.round(store, source, view, timeline, now_ms).await
     }
 
@@ -289,9 +292,6 @@ impl Uploader {
     ) -> Result<u64, Error> {
         if timeline.writable_ms.is_none() {
             self.write_probe(store, timeline).await?;
-            if timeline.seems_slow_until_ms <= source.mono_ms() {
-                timeline.slowest_round_ms = self.slow_round_ms;
-            }
         }
         Ok(*timeline.writable_ms.get_or_insert(source.mono_ms()))
     }
@@ -386,9 +386,6 @@ impl Uploader {
         self.slow_round_ms =
             (READS_PER_ROUND * (now_ms - began_ms)).min(2 * self.settings.heartbeat_ms());
         timeline.slowest_round_ms = timeline.slowest_round_ms.max(self.slow_round_ms);
-        if self.slow_round_ms > self.settings.takeover_ms() {
-            timeline.seems_slow_until_ms = now_ms + READ_INTERVALS * self.settings.interval_ms;
-        }
         let has_other_writer = manifest.writer != self.writer
             && (&manifest.writer, manifest.written_ms) != (&known.writer, known.written_ms);
         self.clock.observe(&manifest, now_ms, source.wall_ms());
@@ -425,6 +422,7 @@ impl Uploader {
             self.lost_races = self.lost_races.saturating_sub(1);
         }
         (timeline.gap_since_ms, timeline.claimed_ms, timeline.writable_ms) = (None, None, None);
+        timeline.slowest_round_ms = self.slow_round_ms;
     }
 
     /// Whether the process that has just uploaded cannot belong to this server's ensemble. Members

@@ -308,6 +308,25 @@ fn a_member_without_proof_waits_for_one_that_still_takes_the_store_for_slow() {
 }
 
 #[test]
+fn a_member_with_proof_takes_over_in_time_although_only_its_own_read_was_slow() {
+    let store = MemoryStore::default();
+    let [_, mut proven] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    let mut unproven = Member::new(1, 3);
+    proven.server.write(1);
+    unproven.server.state.set_last_zxid(proven.server.last());
+    unproven.run(&store, 4_000);
+    let waited_ms = proven.server.waited_ms.clone();
+    let slow = |kind: &str, _: &str| {
+        waited_ms.set(waited_ms.get() + u64::from(kind == "list after") * 2_000);
+        Ok(())
+    };
+    proven.run(&Ruled(&store, slow), 100);
+    run_all(&mut [&mut unproven, &mut proven], &store, 12_000);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+    assert_holds(&store, 1, &proven);
+}
+
+#[test]
 fn a_member_without_proof_stays_if_the_store_fills_up_during_its_wait() {
     let store = MemoryStore::default();
     let [_, mut proven] = original_and_copy(&store, false, ["zk:2888"; 2]);
