@@ -71,6 +71,13 @@ impl World<'_> {
         self.awaits_recovery() && self.disaster.as_ref().is_some_and(|it| !it.requested)
     }
 
+    /// Whether a recovery has not finished and its survivor is down. The other servers may have
+    /// given up their own history for it, and then rightly elect no leader.
+    pub fn awaits_survivor(&self) -> bool {
+        self.awaits_recovery()
+            && self.disaster.as_ref().is_some_and(|it| !self.servers[it.survivor].is_up())
+    }
+
     /// The confirmed ensemble id on a server's disk.
     pub fn stored_id(&self, server: usize) -> Option<EnsembleId> {
         self.stored_identity(server)?.confirmed()

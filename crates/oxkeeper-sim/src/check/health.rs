@@ -21,6 +21,7 @@ impl World<'_> {
         self.net.slow == 0
             && self.faults.stalled_reader.1 <= self.now
             && !self.awaits_operator()
+            && !self.awaits_survivor()
             && self.can_agree(|id| {
                 let server = (id - 1) as usize;
                 self.is_there(server) && !self.is_blank(server)
