@@ -172,7 +172,13 @@ impl World<'_> {
                 Some("the tree has the clone's writes".to_owned())
             }
             _ if !self.is_modelled(manifest) || self.is_forgotten(uploads, zxid) => None,
-            _ => tree::difference_at(state, &self.checks.clients.model, zxid.0),
+            // A timeline may pass between two histories that differ only in sessions without
+            // znodes. No application sees that, because a restore removes all sessions.
+            _ => tree::difference_at(state, &self.checks.clients.model, zxid.0).filter(|it| {
+                let is_clones = uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone);
+                let is_after_fork = uploads.clone.as_ref().is_some_and(|it| it.shared < zxid);
+                !(it == tree::SESSIONS_DIFFER && is_clones && is_after_fork)
+            }),
         };
         difference.map_or(Ok(()), |difference| Err(format!("at {zxid}, {difference}")))
     }
