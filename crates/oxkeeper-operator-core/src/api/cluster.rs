@@ -74,7 +74,7 @@ sections! {
         pub adopt: bool,
         /// The names, paths and ids that an adopted ensemble keeps.
         pub layout: Layout,
-        /// The DNS domain of the Kubernetes cluster. The default comes from the pod's /etc/hosts.
+        /// The DNS domain of the Kubernetes cluster. By default, it is detected.
         pub cluster_domain: String,
         /// The ports of each member.
         pub ports: Ports,
@@ -119,6 +119,10 @@ sections! {
         pub tolerations: Vec<Value>,
         /// The priority class of the pods.
         pub priority_class_name: String,
+        /// Further labels of all objects and claims, but not of the pods. A change restarts no member.
+        pub common_labels: StringMap,
+        /// Further annotations of the same objects as commonLabels.
+        pub common_annotations: StringMap,
         /// Further annotations of the pods.
         pub pod_annotations: StringMap,
         /// Further labels of the pods.

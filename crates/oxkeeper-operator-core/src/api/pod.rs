@@ -1,5 +1,7 @@
 //! The parts of a cluster's spec that describe the pods and their volumes.
 
+use super::StringMap;
+
 sections! {
     /// The image of the servers.
     pub struct Image {
@@ -31,6 +33,10 @@ sections! {
         pub storage_class: String,
         /// The access mode of new claims.
         pub access_mode: String = "ReadWriteOnce".into(),
+        /// Further labels of the claims, including those that exist.
+        pub labels: StringMap,
+        /// Further annotations of the claims, including those that exist.
+        pub annotations: StringMap,
     }
 
     /// The optional volume for the transaction log.

@@ -1,7 +1,9 @@
-//! The status of an `OxkeeperCluster`.
+//! The status of an `OxkeeperCluster`, and the conditions of all resources.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use super::TaskStatus;
 
 /// What the operator last observed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -26,7 +28,10 @@ pub struct ClusterStatus {
     /// The latest point that can be restored. It is kept while no member reports one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupStatus>,
-    /// Available, AllMembersReady, UpToDate and VolumesReady, and with TLS or a backup also CertificateValid or BackupReady. NoProblems is listed only while it is false.
+    /// Since when the StatefulSet has lacked one of its pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pod_missing_since: Option<String>,
+    /// Available, AllMembersReady, UpToDate and VolumesReady, and with TLS or a backup also CertificateValid or BackupReady. NoProblems and ServicesReady are listed only while they are false. Ready, Reconciling and Stalled summarize the others.
     pub conditions: Vec<Condition>,
 }
 
@@ -58,6 +63,19 @@ pub struct BackupStatus {
     pub zxid: String,
     /// The last moment that can be restored.
     pub last_restorable_time: String,
+}
+
+/// The progress of a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct TaskReport {
+    /// The fields from which the conditions follow.
+    #[serde(flatten)]
+    pub status: TaskStatus,
+    /// The generation of the spec that this status describes.
+    pub observed_generation: i64,
+    /// Ready is true once the task has succeeded. Reconciling is listed until it ends, and Stalled if it was rejected or has failed.
+    pub conditions: Vec<Condition>,
 }
 
 /// One aspect of a resource's state.

@@ -47,6 +47,6 @@ pub struct ZnodeStatus {
     pub observed_generation: i64,
     /// The address for clients, with the path as its chroot.
     pub connect_string: String,
-    /// Ready, which says whether the znode matches the spec.
+    /// Ready, which says whether the znode matches the spec. If it does not, also Reconciling or Stalled.
     pub conditions: Vec<Condition>,
 }

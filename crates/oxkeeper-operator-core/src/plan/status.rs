@@ -76,6 +76,7 @@ pub fn status(
         ensemble_id: view.record.ensemble_id.clone(),
         members: view.members().chain(others).map(|ordinal| member(&view, ordinal)).collect(),
         backup,
+        pod_missing_since: None,
         conditions,
     }
 }

@@ -85,6 +85,8 @@ fn pod_fields(spec: &ClusterSpec) -> Value {
         "adopt": null,
         "backup": {"egress": null, "restore": null, "verify": null},
         "clientService": null,
+        "commonAnnotations": null,
+        "commonLabels": null,
         "console": null,
         "dashboard": null,
         "layout": {"metricsService": null, "podDisruptionBudget": null, "reconfig": null},
@@ -99,7 +101,16 @@ fn pod_fields(spec: &ClusterSpec) -> Value {
         "sasl": {"quorum": null},
         "serviceAccount": {"annotations": null},
         "serviceMonitor": null,
-        "storage": {"data": null, "log": {"accessMode": null, "size": null, "storageClass": null}},
+        "storage": {
+            "data": null,
+            "log": {
+                "accessMode": null,
+                "annotations": null,
+                "labels": null,
+                "size": null,
+                "storageClass": null,
+            },
+        },
         "tls": {"extraNames": null, "issuerRef": null, "mode": null},
     });
     if !spec.image.digest.is_empty() {

@@ -237,9 +237,7 @@ spec:
                 default: {}
               clusterDomain:
                 type: string
-                description: >-
-                  The DNS domain of the Kubernetes cluster. The default comes from the pod's
-                  /etc/hosts.
+                description: The DNS domain of the Kubernetes cluster. By default, it is detected.
                 default: ""
                 maxLength: 4096
                 pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
@@ -916,6 +914,23 @@ spec:
                         enum:
                         - ReadWriteOnce
                         - ReadWriteOncePod
+                      labels:
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 63
+                          pattern: ^([A-Za-z0-9]([-.\w]*[A-Za-z0-9])?)?$
+                        description: Further labels of the claims, including those that exist.
+                        default: {}
+                        maxProperties: 128
+                      annotations:
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 4096
+                        description: Further annotations of the claims, including those that exist.
+                        default: {}
+                        maxProperties: 128
                     description: The volume for the snapshots.
                     default: {}
                   log:
@@ -946,6 +961,23 @@ spec:
                         enum:
                         - ReadWriteOnce
                         - ReadWriteOncePod
+                      labels:
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 63
+                          pattern: ^([A-Za-z0-9]([-.\w]*[A-Za-z0-9])?)?$
+                        description: Further labels of the claims, including those that exist.
+                        default: {}
+                        maxProperties: 128
+                      annotations:
+                        type: object
+                        additionalProperties:
+                          type: string
+                          maxLength: 4096
+                        description: Further annotations of the claims, including those that exist.
+                        default: {}
+                        maxProperties: 128
                     description: The volume for the transaction log. Every write waits for it, so make it fast.
                     default: {}
                 description: The volumes of each member. Their claims outlive the cluster.
@@ -1189,6 +1221,25 @@ spec:
                 description: The priority class of the pods.
                 default: ""
                 maxLength: 4096
+              commonLabels:
+                type: object
+                additionalProperties:
+                  type: string
+                  maxLength: 63
+                  pattern: ^([A-Za-z0-9]([-.\w]*[A-Za-z0-9])?)?$
+                description: >-
+                  Further labels of all objects and claims, but not of the pods. A change
+                  restarts no member.
+                default: {}
+                maxProperties: 128
+              commonAnnotations:
+                type: object
+                additionalProperties:
+                  type: string
+                  maxLength: 4096
+                description: Further annotations of the same objects as commonLabels.
+                default: {}
+                maxProperties: 128
               podAnnotations:
                 type: object
                 additionalProperties:
@@ -1819,6 +1870,9 @@ spec:
                     type: string
                     description: The last moment that can be restored.
                 description: The latest point that can be restored. It is kept while no member reports one.
+              podMissingSince:
+                type: string
+                description: Since when the StatefulSet has lacked one of its pods.
               conditions:
                 type: array
                 items:
@@ -1853,9 +1907,11 @@ spec:
                   - lastTransitionTime
                 description: >-
                   Available, AllMembersReady, UpToDate and VolumesReady, and with TLS or a backup
-                  also CertificateValid or BackupReady. NoProblems is listed only while it is
-                  false.
+                  also CertificateValid or BackupReady. NoProblems and ServicesReady are listed
+                  only while they are false. Ready, Reconciling and Stalled summarize the others.
             description: What the operator last observed.
+            default:
+              observedGeneration: -1
         x-kubernetes-validations:
         - message: >-
             metadata.name must start with a letter, and have at most 52 lowercase letters,

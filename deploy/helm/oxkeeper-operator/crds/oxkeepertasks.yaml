@@ -189,4 +189,45 @@ spec:
                 items:
                   type: string
                 description: The UIDs of the claims that a replaceVolume task deletes.
+              observedGeneration:
+                type: integer
+                format: int64
+                description: The generation of the spec that this status describes.
+              conditions:
+                type: array
+                items:
+                  description: One aspect of a resource's state.
+                  type: object
+                  properties:
+                    type:
+                      description: The name of the condition.
+                      type: string
+                    status:
+                      description: True, False or Unknown.
+                      type: string
+                    reason:
+                      description: The cause, as one word.
+                      type: string
+                    message:
+                      description: What is wrong, and what to do.
+                      type: string
+                    observedGeneration:
+                      description: The generation of the spec that the condition describes.
+                      type: integer
+                      format: int64
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - observedGeneration
+                  - lastTransitionTime
+                description: >-
+                  Ready is true once the task has succeeded. Reconciling is listed until it ends,
+                  and Stalled if it was rejected or has failed.
             description: The progress of a task.
+            default:
+              observedGeneration: -1

@@ -179,5 +179,9 @@ spec:
                   - message
                   - observedGeneration
                   - lastTransitionTime
-                description: Ready, which says whether the znode matches the spec.
+                description: >-
+                  Ready, which says whether the znode matches the spec. If it does not, also
+                  Reconciling or Stalled.
             description: The state of a znode.
+            default:
+              observedGeneration: -1

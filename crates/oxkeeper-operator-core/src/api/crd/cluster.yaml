@@ -67,6 +67,9 @@ fields:
           memory: {description: The memory limit., default: 1Gi, pattern: *quantity, x-kubernetes-int-or-string: true}
   probes.startup.successThreshold: {maximum: 1}
   probes.liveness.successThreshold: {maximum: 1}
+  commonLabels: &labels {additionalProperties: {maxLength: 63, pattern: '^([A-Za-z0-9]([-.\w]*[A-Za-z0-9])?)?$'}}
+  storage.data.labels: *labels
+  storage.log.labels: *labels
   podAnnotations: {additionalProperties: {maxLength: null}}
   extraEnv: {items: {properties: {name: &name {type: string, maxLength: 253}, value: {type: string}}}}
   extraVolumes: {items: {properties: {name: *name}}}

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::{
-    ClusterSpec, ClusterStatus, GROUP, StringMap, TaskSpec, TaskStatus, VERSION, ZnodeSpec,
+    ClusterSpec, ClusterStatus, GROUP, StringMap, TaskReport, TaskSpec, VERSION, ZnodeSpec,
     ZnodeStatus,
 };
 
@@ -44,7 +44,7 @@ struct Definition {
 pub fn crds() -> Vec<Value> {
     vec![
         crd::<ClusterSpec, ClusterStatus>(include_str!("cluster.yaml")),
-        crd::<TaskSpec, TaskStatus>(include_str!("task.yaml")),
+        crd::<TaskSpec, TaskReport>(include_str!("task.yaml")),
         crd::<ZnodeSpec, ZnodeStatus>(include_str!("znode.yaml")),
     ]
 }

@@ -32,8 +32,13 @@ pub fn of_spec<T: JsonSchema>() -> Value {
 }
 
 /// Returns the schema of a status, which is stored exactly as the operator writes it.
+///
+/// Until then, its default makes tools that follow kstatus wait. They take a resource without a
+/// status to be ready.
 pub fn of_status<T: JsonSchema>() -> Value {
-    generate::<T>(|node| merge(node, &json!({"default": null})))
+    let mut schema = generate::<T>(|node| merge(node, &json!({"default": null})));
+    schema["default"] = json!({"observedGeneration": -1});
+    schema
 }
 
 fn generate<T: JsonSchema>(adjust: fn(&mut Value)) -> Value {

@@ -50,7 +50,13 @@ fn spec_has_the_fields_and_defaults_of_the_chart() {
     let differences = json!({
         "fullnameOverride": null,
         "scaling": null,
-        "storage": {"retention": null},
+        "storage": {
+            "retention": null,
+            "data": {"labels": {}, "annotations": {}},
+            "log": {"labels": {}, "annotations": {}},
+        },
+        "commonLabels": {},
+        "commonAnnotations": {},
         "image": {"repository": ""},
         "server": {"config": {}},
         "adopt": false,
@@ -104,4 +110,14 @@ fn retention_can_be_zero_without_quotes() {
 fn error_names_the_invalid_field() {
     let error = read(json!({"replicas": 3, "ports": {"client": "x"}})).unwrap_err();
     assert!(error.starts_with("spec.ports is invalid"), "{error}");
+}
+
+#[test]
+fn a_resource_that_no_operator_has_seen_is_behind_its_generation() {
+    for crd in crds() {
+        let status =
+            &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"];
+        assert_eq!(status["default"], json!({"observedGeneration": -1}));
+        assert!(status["properties"]["conditions"].is_object());
+    }
 }
