@@ -117,7 +117,7 @@ def test_the_console_names_every_pod_and_both_policies_let_it_through():
     release = render(f"{ON},{SCALING},scaling.firstMembers=1,replicas=2,ports.client=2281,ports.admin=8081")
     assert flags(release) == {"--connect": "zk-0.zk-hs.west.svc:2281,zk-1.zk-hs.west.svc:2281", "--admin": "8081"}
     outgoing = release["NetworkPolicy", "zk-console"]["spec"]["egress"][-1]
-    assert outgoing["to"] == [{"podSelector": release["StatefulSet", "zk"]["spec"]["selector"]}]
+    assert outgoing["to"] == [{"podSelector": release["NetworkPolicy", "zk"]["spec"]["podSelector"]}]
     for rule in (outgoing, release["NetworkPolicy", "zk"]["spec"]["ingress"][-1]):
         assert [one["port"] for one in rule["ports"]] == [2281, 8081]
     (password,) = container(release)["env"]

@@ -115,6 +115,12 @@ def pod(name):
     return stateful, template["metadata"]["labels"], template["spec"]
 
 
+def member_selector(name):
+    """The chart adds a label, so that an application with the same `app` is not taken for a member."""
+    own = {"app.kubernetes.io/name": "oxkeeper"} if name.startswith("helm:") else {}
+    return {"app": pod(name)[0]["metadata"]["name"]} | own
+
+
 def selects(selector, labels):
     return bool(selector) and selector.items() <= labels.items()
 
@@ -164,8 +170,7 @@ def test_names_are_those_that_users_know(name):
 def test_every_selector_finds_the_pods_and_nothing_else_is_selected_by(name):
     stateful, labels, spec = pod(name)
     app = {"app": stateful["metadata"]["name"]}
-    selectors = [stateful["spec"]["selector"]["matchLabels"]]
-    selectors += [one["spec"]["selector"] for one in of_kind(name, "Service")]
+    selectors = [one["spec"]["selector"] for one in of_kind(name, "Service")]
     selectors += [one["spec"]["selector"]["matchLabels"] for one in of_kind(name, "PodDisruptionBudget")]
     selectors += [one["spec"]["podSelector"]["matchLabels"] for one in policies(name)]
     selectors += [one["spec"]["selector"]["matchLabels"] for one in of_kind(name, "PodMonitor")]
@@ -174,6 +179,8 @@ def test_every_selector_finds_the_pods_and_nothing_else_is_selected_by(name):
         found = [one for one in of_kind(name, "Service") if selects(wanted, one["metadata"]["labels"])]
         assert [one["metadata"]["name"] for one in found] == [f"{app['app']}-metrics"]
         assert found[0]["metadata"]["labels"]["app"] == app["app"], "the job that the alerts look for"
+    assert all(selector == member_selector(name) and selects(selector, labels) for selector in selectors), selectors
+    selectors = [stateful["spec"]["selector"]["matchLabels"]]
     affinity = spec["affinity"]["podAntiAffinity"]
     for term in affinity.get("requiredDuringSchedulingIgnoredDuringExecution", []):
         selectors.append(term["labelSelector"]["matchLabels"])
@@ -203,7 +210,7 @@ def test_ports_of_services_policies_and_probes_are_ports_of_the_container(name):
     for policy in policies(name):
         admitted = {port["port"] for rule in policy["spec"]["ingress"] for port in rule["ports"]}
         assert admitted == set(ports.values())
-        own = pod(name)[0]["spec"]["selector"]["matchLabels"]
+        own = member_selector(name)
         for rule in policy["spec"]["ingress"]:
             if {ports["server"], ports["leader-election"]} & {port["port"] for port in rule["ports"]}:
                 assert rule["from"] == [{"podSelector": {"matchLabels": own}}], "peers only"
@@ -214,9 +221,9 @@ def test_ports_of_services_policies_and_probes_are_ports_of_the_container(name):
 
 @pytest.mark.parametrize("name", [name for name in PRODUCTION_SETS if name != "helm:small"])
 def test_members_reach_each_other_on_the_quorum_election_and_client_ports(name):
-    stateful, _, spec = pod(name)
+    _, _, spec = pod(name)
     ports = {one["name"]: one["containerPort"] for one in spec["containers"][0]["ports"]}
-    members = [{"podSelector": stateful["spec"]["selector"]}]
+    members = [{"podSelector": {"matchLabels": member_selector(name)}}]
     (policy,) = policies(name)
     for direction, side in (("ingress", "from"), ("egress", "to")):
         (rule,) = [rule for rule in policy["spec"][direction] if rule.get(side) == members]
@@ -389,6 +396,19 @@ def test_the_dashboard_never_mixes_ensembles():
         assert not names_in(unfiltered), expression
 
 
+def test_the_dashboards_of_two_releases_differ_in_file_title_and_uid():
+    identities = []
+    for namespace, name in [("default", "zk"), ("zk", "zk"), ("a-b", "c"), ("a", "b-c")]:
+        flags = ["--kube-version=1.30.0", "--set=dashboard.enabled=true", "--show-only=templates/monitoring.yaml"]
+        done = helm("template", name, str(CHART), f"--namespace={namespace}", *flags)
+        ((file, content),) = next(yaml.safe_load_all(done.stdout))["data"].items()
+        dashboard = json.loads(content)
+        assert [one["current"]["value"] for one in dashboard["templating"]["list"][1:]] == [name, namespace]
+        identities += [file, dashboard["title"], dashboard["uid"]]
+    assert len(set(identities)) == len(identities)
+    assert identities[:3] == ["default_zk.json", "Oxkeeper default/zk", "oxkeeper-86fd0899db96efad"]
+
+
 def test_rules_and_dashboard_of_a_release_look_for_its_own_pods():
     for one in objects("helm:everything"):
         if one["kind"] == "PrometheusRule":
@@ -419,6 +439,8 @@ def test_the_rendering_is_the_one_on_record(values, request):
     for group in re.finditer(r"^(- name: .*)\n( .*\n)*", rules, re.M):
         found = found.replace(textwrap.indent(group[0], "  "), f"  {group[1]}  # as in files/rules.yaml\n")
     dashboard = (CHART / "files/dashboard.json").read_text().replace('"zk"', f'"{name}"')
+    found = re.sub(r'"title": "Oxkeeper .*"uid".*', '"title": "Oxkeeper",', found)
+    found = re.sub(r'("name": "namespace",) "current".*', r"\1", found)
     found = found.replace(textwrap.indent(dashboard, "    "), "    # as in files/dashboard.json\n")
     assert_is_current(SNAPSHOTS / f"{values}.yaml", found, request)
 

@@ -15,6 +15,7 @@ spec:
   podSelector:
     matchLabels:
       app: zk-verify
+      app.kubernetes.io/name: oxkeeper-verify
   policyTypes: [Ingress, Egress]
   egress:
   - ports:
@@ -44,6 +45,7 @@ spec:
   podSelector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
   policyTypes: [Ingress, Egress]
   ingress:
   # The protocol between servers knows no password: nobody else gets there.
@@ -51,6 +53,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -91,6 +94,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -118,6 +122,7 @@ spec:
   selector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
 ---
 # Source: oxkeeper/templates/serviceaccount.yaml
 # Without rights and without a token: the servers never ask the API server.
@@ -153,6 +158,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: server
     port: 2888
@@ -181,6 +187,7 @@ spec:
   type: ClusterIP
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: client
     port: 2181
@@ -205,6 +212,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: metrics
     port: 7000

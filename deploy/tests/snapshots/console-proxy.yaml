@@ -38,6 +38,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2281
       protocol: TCP
@@ -62,6 +63,7 @@ spec:
   podSelector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
   policyTypes: [Ingress, Egress]
   ingress:
   # The protocol between servers knows no password: nobody else gets there.
@@ -69,6 +71,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -117,6 +120,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -144,6 +148,7 @@ spec:
   selector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
 ---
 # Source: oxkeeper/templates/serviceaccount.yaml
 # Without rights and without a token: the servers never ask the API server.
@@ -201,6 +206,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: server
     port: 2888
@@ -229,6 +235,7 @@ spec:
   type: ClusterIP
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: client
     port: 2281
@@ -253,6 +260,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: metrics
     port: 7000

@@ -42,6 +42,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2181
       protocol: TCP
@@ -66,6 +67,7 @@ spec:
   podSelector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
   policyTypes: [Ingress, Egress]
   ingress:
   # The protocol between servers knows no password: nobody else gets there.
@@ -73,6 +75,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -128,6 +131,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -155,6 +159,7 @@ spec:
   selector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
 ---
 # Source: oxkeeper/templates/serviceaccount.yaml
 # Without rights and without a token: the servers never ask the API server.
@@ -231,6 +236,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: server
     port: 2888
@@ -259,6 +265,7 @@ spec:
   type: ClusterIP
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: client
     port: 2181
@@ -283,6 +290,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: metrics
     port: 7000

@@ -30,6 +30,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2181
       protocol: TCP
@@ -54,6 +55,7 @@ spec:
   podSelector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
   policyTypes: [Ingress, Egress]
   ingress:
   # The protocol between servers knows no password: nobody else gets there.
@@ -61,6 +63,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -110,6 +113,7 @@ spec:
     - podSelector:
         matchLabels:
           app: zk
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -137,6 +141,7 @@ spec:
   selector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
 ---
 # Source: oxkeeper/templates/serviceaccount.yaml
 # Without rights and without a token: the servers never ask the API server.
@@ -172,6 +177,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: server
     port: 2888
@@ -200,6 +206,7 @@ spec:
   type: ClusterIP
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: client
     port: 2181
@@ -224,6 +231,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: metrics
     port: 7000

@@ -17,6 +17,7 @@ spec:
   podSelector:
     matchLabels:
       app: coordination
+      app.kubernetes.io/name: oxkeeper
   policyTypes: [Ingress, Egress]
   ingress:
   # The protocol between servers knows no password: nobody else gets there.
@@ -24,6 +25,7 @@ spec:
     - podSelector:
         matchLabels:
           app: coordination
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -72,6 +74,7 @@ spec:
     - podSelector:
         matchLabels:
           app: coordination
+          app.kubernetes.io/name: oxkeeper
     ports:
     - port: 2888
       protocol: TCP
@@ -99,6 +102,7 @@ spec:
   selector:
     matchLabels:
       app: coordination
+      app.kubernetes.io/name: oxkeeper
 ---
 # Source: oxkeeper/templates/serviceaccount.yaml
 # Without rights and without a token: the servers never ask the API server.
@@ -131,7 +135,7 @@ metadata:
     helm.sh/chart: oxkeeper-0.3.0
     grafana_dashboard: "1"
 data:
-  coordination.json: |
+  default_coordination.json: |
     # as in files/dashboard.json
 ---
 # Source: oxkeeper/templates/podcount.yaml
@@ -170,6 +174,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: coordination
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: server
     port: 2888
@@ -200,6 +205,7 @@ spec:
   type: LoadBalancer
   selector:
     app: coordination
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: client
     port: 2181
@@ -224,6 +230,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: coordination
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: metrics
     port: 7000
@@ -506,6 +513,7 @@ spec:
   selector:
     matchLabels:
       app: coordination
+      app.kubernetes.io/name: oxkeeper
   podMetricsEndpoints:
   - port: metrics
     path: /metrics

@@ -17,6 +17,7 @@ spec:
   selector:
     matchLabels:
       app: zk
+      app.kubernetes.io/name: oxkeeper
 ---
 # Source: oxkeeper/templates/serviceaccount.yaml
 # Without rights and without a token: the servers never ask the API server.
@@ -52,6 +53,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: server
     port: 2888
@@ -80,6 +82,7 @@ spec:
   type: ClusterIP
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: client
     port: 2181
@@ -104,6 +107,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     app: zk
+    app.kubernetes.io/name: oxkeeper
   ports:
   - name: admin
     port: 8080

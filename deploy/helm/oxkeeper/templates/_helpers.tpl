@@ -54,9 +54,25 @@ could get one name. */}}
 {{- include "oxkeeper.checkUpgrade" . -}}
 {{- end -}}
 
-{{/* What selects the pods. Never more than this: selectors cannot be changed. */}}
+{{/* The selector of the StatefulSet, which cannot be changed. */}}
 {{- define "oxkeeper.selector" -}}
 app: {{ include "oxkeeper.fullname" . }}
+{{- end -}}
+
+{{/* Selects the members, but no application that shares their label `app`. If the release takes over a StatefulSet whose pods
+lack the second label, it is left out until an upgrade finds that rollout complete. */}}
+{{- define "oxkeeper.members" -}}
+{{- $name := include "oxkeeper.fullname" . -}}
+{{- $label := "app.kubernetes.io/name" -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $found := dig "spec" "template" "metadata" "labels" $label "" $set -}}
+{{- if ne (int (dig "status" "updatedReplicas" 0 $set)) (int (dig "status" "replicas" 0 $set)) -}}
+{{- $found = dig "spec" "selector" $label "" (lookup "v1" "Service" .Release.Namespace (print $name "-hs")) -}}
+{{- end -}}
+{{ include "oxkeeper.selector" . }}
+{{- if or (not $set) (eq $found "oxkeeper") }}
+{{ $label }}: oxkeeper
+{{- end -}}
 {{- end -}}
 
 {{- define "oxkeeper.labels" -}}

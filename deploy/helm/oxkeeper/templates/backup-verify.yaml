@@ -78,6 +78,7 @@ spec:
   podSelector:
     matchLabels:
       app: {{ $name }}
+      app.kubernetes.io/name: oxkeeper-verify
   policyTypes: [Ingress, Egress]
   egress:
   - ports:

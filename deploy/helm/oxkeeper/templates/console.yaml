@@ -171,7 +171,7 @@ spec:
   - to:
     - podSelector:
         matchLabels:
-          {{- include "oxkeeper.selector" . | nindent 10 }}
+          {{- include "oxkeeper.members" . | nindent 10 }}
     ports:
     {{- include "oxkeeper.consolePorts" . | nindent 4 }}
 {{- end }}

@@ -20,7 +20,7 @@ spec:
   jobLabel: app
   selector:
     matchLabels:
-      {{- include "oxkeeper.selector" $ | nindent 6 }}
+      {{- include "oxkeeper.members" $ | nindent 6 }}
   podMetricsEndpoints:
   - port: metrics
     path: /metrics
@@ -100,7 +100,12 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 data:
-  {{ $name }}.json: |
-    {{- $.Files.Get "files/dashboard.json" | replace "\"zk\"" (quote $name) | nindent 4 }}
+  {{- /* Grafana's sidecar puts the dashboards of all namespaces into one folder, where files, titles and uids must differ. */}}
+  {{- $namespace := $.Release.Namespace }}
+  {{- $id := printf "%s/%s" $namespace $name }}
+  {{- $identity := printf `"title": "Oxkeeper %s", "uid": "oxkeeper-%s",` $id (quote $id | sha256sum | trunc 16) }}
+  {{- $variable := printf `"name": "namespace", "current": {"text": %q, "value": %q},` $namespace $namespace }}
+  {{ $namespace }}_{{ $name }}.json: |
+    {{- $.Files.Get "files/dashboard.json" | replace `"zk"` (quote $name) | replace `"title": "Oxkeeper",` $identity | replace `"name": "namespace",` $variable | nindent 4 }}
 {{- end }}
 {{- end }}

@@ -10,14 +10,14 @@ metadata:
 spec:
   podSelector:
     matchLabels:
-      {{- include "oxkeeper.selector" . | nindent 6 }}
+      {{- include "oxkeeper.members" . | nindent 6 }}
   policyTypes: [Ingress, Egress]
   ingress:
   # The protocol between servers knows no password: nobody else gets there.
   - from:
     - podSelector:
         matchLabels:
-          {{- include "oxkeeper.selector" . | nindent 10 }}
+          {{- include "oxkeeper.members" . | nindent 10 }}
     ports:
     - port: {{ int .Values.ports.server }}
       protocol: TCP
@@ -86,7 +86,7 @@ spec:
   - to:
     - podSelector:
         matchLabels:
-          {{- include "oxkeeper.selector" . | nindent 10 }}
+          {{- include "oxkeeper.members" . | nindent 10 }}
     ports:
     - port: {{ int .Values.ports.server }}
       protocol: TCP

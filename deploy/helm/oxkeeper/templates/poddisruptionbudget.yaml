@@ -11,6 +11,6 @@ spec:
   unhealthyPodEvictionPolicy: {{ .unhealthyPodEvictionPolicy }}
   selector:
     matchLabels:
-      {{- include "oxkeeper.selector" $ | nindent 6 }}
+      {{- include "oxkeeper.members" $ | nindent 6 }}
 {{- end }}
 {{- end }}

@@ -11,7 +11,7 @@ spec:
   # A name must resolve before its server is ready: servers become ready by finding each other.
   publishNotReadyAddresses: true
   selector:
-    {{- include "oxkeeper.selector" . | nindent 4 }}
+    {{- include "oxkeeper.members" . | nindent 4 }}
   ports:
   - name: server
     port: {{ int .Values.ports.server }}
@@ -37,7 +37,7 @@ metadata:
 spec:
   type: {{ .Values.clientService.type }}
   selector:
-    {{- include "oxkeeper.selector" . | nindent 4 }}
+    {{- include "oxkeeper.members" . | nindent 4 }}
   ports:
   - name: client
     port: {{ int .Values.ports.client }}
@@ -55,7 +55,7 @@ spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    {{- include "oxkeeper.selector" . | nindent 4 }}
+    {{- include "oxkeeper.members" . | nindent 4 }}
   ports:
   {{- if .Values.ports.metrics }}
   - name: metrics
