@@ -1,6 +1,9 @@
 //! Reads and combines Kubernetes objects as JSON. No function panics on an unexpected type.
 
 use serde_json::{Map, Value};
+use sha2::{Digest, Sha256};
+
+use crate::api::StringMap;
 
 /// Returns the text of a string, or an empty text for any other value.
 pub fn text(value: &Value) -> &str {
@@ -31,6 +34,17 @@ pub fn is_empty(value: &Value) -> bool {
         Value::Object(fields) => fields.is_empty(),
         Value::Bool(_) | Value::Number(_) => false,
     }
+}
+
+/// Returns 16 hexadecimal digits that identify a value, whatever the order of its fields.
+pub fn digest(mut value: Value) -> String {
+    value.sort_all_objects();
+    Sha256::digest(value.to_string()).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Whether an object or a template has all of these labels.
+pub fn has_labels(object: &Value, labels: &StringMap) -> bool {
+    labels.iter().all(|(key, value)| object["metadata"]["labels"][key] == *value)
 }
 
 /// Removes the empty fields of an object. Nested objects are left as they are.

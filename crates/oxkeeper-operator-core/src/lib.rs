@@ -6,6 +6,7 @@
 //! | [`api`] | defines the three resources, and generates their definitions |
 //! | [`model`] | describes what the operator wants, what it sees and what it can do |
 //! | [`plan`] | decides the next step, and computes the status |
+//! | [`readiness`] | summarizes a status for Helm, Flux and Argo CD |
 //! | [`render`] | builds the Kubernetes objects of an ensemble |
 //! | [`read`] | turns Kubernetes objects into the types of [`model`] |
 //! | [`quantity`] | parses and formats sizes, such as `20Gi` |
@@ -21,4 +22,5 @@ pub mod plan;
 mod json;
 pub mod quantity;
 pub mod read;
+pub mod readiness;
 pub mod render;

@@ -13,6 +13,7 @@
 mod adopt;
 mod cluster;
 mod context;
+mod domain;
 mod error;
 mod exec;
 mod http;

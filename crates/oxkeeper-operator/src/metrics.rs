@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64};
 
 use oxkeeper_operator_core::api::{ClusterStatus, Condition};
 use oxkeeper_operator_core::model::Seconds;
+use oxkeeper_operator_core::readiness::SUMMARIES;
 use parking_lot::Mutex;
 
 use crate::cluster::Key;
@@ -100,5 +101,7 @@ fn conditions(cluster: &ClusterMetrics) -> Series {
     let series = |Condition { kind, status, reason, .. }: &Condition| {
         (format!(",condition={kind:?},status={status:?},reason={reason:?}"), 1)
     };
-    cluster.status.iter().flat_map(|status| &status.conditions).map(series).collect()
+    // With the summaries, each failure would raise a second alert.
+    let all = cluster.status.iter().flat_map(|status| &status.conditions);
+    all.filter(|it| !SUMMARIES.contains(&it.kind.as_str())).map(series).collect()
 }

@@ -1,7 +1,6 @@
 //! Loads the certificate of a cluster, with which the operator also connects to its servers.
 
 use std::fs;
-use std::sync::LazyLock;
 
 use oxkeeper_client::Access;
 use oxkeeper_operator_core::api::Cluster;
@@ -14,14 +13,7 @@ use crate::objects::{CONFIG_MAP, Objects, SECRET, items, secret_value};
 
 /// Returns the DNS name of a cluster's pod, for which its certificate must be valid.
 pub fn host_name(cluster: &Cluster, pod: &str) -> String {
-    static OWN_DOMAIN: LazyLock<String> = LazyLock::new(|| {
-        let settings = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-        let domain = settings.split_whitespace().filter_map(|word| word.strip_prefix("svc."));
-        domain.min_by_key(|it| it.len()).unwrap_or("cluster.local").trim_end_matches('.').to_owned()
-    });
-    let domain = &cluster.spec.cluster_domain;
-    let domain = if domain.is_empty() { &*OWN_DOMAIN } else { domain };
-    format!("{pod}.{}.{}.svc.{domain}", Names::of(cluster).headless_service, cluster.namespace)
+    Names::of(cluster).host(pod)
 }
 
 /// The objects that hold a certificate, its key and the trusted authorities.

@@ -40,7 +40,7 @@ def test_deleted_objects_are_recreated(cluster, journal):
 def test_namespace_is_deleted_without_the_operator(namespace, operator, cluster, journal):
     znode = {"apiVersion": API_VERSION, "kind": "OxkeeperZnode", "metadata": {"name": "app"}}
     namespace.apply({**znode, "spec": {"cluster": "zk", "path": "/app"}})
-    wait("the operator has seen the znode", lambda: namespace.get("OxkeeperZnode", "app").get("status"))
+    wait("the znode was examined", lambda: namespace.get("OxkeeperZnode", "app")["status"].get("conditions"))
     cluster.task(restart={}).wait("Running")
     operator.stop()
     journal.finish()

@@ -114,7 +114,8 @@ def test_an_operator_upgrade_restarts_no_pod(namespace, operator, cluster, journ
 
     # An older release has rendered the same spec differently, and a pod was made from that.
     operator.stop()
-    namespace.patch("StatefulSet", "zk", {"spec": {"template": {"spec": {"enableServiceLinks": True}}}})
+    older = {"metadata": {"annotations": {"oxkeeper.internal/rendering": "0"}}, "spec": {"enableServiceLinks": True}}
+    namespace.patch("StatefulSet", "zk", {"spec": {"template": older}})
     wait("Kubernetes has seen the older template", is_observed)
     namespace.delete("Pod", "zk-0")
     wait(

@@ -36,7 +36,7 @@ class Znode:
         def has_reason():
             found = self.namespace.get(KIND, self.name)
             wanted = (found["metadata"]["generation"], reason)
-            conditions = found.get("status", {}).get("conditions", [])
+            conditions = [one for one in found["status"].get("conditions", []) if one["type"] == "Ready"]
             return [one for one in conditions if (one["observedGeneration"], one["reason"]) == wanted]
 
         (condition,) = wait(f"{self.name} is {reason}", has_reason, 3 * CHECK_S)

@@ -25,6 +25,10 @@ pub struct Cluster {
     pub generation: i64,
     /// The revision of the adopted pods, which have no revision annotation themselves.
     pub adopted_revision: Option<String>,
+    /// The DNS domain that the operator has detected, or an empty string. The spec overrides it.
+    pub detected_domain: String,
+    /// Whether a live pod or template lacks a label of `render::Names::member_labels`.
+    pub has_unlabeled_member: bool,
     /// The spec, with all defaults.
     pub spec: ClusterSpec,
 }
@@ -45,6 +49,8 @@ impl Cluster {
             generation: metadata["generation"].as_i64().unwrap_or_default(),
             adopted_revision: text(&metadata["annotations"][ADOPTED_REVISION]),
             spec: read_spec(&object["spec"])?,
+            detected_domain: String::new(),
+            has_unlabeled_member: false,
         })
     }
 }

@@ -92,6 +92,9 @@ pub struct Shape {
     pub bootstrap: Bootstrap,
 }
 
+/// The [`Template::revision`] of a pod that was changed by hand. No spec has this revision.
+pub const EDITED: &str = "edited";
+
 /// The properties that make a pod up to date or outdated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Template {

@@ -17,8 +17,10 @@ pub struct Observation {
     pub claims: Vec<Claim>,
     /// The pods, in the order of their ordinals.
     pub pods: Vec<Pod>,
-    /// The name of a pod that matches the selector, but does not belong to the StatefulSet.
+    /// The name of a pod that the Services select, but that does not belong to the StatefulSet.
     pub unrelated_pod: Option<String>,
+    /// Why a Service does not lead to the members, if one does not.
+    pub services: Option<Check>,
     /// The state of the certificate, if the spec asks for TLS.
     pub certificate: Option<Check>,
     /// The state of the backup, if the spec asks for one.
@@ -105,6 +107,8 @@ pub struct Claim {
     pub class: Option<String>,
     /// What its conditions say about an unfinished expansion.
     pub resize_message: Option<String>,
+    /// Whether the storage driver has answered the requested size with an error.
+    pub is_resize_refused: bool,
 }
 
 /// A pod of the StatefulSet.

@@ -3,7 +3,7 @@
 use super::Step;
 use super::shape::wait_for_certificate;
 use super::view::{STUCK_TIME, View};
-use crate::model::{Action, Pod, Seconds, Shape, Template};
+use crate::model::{Action, EDITED, Pod, Seconds, Shape, Template};
 
 /// The time that a stopped container gets to start again by itself.
 const RESTART_TIME: Seconds = 10;
@@ -85,6 +85,7 @@ pub fn replace(view: &View<'_>, shape: &Shape) -> Option<Step> {
     let role = if pod.is_leading() { "leader" } else { "follower" };
     let (name, members) = (&pod.identity.name, view.members().len());
     let number = members - outdated().count() + 1;
-    let message = format!("Replacing the {role} {name} (pod {number} of {members}).");
+    let cause = if pod.template.revision == EDITED { ", which was changed by hand" } else { "" };
+    let message = format!("Replacing the {role} {name} (pod {number} of {members}){cause}.");
     Some(Step::act(Action::EvictPod(pod.identity.clone()), "ReplacingPod", message))
 }

@@ -1,14 +1,18 @@
 //! Computes the status of a cluster.
 
 use super::view::View;
-use super::{availability, rollout, volumes};
+use super::{EXPIRES_SOON, availability, rollout, volumes};
 use crate::api::{ClusterStatus, Condition, MemberStatus};
 use crate::model::{
     Check, Failures, Goal, Observation, Ordinal, Plan, Pod, Seconds, Template, timestamp,
 };
+use crate::readiness::{self, Prospect, RETRY_TIME};
 
-/// The time after which a pod that is not ready makes an updating cluster degraded.
+/// The time after which a pod that is missing or not ready makes an updating cluster degraded.
 const STALL_TIME: Seconds = 90;
+/// The further time before a cluster is stalled if a pod or a task may only be slow. A new node, an
+/// image or a large restore can take minutes.
+const SLOW_START_TIME: Seconds = 300;
 
 /// The reasons to wait that only a person can remove.
 const NEEDS_A_PERSON: [&str; 7] = [
@@ -35,7 +39,16 @@ pub fn status(
     let reported = seen.restorable.clone().filter(|_| view.leader.is_some());
     let backup = reported.or_else(|| previous.backup.clone()).filter(|_| goal.has_backup);
     let available = availability::check(&view, backup.as_ref());
-    let progress = failures.change.clone().unwrap_or_else(|| progress(&view, plan, previous));
+    let missing = missing_pod(seen);
+    let pod_missing_since =
+        missing.map(|_| previous.pod_missing_since.clone().unwrap_or_else(|| timestamp(now)));
+    let refused = missing.filter(|_| pod_missing_since <= Some(timestamp(now - STALL_TIME)));
+    let mut progress = failures.change.clone().unwrap_or_else(|| progress(&view, plan, previous));
+    if let (Some(ordinal), "WaitingForMember" | "WaitingForStatefulSet") =
+        (refused, progress.reason)
+    {
+        progress = pod_not_created(goal, ordinal);
+    }
     let checks = [
         ("Available", Some(available.clone())),
         ("AllMembersReady", Some(all_members_ready(&view))),
@@ -43,15 +56,18 @@ pub fn status(
         ("VolumesReady", failures.expansion.clone().or_else(|| Some(volumes::check(&view)))),
         ("CertificateValid", seen.certificate.clone()),
         ("BackupReady", seen.backup.clone()),
+        ("ServicesReady", seen.services.clone()),
         ("NoProblems", seen.problems.clone()),
     ];
-    let conditions: Vec<_> = (checks.into_iter())
+    let ready = ready(&view, &checks);
+    let mut conditions: Vec<_> = (checks.into_iter())
         .filter_map(|(kind, check)| {
             Some(check?.condition(kind, goal.generation, &previous.conditions, now))
         })
         .collect();
 
     let is_stalled = failures.change.is_some()
+        || refused.is_some()
         || NEEDS_A_PERSON.contains(&progress.reason)
         || seen.pods.iter().any(|pod| has_failed(&view, pod));
     let is_settling = conditions.iter().all(|it| it.status == "True" || is_transient(it, now));
@@ -65,6 +81,16 @@ pub fn status(
         Some(true) if previous.health == "Starting" => "Starting",
         Some(true) => "Updating",
     };
+    let prospect = prospect(&view, health, &progress);
+    let is_blocked = prospect == Prospect::Stalled || failures.change.is_some();
+    let ready = if is_blocked { progress } else { ready };
+    conditions.extend(readiness::conditions(
+        ready,
+        prospect,
+        goal.generation,
+        &previous.conditions,
+        now,
+    ));
     let serving = view.member_pods().filter(|pod| view.serves(pod) && !pod.is_deleting).count();
     let others = seen.pods.iter().map(|pod| pod.ordinal).filter(|it| !view.members().contains(it));
     ClusterStatus {
@@ -76,9 +102,62 @@ pub fn status(
         ensemble_id: view.record.ensemble_id.clone(),
         members: view.members().chain(others).map(|ordinal| member(&view, ordinal)).collect(),
         backup,
-        pod_missing_since: None,
+        pod_missing_since,
         conditions,
     }
+}
+
+/// Returns the condition `Ready`, which repeats the most important check that has not passed.
+/// A mere warning does not hold up the applications that wait for the cluster.
+fn ready(view: &View<'_>, checks: &[(&str, Option<Check>)]) -> Check {
+    let matches_spec = view.members().end == view.goal.replicas
+        && view.members().all(|ordinal| member(view, ordinal).up_to_date);
+    let is_harmless = |kind: &str, check: &Check| {
+        check.passed == Some(true)
+            || kind == "NoProblems"
+            || check.reason == EXPIRES_SOON
+            || (kind == "UpToDate" && view.goal.paused && matches_spec)
+    };
+    let checks = checks.iter().filter_map(|(kind, check)| Some((*kind, check.as_ref()?)));
+    let failed = checks.filter(|(kind, check)| !is_harmless(kind, check));
+    match failed.min_by_key(|(kind, _)| !["Available", "UpToDate"].contains(kind)) {
+        Some((_, check)) => check.clone(),
+        None => Check::pass("Ready", "All members serve, and match the spec."),
+    }
+}
+
+fn prospect(view: &View<'_>, health: &str, progress: &Check) -> Prospect {
+    let may_be_slow = |pod: &Pod| {
+        let state = pod.stopped.as_deref().unwrap_or_default();
+        pod.unready_since.is_some()
+            && !["BackOff", "Err", "Invalid", "exit code"].iter().any(|word| state.contains(word))
+    };
+    // cert-manager may be about to issue the certificate.
+    if NEEDS_A_PERSON.contains(&progress.reason) && progress.reason != "WaitingForCertificate" {
+        Prospect::Stalled
+    } else if view.goal.paused {
+        Prospect::Paused
+    } else if matches!(health, "Starting" | "Updating") {
+        Prospect::Progressing
+    } else if view.seen.running_tasks().next().is_some() || view.seen.pods.iter().any(may_be_slow) {
+        Prospect::Retrying(SLOW_START_TIME)
+    } else {
+        Prospect::Retrying(RETRY_TIME)
+    }
+}
+
+/// Returns the first pod that the StatefulSet should have, and lacks.
+fn missing_pod(seen: &Observation) -> Option<Ordinal> {
+    (0..seen.set.as_ref()?.shape.pods).find(|ordinal| seen.pod(*ordinal).is_none())
+}
+
+fn pod_not_created(goal: &Goal, ordinal: Ordinal) -> Check {
+    let (pod, set) = (goal.pod_name(ordinal), &goal.name);
+    let message = format!(
+        "Kubernetes has not created the pod {pod}. A quota or an admission policy may refuse it or \
+         its claims. `kubectl describe statefulset {set}` shows why."
+    );
+    Check::fail("PodNotCreated", message)
 }
 
 /// Whether a false condition only says that a recent change has not taken effect yet.

@@ -14,12 +14,22 @@ fn in_use<'a>(view: &View<'a>) -> impl Iterator<Item = (&'a Claim, &'a VolumeGoa
 }
 
 /// Returns the claims that are too small, with their new sizes. Only a bound claim can grow.
+///
+/// A request that the driver has refused is lowered. Kubernetes allows that above the capacity.
 pub fn expansions(view: &View<'_>) -> Vec<(Identity, u64)> {
     in_use(view)
         .filter(|(claim, _)| claim.capacity.is_some() && !claim.is_deleting)
-        .filter(|(claim, wanted)| claim.requested < wanted.size)
+        .filter(|(claim, wanted)| {
+            claim.requested < wanted.size
+                || (is_refused(claim, wanted) && claim.requested > wanted.size)
+        })
         .map(|(claim, wanted)| (claim.identity.clone(), wanted.size))
         .collect()
+}
+
+/// Whether a claim is too small because its driver has refused to expand it.
+fn is_refused(claim: &Claim, wanted: &VolumeGoal) -> bool {
+    claim.is_resize_refused && claim.capacity < Some(wanted.size)
 }
 
 /// Says why a task must not delete the claims of a member yet.
@@ -49,7 +59,9 @@ pub fn reason_to_keep(view: &View<'_>, ordinal: Ordinal) -> Option<String> {
 
 /// Returns the condition `VolumesReady`.
 pub fn check(view: &View<'_>) -> Check {
-    if let Some(problem) = in_use(view).find_map(|(claim, wanted)| problem(claim, wanted)) {
+    // An expansion in progress must not hide a refused one, which allows the spec to be corrected.
+    let problems = in_use(view).filter_map(|(claim, wanted)| problem(claim, wanted));
+    if let Some(problem) = problems.min_by_key(|problem| problem.reason == "Expanding") {
         return problem;
     }
     let is_full =
@@ -88,6 +100,10 @@ fn problem(claim: &Claim, wanted: &VolumeGoal) -> Option<Check> {
     } else if let Some(class) = other_class {
         let advice = "Run a replaceVolume task for each member.";
         ("StorageClassDiffers", format!("does not have the storage class {class}. {advice}"))
+    } else if is_refused(claim, wanted) {
+        let state = claim.resize_message.as_deref().unwrap_or("see its events");
+        let advice = "If the size is wrong, lower it again.";
+        ("ExpansionRefused", format!("was not expanded by its storage driver ({state}). {advice}"))
     } else if claim.capacity < Some(wanted.size) {
         let state = claim.resize_message.as_ref().map(|text| format!(" ({text})"));
         let advice = "If its driver expands only unmounted volumes, run a restart task.";

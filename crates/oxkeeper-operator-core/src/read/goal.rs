@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use sha2::{Digest, Sha256};
 
 use super::requested;
 use crate::api::{Cluster, ClusterSpec};
-use crate::json::{is_empty, merged};
+use crate::json::{digest, is_empty, merged};
 use crate::model::{Goal, VolumeGoal};
 use crate::render::{Names, claim_templates};
 
@@ -15,8 +14,10 @@ use crate::render::{Names, claim_templates};
 ///
 /// # Errors
 ///
-/// Returns a sentence that names the field if the size of a volume is invalid.
+/// Returns a sentence that names the field if the size of a volume or the key of a label
+/// or an annotation is invalid.
 pub fn goal(cluster: &Cluster) -> Result<Goal, String> {
+    check_keys(&cluster.spec)?;
     let (spec, service) = (&cluster.spec, Names::of(cluster).client_service);
     let mut volumes = Vec::new();
     for (claim, field) in claim_templates(cluster).iter().zip(["data", "log"]) {
@@ -47,6 +48,43 @@ pub fn goal(cluster: &Cluster) -> Result<Goal, String> {
     })
 }
 
+/// Refuses a key with which the API server would accept no object. It does not check the keys in a
+/// claim template, so the mistake would otherwise show only when a member needs a new claim.
+fn check_keys(spec: &ClusterSpec) -> Result<(), String> {
+    let is_word = |word: &str, inner: &str| {
+        let is_plain = |c: char| c.is_ascii_alphanumeric();
+        word.starts_with(is_plain)
+            && word.ends_with(is_plain)
+            && word.chars().all(|c| is_plain(c) || inner.contains(c))
+    };
+    let is_name = |name: &str| name.len() <= 63 && is_word(name, "-_.");
+    let is_domain = |it: &str| {
+        it.len() <= 253
+            && !it.contains(char::is_uppercase)
+            && it.split('.').all(|it| is_word(it, "-"))
+    };
+    let is_valid = |key: &str| match key.split_once('/') {
+        Some((prefix, name)) => is_domain(prefix) && is_name(name),
+        None => is_name(key),
+    };
+    let (data, log) = (&spec.storage.data, &spec.storage.log.volume);
+    for (field, entries) in [
+        ("commonLabels", &spec.common_labels),
+        ("commonAnnotations", &spec.common_annotations),
+        ("storage.data.labels", &data.labels),
+        ("storage.data.annotations", &data.annotations),
+        ("storage.log.labels", &log.labels),
+        ("storage.log.annotations", &log.annotations),
+    ] {
+        if let Some(key) = entries.keys().find(|key| !is_valid(key)) {
+            return Err(format!(
+                "spec.{field} has the invalid key {key:?}. Use one like example.com/team."
+            ));
+        }
+    }
+    Ok(())
+}
+
 fn layout(cluster: &Cluster) -> BTreeMap<String, String> {
     let (spec, names) = (&cluster.spec, Names::of(cluster));
     let log_volume = names
@@ -74,9 +112,7 @@ fn layout(cluster: &Cluster) -> BTreeMap<String, String> {
 /// Any change of the result restarts every cluster after an upgrade of the operator. Defaults are
 /// therefore left out, so that fields can be added, and the order of the fields does not matter.
 fn revision(spec: &ClusterSpec) -> String {
-    let mut chosen = difference(&pod_fields(spec), &pod_fields(&ClusterSpec::default()));
-    chosen.sort_all_objects();
-    Sha256::digest(chosen.to_string()).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    digest(difference(&pod_fields(spec), &pod_fields(&ClusterSpec::default())))
 }
 
 /// Returns the spec without the fields that affect no pod, and those that a shape carries.

@@ -3,19 +3,24 @@
 //! A StatefulSet or pod may come from the operator, from Oxkeeper's chart, or from an installation
 //! of Apache ZooKeeper that is being adopted.
 
+mod edits;
 mod goal;
 mod pod;
+mod service;
 mod set;
 #[cfg(test)]
 mod tests;
 
+pub use edits::{intended_template, is_edited_in_place};
 pub use goal::goal;
 pub use pod::pod;
 use serde::Deserialize;
 use serde_json::Value;
+pub use service::{has_endpoint, selects};
 pub use set::stateful_set;
 
 use crate::api::{Cluster, TaskSpec, TaskStatus};
+pub use crate::json::has_labels;
 use crate::json::{items, text, unquoted};
 use crate::model::{Claim, Identity, Ordinal, Record, Seconds, Task};
 use crate::quantity;
@@ -74,6 +79,13 @@ pub fn claim(cluster: &Cluster, object: &Value) -> Option<Claim> {
         .filter(|condition| text(&condition["type"]).contains("Resiz"))
         .map(|condition| explained(text(&condition["type"]), &condition["message"]))
         .collect();
+    let state = text(&status["allocatedResourceStatuses"]["storage"]);
+    let is_error =
+        |it: &Value| it["status"] == "True" && text(&it["type"]).ends_with("ResizeError");
+    // Before Kubernetes 1.31, the final states ended in `Failed`.
+    let is_resize_refused = state.ends_with("Infeasible")
+        || state.ends_with("Failed")
+        || items(&status["conditions"]).iter().any(is_error);
     Some(Claim {
         identity,
         ordinal,
@@ -83,6 +95,7 @@ pub fn claim(cluster: &Cluster, object: &Value) -> Option<Claim> {
         capacity: bytes(&status["capacity"]["storage"]).filter(|_| status["phase"] == "Bound"),
         class: spec["storageClassName"].as_str().map(str::to_owned),
         resize_message: (!resizing.is_empty()).then(|| resizing.join("; ")),
+        is_resize_refused,
     })
 }
 

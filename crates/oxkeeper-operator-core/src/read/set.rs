@@ -9,7 +9,7 @@ use super::{identity, is_deleting, requested};
 use crate::api::Cluster;
 use crate::json::{compact, is_empty, items, text};
 use crate::model::{Difference, Shape, StatefulSet};
-use crate::render::{MANAGED_BY_LABEL, Names, OPERATOR, claim_templates};
+use crate::render::{MANAGED_BY_LABEL, Names, OPERATOR, UserMetadata, claim_templates};
 
 /// Reads the cluster's StatefulSet. Detecting [`Difference::Mutable`] is left to the caller.
 pub fn stateful_set(cluster: &Cluster, object: &Value) -> StatefulSet {
@@ -63,6 +63,7 @@ fn can_be_updated(cluster: &Cluster, spec: &Value) -> bool {
     let matches = |(found, wanted): (&Value, Value)| {
         let fields = ["/metadata/name", "/spec/storageClassName", "/spec/accessModes"];
         requested(found) == requested(&wanted)
+            && UserMetadata::recorded_in(found) == UserMetadata::recorded_in(&wanted)
             && fields.iter().all(|field| found.pointer(field) == wanted.pointer(field))
     };
     let has_extras = |claim: &Value| {

@@ -7,6 +7,7 @@
 mod backup;
 mod console;
 mod container;
+mod metadata;
 mod monitoring;
 mod names;
 mod network;
@@ -16,11 +17,12 @@ mod security;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use metadata::UserMetadata;
 pub use names::*;
 use serde_json::{Value, json};
 
-use crate::api::{Cluster, ClusterSpec, GROUP, VERSION};
-use crate::json::{compact, merged};
+use crate::api::{Cluster, ClusterSpec, GROUP, StringMap, VERSION};
+use crate::json::{compact, has_labels, merged};
 use crate::model::{Record, Shape};
 
 /// The API version and the kind of an object.
@@ -50,7 +52,7 @@ pub fn stateful_set(cluster: &Cluster, shape: &Shape) -> Value {
         "minReadySeconds": cluster.spec.min_ready_seconds,
         "updateStrategy": {"type": "OnDelete"},
         "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
-        "selector": renderer.selector(),
+        "selector": {"matchLabels": renderer.names.selector},
         "template": renderer.pod_template(),
         "volumeClaimTemplates": claim_templates(cluster),
     });
@@ -133,6 +135,17 @@ pub fn labels(cluster: &Cluster) -> Value {
     merged(merged(labels, json!(Names::of(cluster).selector)), json!({MANAGED_BY_LABEL: OPERATOR}))
 }
 
+/// Returns the labels by which Services, policies, the budget and the monitor select the members.
+///
+/// They must never miss a member. If a present or a future pod lacks one of
+/// [`Names::member_labels`], they therefore use only the selector of the StatefulSet.
+pub fn member_selector(cluster: &Cluster) -> StringMap {
+    let names = Names::of(cluster);
+    let next_pod = Renderer::new(cluster, &Shape::default()).pod_template();
+    let fits_all = !cluster.has_unlabeled_member && has_labels(&next_pod, &names.member_labels);
+    if fits_all { names.member_labels } else { names.selector }
+}
+
 /// Returns the reference that makes the cluster the owner of an object.
 ///
 /// It lacks `blockOwnerDeletion`, which would need a permission on the cluster's finalizers.
@@ -150,13 +163,14 @@ pub fn owner_reference(cluster: &Cluster) -> Value {
 pub(crate) fn claim_templates(cluster: &Cluster) -> Vec<Value> {
     let storage = &cluster.spec.storage;
     let claims = Names::of(cluster).claims.into_iter().zip([&storage.data, &storage.log.volume]);
-    let templates = claims.map(|(name, volume)| {
+    let templates = claims.enumerate().map(|(index, (name, volume))| {
         let spec = compact(json!({
             "accessModes": [volume.access_mode],
             "storageClassName": volume.storage_class,
             "resources": {"requests": {"storage": volume.size}},
         }));
-        json!({"metadata": {"name": name}, "spec": spec})
+        let template = json!({"metadata": {"name": name}, "spec": spec});
+        UserMetadata::of_claim(cluster, index).applied_to(template)
     });
     templates.collect()
 }
@@ -182,7 +196,7 @@ impl<'a> Renderer<'a> {
     }
 
     fn selector(&self) -> Value {
-        json!({"matchLabels": self.names.selector})
+        json!({"matchLabels": member_selector(self.cluster)})
     }
 
     /// Returns the labels of a pod that is no member. `own` overrides `podLabels`. The result has
@@ -224,9 +238,9 @@ impl<'a> Renderer<'a> {
 }
 
 fn unowned(cluster: &Cluster, (version, kind): Kind, name: &str) -> Value {
-    json!({
+    UserMetadata::common(cluster).applied_to(json!({
         "apiVersion": version,
         "kind": kind,
         "metadata": {"name": name, "namespace": cluster.namespace, "labels": labels(cluster)},
-    })
+    }))
 }

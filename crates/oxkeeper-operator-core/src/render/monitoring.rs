@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use serde_json::{Value, json};
 
 use super::{CONFIG_MAP, Kind, POD_MONITOR, PROMETHEUS_RULE, Renderer, SERVICE_MONITOR};
-use crate::json::{items, merged, text};
+use crate::json::{digest, items, merged, text};
 
 /// The chart's dashboard, which is written for an ensemble named `zk`.
 const DASHBOARD: &str = include_str!("../../../../deploy/helm/oxkeeper/files/dashboard.json");
@@ -46,11 +46,25 @@ impl Renderer<'_> {
             add(PROMETHEUS_RULE, name, &spec.prometheus_rule.labels, fields);
         }
         if spec.dashboard.enabled {
-            let dashboard = DASHBOARD.replace("\"zk\"", &format!("\"{name}\""));
-            let fields = json!({"data": {format!("{name}.json"): dashboard}});
-            add(CONFIG_MAP, &self.names.dashboard, &spec.dashboard.labels, fields);
+            add(CONFIG_MAP, &self.names.dashboard, &spec.dashboard.labels, self.dashboard());
         }
         objects
+    }
+
+    /// Returns the fields of the dashboard's ConfigMap. Grafana's sidecar puts the dashboards of all
+    /// namespaces into one folder, where files, titles and uids must differ.
+    fn dashboard(&self) -> Value {
+        let (namespace, name) = (&self.cluster.namespace, &self.cluster.name);
+        let id = format!("{namespace}/{name}");
+        let identity =
+            format!(r#""title": "Oxkeeper {id}", "uid": "oxkeeper-{}","#, digest(json!(id)));
+        let current = json!({"text": namespace, "value": namespace});
+        let variable = format!(r#""name": "namespace", "current": {current},"#);
+        let dashboard = DASHBOARD
+            .replace(r#""zk""#, &json!(name).to_string())
+            .replace(r#""title": "Oxkeeper","#, &identity)
+            .replace(r#""name": "namespace","#, &variable);
+        json!({"data": {format!("{namespace}_{name}.json"): dashboard}})
     }
 
     fn endpoint(&self, interval: &str) -> Value {

@@ -13,6 +13,9 @@ pub const OPERATOR: &str = "oxkeeper-operator";
 pub const REVISION_ANNOTATION: &str = "oxkeeper.internal/revision";
 /// The annotation of a pod that holds its [`crate::model::Bootstrap`], unless that is the default.
 pub const BOOTSTRAP_ANNOTATION: &str = "oxkeeper.internal/bootstrap";
+/// The annotation of a pod with a hash of its spec as the operator rendered it. It tells the
+/// rendering of another release from a manual edit.
+pub const RENDERING_ANNOTATION: &str = "oxkeeper.internal/rendering";
 /// The name of the server's container.
 pub const SERVER_CONTAINER: &str = "kubernetes-zookeeper";
 /// The key of the members file in its ConfigMap.
@@ -21,6 +24,7 @@ pub const MEMBERS_KEY: &str = "members.json";
 pub const PASSWORD_KEY: &str = "password";
 
 pub(crate) const MEMBERS_FORMAT: u32 = 1;
+pub(super) const DEFAULT_DOMAIN: &str = "cluster.local";
 pub(super) const RESTORE_CONTAINER: &str = "restore";
 /// The label that selects the console's pod. Its key is not `app`, so that no selector of members
 /// matches the pod, not even that of a cluster named `NAME-console`.
@@ -33,8 +37,10 @@ pub(super) const INSTANCE_LABEL: &str = "app.kubernetes.io/instance";
 pub struct Names {
     /// The StatefulSet, which has the name of the cluster.
     pub stateful_set: String,
-    /// The labels that select the members' pods.
+    /// The selector of the StatefulSet. It cannot change, and an application may share it.
     pub selector: BTreeMap<String, String>,
+    /// The selector and a label that only members have. See [`super::member_selector`].
+    pub member_labels: BTreeMap<String, String>,
     /// The Service that gives the pods their host names.
     pub headless_service: String,
     /// The Service for clients.
@@ -83,6 +89,15 @@ impl Names {
         if selector.is_empty() {
             selector.insert("app".to_owned(), name.clone());
         }
+        // The pods of Pravega's operator have a label for this purpose, which an adopted cluster
+        // keeps. With ours, the Services would miss the pods that return on the way back.
+        let (key, value) = match spec.pod_labels.get("kind").map(String::as_str) {
+            Some(kind @ "ZookeeperMember") => ("kind", kind),
+            _ => (NAME_LABEL, "oxkeeper"),
+        };
+        let mut member_labels = selector.clone();
+        member_labels.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        let detected = or(&cluster.detected_domain, DEFAULT_DOMAIN);
         let mut claims = vec![layout.data_claim.clone()];
         claims.extend(has_log.then(|| layout.log_claim.clone()));
         let data_mount = layout.data_mount.clone();
@@ -91,10 +106,11 @@ impl Names {
         Names {
             stateful_set: name.clone(),
             selector,
+            member_labels,
             headless_service: or(&layout.headless_service, format!("{name}-hs")),
             client_service: or(&layout.client_service, format!("{name}-cs")),
             metrics_service: or(&layout.metrics_service, format!("{name}-metrics")),
-            domain: format!("{namespace}.svc.{}", or(&spec.cluster_domain, "cluster.local")),
+            domain: format!("{namespace}.svc.{}", or(&spec.cluster_domain, detected)),
             pod_disruption_budget: or(&layout.pod_disruption_budget, format!("{name}-pdb")),
             service_account: or(
                 &account.name,

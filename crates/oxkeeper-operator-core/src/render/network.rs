@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::backup::is_bucket;
 use super::console::CONSOLE_PORT;
-use super::{NAME_LABEL, NETWORK_POLICY, OPERATOR, Renderer, SERVICE};
+use super::{NAME_LABEL, NETWORK_POLICY, OPERATOR, Renderer, SERVICE, member_selector};
 use crate::json::{compact, merged};
 
 /// The name and the number of a port.
@@ -53,7 +53,8 @@ impl Renderer<'_> {
         let ports = ports.iter().map(|(name, port)| {
             json!({"name": name, "port": port, "targetPort": port, "appProtocol": protocol})
         });
-        let spec = json!({"selector": self.names.selector, "ports": ports.collect::<Value>()});
+        let selector = member_selector(self.cluster);
+        let spec = json!({"selector": selector, "ports": ports.collect::<Value>()});
         self.object(SERVICE, name, merged(json!({"spec": spec}), fields))
     }
 
@@ -95,7 +96,8 @@ impl Renderer<'_> {
         egress.extend(self.store_egress());
         egress.extend_from_slice(&self.spec.network_policy.extra_egress);
         let name = &self.names.verify;
-        self.policy(name, json!({"podSelector": {"matchLabels": {"app": name}}, "egress": egress}))
+        let pods = json!({"app": name, NAME_LABEL: "oxkeeper-verify"});
+        self.policy(name, json!({"podSelector": {"matchLabels": pods}, "egress": egress}))
     }
 
     pub(super) fn console_policy(&self) -> Option<Value> {

@@ -4,13 +4,15 @@ use serde_json::{Value, json};
 
 use super::container::{Inputs, command};
 use super::{
-    BOOTSTRAP_ANNOTATION, INSTANCE_LABEL, NAME_LABEL, REVISION_ANNOTATION, Renderer,
-    SERVER_CONTAINER,
+    BOOTSTRAP_ANNOTATION, INSTANCE_LABEL, NAME_LABEL, RENDERING_ANNOTATION, REVISION_ANNOTATION,
+    Renderer, SERVER_CONTAINER,
 };
 use crate::api::{QuorumSasl, TlsMode};
-use crate::json::{compact, merged};
+use crate::json::{compact, digest, merged};
 use crate::model::Bootstrap;
 
+/// The maximum of `spec.replicas`.
+const MAX_MEMBERS: u32 = 9;
 const CONF_DIR: &str = "/opt/zookeeper/conf";
 const POD_COUNT_DIR: &str = "/etc/oxkeeper-pods";
 
@@ -37,7 +39,10 @@ impl Renderer<'_> {
         let chosen =
             json!({"labels": self.spec.pod_labels, "annotations": self.spec.pod_annotations});
         let template = self.patched(json!({"metadata": merged(defaults, chosen), "spec": spec}));
-        merged(template, json!({"metadata": self.required_metadata()}))
+        let mut metadata = self.required_metadata();
+        metadata["annotations"][RENDERING_ANNOTATION] =
+            digest(compact(template["spec"].clone())).into();
+        merged(template, json!({"metadata": metadata}))
     }
 
     /// Returns the labels and annotations that no field of the spec can override.
@@ -53,9 +58,17 @@ impl Renderer<'_> {
         })
     }
 
+    /// Selects the other members for the scheduler. Their names exclude an application that shares
+    /// the selector, and include adopted pods whatever their other labels are.
+    fn peers(&self) -> Value {
+        let pods: Vec<_> = (0..MAX_MEMBERS).map(|ordinal| self.names.pod(ordinal)).collect();
+        let named =
+            json!({"key": "statefulset.kubernetes.io/pod-name", "operator": "In", "values": pods});
+        json!({"matchLabels": self.names.selector, "matchExpressions": [named]})
+    }
+
     fn anti_affinity(&self) -> Value {
-        let term =
-            json!({"labelSelector": self.selector(), "topologyKey": "kubernetes.io/hostname"});
+        let term = json!({"labelSelector": self.peers(), "topologyKey": "kubernetes.io/hostname"});
         if self.spec.anti_affinity == "hard" {
             return json!({"requiredDuringSchedulingIgnoredDuringExecution": [term]});
         }
@@ -70,7 +83,7 @@ impl Renderer<'_> {
                 "topologyKey": "topology.kubernetes.io/zone",
                 "maxSkew": 1,
                 "whenUnsatisfiable": policy,
-                "labelSelector": self.selector(),
+                "labelSelector": self.peers(),
             })
         })
     }

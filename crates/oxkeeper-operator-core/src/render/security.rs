@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::container::Inputs;
 use super::names::or;
-use super::{CERTIFICATE, Renderer};
+use super::{CERTIFICATE, DEFAULT_DOMAIN, Renderer};
 use crate::api::TlsMode;
 use crate::json::compact;
 
@@ -33,6 +33,12 @@ impl Renderer<'_> {
             hosts.extend([format!("{host}.{domain}"), format!("{host}.{namespace}.svc")]);
         }
         hosts.extend([format!("{client}.{namespace}"), client.clone(), "localhost".to_owned()]);
+        // Pods that were made before the operator detected the domain still use the default one.
+        let default = format!("{namespace}.svc.{DEFAULT_DOMAIN}");
+        if self.spec.cluster_domain.is_empty() && *domain != default {
+            let services = [&format!("*.{headless}"), headless, client];
+            hosts.extend(services.map(|host| format!("{host}.{default}")));
+        }
         hosts.extend_from_slice(&self.spec.tls.extra_names);
         let spec = json!({
             "secretName": self.names.tls_secret,

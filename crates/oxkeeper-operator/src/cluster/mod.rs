@@ -6,19 +6,22 @@
 //! | module | job |
 //! |---|---|
 //! | [`worker`] | repeats observation, plan and status for one cluster |
-//! | [`observe`], [`members`], [`certificate`], [`backup`] | build the observation |
+//! | [`observe`], [`members`], [`edits`], [`services`], [`certificate`], [`backup`] | build the observation |
 //! | [`execute`] | carries out a plan under the lock in the members file |
-//! | [`stateful_set`], [`supporting`], [`commands`], [`tasks`] | make the changes |
+//! | [`stateful_set`], [`supporting`], [`metadata`], [`commands`], [`tasks`] | make the changes |
 //! | [`console`] | keeps the web console in place, after the ensemble's work is done |
 
 mod backup;
 mod certificate;
 mod commands;
 mod console;
+mod edits;
 mod execute;
 mod members;
+mod metadata;
 mod observe;
 mod outlook;
+mod services;
 mod stateful_set;
 mod supporting;
 mod tasks;

@@ -96,6 +96,7 @@ fn replacement(live: &Value, rendered: &Value) -> Value {
     }
     let (old, new) = (&live["metadata"], &rendered["metadata"]);
     set["metadata"] = old.clone();
+    set = render::UserMetadata::recorded_in(rendered).applied_to(set);
     for map in ["labels", "annotations"] {
         for (key, value) in new[map].as_object().into_iter().flatten() {
             set["metadata"][map][key] = value.clone();

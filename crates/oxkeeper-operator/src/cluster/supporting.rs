@@ -26,8 +26,8 @@ const RETRY_PERIOD: Duration = Duration::from_secs(15);
 /// The result of the last check of the supporting objects.
 #[derive(Default)]
 pub struct Applied {
-    /// The generation and the shape that were applied, and when.
-    last: Option<(i64, Shape, Instant)>,
+    /// The generation, [`Cluster::has_unlabeled_member`] and the shape that were applied, and when.
+    last: Option<((i64, bool), Shape, Instant)>,
     /// The [`state`] of each object after it was applied.
     states: HashSet<u64>,
     pub failure: Option<Check>,
@@ -38,9 +38,11 @@ impl Worker {
     /// the other objects, and is kept in [`Applied::failure`].
     pub async fn support(&mut self, pass: &Pass, shape: &Shape) {
         let (cluster, objects, applied) = (&pass.cluster, &self.objects, &self.memory.supporting);
-        let period = if applied.failure.is_some() { RETRY_PERIOD } else { CHECK_PERIOD };
-        if let Some((generation, old, time)) = &applied.last
-            && (*generation, old) == (cluster.generation, shape)
+        let inputs = (cluster.generation, cluster.has_unlabeled_member);
+        let is_broken = applied.failure.is_some() || pass.seen.services.is_some();
+        let period = if is_broken { RETRY_PERIOD } else { CHECK_PERIOD };
+        if let Some((old_inputs, old, time)) = &applied.last
+            && (*old_inputs, old) == (inputs, shape)
             && time.elapsed() < period
         {
             return;
@@ -59,7 +61,7 @@ impl Worker {
                 .await;
         }
         self.metrics.errors += i64::from(failure.is_some());
-        let last = is_complete.then(|| (cluster.generation, shape.clone(), Instant::now()));
+        let last = is_complete.then(|| (inputs, shape.clone(), Instant::now()));
         self.memory.supporting = Applied { last, states, failure };
     }
 }

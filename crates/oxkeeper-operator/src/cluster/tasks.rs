@@ -1,13 +1,13 @@
 //! Reads the tasks of a cluster, and writes their statuses.
 
-use oxkeeper_operator_core::api::{Phase, TaskStatus};
+use oxkeeper_operator_core::api::{Phase, TaskReport, TaskStatus};
 use oxkeeper_operator_core::model::{Identity, Task};
-use oxkeeper_operator_core::read;
+use oxkeeper_operator_core::{read, readiness};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::worker::Worker;
-use crate::context::EventType;
+use crate::context::{EventType, now};
 use crate::error::Result;
 use crate::objects::TASK;
 
@@ -70,15 +70,17 @@ impl Worker {
 
     /// Writes a status unless the task has changed, and announces a new phase.
     pub async fn store_task(&self, task: &Value, status: &TaskStatus) -> Result<()> {
-        let previous = stored_status(task);
-        if *status == previous {
+        let previous = TaskReport::deserialize(&task["status"]).unwrap_or_default();
+        let generation = task["metadata"]["generation"].as_i64().unwrap_or_default();
+        let report = readiness::task(status, generation, &previous.conditions, now());
+        if report == previous {
             return Ok(());
         }
-        match self.objects.set_status(task, status).await {
+        match self.objects.set_status(task, &report).await {
             Err(error) if error.is_stale() => return Ok(()),
             result => result?,
         };
-        if status.phase != previous.phase {
+        if status.phase != previous.status.phase {
             let has_failed = matches!(status.phase, Phase::Rejected | Phase::Failed);
             let severity = if has_failed { EventType::Warning } else { EventType::Normal };
             let reason = format!("Task{:?}", status.phase);

@@ -9,6 +9,7 @@ use oxkeeper_operator_core::api::{Cluster, ClusterStatus, Condition};
 use oxkeeper_operator_core::model::{
     Check, Goal, OBSERVATION_LIMIT, Observation, Record, Seconds, timestamp,
 };
+use oxkeeper_operator_core::readiness::{self, Prospect, RETRY_TIME};
 use oxkeeper_operator_core::{plan, read};
 use serde::Deserialize;
 use serde_json::Value;
@@ -16,7 +17,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
 use super::observe::Pass;
-use super::{Key, certificate, console, execute, members, supporting};
+use super::{Key, certificate, console, edits, execute, members, supporting};
 use crate::context::{Context, EventType, now};
 use crate::error::{Error, Result};
 use crate::metrics::ClusterMetrics;
@@ -64,6 +65,9 @@ pub struct Memory {
     pub matching_set: Option<u64>,
     pub supporting: supporting::Applied,
     pub console: console::Applied,
+    pub edits: edits::Verdicts,
+    /// The last announced failure to write labels or annotations.
+    pub metadata_failure: Option<String>,
     pub accepted: members::Accepted,
     pub renewal: Option<certificate::Renewal>,
     pub action: Option<execute::Attempt>,
@@ -132,6 +136,7 @@ impl Worker {
             seen: Observation { record, ..Observation::default() },
             tasks: Vec::new(),
             set: Value::Null,
+            metadata_patches: Vec::new(),
             members: Vec::new(),
         };
         self.observe(&mut pass).await?;
@@ -144,6 +149,7 @@ impl Worker {
         let is_idle = matches!(status.health.as_str(), "Healthy" | "Paused");
         self.store_status(&pass.object, status).await?;
         if let Some(shape) = &plan.objects {
+            self.keep_metadata(&pass).await;
             self.keep_console(&pass, shape).await;
         }
         Ok(Some(match &self.memory.action {
@@ -187,13 +193,17 @@ impl Worker {
             [("Available", Check::unknown("NotObserved", message)), ("UpToDate", cause.clone())];
         let conditions = checks
             .map(|(kind, check)| check.condition(kind, generation, &previous.conditions, now()));
+        let prospect =
+            if health == "Invalid" { Prospect::Stalled } else { Prospect::Retrying(RETRY_TIME) };
+        let summary =
+            readiness::conditions(cause.clone(), prospect, generation, &previous.conditions, now());
         let status = ClusterStatus {
             observed_generation: generation,
             health: health.to_owned(),
             ready: String::new(),
             leader: None,
             members: Vec::new(),
-            conditions: conditions.into(),
+            conditions: conditions.into_iter().chain(summary).collect(),
             ..previous
         };
         self.store_status(object, status).await?;

@@ -18,6 +18,8 @@ use kube::runtime::reflector::Store;
 use kube::runtime::watcher;
 use oxkeeper_operator_core::api::{Cluster, ClusterStatus, ZnodeSpec, ZnodeStatus};
 use oxkeeper_operator_core::model::Check;
+use oxkeeper_operator_core::readiness::{self, Prospect, RETRY_TIME};
+use oxkeeper_operator_core::render::{MANAGED_BY_LABEL, UserMetadata};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -81,8 +83,13 @@ async fn reconcile(resource: Arc<DynamicObject>, znodes: Arc<Znodes>) -> Result<
 
     let generation = resource.metadata.generation.unwrap_or_default();
     status.observed_generation = generation;
-    status.conditions =
-        vec![check.clone().condition("Ready", generation, &previous.conditions, now())];
+    status.conditions = readiness::conditions(
+        check.clone(),
+        prospect(&check),
+        generation,
+        &previous.conditions,
+        now(),
+    );
     if status != previous {
         objects.set_status(&object, &status).await?;
     }
@@ -92,6 +99,19 @@ async fn reconcile(resource: Arc<DynamicObject>, znodes: Arc<Znodes>) -> Result<
         znodes.context.event(&object, severity, check.reason, &check.message).await;
     }
     Ok(Action::requeue(if check.passed == Some(true) { CHECK_INTERVAL } else { RETRY_INTERVAL }))
+}
+
+/// Says whether a znode that is not ready can become so by itself.
+fn prospect(check: &Check) -> Prospect {
+    match check.reason {
+        // The cluster may be installed or changed at the same time, and reports its own failures.
+        "ClusterNotFound" | "ClusterUnavailable" | "ConnectionFailed" => Prospect::Progressing,
+        "ClusterPaused" => Prospect::Paused,
+        "InvalidSpec" => Prospect::Stalled,
+        // A rollout that turns on SASL or sets the password ends these.
+        "AclRefused" | "LoginFailed" | "NotSuperUser" => Prospect::Retrying(5 * RETRY_TIME),
+        _ => Prospect::Retrying(RETRY_TIME),
+    }
 }
 
 /// The state of the controller.
@@ -111,7 +131,7 @@ impl Znodes {
         let spec = ZnodeSpec::deserialize(&object["spec"])
             .map_err(|error| Check::fail("InvalidSpec", format!("Correct the spec: {error}.")))?;
         let (path, acl) = (&spec.path, tree::validate(&spec)?);
-        self.require_oldest(&objects.namespace, name_of(object), &spec)?;
+        self.require_first(objects, name_of(object), &spec).await?;
         let (cluster, cluster_status) = available_cluster(objects, &spec.cluster).await?;
         let session = self.sessions.of(&cluster);
         let client = session.client(objects, &cluster, &cluster_status).await?;
@@ -133,23 +153,42 @@ impl Znodes {
         status.connect_string = format!("{servers}{path}");
         let data =
             json!({"connectString": status.connect_string, "servers": servers, "chroot": path});
-        write_config_map(objects, object, data).await?;
+        write_config_map(objects, object, data, &UserMetadata::common(&cluster)).await?;
         require_enforcement(&cluster, &spec)
     }
 
-    /// Lets only the oldest resource for a path act, so that two never undo each other's changes.
-    fn require_oldest(&self, namespace: &str, name: &str, spec: &ZnodeSpec) -> Result<(), Check> {
+    /// Lets only the first resource for a path act, so that two never undo each other's changes.
+    ///
+    /// A restore gives all resources new ages, so one that has already written its ConfigMap comes
+    /// before an older one. Otherwise the ACL of a refused resource could take effect.
+    async fn require_first(
+        &self,
+        objects: &Objects,
+        name: &str,
+        spec: &ZnodeSpec,
+    ) -> Result<(), Check> {
         let rivals = self.resources.state_filter(|other| {
-            other.metadata.namespace.as_deref() == Some(namespace)
+            other.metadata.namespace.as_deref() == Some(&objects.namespace)
                 && other.data["spec"]["cluster"] == spec.cluster
                 && other.data["spec"]["path"] == spec.path
         });
-        let ages = rivals.iter().map(|it| (&it.metadata.creation_timestamp, &it.metadata.name));
-        match ages.min() {
-            Some((_, Some(oldest))) if oldest != name => Err(Check::fail(
+        if rivals.len() < 2 {
+            return Ok(());
+        }
+        let mut ranks = Vec::new();
+        for rival in &rivals {
+            let name = rival.metadata.name.as_deref().unwrap_or_default();
+            let found =
+                objects.get(CONFIG_MAP, name).await.map_err(api_failure)?.unwrap_or_default();
+            let has_acted = found["data"]["chroot"] == spec.path
+                && found["metadata"]["labels"][MANAGED_BY_LABEL] == MANAGER;
+            ranks.push((!has_acted, &rival.metadata.creation_timestamp, name));
+        }
+        match ranks.into_iter().min() {
+            Some((_, _, first)) if first != name => Err(Check::fail(
                 "PathTaken",
                 format!(
-                    "The OxkeeperZnode {oldest} already manages {}. Delete one of the two \
+                    "The OxkeeperZnode {first} already manages {}. Delete one of the two \
                      resources, which keeps the data.",
                     spec.path
                 ),
@@ -172,7 +211,8 @@ async fn available_cluster(
         let advice = format!("`kubectl describe oxkeepercluster {name}` shows why.");
         Check::fail("ClusterUnavailable", format!("The cluster {name} is {state}. {advice}"))
     };
-    let cluster = Cluster::from_object(&object).map_err(|_| unavailable("invalid"))?;
+    let mut cluster = Cluster::from_object(&object).map_err(|_| unavailable("invalid"))?;
+    cluster.detected_domain = crate::domain::detect();
     if cluster.spec.paused {
         let message = format!("The znode is left alone while the cluster {name} has spec.paused.");
         return Err(Check::unknown("ClusterPaused", message));
@@ -185,7 +225,12 @@ async fn available_cluster(
 }
 
 /// Writes the ConfigMap that has the name of `owner`, unless it belongs to something else.
-async fn write_config_map(objects: &Objects, owner: &Value, data: Value) -> Result<(), Check> {
+async fn write_config_map(
+    objects: &Objects,
+    owner: &Value,
+    data: Value,
+    chosen: &UserMetadata,
+) -> Result<(), Check> {
     let (name, uid) = (name_of(owner), text(&owner["metadata"]["uid"]));
     let written = match objects.get(CONFIG_MAP, name).await.map_err(api_failure)? {
         Some(found) if !is_owned_by(&found, uid) => {
@@ -195,10 +240,10 @@ async fn write_config_map(objects: &Objects, owner: &Value, data: Value) -> Resu
             );
             return Err(Check::fail("ConfigMapTaken", message));
         }
-        Some(found) if found["data"] == data => return Ok(()),
+        Some(found) if found["data"] == data && chosen.patch(&found).is_none() => return Ok(()),
         Some(mut found) => {
             found["data"] = data;
-            objects.replace(&found).await
+            objects.replace(&chosen.applied_to(found)).await
         }
         None => {
             let reference = json!({
@@ -211,7 +256,7 @@ async fn write_config_map(objects: &Objects, owner: &Value, data: Value) -> Resu
                 "metadata": {"name": name, "labels": labels, "ownerReferences": [reference]},
                 "data": data,
             });
-            objects.create(&config_map).await
+            objects.create(&chosen.applied_to(config_map)).await
         }
     };
     written.map(drop).map_err(api_failure)

@@ -19,6 +19,8 @@ const ADDED: &[&str] = &[
     "/annotations/kubectl.kubernetes.io/default-container",
     "/terminationMessagePolicy",
     "/targetPort",
+    // In the chart, a change of the scheduling rules would restart the members.
+    "/labelSelector/matchExpressions/",
     // The operator's access to the client port, which follows the console's if there is one.
     "/spec/ingress/3/",
     "/spec/ingress/4/",

@@ -2,6 +2,7 @@
 
 mod chart;
 mod console;
+mod conventions;
 mod patch;
 mod revision;
 

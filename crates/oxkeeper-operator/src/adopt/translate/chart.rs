@@ -37,7 +37,8 @@ const IRRELEVANT: [&str; 9] = [
 ];
 
 /// Parts of the paths that only the operator's pods need to have.
-const ADDED_BY_OPERATOR: [&str; 6] = [
+const ADDED_BY_OPERATOR: [&str; 7] = [
+    ".labelSelector.matchExpressions.",
     ".oxkeeper.internal/",
     ".oxkeeper-members.",
     ".env.OXKEEPER_",
