@@ -68,7 +68,7 @@ impl World {
         }
         let (shape, size) = (set.cached.clone(), set.size);
         for ordinal in 0..shape.pods {
-            if !self.pods.contains_key(&ordinal) {
+            if !self.pods.contains_key(&ordinal) && self.refuses_pods_until <= self.now {
                 self.create_pod(ordinal, &shape, size);
             }
         }

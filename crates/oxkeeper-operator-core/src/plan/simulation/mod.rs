@@ -47,6 +47,8 @@ struct World {
     /// The time of the last fault that the disruption budget cannot prevent.
     last_fault: Seconds,
     last_drain: Seconds,
+    /// Until when a quota refuses new pods.
+    refuses_pods_until: Seconds,
     last_without_quorum: Seconds,
     /// The actions that have taken effect, with their reasons.
     history: Vec<(&'static str, Action)>,
@@ -126,6 +128,7 @@ impl Simulation {
             ensemble: None,
             last_fault: -1,
             last_drain: -1,
+            refuses_pods_until: 0,
             last_without_quorum: -1,
             history: Vec::new(),
         };

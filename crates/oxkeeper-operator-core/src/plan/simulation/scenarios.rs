@@ -1,5 +1,7 @@
 //! Single situations, in which the exact actions matter.
 
+mod conventions;
+
 use super::Simulation;
 use super::servers::{CRASHES, ISOLATED, NEVER_READY};
 use crate::api::{Phase, RestorePoint, TlsMode};

@@ -21,6 +21,9 @@ impl World {
         if self.chance(8) {
             self.edit_spec();
         }
+        if self.chance(fault_rate / 3) {
+            self.interfere(ordinal);
+        }
         if self.chance(3) {
             self.create_random_task(ordinal);
         }
@@ -32,6 +35,17 @@ impl World {
         }
         if self.chance(10) {
             self.follow_advice();
+        }
+    }
+
+    /// Lets a quota refuse pods for a while, or edits one of the operator's pods by hand.
+    fn interfere(&mut self, ordinal: Ordinal) {
+        if self.chance(50) {
+            self.refuses_pods_until = self.within(40 * TICK);
+        } else if let Some(pod) = self.pods.get_mut(&ordinal)
+            && !["", CRASHES, ISOLATED, NEVER_READY].contains(&&*pod.object.template.revision)
+        {
+            pod.object.template.revision = crate::model::EDITED.to_owned();
         }
     }
 
