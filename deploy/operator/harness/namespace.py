@@ -16,6 +16,7 @@ VERSIONS = {
         "batch/v1": ["Job", "CronJob"],
         "cert-manager.io/v1": ["Certificate"],
         "coordination.k8s.io/v1": ["Lease"],
+        "discovery.k8s.io/v1": ["EndpointSlice"],
         "monitoring.coreos.com/v1": ["PodMonitor", "ServiceMonitor", "PrometheusRule"],
         "networking.k8s.io/v1": ["NetworkPolicy"],
         "policy/v1": ["PodDisruptionBudget"],
