@@ -25,6 +25,10 @@ const NEEDS_A_PERSON: [&str; 7] = [
     "WaitingForCertificate",
 ];
 
+/// The reasons of `Available` for which the user must decide how to continue.
+const NEEDS_A_TASK: [&str; 5] =
+    ["AllDataLost", "MajorityLost", "OnlyNonVoterHasData", "EnsembleChanged", "ClaimsNotExamined"];
+
 /// Returns the status for an observation and its plan.
 pub fn status(
     goal: &Goal,
@@ -81,8 +85,8 @@ pub fn status(
         Some(true) if previous.health == "Starting" => "Starting",
         Some(true) => "Updating",
     };
-    let prospect = prospect(&view, health, &progress);
-    let is_blocked = prospect == Prospect::Stalled || failures.change.is_some();
+    let prospect = prospect(&view, health, &available, &progress);
+    let is_blocked = NEEDS_A_PERSON.contains(&progress.reason) || failures.change.is_some();
     let ready = if is_blocked { progress } else { ready };
     conditions.extend(readiness::conditions(
         ready,
@@ -126,14 +130,16 @@ fn ready(view: &View<'_>, checks: &[(&str, Option<Check>)]) -> Check {
     }
 }
 
-fn prospect(view: &View<'_>, health: &str, progress: &Check) -> Prospect {
+fn prospect(view: &View<'_>, health: &str, available: &Check, progress: &Check) -> Prospect {
     let may_be_slow = |pod: &Pod| {
         let state = pod.stopped.as_deref().unwrap_or_default();
         pod.unready_since.is_some()
             && !["BackOff", "Err", "Invalid", "exit code"].iter().any(|word| state.contains(word))
     };
     // cert-manager may be about to issue the certificate.
-    if NEEDS_A_PERSON.contains(&progress.reason) && progress.reason != "WaitingForCertificate" {
+    let needs_person =
+        NEEDS_A_PERSON.contains(&progress.reason) && progress.reason != "WaitingForCertificate";
+    if needs_person || (NEEDS_A_TASK.contains(&available.reason) && view.seen.tasks.is_empty()) {
         Prospect::Stalled
     } else if view.goal.paused {
         Prospect::Paused

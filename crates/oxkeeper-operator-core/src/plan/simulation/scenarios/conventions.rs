@@ -71,3 +71,11 @@ fn only_a_refused_request_is_lowered_and_never_to_the_capacity() {
         assert_eq!(status.conditions.iter().any(|it| it.reason == "ExpansionRefused"), is_reported);
     }
 }
+
+#[test]
+fn a_lost_majority_is_stalled_without_delay() {
+    let mut simulation = Simulation::healthy(3);
+    (0..2).for_each(|ordinal| simulation.world.lose_volume(ordinal));
+    (0..10).for_each(|_| simulation.tick(false));
+    assert_eq!(simulation.reason("Stalled"), "MajorityLost");
+}
