@@ -98,6 +98,8 @@ pub struct KeptMembers {
     file: String,
     /// Whether this server's line has a client port. It has none if it was made with `--tls=only`.
     has_client_port: bool,
+    /// The host in this server's line.
+    pub own_host: String,
 }
 
 /// Returns the stored member list, if this server is in it.
@@ -105,7 +107,8 @@ pub fn kept_members(conf_dir: &Path, myid: u32) -> Option<KeptMembers> {
     let entries = control::with_members(control::read(&conf_dir.join(ZOO_CFG)));
     let file = control::value(&entries, "dynamicConfigFile")?.to_owned();
     let own_line = control::value(&entries, &format!("server.{myid}"))?;
-    Some(KeptMembers { file, has_client_port: own_line.contains(';') })
+    let own_host = own_line.split(':').next().unwrap_or_default().to_owned();
+    Some(KeptMembers { file, has_client_port: own_line.contains(';'), own_host })
 }
 
 /// Returns the text of zoo.cfg. A `kept` member list replaces the one that follows from the flags.

@@ -83,6 +83,16 @@ impl Host {
         })
     }
 
+    /// Whether `name` is the DNS name of a pod with another name, or in another namespace.
+    pub fn is_other_pod(&self, name: &str) -> bool {
+        let pod_and_namespace = |name: &str| match name.split('.').collect::<Vec<_>>()[..] {
+            [pod, _service, namespace, "svc", ..] => Some(format!("{pod}.{namespace}")),
+            _ => None,
+        };
+        let own = pod_and_namespace(&format!("{}.{}", self.name, self.domain));
+        own.zip(pod_and_namespace(name)).is_some_and(|(own, other)| own != other)
+    }
+
     /// Domain of the servers, where `cluster` (if given) takes the place of what follows `.svc.`.
     pub fn domain_in(&self, cluster: Option<&str>) -> String {
         match (cluster, self.domain.split_once(".svc.")) {
@@ -150,6 +160,17 @@ mod tests {
         assert_eq!(host.domain_in(Some("corp.example")), "zk-hs.default.svc.corp.example");
         assert_eq!(host.domain_in(None), "zk-hs.default.svc.cluster.local");
         assert_eq!(Host::new("zk-1", "").domain_in(Some("corp.example")), "");
+    }
+
+    #[test]
+    fn only_another_pod_name_or_namespace_shows_a_copied_volume() {
+        let host = Host::new("zk-1", HOSTS);
+        for name in ["zk-1.zk-hs.prod.svc.cluster.local", "old-1.old-hs.default.svc"] {
+            assert!(host.is_other_pod(name), "{name}");
+        }
+        for name in ["zk-1.hs.default.svc.corp", "zk-1.zk-hs", "0.0.0.0", "one.default.svc.a.b"] {
+            assert!(!host.is_other_pod(name), "{name}");
+        }
     }
 
     #[test]

@@ -79,7 +79,7 @@ pub fn is_asked_for() -> bool {
 fn print_config(options: &Options) -> ExitCode {
     match files::membership(options, &Host::this()) {
         Ok(member) => {
-            let kept = kept_members(options, member.as_ref());
+            let kept = kept_members(options, member.as_ref()).filter(|kept| !is_copied(kept));
             let text = files::zoo_cfg(options, member.as_ref(), kept.as_ref());
             output::print(&text);
             ExitCode::SUCCESS
@@ -91,7 +91,10 @@ fn print_config(options: &Options) -> ExitCode {
 /// Makes everything that the server needs, and the command that runs it; an error with its exit code.
 fn prepare(options: &Options) -> Result<Command, (String, u8)> {
     let member = files::membership(options, &Host::this()).map_err(|text| (text, 1))?;
-    let kept = kept_members(options, member.as_ref());
+    let mut kept = kept_members(options, member.as_ref());
+    if let Some(copied) = kept.take_if(|kept| is_copied(kept)) {
+        leave_original(options, &copied)?;
+    }
     let zoo_cfg = files::zoo_cfg(options, member.as_ref(), kept.as_ref());
     output::print_to_stderr(&extra_settings::without_secrets(&zoo_cfg));
     outln!("Creating ZooKeeper log4j configuration");
@@ -129,6 +132,28 @@ fn prepare(options: &Options) -> Result<Command, (String, u8)> {
 fn kept_members(options: &Options, member: Option<&Member>) -> Option<KeptMembers> {
     let member = member.filter(|_| options.reconfig)?;
     files::kept_members(&options.kept_conf_dir(), member.myid)
+}
+
+/// Whether the volume comes from another pod. Its member list then leads to the original ensemble,
+/// which would take this pod for its own member.
+fn is_copied(kept: &KeptMembers) -> bool {
+    Host::this().is_other_pod(&kept.own_host)
+}
+
+/// Reports a copied volume, and removes a proposed member list, which names the original too.
+fn leave_original(options: &Options, copied: &KeptMembers) -> Result<(), (String, u8)> {
+    errln!(
+        "warning: this volume comes from the pod {}. Its data is kept, and its member list is \
+         replaced by the pods of this StatefulSet",
+        copied.own_host.escape_debug()
+    );
+    let proposed = options.kept_conf_dir().join("zoo.cfg.dynamic.next");
+    match fs::remove_file(&proposed) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            Err((format!("cannot remove {}: {error}", proposed.display()), DATA_DIR))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Where the configuration goes if its own directory cannot be written.
