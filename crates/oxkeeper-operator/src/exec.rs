@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::objects::{Objects, REQUEST_LIMIT};
 
 /// The number of bytes that are kept of each output stream.
-const MAX_OUTPUT: u64 = 64 << 10;
+const MAX_OUTPUT: u64 = 1 << 20;
 /// The number of bytes from the end of the error output that a message quotes.
 const MAX_QUOTED: usize = 800;
 

@@ -38,6 +38,9 @@ pub struct ReplaceVolume {
     pub member: String,
     /// The member's claimUid from the cluster's status. The task is rejected if it differs.
     pub claim_uid: String,
+    /// Permits deleting data that the ensemble may lack. A task without it tells you the value, if one is needed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discard_history: Option<String>,
 }
 
 /// The member from which an ensemble continues.

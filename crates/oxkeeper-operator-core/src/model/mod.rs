@@ -5,7 +5,7 @@
 mod action;
 mod observation;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use action::*;
 pub use observation::*;
@@ -23,6 +23,8 @@ pub type Ordinal = u32;
 pub struct Goal {
     /// The name of the resource, which is also that of its StatefulSet.
     pub name: String,
+    /// `metadata.uid`.
+    pub uid: String,
     /// `metadata.generation`.
     pub generation: i64,
     /// The address of the client Service.
@@ -45,6 +47,8 @@ pub struct Goal {
     pub layout: BTreeMap<String, String>,
     /// Whether `backup.url` is set.
     pub has_backup: bool,
+    /// Whether `backup.restore` reads a location other than `backup.url`.
+    pub restores_other_backup: bool,
     /// `backup.restore`, if it names a timeline.
     pub restore: Option<RestorePoint>,
     /// `minReadySeconds`.
@@ -137,6 +141,37 @@ pub struct Record {
     pub rebalanced_for: Option<Seconds>,
     /// The time until which an operator may be carrying out an action. See [`Plan`].
     pub locked_until: Option<Seconds>,
+    /// The UID of the cluster for which the file was written. Release 0.3.0 did not store it.
+    pub cluster_uid: Option<String>,
+    /// Set while no id is recorded, and an earlier ensemble has not been ruled out.
+    pub search: Option<Search>,
+    /// When the operator found that the ensemble is older than its resource or its members file.
+    pub rebuilt_at: Option<Seconds>,
+    /// The UIDs of the claims that are known to hold no write that the ensemble lacks.
+    #[serde(default)]
+    pub compared_claims: BTreeSet<String>,
+}
+
+impl Record {
+    /// Returns the id that keeps empty pods from founding an ensemble. A restore must name it.
+    pub fn guarding_id(&self) -> Option<&String> {
+        self.ensemble_id.as_ref().or(self.search.as_ref().map(|search| &search.placeholder))
+    }
+}
+
+/// The beginning of every [`Search::placeholder`]. A real id has only hexadecimal digits.
+pub const PLACEHOLDER_PREFIX: &str = "unknown-";
+
+/// The search for an earlier ensemble, which precedes the founding of a new one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Search {
+    /// The id that pods read in place of the unknown one. No two searches have the same.
+    pub placeholder: String,
+    /// The UIDs of the claims that existed when the search began.
+    pub claims: BTreeSet<String>,
+    /// The value of `backup.restore`, once nothing was found that it would leave behind.
+    pub restore: Option<RestorePoint>,
 }
 
 /// The result of examining one aspect of a resource, from which a condition is made.

@@ -30,6 +30,24 @@ pub struct Observation {
     pub problems: Option<Check>,
     /// The latest point that can be restored, if a member reports one.
     pub restorable: Option<BackupStatus>,
+    /// The timelines at `backup.url` in ascending order, or a sentence about why they are unknown.
+    /// They are read only while a pod waits without data and no member serves.
+    pub timelines: Option<Result<Vec<Timeline>, String>>,
+    /// The `ensembleId` in the cluster's stored status.
+    pub reported_id: Option<String>,
+}
+
+/// One history in a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Timeline {
+    /// Its number.
+    pub number: u32,
+    /// The ensemble that has written it, if that has an id.
+    pub ensemble_id: Option<String>,
+    /// The timeline from which it has forked.
+    pub forked_from: Option<u32>,
+    /// The zxid and the time of the last point that can be restored, if there is one.
+    pub end: Option<(i64, String)>,
 }
 
 /// The preconditions for a change of an object.
@@ -50,6 +68,8 @@ pub struct Task {
     pub identity: Identity,
     /// When it was created, by the API server's clock.
     pub created: Seconds,
+    /// Whether it was made from the stored object of another task, as by a restore of a namespace.
+    pub is_copy: bool,
     /// What it asks for.
     pub spec: TaskSpec,
     /// Its stored status.

@@ -4,6 +4,8 @@
 //! so it can be interrupted anywhere. `docs/internals/operator.md` gives the reasons for the rules.
 
 mod availability;
+mod founding;
+mod histories;
 mod obstacles;
 mod rebalance;
 mod record;

@@ -1,9 +1,10 @@
 //! Keeps the members file in step with what the leader reports.
 
-use crate::model::{Goal, Observation, Pod, Record};
+use super::{founding, histories};
+use crate::model::{Goal, Observation, Pod, Record, Seconds};
 
 /// Returns the members file as it should be now, and the confirmed leader of its ensemble.
-pub fn update<'a>(goal: &Goal, seen: &'a Observation) -> (Record, Option<&'a Pod>) {
+pub fn update<'a>(goal: &Goal, seen: &'a Observation, now: Seconds) -> (Record, Option<&'a Pod>) {
     let mut record = valid(seen).cloned().unwrap_or_else(|| first(goal, seen));
     record.layout.clone_from(&goal.layout);
 
@@ -23,6 +24,8 @@ pub fn update<'a>(goal: &Goal, seen: &'a Observation) -> (Record, Option<&'a Pod
         }
         record.reconfig |= leader.is_some() && goal.replicas != record.members;
     }
+    founding::update(&mut record, goal, seen, leader.is_some(), now);
+    histories::update(&mut record, seen, leader);
     (record, leader)
 }
 

@@ -1,7 +1,7 @@
 //! Changes the number of voters, one at a time. Every voter has a pod at every moment.
 
 use super::view::View;
-use super::{Step, rollout};
+use super::{Step, founding, rollout};
 use crate::model::{Action, Pod, Shape, Template};
 
 /// The smallest ensemble that keeps its quorum while one member is away.
@@ -39,7 +39,11 @@ pub fn pod_count(view: &View<'_>, template: &Template) -> u32 {
         Some(set) => Some(set.shape.pods),
         None => view.seen.pods.last().map(|pod| pod.ordinal + 1),
     };
-    current.unwrap_or(0).max(view.record.members).max(view.members().end)
+    // Only its own pod can examine a claim, so raising `replicas` during a search starts that pod.
+    let unexamined = view.record.search.iter().flat_map(|it| founding::unexamined(it, view.seen));
+    let wanted = unexamined.map(|claim| claim.ordinal).filter(|it| *it < view.goal.replicas).max();
+    let pods = current.max(wanted.filter(|_| template.reconfig).map(|last| last + 1));
+    pods.unwrap_or(0).max(view.record.members).max(view.members().end)
 }
 
 /// Gives the next pod a vote, once it has synchronized without one.
@@ -73,8 +77,8 @@ pub fn shrink_or_wait(view: &View<'_>) -> Option<Step> {
         let (name, members) = (&view.goal.name, view.record.members);
         let message = format!(
             "replicas can change once the ensemble has formed with its {members} first members. \
-             If it has never held data, you can instead delete the cluster {name} and its claims, \
-             and create it again."
+             See the condition Available. To begin with another number, delete the cluster {name} \
+             and the ConfigMap {name}-members, keep the claims, and create the cluster again."
         );
         return Some(Step::wait("WaitingForEnsemble", message));
     }

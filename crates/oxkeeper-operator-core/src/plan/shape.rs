@@ -57,16 +57,17 @@ pub fn wait_for_certificate(view: &View<'_>) -> Option<Step> {
 }
 
 fn bootstrap(view: &View<'_>) -> Bootstrap {
-    let Some(id) = &view.record.ensemble_id else {
+    let Some(id) = view.record.guarding_id() else {
         let is_migrating = view.seen.pods.iter().any(Pod::may_be_apache);
         let restore = view.goal.restore.clone().filter(|_| !is_migrating);
         return Bootstrap { restore, replaces: None };
     };
     let mut tasks = view.seen.running_tasks().filter_map(|task| task.spec.restore.as_ref());
-    tasks.find(|task| task.ensemble_id == *id).map_or_else(Bootstrap::default, |task| Bootstrap {
-        restore: (!task.empty).then(|| task.point.clone()),
-        replaces: Some(id.clone()),
-    })
+    let restore = match tasks.find(|task| task.ensemble_id == *id) {
+        Some(task) => Some((!task.empty).then(|| task.point.clone())),
+        None => view.record.search.as_ref().and_then(|search| search.restore.clone()).map(Some),
+    };
+    restore.map(|restore| Bootstrap { restore, replaces: Some(id.clone()) }).unwrap_or_default()
 }
 
 /// Waits if the spec has dropped a Secret that the steps toward its modes still need.

@@ -103,7 +103,7 @@ pub fn status(
         ready: format!("{serving}/{}", view.members().len()),
         leader: view.leader.map(|pod| pod.identity.name.clone()),
         connect_string: goal.connect_string.clone(),
-        ensemble_id: view.record.ensemble_id.clone(),
+        ensemble_id: availability::ensemble_id(&view, &available),
         members: view.members().chain(others).map(|ordinal| member(&view, ordinal)).collect(),
         backup,
         pod_missing_since,

@@ -4,11 +4,11 @@
 //! checked once, against the state before its own first change.
 
 use super::scaling::FAULT_TOLERANT;
-use super::{Step, volumes};
+use super::{Step, histories, volumes};
 
 use super::view::View;
 use crate::api::{Phase, Recover, ReplaceVolume, Restore, TaskSpec, TaskStatus};
-use crate::model::{Action, Claim, Identity, Pod, Task};
+use crate::model::{Action, Claim, Identity, Ordinal, Pod, Task};
 
 /// What the tasks of a cluster need now.
 #[derive(Default)]
@@ -84,6 +84,19 @@ fn wait_for_older(view: &View<'_>, task: &Task, is_alike: fn(&TaskSpec) -> bool)
 }
 
 fn next(view: &View<'_>, task: &Task) -> Next {
+    // A task from before a rebuild was a decision about other volumes, even if its values still fit.
+    let is_earlier = view.record.rebuilt_at.is_some_and(|time| task.created < time)
+        || view.record.rebuilt_at != view.seen.record.as_ref().and_then(|it| it.rebuilt_at);
+    if task.is_copy || (is_earlier && is_pending(task)) {
+        let cause = match task.is_copy {
+            true => "The task is a restored copy of an earlier one",
+            false => "The task is from before the cluster was rebuilt",
+        };
+        return Next::Refuse(format!(
+            "{cause}, so it does not run. Read the cluster's status, and write a new task if one \
+             is needed."
+        ));
+    }
     let spec = &task.spec;
     (spec.restart.as_ref().map(|_| restart(view, task)))
         .or_else(|| spec.snapshot.as_ref().map(|_| snapshot(view, task)))
@@ -98,6 +111,11 @@ fn next(view: &View<'_>, task: &Task) -> Next {
 /// The rollout replaces the pods, because it counts those that are older than the task as outdated.
 fn restart(view: &View<'_>, task: &Task) -> Next {
     if is_pending(task) {
+        if view.record.search.is_some() && view.record.rebuilt_at.is_none() {
+            return Next::Wait(
+                "Waiting until the operator knows whether the cluster is new.".into(),
+            );
+        }
         return Next::Accept(Vec::new());
     }
     if let Some(wait) = view.wait_for(view.members()) {
@@ -156,11 +174,19 @@ fn replace_volume(view: &View<'_>, task: &Task, spec: &ReplaceVolume) -> Next {
                  have been replaced already. The cluster's status has the current UID."
             ));
         }
+        if let Some(refusal @ Next::Refuse(_)) = keep_unnamed_history(view, ordinal, spec) {
+            return refusal;
+        }
         let uids = view.seen.claims_of(ordinal).map(|claim| claim.identity.uid.clone());
         return Next::Accept(uids.collect());
     }
     if let Some(reason) = volumes::reason_to_keep(view, ordinal) {
         return Next::Wait(reason);
+    }
+    let runs = view.seen.pod(ordinal).is_some_and(|pod| pod.is_scheduled && !pod.is_deleting);
+    let can_be_kept = runs || old.iter().any(|claim| !claim.is_deleting);
+    if let Some(next) = keep_unnamed_history(view, ordinal, spec).filter(|_| can_be_kept) {
+        return next;
     }
     if old.iter().any(|claim| !claim.is_deleting) {
         let action = Action::DeleteClaims(old.iter().map(|claim| claim.identity.clone()).collect());
@@ -178,13 +204,31 @@ fn replace_volume(view: &View<'_>, task: &Task, spec: &ReplaceVolume) -> Next {
     Next::Replace(Step::act(stop(pod.identity.clone()), "ReplacingPod", message))
 }
 
+/// Stops a replacement that could delete the last copy of a write, unless it names that history.
+fn keep_unnamed_history(view: &View<'_>, ordinal: Ordinal, spec: &ReplaceVolume) -> Option<Next> {
+    let history = histories::at_risk(view, ordinal)
+        .filter(|history| spec.discard_history.as_ref() != Some(&history.name))?;
+    let message = format!(
+        "{} Its volumes may hold the only copy of some writes. See \"A volume has another history\" \
+         in the manual. To give that data up, replace this task by one with discardHistory: \"{}\".",
+        history.description, history.name
+    );
+    Some(if history.is_foreign { Next::Refuse(message) } else { Next::Wait(message) })
+}
+
 fn recover(view: &View<'_>, task: &Task, spec: &Recover) -> Next {
     let name = &spec.survivor;
     let Some(ordinal) = view.goal.ordinal(name).filter(|it| view.members().contains(it)) else {
         return Next::Refuse(format!("recover.survivor: {name} is not a member of this cluster."));
     };
     if let Some(leader) = view.leader.map(|leader| &leader.identity.name) {
-        return if is_pending(task) {
+        return if view.seen.pod(ordinal).is_some_and(|pod| view.is_foreign(pod)) && is_pending(task)
+        {
+            Next::Refuse(format!(
+                "{leader} leads a quorum, and {name} belongs to another ensemble. See \"A volume has \
+                 another history\" in the manual."
+            ))
+        } else if is_pending(task) {
             Next::Refuse(format!("{leader} leads a quorum, so there is nothing to recover."))
         } else {
             Next::Succeed(format!("The ensemble serves again, and {leader} leads it."))
@@ -224,8 +268,8 @@ fn recover(view: &View<'_>, task: &Task, spec: &Recover) -> Next {
 
 /// The pods do the work: while the task runs, their template lets them start a new ensemble.
 fn restore(view: &View<'_>, task: &Task, spec: &Restore) -> Next {
-    if view.record.ensemble_id.as_ref() != Some(&spec.ensemble_id) {
-        return if is_pending(task) {
+    if view.record.guarding_id() != Some(&spec.ensemble_id) {
+        return if is_pending(task) || view.record.ensemble_id.is_none() {
             let text = "restore.ensembleId is not the ensembleId in the cluster's status. That \
                         ensemble may have been replaced already.";
             Next::Refuse(text.to_owned())

@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
-use super::{Step, record};
+use super::scaling::FAULT_TOLERANT;
+use super::{Step, histories, record};
 use crate::api::Phase;
 use crate::model::{
-    Answer, Check, Claim, Goal, Observation, Ordinal, Pod, Record, Role, Seconds, Task,
+    Answer, Check, Claim, Goal, Observation, Ordinal, Pod, Record, Role, Seconds, Task, Timeline,
 };
 
 /// The time after which a running server that is not ready is no longer in an ordinary election.
@@ -84,14 +85,19 @@ impl Observation {
         self.claims_of(ordinal).any(|claim| claim.is_deleting)
     }
 
+    /// Returns the timelines of the backup, or none if it was not read.
+    pub(super) fn known_timelines(&self) -> &[Timeline] {
+        self.timelines.as_ref().and_then(|listed| listed.as_deref().ok()).unwrap_or_default()
+    }
+
     pub(super) fn running_tasks(&self) -> impl Iterator<Item = &Task> {
-        self.tasks.iter().filter(|task| task.status.phase == Phase::Running)
+        self.tasks.iter().filter(|task| task.status.phase == Phase::Running && !task.is_copy)
     }
 }
 
 impl<'a> View<'a> {
     pub fn new(goal: &'a Goal, seen: &'a Observation, now: Seconds) -> View<'a> {
-        let (record, leader) = record::update(goal, seen);
+        let (record, leader) = record::update(goal, seen, now);
         // If the quorum was lost just after a change of the voters, only the members know of it.
         let newest = (seen.pods.iter())
             .filter(|pod| pod.has_data() && !pod.is_foreign_to(record.ensemble_id.as_deref()))
@@ -148,9 +154,17 @@ impl<'a> View<'a> {
         Some(if pod.is_deleting {
             format!("{name} is terminating. If this lasts, check its node.")
         } else if self.seen.has_deleted_claim(ordinal) && pod.is_scheduled {
+            let is_compared = self.leader.is_some() && histories::at_risk(self, ordinal).is_none();
+            let advice = match is_compared && self.voters >= FAULT_TOLERANT {
+                true => "Delete the pod only while the other members serve.",
+                false => {
+                    "It may be the only copy, so set persistentVolumeReclaimPolicy: Retain on its \
+                     volumes before you delete the pod."
+                }
+            };
             format!(
                 "A claim of {name} is being deleted, so its data is gone once the pod is deleted. \
-                 Delete the pod only if other members or a backup have the data."
+                 {advice}"
             )
         } else if pod.stopped.as_ref().is_some_and(|it| it.contains("existing pods anti-affinity"))
         {
@@ -170,8 +184,8 @@ impl<'a> View<'a> {
             )
         } else if self.is_foreign(pod) {
             format!(
-                "{name} has the data of another ensemble. Attach the right volume, or discard \
-                 that data with a replaceVolume task."
+                "{name} has the data of another ensemble, which may be its only copy. Keep its claims, \
+                 and see \"A volume has another history\" in the manual."
             )
         } else if pod.is_empty() {
             format!("{name} has no data, and waits for a leader. See `kubectl logs {name}`.")

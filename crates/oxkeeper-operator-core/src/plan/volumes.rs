@@ -89,13 +89,12 @@ fn problem(claim: &Claim, wanted: &VolumeGoal) -> Option<Check> {
     let (reason, text) = if claim.is_deleting {
         ("ClaimDeleted", "is being deleted. Its data is gone once its pod stops.".to_owned())
     } else if claim.capacity.is_none() {
-        let advice = match other_class {
-            Some(_) => "It has an earlier storage class, so delete it if it never had data.".into(),
-            None => format!(
-                "If this lasts, run `kubectl describe pvc {name}`. A claim keeps a wrong class or \
-                 size until you delete it."
-            ),
-        };
+        let class = other_class.map_or("", |_| "It has an earlier storage class. ");
+        let advice = format!(
+            "{class}If this lasts, run `kubectl describe pvc {name}`. Keep a claim that names a \
+             volume or a snapshot, because its data may still arrive. For any other, a new class or \
+             size applies only once the claim is created again."
+        );
         ("ClaimNotBound", format!("has no volume. {advice}"))
     } else if let Some(class) = other_class {
         let advice = "Run a replaceVolume task for each member.";

@@ -29,6 +29,7 @@ pub fn goal(cluster: &Cluster) -> Result<Goal, String> {
     }
     Ok(Goal {
         name: cluster.name.clone(),
+        uid: cluster.uid.clone(),
         generation: cluster.generation,
         connect_string: format!("{service}.{}.svc:{}", cluster.namespace, spec.ports.client),
         replicas: spec.replicas,
@@ -40,6 +41,8 @@ pub fn goal(cluster: &Cluster) -> Result<Goal, String> {
         volumes,
         layout: layout(cluster),
         has_backup: !spec.backup.url.is_empty(),
+        restores_other_backup: !["", spec.backup.url.trim_end_matches('/')]
+            .contains(&spec.backup.restore.url.trim_end_matches('/')),
         restore: (spec.backup.restore.timeline > 0).then(|| spec.backup.restore.clone()),
         min_ready: spec.min_ready_seconds.into(),
         adopt: spec.adopt,

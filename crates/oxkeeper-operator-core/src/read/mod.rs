@@ -22,9 +22,9 @@ pub use set::stateful_set;
 use crate::api::{Cluster, TaskSpec, TaskStatus};
 pub use crate::json::has_labels;
 use crate::json::{items, text, unquoted};
-use crate::model::{Claim, Identity, Ordinal, Record, Seconds, Task};
+use crate::model::{Claim, Identity, Ordinal, PLACEHOLDER_PREFIX, Record, Seconds, Task};
 use crate::quantity;
-use crate::render::{MEMBERS_FORMAT, MEMBERS_KEY, Names};
+use crate::render::{MEMBERS_FORMAT, MEMBERS_KEY, Names, TASK_UID_ANNOTATION};
 
 /// The maximum number of characters that a status quotes from a message of another object.
 const MESSAGE_LIMIT: usize = 400;
@@ -46,7 +46,9 @@ pub fn record(config_map: &Value) -> Result<Record, String> {
              upgrade this one."
         ));
     }
-    Record::deserialize(file).map_err(invalid)
+    let mut record = Record::deserialize(file).map_err(invalid)?;
+    record.ensemble_id.take_if(|id| id.starts_with(PLACEHOLDER_PREFIX));
+    Ok(record)
 }
 
 /// Reads an `OxkeeperTask`.
@@ -58,7 +60,12 @@ pub fn task(object: &Value) -> Result<Task, String> {
     let spec = TaskSpec::deserialize(&object["spec"]);
     let status = Option::<TaskStatus>::deserialize(&object["status"]);
     let status = status.map_err(|error| format!("The task's status is invalid: {error}."))?;
+    let metadata = &object["metadata"];
+    let first_uid = metadata["annotations"][TASK_UID_ANNOTATION].as_str();
     Ok(Task {
+        // Velero's label also marks the tasks that were saved before an operator annotated them.
+        is_copy: first_uid.is_some_and(|uid| metadata["uid"] != uid)
+            || metadata["labels"]["velero.io/restore-name"].is_string(),
         identity: identity(object),
         created: created(object),
         spec: spec.map_err(|error| format!("The task's spec is invalid: {error}."))?,

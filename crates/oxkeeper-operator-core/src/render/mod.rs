@@ -113,6 +113,7 @@ pub fn optional_console(cluster: &Cluster) -> Vec<(&'static str, &'static str, S
 
 /// Returns the ConfigMap with the members file. It has no owner, so it outlives the cluster.
 pub fn members_file(cluster: &Cluster, record: &Record) -> Value {
+    let record = Record { ensemble_id: record.guarding_id().cloned(), ..record.clone() };
     let file = merged(json!({"format": MEMBERS_FORMAT}), json!(record));
     let object = retained(cluster, CONFIG_MAP, &Names::of(cluster).members_file);
     merged(object, json!({"data": {MEMBERS_KEY: file.to_string()}}))

@@ -16,6 +16,8 @@ pub const BOOTSTRAP_ANNOTATION: &str = "oxkeeper.internal/bootstrap";
 /// The annotation of a pod with a hash of its spec as the operator rendered it. It tells the
 /// rendering of another release from a manual edit.
 pub const RENDERING_ANNOTATION: &str = "oxkeeper.internal/rendering";
+/// The annotation of a task that holds its own UID. A copy of the task has another UID.
+pub const TASK_UID_ANNOTATION: &str = "oxkeeper.internal/uid";
 /// The name of the server's container.
 pub const SERVER_CONTAINER: &str = "kubernetes-zookeeper";
 /// The key of the members file in its ConfigMap.

@@ -22,6 +22,8 @@ const PAUSE_STEP: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// The reason for an eviction that the disruption budget delays. This is no failure.
 const EVICTION_REFUSED: &str = "EvictionRefused";
+/// The annotation of a pod that holds the time at which its members file was refreshed.
+const REFRESH_ANNOTATION: &str = "oxkeeper.internal/members-refreshed";
 
 /// The last attempt at a change. It paces repetitions, and keeps a failure visible between them.
 pub struct Attempt {
@@ -67,6 +69,9 @@ impl Worker {
         let mut file = None;
         if let Some(new) = record.as_ref().filter(|_| *record != pass.seen.record) {
             file = Some(self.store_record(pass, pass.members_file.as_ref(), new).await?);
+            if pass.seen.record.as_ref().is_some_and(|old| old.guarding_id() != new.guarding_id()) {
+                self.refresh_members_file(pass).await;
+            }
         }
 
         for (task, status) in &plan.tasks {
@@ -111,6 +116,23 @@ impl Worker {
         let Some(stored) = stored else { return self.objects.create(&file).await };
         file["metadata"]["resourceVersion"] = stored["metadata"]["resourceVersion"].clone();
         self.objects.patch(CONFIG_MAP, name_of(&file), &file).await
+    }
+
+    /// Makes the kubelets update the mounted file of the pods that do not serve. They do that at once
+    /// when a pod changes, and otherwise about once a minute, so a failure costs only time.
+    async fn refresh_members_file(&self, pass: &Pass) {
+        let patch =
+            json!({"metadata": {"annotations": {REFRESH_ANNOTATION: pass.now.to_string()}}});
+        let waiting = pass
+            .seen
+            .pods
+            .iter()
+            .filter(|pod| pod.answer.as_ref().ok().is_none_or(|it| it.is_empty));
+        for pod in waiting {
+            if let Err(error) = self.objects.patch(POD, &pod.identity.name, &patch).await {
+                tracing::debug!("The pod will see the new members file later. {error}");
+            }
+        }
     }
 
     async fn act(&mut self, pass: &Pass, action: &Action) -> Result<()> {

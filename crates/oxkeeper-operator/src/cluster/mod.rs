@@ -6,7 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | [`worker`] | repeats observation, plan and status for one cluster |
-//! | [`observe`], [`members`], [`edits`], [`services`], [`certificate`], [`backup`] | build the observation |
+//! | [`observe`], [`members`], [`edits`], [`services`], [`certificate`], [`backup`], [`timelines`] | build the observation |
 //! | [`execute`] | carries out a plan under the lock in the members file |
 //! | [`stateful_set`], [`supporting`], [`metadata`], [`commands`], [`tasks`] | make the changes |
 //! | [`console`] | keeps the web console in place, after the ensemble's work is done |
@@ -25,6 +25,7 @@ mod services;
 mod stateful_set;
 mod supporting;
 mod tasks;
+mod timelines;
 mod worker;
 
 use std::collections::HashMap;

@@ -2,14 +2,18 @@
 
 use oxkeeper_operator_core::api::{Phase, TaskReport, TaskStatus};
 use oxkeeper_operator_core::model::{Identity, Task};
+use oxkeeper_operator_core::render::TASK_UID_ANNOTATION;
 use oxkeeper_operator_core::{read, readiness};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::worker::Worker;
 use crate::context::{EventType, now};
 use crate::error::Result;
-use crate::objects::TASK;
+use crate::objects::{TASK, name_of};
+
+/// The number of tasks that one pass annotates, so that many old ones do not outdate it.
+const ANNOTATIONS_PER_PASS: usize = 5;
 
 /// Whether a task has not ended. A phase from a later release counts as an end.
 pub fn is_open(task: &Value) -> bool {
@@ -22,12 +26,29 @@ fn stored_status(task: &Value) -> TaskStatus {
 }
 
 impl Worker {
+    /// Returns the tasks that have not ended. It also annotates each task with its UID, because a
+    /// restore of the namespace keeps annotations, but drops the status that says that it has ended.
     pub async fn open_tasks(&self) -> Result<Vec<Value>> {
+        let lacks_uid =
+            |task: &Value| task["metadata"]["annotations"][TASK_UID_ANNOTATION].is_null();
         let is_wanted = |task: &Value| {
             let is_deleted = task["metadata"]["deletionTimestamp"].is_string();
-            task["spec"]["cluster"] == self.key.name && is_open(task) && !is_deleted
+            task["spec"]["cluster"] == self.key.name
+                && (is_open(task) || lacks_uid(task))
+                && !is_deleted
         };
-        self.objects.list_where(TASK, "", is_wanted).await
+        let mut tasks = self.objects.list_where(TASK, "", is_wanted).await?;
+        for task in tasks.iter_mut().filter(|task| lacks_uid(task)).take(ANNOTATIONS_PER_PASS) {
+            let Identity { uid, version, .. } = read::identity(task);
+            let metadata =
+                json!({"resourceVersion": version, "annotations": {TASK_UID_ANNOTATION: uid}});
+            match self.objects.patch(TASK, name_of(task), &json!({"metadata": metadata})).await {
+                Ok(annotated) => *task = annotated,
+                Err(error) => tracing::debug!("The task will be annotated later. {error}"),
+            }
+        }
+        tasks.retain(is_open);
+        Ok(tasks)
     }
 
     /// Returns the valid tasks with the oldest first, and rejects the others.

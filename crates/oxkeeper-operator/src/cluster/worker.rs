@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
 use super::observe::Pass;
-use super::{Key, certificate, console, edits, execute, members, supporting};
+use super::{Key, certificate, console, edits, execute, members, supporting, timelines};
 use crate::context::{Context, EventType, now};
 use crate::error::{Error, Result};
 use crate::metrics::ClusterMetrics;
@@ -69,6 +69,7 @@ pub struct Memory {
     /// The last announced failure to write labels or annotations.
     pub metadata_failure: Option<String>,
     pub accepted: members::Accepted,
+    pub listing: timelines::Listing,
     pub renewal: Option<certificate::Renewal>,
     pub action: Option<execute::Attempt>,
     pub expansion: Option<execute::Attempt>,
@@ -139,7 +140,9 @@ impl Worker {
             metadata_patches: Vec::new(),
             members: Vec::new(),
         };
+        pass.seen.reported_id.clone_from(&pass.previous.ensemble_id);
         self.observe(&mut pass).await?;
+        self.memory.listing.observe(&self.objects, &goal, &mut pass).await;
         let mut plan = plan::plan(&goal, &pass.seen, now);
         let failures = self.execute(&pass, &mut plan).await?;
         if goal.paused {

@@ -76,6 +76,12 @@ spec:
                       differs.
                     maxLength: 4096
                     minLength: 1
+                  discardHistory:
+                    type: string
+                    description: >-
+                      Permits deleting data that the ensemble may lack. A task without it tells you
+                      the value, if one is needed.
+                    maxLength: 4096
                 required:
                 - member
                 - claimUid

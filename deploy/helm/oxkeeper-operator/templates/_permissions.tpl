@@ -7,6 +7,10 @@
 - apiGroups: [oxkeeper.internal]
   resources: [oxkeeperclusters/status, oxkeepertasks/status, oxkeeperznodes/status]
   verbs: [update]
+# An annotation tells a task from its restored copy. The spec of a task is immutable.
+- apiGroups: [oxkeeper.internal]
+  resources: [oxkeepertasks]
+  verbs: [patch]
 # Some clusters require this for owner references. The operator sets no finalizers.
 - apiGroups: [oxkeeper.internal]
   resources: [oxkeeperclusters/finalizers, oxkeeperznodes/finalizers]
@@ -21,9 +25,10 @@
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list]
+# An annotation makes a waiting pod see a new members file at once.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, delete]
+  verbs: [get, list, watch, patch, delete]
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]

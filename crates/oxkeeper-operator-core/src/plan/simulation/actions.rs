@@ -63,12 +63,27 @@ impl World {
                         .iter()
                         .any(|it| it.identity.uid == task.uid && it.spec.recover.is_some())
                 );
-                self.ensemble.as_mut().filter(|it| it.leader.is_none())?.recovering = Some(*pod);
+                self.recover(*pod)?;
             }
             Action::Snapshot { task, .. } => {
                 let task = self.tasks.iter_mut().find(|it| it.identity.uid == task.uid)?;
                 task.status.phase = Phase::Succeeded;
             }
+        }
+        Some(())
+    }
+
+    /// Requests a recovery. The members of other ensembles set their histories aside.
+    fn recover(&mut self, survivor: Ordinal) -> Option<()> {
+        let own = self.data(survivor)?;
+        let ensemble = self.ensemble.as_mut().filter(|it| it.leader.is_none())?;
+        ensemble.recovering = Some(survivor);
+        if ensemble.data.id != own.id {
+            let data = self.fork(own);
+            self.ensemble.as_mut()?.data = data;
+        }
+        for (_, claim) in self.claims.range_mut(..self.voters()) {
+            claim.set_aside.extend(claim.data.take_if(|data| data.id != own.id));
         }
         Some(())
     }
@@ -102,6 +117,10 @@ impl World {
         assert!(asked.any(|task| task.claim_uid == identity.uid), "no task names this claim");
         let claim = self.claims.values_mut().find(|it| it.object.identity.uid == identity.uid)?;
         claim.object.is_deleting = true;
+        let ordinal = claim.object.ordinal;
+        if is_undisturbed {
+            self.check_discarding(ordinal);
+        }
         let is_kept = |it: &Ordinal| self.has_copy(*it) && !self.claims[it].object.is_deleting;
         let copies = (0..self.voters()).filter(is_kept).count();
         assert!(copies > self.voters() as usize / 2 || !is_undisturbed, "too few copies remain");
@@ -120,6 +139,7 @@ impl World {
         // Zab commits a new member list only with a quorum of it.
         let serving = self.pods.range(..members).filter(|(_, pod)| pod.is_serving).count();
         self.ensemble.as_mut().filter(|_| serving > members as usize / 2)?.data.voters = members;
+        self.last_reconfig = self.last_reconfig.max(self.ensemble?.data.zxid);
         for (ordinal, _) in self.pods.iter().filter(|(_, pod)| pod.is_serving) {
             self.claims.get_mut(ordinal)?.data.as_mut()?.voters = members;
         }

@@ -25,9 +25,14 @@ pub struct SimPod {
     pub is_serving: bool,
 }
 
+#[derive(Default)]
 pub struct SimClaim {
     pub object: Claim,
     pub data: Option<Data>,
+    /// Histories that a leader's has replaced.
+    pub set_aside: Vec<Data>,
+    /// When the claim gets its volume. Its pod cannot start before that.
+    pub binds: Seconds,
 }
 
 impl World {
@@ -36,13 +41,14 @@ impl World {
         self.pods.retain(|_, pod| now < pod.ends);
         self.claims.retain(|at, claim| !claim.object.is_deleting || self.pods.contains_key(at));
         for claim in self.claims.values_mut() {
-            claim.object.capacity = Some(claim.object.requested);
+            claim.object.capacity = (claim.binds <= now).then_some(claim.object.requested);
         }
         self.run_controller();
         let probes_run = self.chance(60);
         for pod in self.pods.values_mut() {
             let object = &mut pod.object;
-            let runs = pod.starts <= now && object.template.revision != CRASHES;
+            let is_bound = self.claims[&object.ordinal].binds <= now;
+            let runs = is_bound && pod.starts <= now && object.template.revision != CRASHES;
             let was_ready = object.ready_since.is_some();
             let passes_probe = pod.is_serving && object.template.revision != NEVER_READY;
             let is_ready = runs && if probes_run { passes_probe } else { was_ready };
@@ -87,7 +93,7 @@ impl World {
         let name = self.goal.pod_name(ordinal);
         let identity = self.identity(format!("datadir-{name}"));
         let object = Claim { identity, ordinal, requested: size, ..Claim::default() };
-        self.claims.entry(ordinal).or_insert(SimClaim { object, data: None });
+        self.claims.entry(ordinal).or_insert(SimClaim { object, ..SimClaim::default() });
         let object = Pod {
             identity: self.identity(name),
             ordinal,

@@ -2,15 +2,19 @@
 //!
 //! Two operators work at once. They stall between their reads, crash between their writes, and
 //! their requests arrive late. Meanwhile a user edits the spec, and pods, nodes and volumes fail.
+//! [`disasters`] take the members file or the namespace, and [`writes`] guards the last copies.
 //! [`actions`] checks each action against the true state. When the faults end, the cluster must
 //! reach its spec with no more help than its status asks for.
 
 mod actions;
+mod disasters;
 mod kubernetes;
 mod operator;
+mod rebuilding;
 mod scenarios;
 mod servers;
 mod user;
+mod writes;
 
 use std::collections::BTreeMap;
 
@@ -20,7 +24,7 @@ use rand_chacha::ChaCha8Rng;
 
 use self::kubernetes::{SimClaim, SimPod, SimSet};
 use self::operator::Operator;
-use self::servers::Ensemble;
+use self::servers::{Data, Ensemble};
 use crate::api::ClusterStatus;
 use crate::model::{Action, Goal, Identity, Ordinal, Record, Seconds, Task, VolumeGoal};
 
@@ -44,6 +48,20 @@ struct World {
     pods: BTreeMap<Ordinal, SimPod>,
     claims: BTreeMap<Ordinal, SimClaim>,
     ensemble: Option<Ensemble>,
+    /// The data from which each branch has started, unless it began empty.
+    forks: BTreeMap<u64, Data>,
+    /// The end of each timeline.
+    backup: Vec<Data>,
+    store_down_until: Seconds,
+    /// Whether the members file was lost since the ensemble was founded.
+    is_forgotten: bool,
+    /// The number of tasks, from the first, that a rebuild has brought back.
+    replayed_tasks: usize,
+    last_rebuild: Seconds,
+    /// The highest zxid at which the voters have changed.
+    last_reconfig: i64,
+    /// The disasters and the user's decisions, for the summary.
+    events: Vec<&'static str>,
     /// The time of the last fault that the disruption budget cannot prevent.
     last_fault: Seconds,
     last_drain: Seconds,
@@ -108,7 +126,7 @@ impl Simulation {
             revision: "first".to_owned(),
             has_certificate: true,
             has_jaas: true,
-            has_backup: true,
+            has_backup: seed % 5 != 4,
             rebalance_clients: seed % 3 == 1,
             volumes: vec![VolumeGoal { size: 1, class: None }],
             min_ready: TICK,
@@ -126,6 +144,14 @@ impl Simulation {
             pods: BTreeMap::new(),
             claims: BTreeMap::new(),
             ensemble: None,
+            forks: BTreeMap::new(),
+            backup: Vec::new(),
+            store_down_until: 0,
+            is_forgotten: false,
+            replayed_tasks: 0,
+            last_rebuild: -1,
+            last_reconfig: 0,
+            events: Vec::new(),
             last_fault: -1,
             last_drain: -1,
             refuses_pods_until: 0,
@@ -170,7 +196,8 @@ impl Drop for Simulation {
             eprintln!("The seed {} has failed at {now}.\n{goal:?}\n{ensemble:?}", self.seed);
             history.iter().rev().take(8).rev().for_each(|(_, action)| eprintln!("{action:?}"));
             self.world.observe().pods.iter().for_each(|pod| eprintln!("{pod:?}"));
-            eprintln!("{:?}", self.world.record);
+            eprintln!("{:?}\n{:?}", self.world.record, self.world.events);
+            self.world.claims.iter().for_each(|(at, it)| eprintln!("claim {at}: {:?}", it.data));
             self.world.tasks.iter().for_each(|task| eprintln!("{task:?}"));
             status.conditions.iter().for_each(|it| eprintln!("{}: {}", it.reason, it.message));
         }
@@ -192,15 +219,20 @@ fn no_action_costs_the_quorum_and_every_run_converges() {
             simulation.converge();
         }
         let fault_rate = simulation.world.pick(&[0, 3, 10]);
+        let disaster_rate = simulation.world.pick(&[0, 1, 3]);
         for _ in 0..FAULTY_TICKS {
+            if simulation.world.chance(disaster_rate) {
+                simulation.world.cause_disaster();
+            }
             simulation.world.disturb(fault_rate);
             simulation.tick(true);
         }
         simulation.world.correct_spec();
         simulation.converge();
-        for (reason, _) in &simulation.world.history {
+        let World { history, events, .. } = &simulation.world;
+        for reason in history.iter().map(|(reason, _)| reason).chain(events) {
             *counts.entry(*reason).or_default() += 1;
         }
     }
-    eprintln!("The seeds {range} have passed, with these actions: {counts:?}");
+    eprintln!("The seeds {range} have passed, with these actions and events: {counts:?}");
 }

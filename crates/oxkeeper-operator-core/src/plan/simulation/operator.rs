@@ -2,7 +2,10 @@
 
 use super::actions::Request;
 use super::{TICK, World};
-use crate::model::{ACTION_LIMIT, Failures, Goal, OBSERVATION_LIMIT, Observation, Plan, Seconds};
+use crate::api::Phase;
+use crate::model::{
+    ACTION_LIMIT, Failures, Goal, OBSERVATION_LIMIT, Observation, Plan, Pod, Seconds,
+};
 use crate::plan::{plan, status};
 
 /// One reconciliation in progress.
@@ -17,12 +20,14 @@ struct Pass {
     plan: Option<Plan>,
 }
 
-const READS: [fn(&mut Pass, &World); 7] = [
+const READS: [fn(&mut Pass, &World); 8] = [
     |pass, world| {
         pass.began = world.now;
         (pass.seen.record, pass.record_version) = world.record.clone().unzip();
     },
-    |pass, world| pass.goal = world.goal.clone(),
+    |pass, world| {
+        (pass.goal, pass.seen.reported_id) = (world.goal.clone(), world.status.ensemble_id.clone());
+    },
     |pass, world| {
         let open = world.tasks.iter().filter(|task| !task.status.phase.is_final());
         pass.seen.tasks = open.cloned().collect();
@@ -31,6 +36,12 @@ const READS: [fn(&mut Pass, &World); 7] = [
     |pass, world| pass.seen.claims = world.claims.values().map(|it| it.object.clone()).collect(),
     |pass, world| pass.seen.pods = world.pods.values().map(|it| it.object.clone()).collect(),
     |pass, world| pass.seen.pods.iter_mut().for_each(|it| it.answer = world.ask(&it.identity.uid)),
+    |pass, world| {
+        let can_list = |pod: &Pod| pod.is_empty() && pod.template.revision == pass.goal.revision;
+        let is_needed = pass.goal.has_backup && !pass.seen.pods.iter().any(Pod::is_serving);
+        pass.seen.timelines =
+            (is_needed && pass.seen.pods.iter().any(can_list)).then(|| world.list_backup());
+    },
 ];
 
 /// A write of a pass. `None` ends the pass.
@@ -61,6 +72,10 @@ impl Operator {
     pub fn run(&mut self, world: &mut World, has_faults: bool, may_begin: bool) {
         let now = world.now;
         self.has_faults = has_faults;
+        // No pass lasts from before the loss of a namespace until after its rebuild.
+        if self.pass.began <= world.last_rebuild {
+            self.pass = Pass::default();
+        }
         for (_, request) in self.in_flight.extract_if(.., |(arrival, _)| *arrival <= now) {
             world.carry_out(request);
         }
@@ -108,6 +123,8 @@ impl Operator {
                 (task.status, task.identity.version) = (status.clone(), version);
             }
         }
+        let mut replayed = world.tasks.iter().take(world.replayed_tasks);
+        assert!(replayed.all(|task| task.status.phase != Phase::Running), "an old task runs");
         for (identity, size) in &plan.expansions {
             for claim in world.claims.values_mut().filter(|it| it.object.identity == *identity) {
                 claim.object.requested = claim.object.requested.max(*size);

@@ -9,7 +9,7 @@ use crate::model::{Action, Check, Observation, Seconds};
 use crate::plan::{EXPIRES_SOON, plan};
 
 impl Simulation {
-    fn healthy(replicas: u32) -> Simulation {
+    pub fn healthy(replicas: u32) -> Simulation {
         let mut simulation = Simulation::new(0, replicas);
         simulation.converge();
         simulation.world.history.clear();
@@ -17,7 +17,7 @@ impl Simulation {
     }
 
     /// Runs for five minutes without a user.
-    fn wait(&mut self) {
+    pub fn wait(&mut self) {
         (0..100).for_each(|_| self.tick(false));
     }
 
@@ -29,11 +29,11 @@ impl Simulation {
         actions.collect()
     }
 
-    fn reason(&self, condition: &str) -> &str {
+    pub fn reason(&self, condition: &str) -> &str {
         &self.world.status.conditions.iter().find(|it| it.kind == condition).unwrap().reason
     }
 
-    fn phases(&self) -> Vec<Phase> {
+    pub fn phases(&self) -> Vec<Phase> {
         self.world.tasks.iter().map(|task| task.status.phase).collect()
     }
 }
@@ -203,6 +203,7 @@ fn no_pod_starts_with_another_layout_or_beside_unrelated_pods() {
 #[test]
 fn the_manifest_of_an_adopted_cluster_can_restore_a_backup() {
     let mut goal = Simulation::new(0, 3).world.goal.clone();
+    goal.has_backup = false;
     (goal.adopt, goal.restore) = (true, Some(RestorePoint { timeline: 1, ..Default::default() }));
     assert_eq!(
         plan(&goal, &Observation::default(), 0).objects.unwrap().bootstrap.restore,

@@ -16,6 +16,8 @@ pub const NEVER_READY: &str = "never ready";
 #[derive(Clone, Copy, Debug)]
 pub struct Data {
     pub id: u64,
+    /// Tells apart the histories that have used the same zxids for different writes.
+    pub branch: u64,
     pub zxid: i64,
     pub voters: u32,
 }
@@ -53,6 +55,11 @@ impl World {
         self.record.as_ref()?.0.ensemble_id.as_ref()
     }
 
+    /// Whether the members file has the id of the current ensemble.
+    pub fn is_recorded(&self) -> bool {
+        self.ensemble.is_some_and(|it| Some(&it.data.id.to_string()) == self.recorded_id())
+    }
+
     pub fn data(&self, ordinal: Ordinal) -> Option<Data> {
         self.claims.get(&ordinal)?.data
     }
@@ -79,7 +86,13 @@ impl World {
             ensemble.leader = candidates.max_by_key(|it| self.data(*it).map(|data| data.zxid));
         }
         let is_elected = ensemble.leader != self.leader();
-        ensemble.data.zxid += i64::from(ensemble.leader.is_some());
+        if let Some(own) = ensemble.leader.and_then(|leader| self.data(leader))
+            && !self.contains(own, ensemble.data)
+        {
+            // The new epoch lies above all earlier zxids.
+            let Data { zxid, voters, .. } = ensemble.data;
+            ensemble.data = Data { zxid: zxid + 1, voters, ..self.fork(own) };
+        }
         ensemble.recovering.take_if(|it| ensemble.leader.is_some() || !self.has_copy(*it));
         self.ensemble = Some(ensemble);
 
@@ -87,10 +100,17 @@ impl World {
             let is_serving = ensemble.leader.is_some_and(|leader| self.can_follow(ordinal, leader))
                 && (is_elected || self.pods[&ordinal].is_serving || self.chance(70));
             self.pods.get_mut(&ordinal).unwrap().is_serving = is_serving;
-            if is_serving {
-                self.claims.get_mut(&ordinal).unwrap().data = Some(ensemble.data);
+        }
+        let serving = self.pods.iter().filter(|(_, pod)| pod.is_serving);
+        let serving: Vec<_> = serving.map(|(ordinal, _)| *ordinal).collect();
+        if serving.iter().filter(|it| **it < self.voters()).count() > self.voters() as usize / 2 {
+            ensemble.data.zxid += 1;
+            self.ensemble = Some(ensemble);
+            if self.goal.has_backup && self.store_down_until <= self.now && self.chance(50) {
+                self.upload(ensemble.data);
             }
         }
+        serving.into_iter().for_each(|ordinal| self.synchronize(ordinal, ensemble.data));
         if !self.has_quorum() {
             self.last_without_quorum = self.now;
         }
@@ -115,9 +135,10 @@ impl World {
     /// Lets empty pods start an ensemble. Once an id is recorded, only the members file stops them:
     /// the model leaves out that real pods also ask each other.
     fn found(&mut self) {
+        let guard = self.record.as_ref().and_then(|(record, _)| record.guarding_id());
         let may_found = |pod: &&SimPod| {
-            let is_allowed = match self.recorded_id() {
-                None => self.ensemble.is_none(),
+            let is_allowed = match guard {
+                None => self.ensemble.is_none() || (self.is_forgotten && self.record.is_some()),
                 Some(id) => pod.object.bootstrap.replaces.as_ref() == Some(id),
             };
             is_allowed && pod.works() && self.data(pod.object.ordinal).is_none()
@@ -131,8 +152,18 @@ impl World {
             .map(|pod| pod.ordinal)
             .collect();
         if founders.len() > voters as usize / 2 {
-            assert!(!(0..self.voters()).any(|it| self.has_copy(it)), "a second ensemble forms");
-            let data = Data { id: self.next_number(), zxid: 0, voters };
+            assert!(guard.is_some() || !self.has_earlier_data(), "an empty ensemble hides data");
+            // Without the members file, a user may decide against claims that have no pod.
+            let known = if self.recorded_id().is_some() { self.voters() } else { voters };
+            assert!(!(0..known).any(|it| self.has_copy(it)), "a second ensemble forms");
+            let point = first.object.bootstrap.restore.as_ref();
+            let restored = point.and_then(|it| self.backup.get(it.timeline as usize - 1).copied());
+            let id = self.next_number();
+            let data = match restored {
+                Some(restored) => Data { id, voters, ..self.fork(restored) },
+                None => Data { id, branch: id, zxid: 0, voters },
+            };
+            self.is_forgotten = false;
             self.ensemble = Some(Ensemble { data, leader: None, recovering: None });
             for founder in founders {
                 self.claims.get_mut(&founder).unwrap().data = Some(data);
@@ -165,6 +196,7 @@ impl World {
             ensemble_id: data.filter(|_| !is_apache).map(|data| data.id.to_string()),
             voters: Some((0..data.map_or(pod.servers, |data| data.voters)).collect()),
             is_recovering: self.ensemble.is_some_and(|it| it.recovering == Some(ordinal)),
+            has_last_copy: !self.claims[&ordinal].set_aside.is_empty(),
             ..Answer::default()
         })
     }

@@ -3,7 +3,8 @@
 use super::servers::{CRASHES, ISOLATED, NEVER_READY};
 use super::{TICK, World};
 use crate::api::{
-    Mode, NoOptions, QuorumSasl, Recover, ReplaceVolume, Restore, RestorePoint, TaskSpec, TlsMode,
+    ClusterStatus, Mode, NoOptions, Phase, QuorumSasl, Recover, ReplaceVolume, Restore,
+    RestorePoint, TaskSpec, TlsMode,
 };
 use crate::model::{Ordinal, Shape, Task};
 
@@ -75,8 +76,7 @@ impl World {
     fn fail(&mut self, ordinal: Ordinal) {
         let (kind, end) = (self.pick(&[0, 0, 1, 1, 2, 2, 3, 4, 4, 5, 6]), self.within(20 * TICK));
         // Until the id is recorded, it is the pods that keep a second ensemble from forming.
-        let is_recorded =
-            self.ensemble.is_some_and(|it| Some(&it.data.id.to_string()) == self.recorded_id());
+        let is_recorded = self.is_recorded();
         let Some(pod) = self.pods.get_mut(&ordinal) else { return };
         match kind {
             0 => return pod.hidden_until = end,
@@ -88,6 +88,8 @@ impl World {
             5 if is_recorded => (0..=ordinal).for_each(|ordinal| self.lose_volume(ordinal)),
             // The cluster is deleted and created again.
             6 if self.set.take_if(|set| set.object.is_managed).is_some() => {
+                self.goal.uid = self.next_number().to_string();
+                self.status = ClusterStatus::default();
                 (0..10).for_each(|ordinal| self.terminate(ordinal));
             }
             _ => return,
@@ -120,6 +122,7 @@ impl World {
 
     /// Creates the task that the status asks for, from the values in the status alone.
     pub fn follow_advice(&mut self) {
+        self.answer_tasks();
         let conditions = &self.status.conditions;
         // Returns the pod whose name directly precedes `advice` in a message.
         let pod_that = |advice: &str| {
@@ -128,16 +131,20 @@ impl World {
                 .find_map(|it| it.message.split_once(advice)?.0.rsplit_once("zk-")?.1.parse().ok())
         };
         let spec = match conditions.first().map(|it| it.reason.as_str()) {
-            Some("MajorityLost" | "AllDataLost" | "NoQuorum")
-                if let Some(ordinal) = pod_that(" is being deleted, so") =>
+            // The status says to retain the volumes first if they may have the only copy.
+            Some(reason)
+                if let Some(ordinal) = pod_that(" is being deleted, so")
+                    && (reason != "QuorumServing" || !self.is_being_replaced(ordinal)) =>
             {
                 self.last_fault = self.now + 1;
                 return self.terminate(ordinal);
             }
             Some("MajorityLost") => self.recover_task(),
-            Some("AllDataLost") => self.restore_task(),
+            Some("AllDataLost" | "ClaimsNotExamined") => self.restore_task(),
             Some("OnlyNonVoterHasData") => return self.copy_files_to_first_member(),
-            _ if let Some(ordinal) = pod_that(" has the data of another") => {
+            _ if let Some(ordinal) = pod_that(" has the data of another")
+                && !self.is_being_replaced(ordinal) =>
+            {
                 self.replace_volume_task(ordinal)
             }
             _ => return,
@@ -148,8 +155,43 @@ impl World {
         }
     }
 
+    fn is_being_replaced(&self, ordinal: Ordinal) -> bool {
+        let open = self.tasks.iter().filter(|task| !task.status.phase.is_final());
+        let mut specs = open.filter_map(|task| task.spec.replace_volume.as_ref());
+        specs.any(|spec| spec.member == self.goal.pod_name(ordinal))
+    }
+
+    /// Gives up the data about which a volume replacement asks, after some hesitation.
+    fn answer_tasks(&mut self) {
+        for index in 0..self.tasks.len() {
+            let Some(mut spec) = self.tasks[index].spec.replace_volume.clone() else { continue };
+            let message = self.tasks[index].status.message.clone();
+            if let Some((_, name)) = message.split_once("discardHistory: ")
+                && self.chance(30)
+            {
+                let task = &mut self.tasks[index];
+                (task.status.phase, task.status.message) = (Phase::Failed, String::new());
+                task.identity.version = "deleted".to_owned();
+                spec.discard_history = Some(name.trim_matches(['"', '.']).to_owned());
+                self.create_task(Some(TaskSpec {
+                    replace_volume: Some(spec),
+                    ..TaskSpec::default()
+                }));
+                self.events.push("NamedHistory");
+            } else if message.contains("oxkeeper log set-aside")
+                && self.chance(30)
+                && let Some(claim) = self.claims.get_mut(&self.goal.ordinal(&spec.member).unwrap())
+            {
+                claim.set_aside.clear();
+            }
+        }
+    }
+
     fn copy_files_to_first_member(&mut self) {
         let copy = (0..=5).find(|it| self.has_copy(*it)).and_then(|it| self.data(it));
+        let copy = copy.or_else(|| {
+            self.pods.keys().find_map(|it| self.data(*it)).filter(|_| self.recorded_id().is_none())
+        });
         if let Some(claim) = self.claims.get_mut(&0) {
             claim.data = claim.data.or(copy);
         }
@@ -157,7 +199,11 @@ impl World {
 
     pub fn replace_volume_task(&self, ordinal: Ordinal) -> Option<TaskSpec> {
         let status = self.status.members.get(ordinal as usize)?.clone();
-        let task = ReplaceVolume { member: status.name, claim_uid: status.claim_uid? };
+        let task = ReplaceVolume {
+            member: status.name,
+            claim_uid: status.claim_uid?,
+            discard_history: None,
+        };
         Some(TaskSpec { replace_volume: Some(task), ..TaskSpec::default() })
     }
 
@@ -168,8 +214,12 @@ impl World {
     }
 
     pub fn restore_task(&self) -> Option<TaskSpec> {
-        let point = RestorePoint { timeline: 1, ..RestorePoint::default() };
-        let task = Restore { ensemble_id: self.status.ensemble_id.clone()?, empty: false, point };
+        let point = RestorePoint { timeline: self.backup.len() as u32, ..RestorePoint::default() };
+        let task = Restore {
+            ensemble_id: self.status.ensemble_id.clone()?,
+            empty: self.backup.is_empty(),
+            point,
+        };
         Some(TaskSpec { restore: Some(task), ..TaskSpec::default() })
     }
 }

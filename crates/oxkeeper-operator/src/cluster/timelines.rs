@@ -1,0 +1,116 @@
+//! Reads the timelines of a backup while no ensemble serves.
+//!
+//! The command runs in a member's pod, which has the store's credentials, volume and network rules.
+//! It runs in the background, because a slow store must not outdate the observation.
+
+use std::time::{Duration, Instant};
+
+use oxkeeper_operator_core::model::{Goal, Role, Timeline};
+use serde_json::Value;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::observe::Pass;
+use crate::error::{Error, Result};
+use crate::exec::exec;
+use crate::objects::{Objects, items, text};
+
+const COMMAND: [&str; 4] = ["oxkeeper", "backup", "list", "--output=json"];
+/// The time after which the command counts as failed.
+const COMMAND_LIMIT: Duration = Duration::from_secs(120);
+/// The time for which a pass waits for the command.
+const PASS_LIMIT: Duration = Duration::from_secs(2);
+/// The longest pause between two commands. The pause grows by a second with each.
+const MAX_PAUSE_SECONDS: usize = 60;
+
+/// The reading of one cluster's backup.
+#[derive(Default)]
+pub struct Listing {
+    /// The revision of the spec, which covers the location of the backup.
+    revision: String,
+    running: JoinSet<Result<String>>,
+    attempts: usize,
+    last: Option<(Instant, Result<Vec<Timeline>, String>)>,
+}
+
+impl Listing {
+    /// Adds the timelines to a pass whose members have been asked, if a decision depends on them.
+    pub async fn observe(&mut self, objects: &Objects, goal: &Goal, pass: &mut Pass) {
+        let mut answers = pass.seen.pods.iter().filter_map(|pod| pod.answer.as_ref().ok());
+        let is_needed = goal.has_backup && answers.all(|answer| answer.role == Role::NotServing);
+        if !is_needed || self.revision != goal.revision {
+            *self = Listing { revision: goal.revision.clone(), ..Listing::default() };
+        }
+        // An outdated pod may read another location.
+        let waiting: Vec<_> = (pass.seen.pods.iter().zip(&pass.members))
+            .filter(|(pod, _)| pod.template.revision == goal.revision && !pod.is_deleting)
+            .filter(|(pod, _)| pod.answer.as_ref().is_ok_and(|answer| answer.is_empty))
+            .collect();
+        let pause = Duration::from_secs(self.attempts.min(MAX_PAUSE_SECONDS) as u64);
+        let is_due = self.last.as_ref().is_none_or(|(time, _)| pause <= time.elapsed());
+        if is_needed && is_due && self.running.is_empty() && !waiting.is_empty() {
+            // The pods take turns, so that one node without access to the store blocks nothing.
+            let (_, member) = waiting[self.attempts % waiting.len()];
+            let (objects, pod) = (objects.clone(), member.name.clone());
+            let container = text(&member.container["name"]).to_owned();
+            self.running.spawn(async move {
+                exec(&objects, &pod, &container, &COMMAND, COMMAND_LIMIT).await
+            });
+            self.attempts += 1;
+        }
+        if let Ok(Some(Ok(output))) = timeout(PASS_LIMIT, self.running.join_next()).await {
+            self.last = Some((Instant::now(), interpret(output)));
+        }
+        pass.seen.timelines = self.last.as_ref().map(|(_, timelines)| timelines.clone());
+    }
+}
+
+fn interpret(output: Result<String>) -> Result<Vec<Timeline>, String> {
+    let listing: Value = match output {
+        Ok(output) => serde_json::from_str(&output).unwrap_or_default(),
+        // The first upload creates the folder. The volume is mounted, because the pod runs.
+        Err(Error::Command { output, .. })
+            if output.starts_with("the backup folder ") && output.contains(" does not exist.") =>
+        {
+            return Ok(Vec::new());
+        }
+        Err(error) => return Err(error.to_string()),
+    };
+    let timelines =
+        listing["timelines"].as_array().and_then(|it| it.iter().map(timeline).collect());
+    timelines.ok_or_else(|| "The output of `oxkeeper backup list` is invalid or too long.".into())
+}
+
+fn timeline(listed: &Value) -> Option<Timeline> {
+    let number = |key: &str| u32::try_from(listed[key].as_u64()?).ok();
+    let end = items(&listed["ranges"]).last().and_then(|range| {
+        let zxid = i64::from_str_radix(text(&range["to_zxid"]).strip_prefix("0x")?, 16).ok()?;
+        Some((zxid, text(&range["to"]).to_owned()))
+    });
+    Some(Timeline {
+        number: number("timeline")?,
+        ensemble_id: listed["ensemble_id"].as_str().map(str::to_owned),
+        forked_from: number("forked_from"),
+        end,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_empty_list_or_a_missing_folder_counts_as_no_backup() {
+        let failed = |output: &str| {
+            let (command, pod) = Default::default();
+            interpret(Err(Error::Command { command, pod, code: 1, output: output.to_owned() }))
+        };
+        assert_eq!(interpret(Ok(r#"{"timelines": []}"#.into())), Ok(vec![]));
+        assert_eq!(failed("the backup folder /b does not exist. Check the path."), Ok(vec![]));
+        assert!(failed("the bucket b does not exist.").is_err());
+        assert!(interpret(Err(Error::ExecForbidden)).is_err());
+        for output in ["", "{}", r#"{"timelines": [{"timeline": 1"#, r#"{"timelines": [{}]}"#] {
+            assert!(interpret(Ok(output.into())).is_err(), "{output}");
+        }
+    }
+}
