@@ -80,7 +80,9 @@ def test_the_permissions_are_minimal(flags):
         verbs.setdefault(resource, set()).add(verb)
     assert verbs["secrets"] == {"get", "create"}
     assert verbs["deployments"] == {"get", "create", "patch", "delete"}
-    assert verbs["oxkeeperclusters"] == verbs["oxkeepertasks"] == {"get", "list", "watch"}
+    assert verbs["oxkeeperclusters"] == {"get", "list", "watch"}
+    # The API server keeps the spec of a task immutable, so a patch can change only its metadata.
+    assert verbs["oxkeepertasks"] == {"get", "list", "watch", "patch"}
 
 
 def test_turning_exec_off_removes_only_that_permission():

@@ -204,6 +204,27 @@ impl Drop for Simulation {
     }
 }
 
+fn run(seed: u64) -> Simulation {
+    let mut simulation = Simulation::new(seed, [3, 1, 3, 5][seed as usize % 4]);
+    if simulation.world.chance(15) {
+        simulation.world.install_apache();
+    } else if simulation.world.chance(80) {
+        simulation.converge();
+    }
+    let fault_rate = simulation.world.pick(&[0, 3, 10]);
+    let disaster_rate = simulation.world.pick(&[0, 1, 3]);
+    for _ in 0..FAULTY_TICKS {
+        if simulation.world.chance(disaster_rate) {
+            simulation.world.cause_disaster();
+        }
+        simulation.world.disturb(fault_rate);
+        simulation.tick(true);
+    }
+    simulation.world.correct_spec();
+    simulation.converge();
+    simulation
+}
+
 /// `OPERATOR_SEEDS=0..100000` selects other seeds.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the seeds come from the environment")]
@@ -211,28 +232,17 @@ fn no_action_costs_the_quorum_and_every_run_converges() {
     let range = std::env::var("OPERATOR_SEEDS").unwrap_or_else(|_| "0..100".to_owned());
     let (first, end) = range.split_once("..").expect("OPERATOR_SEEDS has the form FIRST..END");
     let mut counts = BTreeMap::<_, u64>::new();
+    let mut failed = Vec::new();
     for seed in first.parse::<u64>().unwrap()..end.parse().unwrap() {
-        let mut simulation = Simulation::new(seed, [3, 1, 3, 5][seed as usize % 4]);
-        if simulation.world.chance(15) {
-            simulation.world.install_apache();
-        } else if simulation.world.chance(80) {
-            simulation.converge();
-        }
-        let fault_rate = simulation.world.pick(&[0, 3, 10]);
-        let disaster_rate = simulation.world.pick(&[0, 1, 3]);
-        for _ in 0..FAULTY_TICKS {
-            if simulation.world.chance(disaster_rate) {
-                simulation.world.cause_disaster();
-            }
-            simulation.world.disturb(fault_rate);
-            simulation.tick(true);
-        }
-        simulation.world.correct_spec();
-        simulation.converge();
+        let Ok(simulation) = std::panic::catch_unwind(|| run(seed)) else {
+            failed.push(seed);
+            continue;
+        };
         let World { history, events, .. } = &simulation.world;
         for reason in history.iter().map(|(reason, _)| reason).chain(events) {
             *counts.entry(*reason).or_default() += 1;
         }
     }
+    assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
     eprintln!("The seeds {range} have passed, with these actions and events: {counts:?}");
 }

@@ -78,7 +78,10 @@ impl World {
 
     pub fn run_servers(&mut self) {
         self.found();
-        let Some(mut ensemble) = self.ensemble else { return };
+        let Some(mut ensemble) = self.ensemble else {
+            self.last_without_quorum = self.now;
+            return;
+        };
         if ensemble.leader.is_some() {
             ensemble.leader.take_if(|leader| !self.can_lead(*leader));
         } else {
