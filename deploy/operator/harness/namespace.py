@@ -34,8 +34,12 @@ class Namespace:
         self.api = api
         self.name = f"{prefix}-{secrets.token_hex(3)}"
         self._path = f"/api/v1/namespaces/{self.name}"
+        self.create()
+
+    def create(self) -> None:
+        """Creates the namespace, which must not exist."""
         metadata = {"name": self.name, "labels": {"oxkeeper.internal/test": "true"}}
-        api.request("POST", "/api/v1/namespaces", {"metadata": metadata})
+        self.api.request("POST", "/api/v1/namespaces", {"metadata": metadata})
 
     def restrict(self) -> None:
         """Enforces the Pod Security level `restricted` on new pods."""
