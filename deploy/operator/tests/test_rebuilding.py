@@ -158,6 +158,38 @@ def test_a_backup_that_is_newer_than_the_snapshots_is_offered(namespace, operato
     report(cluster, journal, began, uploaded)
 
 
+@pytest.mark.spec()
+def test_a_volume_of_another_ensemble_is_kept_and_can_be_recovered(namespace, cluster, journal):
+    journal.finish()
+    old_id, volumes = cluster.status()["ensembleId"], [KeptVolume(namespace, one) for one in cluster.claims("zk-0")]
+    cluster.lose_volumes(*cluster.pods())
+    cluster.wait_condition("Available", "False", "AllDataLost")
+    cluster.task(restore={"ensembleId": old_id, "empty": True}).wait()
+    cluster.wait_healthy()
+    cluster.exec("zk-1", "oxkeeper", "shell", "create", "/new")
+    cluster.delete()
+    cluster.lose_volumes("zk-0")
+    for volume in volumes:
+        volume.restore(namespace)
+    cluster.create().wait_condition("Available", "True")
+
+    assert "replaceVolume" not in cluster.wait_condition("AllMembersReady", "False", text="another ensemble")
+    task = cluster.task(replaceVolume={"member": "zk-0", "claimUid": cluster.member("zk-0")["claimUid"]})
+    assert f'discardHistory: "{old_id}"' in task.wait("Rejected")
+    (compare,) = [block for block in blocks((MANUAL / "recovery.md").read_text(), "sh") if "migrate compare" in block]
+    wait(
+        "the lost znodes are listed",
+        lambda: journal.path in namespace.kubectl(*compare.split()[1:], check=False).stdout,
+    )
+
+    cluster.exec("zk-0", "oxkeeper", "recover", "--yes")
+    cluster.wait_condition("Available", "False", "EnsembleChanged")
+    namespace.delete("ConfigMap", "zk-members")
+    cluster.wait_condition("Available", "True")
+    assert cluster.wait_one_ensemble(3)["ensemble_id"] == old_id
+    assert journal.check("zk-1").lost == 0
+
+
 # With these settings, nothing but its member list keeps a copy from joining the original.
 @pytest.mark.spec(server={"config": {"quorumListenOnAllIPs": "true"}}, networkPolicy={"enabled": False})
 def test_drill_in_a_second_namespace(api, cluster, journal, request):

@@ -34,6 +34,12 @@ pub fn update(
         search.restore = None;
     }
 
+    // An ensemble that a search has not released comes from earlier data, or from a restore.
+    let has_returned = is_new || (record.search.is_some() && record.ensemble_id.is_some());
+    if has_returned && has_leader && !is_adoption {
+        record.rebuilt_at.get_or_insert(now);
+    }
+
     let Some(mut search) = record.search.take() else { return };
     search.restore.take_if(|point| Some(&*point) != goal.restore.as_ref());
     // Once a restore has begun, the data on the volumes may be its own.
