@@ -16,8 +16,7 @@ pub enum Source {
 impl World {
     /// Causes a disaster, unless an action is under way or the operator has yet to see the ensemble.
     pub fn cause_disaster(&mut self) {
-        let lock = self.record.as_ref().and_then(|(record, _)| record.locked_until);
-        if lock > Some(self.now) || !(self.is_recorded() || self.is_forgotten) {
+        if self.is_locked() || !(self.is_recorded() || self.is_forgotten) {
             return;
         }
         if self.chance(30) {
@@ -40,6 +39,10 @@ impl World {
                 data.zxid -= age;
             }
         }
+    }
+
+    pub fn is_locked(&self) -> bool {
+        self.record.as_ref().and_then(|(record, _)| record.locked_until) > Some(self.now)
     }
 
     pub fn lose_record(&mut self) {

@@ -141,6 +141,9 @@ impl World {
             }
             Some("MajorityLost") => self.recover_task(),
             Some("AllDataLost" | "ClaimsNotExamined") => self.restore_task(),
+            Some("EnsembleChanged") if !self.is_recorded() && !self.is_locked() => {
+                return self.lose_record();
+            }
             Some("OnlyNonVoterHasData") => return self.copy_files_to_first_member(),
             _ if let Some(ordinal) = pod_that(" has the data of another")
                 && !self.is_being_replaced(ordinal) =>
