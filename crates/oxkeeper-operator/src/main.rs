@@ -6,6 +6,7 @@
 //! | [`cluster`] | observes each ensemble, carries out its plan, and writes its status |
 //! | [`znode`] | creates the znodes of applications, with their ACLs and quotas |
 //! | [`objects`], [`exec`], [`context`] | requests to the API server, commands in pods, and events |
+//! | [`ownership`] | recognizes the objects of a resource, also after a restore |
 //! | [`adopt`] | takes over an ensemble from a chart or another operator |
 //! | [`tls`] | loads the certificate of an ensemble |
 //! | [`metrics`], [`http`] | serves metrics and probes |
@@ -20,6 +21,7 @@ mod http;
 mod lease;
 mod metrics;
 mod objects;
+mod ownership;
 mod run;
 mod tls;
 mod znode;

@@ -70,11 +70,6 @@ pub fn name_of(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
-/// Whether `object` has an owner reference to the object with this UID.
-pub fn is_owned_by(object: &Value, uid: &str) -> bool {
-    items(&object["metadata"]["ownerReferences"]).iter().any(|owner| owner["uid"] == uid)
-}
-
 /// Returns a hash by which this process recognizes a value without keeping it.
 pub fn fingerprint(value: &impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(value)

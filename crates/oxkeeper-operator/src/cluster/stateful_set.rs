@@ -10,10 +10,10 @@ use oxkeeper_operator_core::model::{Difference, Identity, Shape, StatefulSet};
 use oxkeeper_operator_core::{read, render};
 use serde_json::Value;
 
-use super::supporting::ensure_not_orphaned;
 use super::worker::Worker;
 use crate::error::{Error, Result};
 use crate::objects::{CLUSTER, STATEFUL_SET, fingerprint, items, only};
+use crate::ownership::ensure_not_orphaned;
 
 const IMMUTABLE_FIELDS: [&str; 5] = [
     "selector",
@@ -26,7 +26,7 @@ const IMMUTABLE_FIELDS: [&str; 5] = [
 impl Worker {
     /// Reads the StatefulSet. If it or the spec has changed, a dry run shows whether they differ.
     pub async fn examine_set(&mut self, cluster: &Cluster, live: &Value) -> Result<StatefulSet> {
-        ensure_not_orphaned(&self.objects, cluster, live).await?;
+        ensure_not_orphaned(&self.objects, live, &render::owner_reference(cluster)).await?;
         let mut set = read::stateful_set(cluster, live);
         if !set.is_managed || !matches!(set.difference, Difference::None | Difference::Mutable) {
             return Ok(set);

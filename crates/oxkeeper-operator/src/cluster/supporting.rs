@@ -14,9 +14,8 @@ use super::observe::Pass;
 use super::worker::Worker;
 use crate::context::EventType;
 use crate::error::{Error, Result};
-use crate::objects::{
-    CLUSTER, Kind, MANAGER, Objects, SECRET, fingerprint, is_owned_by, items, name_of, only, text,
-};
+use crate::objects::{Kind, Objects, SECRET, fingerprint, name_of, only, text};
+use crate::ownership::{Ownership, take_back};
 
 /// The time after which the objects are read again, to find changes by others.
 pub const CHECK_PERIOD: Duration = Duration::from_secs(60);
@@ -116,7 +115,7 @@ async fn apply(
                 kind.1
             )));
         }
-        ensure_not_orphaned(objects, cluster, &live).await?;
+        let live = take_back(objects, live, &render::owner_reference(cluster)).await?;
         change["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
         if let Some(state) = known.get(&state(wanted, live)) {
             return Ok(*state);
@@ -152,32 +151,19 @@ fn state(wanted: &Value, mut stored: Value) -> u64 {
 
 /// Whether an object is this cluster's, is left from a deleted one, or may be adopted.
 fn may_change(cluster: &Cluster, object: &Value) -> bool {
-    let metadata = &object["metadata"];
-    match items(&metadata["ownerReferences"]).iter().find(|it| it["apiVersion"] == CLUSTER.0) {
-        Some(owner) => owner["kind"] == CLUSTER.1 && owner["name"] == cluster.name,
-        None => cluster.spec.adopt || metadata["labels"][render::MANAGED_BY_LABEL] == MANAGER,
+    match Ownership::of(object, &render::owner_reference(cluster)) {
+        Ownership::Own | Ownership::Stale | Ownership::Orphaned => true,
+        Ownership::Foreign => cluster.spec.adopt,
+        Ownership::Taken => false,
     }
 }
 
-/// Fails if `object` has lost its owner because the cluster has been deleted during this pass.
-/// Writing the owner reference again would make Kubernetes delete the object.
-pub async fn ensure_not_orphaned(
-    objects: &Objects,
-    cluster: &Cluster,
-    object: &Value,
-) -> Result<()> {
-    if !is_owned_by(object, &cluster.uid) {
-        let current = objects.get(CLUSTER, &cluster.name).await?.unwrap_or_default();
-        let metadata = &current["metadata"];
-        if metadata["uid"] != cluster.uid || metadata["deletionTimestamp"].is_string() {
-            return Err(Error::Outdated("The cluster has been deleted.".to_owned()));
-        }
-    }
-    Ok(())
-}
-
+/// Deletes an object of the cluster. One without an owner stays, because it may be a user's copy.
 async fn prune(objects: &Objects, cluster: &Cluster, kind: Kind<'_>, name: &str) -> Result<()> {
-    match objects.get(kind, name).await?.filter(|object| is_owned_by(object, &cluster.uid)) {
+    let owner = render::owner_reference(cluster);
+    let is_own =
+        |it: &Value| matches!(Ownership::of(it, &owner), Ownership::Own | Ownership::Stale);
+    match objects.get(kind, name).await?.filter(is_own) {
         Some(object) => {
             objects.delete(kind, name, &only(text(&object["metadata"]["uid"]), None)).await
         }

@@ -26,7 +26,8 @@ use serde_json::{Value, json};
 use self::session::Sessions;
 use crate::context::{Context, EventType, now};
 use crate::error::{Error, Result};
-use crate::objects::{CLUSTER, CONFIG_MAP, Kind, MANAGER, Objects, is_owned_by, name_of, text};
+use crate::objects::{CLUSTER, CONFIG_MAP, Kind, MANAGER, Objects, name_of, text};
+use crate::ownership::{Ownership, take_back};
 
 const ZNODE: Kind = Kind(CLUSTER.0, "OxkeeperZnode");
 /// The time between two checks of a znode that is ready.
@@ -232,23 +233,32 @@ async fn write_config_map(
     chosen: &UserMetadata,
 ) -> Result<(), Check> {
     let (name, uid) = (name_of(owner), text(&owner["metadata"]["uid"]));
+    let reference = json!({
+        "apiVersion": ZNODE.0, "kind": ZNODE.1, "name": name, "uid": uid, "controller": true,
+    });
+    let is_own = |found: &Value| match Ownership::of(found, &reference) {
+        Ownership::Own | Ownership::Stale => true,
+        // A cluster's members file has the same label, and no owner either.
+        Ownership::Orphaned => found["data"]["chroot"].is_string(),
+        Ownership::Taken | Ownership::Foreign => false,
+    };
     let written = match objects.get(CONFIG_MAP, name).await.map_err(api_failure)? {
-        Some(found) if !is_owned_by(&found, uid) => {
+        Some(found) if !is_own(&found) => {
             let message = format!(
                 "The znode is set up, but the ConfigMap {name} belongs to something else. Give \
                  this resource another name."
             );
             return Err(Check::fail("ConfigMapTaken", message));
         }
-        Some(found) if found["data"] == data && chosen.patch(&found).is_none() => return Ok(()),
-        Some(mut found) => {
+        Some(found) => {
+            let mut found = take_back(objects, found, &reference).await.map_err(api_failure)?;
+            if found["data"] == data && chosen.patch(&found).is_none() {
+                return Ok(());
+            }
             found["data"] = data;
             objects.replace(&chosen.applied_to(found)).await
         }
         None => {
-            let reference = json!({
-                "apiVersion": ZNODE.0, "kind": ZNODE.1, "name": name, "uid": uid, "controller": true,
-            });
             let labels = json!({"app.kubernetes.io/managed-by": MANAGER});
             let config_map = json!({
                 "apiVersion": CONFIG_MAP.0,
