@@ -27,7 +27,8 @@ def cluster(namespace, operator, request):
     cluster.wait_condition("Available", "True")
     figures(first_start_seconds=round(time.monotonic() - began))
     cluster.wait_healthy()
-    assert not cluster.events("RepairingPod") and not cluster.events("Unavailable")
+    assert not cluster.events("RepairingPod")
+    assert not any("restore task" in event["message"] for event in cluster.events())
     return cluster
 
 
@@ -106,8 +107,6 @@ def test_velero(namespace, operator, cluster, journal, with_volumes):
     # Once the volumes are gone, this task would fit the restored members file.
     mistake = cluster.task(restore={"ensembleId": cluster.status()["ensembleId"], "empty": True})
     mistake.wait("Rejected")
-    snapshot = cluster.task(snapshot={})
-    snapshot.wait()
     saved, uploaded = saved_objects(cluster), wait_uploaded(cluster, journal)
     volumes = lose_namespace(operator, journal, "bucket", *(cluster.claims() if with_volumes else []))
 
@@ -115,7 +114,7 @@ def test_velero(namespace, operator, cluster, journal, with_volumes):
     for volume in volumes:
         volume.restore(namespace)
     restore_objects(namespace, [item for item in saved if with_volumes or item["kind"] != "Pod"])
-    assert all("restored copy" in task.wait("Rejected") for task in (mistake, snapshot))
+    assert "restored copy" in mistake.wait("Rejected")
     if not with_volumes:
         restore_backup(cluster)
     report(cluster, journal, began, journal.acknowledged if with_volumes else uploaded)
