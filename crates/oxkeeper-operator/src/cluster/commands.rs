@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use oxkeeper_admin::admin_server::DEFAULT_PORT;
 use oxkeeper_operator_core::api::{Phase, TlsMode};
 use oxkeeper_operator_core::model::{ACTION_LIMIT, Identity, OBSERVATION_LIMIT, Ordinal};
 use serde_json::Value;
@@ -81,7 +82,11 @@ impl Worker {
                 member.name
             )));
         }
-        let report = self.task_command(member, &["backup", "now"], task).await?;
+        // The command gives a port that it has only guessed less than a second to answer.
+        let admin = format!("--admin={DEFAULT_PORT}");
+        let mut words = vec!["backup", "now"];
+        words.extend((!has_variable(member, "OXKEEPER_ADMIN")).then_some(admin.as_str()));
+        let report = self.task_command(member, &words, task).await?;
         let (zxid, timeline) = (text(&report["zxid"]), &report["timeline"]);
         Ok(format!("Added the snapshot at zxid {zxid} to timeline {timeline}."))
     }
