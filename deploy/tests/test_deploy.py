@@ -513,6 +513,8 @@ class Cluster(http.server.BaseHTTPRequestHandler):
 
     members = 3
     started_by = ["start-zookeeper"]
+    pod_name_label = "oxkeeper"
+    outdated = 0
     # Helm 4 looks up every kind that the chart renders.
     kinds = {
         "v1": {"Service": "services", "ServiceAccount": "serviceaccounts"},
@@ -529,6 +531,8 @@ class Cluster(http.server.BaseHTTPRequestHandler):
         }
         one = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata}
         template = {"spec": {"containers": [{"name": "kubernetes-zookeeper", "command": self.started_by}]}}
+        template["metadata"] = {"labels": {"app.kubernetes.io/name": self.pod_name_label}}
+        one["status"] = {"replicas": self.members, "updatedReplicas": self.members - self.outdated}
         answers = {
             "/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
             "/api": {"kind": "APIVersions", "versions": ["v1"]},
@@ -579,6 +583,13 @@ def upgrade(tmp_path, values, **cluster):
         done = helm("template", "zk", str(CHART), "--kube-version", "1.30.0", *words)
         server.shutdown()
     return done
+
+
+@pytest.mark.parametrize("cluster, labels", [({}, 2), ({"pod_name_label": "zookeeper"}, 1), ({"outdated": 1}, 1)])
+def test_the_services_require_no_label_that_a_running_member_may_lack(tmp_path, cluster, labels):
+    done = upgrade(tmp_path, "replicas=3", **cluster)
+    services = [one for one in yaml.safe_load_all(done.stdout) if one and one["kind"] == "Service"]
+    assert [len(one["spec"]["selector"]) for one in services] == [labels] * 3, done.stderr
 
 
 @pytest.mark.parametrize("members, wanted, refused", [(3, 3, False), (3, 5, True), (5, 3, True), (0, 5, False)])
