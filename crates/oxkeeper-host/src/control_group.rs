@@ -87,7 +87,11 @@ impl Mount {
         let read = |name| fs::read_to_string(directory.join(name)).ok();
         let number = |name| read(name)?.trim().parse::<u64>().ok();
         let (limit, used) = match self.is_v2 {
-            true => (number("memory.max")?, number("memory.current")),
+            true => {
+                // Above memory.high the kernel throttles the process until it no longer serves.
+                let limit = ["memory.max", "memory.high"].into_iter().filter_map(number).min()?;
+                (limit, number("memory.current"))
+            }
             false => {
                 // This line includes the limits of groups above the mount point.
                 let stat = read("memory.stat").unwrap_or_default();
@@ -157,6 +161,21 @@ mod tests {
             ];
             let groups = "5:cpu,cpuacct:/\n4:memory:/a.slice/zk.service\n0::/\n";
             assert_eq!(limit(groups, V1, "/", &v1), expected);
+        }
+    }
+
+    #[test]
+    fn memory_high_is_a_limit_too() {
+        for (max, high, slice_high, expected) in [
+            ("max", "100", "max", Some(100)),
+            ("200", "100", "max", Some(100)),
+            ("200", "300", "max", Some(200)),
+            ("200", "max", "150", Some(150)),
+            ("max", "max", "max", None),
+        ] {
+            let files =
+                [("zk/memory.max", max), ("zk/memory.high", high), ("memory.high", slice_high)];
+            assert_eq!(limit("0::/zk", V2, "/", &files).map(|it| it.0), expected);
         }
     }
 

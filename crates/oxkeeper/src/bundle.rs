@@ -318,8 +318,15 @@ fn add_process(bundle: &mut Bundle, source: Option<&Source>) -> io::Result<()> {
     };
     bundle.add("cgroup/memory-limit.txt", &limit)?;
     let group = control_group(pid);
-    for fact in ["memory.max", "memory.current", "memory.events", "cpu.max", "cpu.stat", "pids.max"]
-    {
+    for fact in [
+        "memory.max",
+        "memory.high",
+        "memory.current",
+        "memory.events",
+        "cpu.max",
+        "cpu.stat",
+        "pids.max",
+    ] {
         bundle.add_file(&format!("cgroup/{fact}"), &group.join(fact))?;
     }
     let Some(data) = config.map(|config| config.data) else {
