@@ -21,8 +21,11 @@ use rcgen::{
 pub const ANCHOR: &str = "ca.pem";
 /// The file of the CA's private key.
 const KEY: &str = "ca.key";
-/// The common name of every CA that this program creates. Only their keys differ.
-const NAME: &str = "Oxkeeper test authority";
+/// The start of a CA's common name. A random number follows, because TLS libraries look up issuers
+/// by name, and error messages show only names.
+const NAME_PREFIX: &str = "Oxkeeper CA ";
+/// The common name of all CAs that releases up to 0.3.0 have created.
+const EARLIER_NAME: &str = "Oxkeeper test authority";
 const DAY_S: u64 = 24 * 60 * 60;
 /// Certificates begin so much earlier, for machines whose clocks are behind.
 const EARLIER_S: u64 = 60 * 60;
@@ -70,7 +73,7 @@ pub fn make(folder: &Path, days: u32, overwrite: bool) -> Result<Made, Failure> 
     }
     fs::create_dir_all(folder)
         .map_err(|error| Failure::new(format!("cannot create {}: {error}", folder.display())))?;
-    let mut params = of_authority();
+    let mut params = of_authority(&format!("{NAME_PREFIX}{:016x}", random_number()? >> 64));
     let ends = limit(&mut params, now_s() + u64::from(days) * DAY_S);
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(cannot_make)?;
     let certificate = params.self_signed(&key).map_err(cannot_make)?;
@@ -108,17 +111,18 @@ impl Authority {
         let identity = store::identity(both.as_bytes(), StoreKind::Pem, "")
             .map_err(|error| unusable(&error))?;
         let own = Certificate::read(&identity.chain[0]).map_err(|error| unusable(&error))?;
-        if own.subject() != format!("CN={NAME}") {
+        let subject = own.subject();
+        let Some(name) = subject.strip_prefix("CN=").filter(|name| is_generated(name)) else {
             return Err(unusable(&"they were not created by `oxkeeper certs ca`")
                 .hint("Issue certificates with the tool that created this CA."));
-        }
+        };
         let ends_s = u64::try_from(own.validity_s().1).unwrap_or(0);
         if ends_s < now_s() {
             return Err(unusable(&"the CA certificate has expired")
                 .hint("Create a new CA in another directory: oxkeeper certs ca --dir NEW"));
         }
         let key = KeyPair::from_pem(&key).map_err(|error| unusable(&error))?;
-        let issuer = Issuer::new(of_authority(), key);
+        let issuer = Issuer::new(of_authority(name), key);
         Ok(Authority { folder: folder.to_owned(), issuer, ends_s })
     }
 
@@ -155,9 +159,22 @@ impl Authority {
     }
 }
 
-fn of_authority() -> CertificateParams {
+/// Returns 128 random bits from the system's secure source.
+pub fn random_number() -> Result<u128, Failure> {
+    let mut bytes = [0; 16];
+    let source = rustls::crypto::aws_lc_rs::default_provider().secure_random;
+    source.fill(&mut bytes).map_err(|_| Failure::new("the system provides no random numbers"))?;
+    Ok(u128::from_be_bytes(bytes))
+}
+
+fn is_generated(name: &str) -> bool {
+    let number = name.strip_prefix(NAME_PREFIX).filter(|number| number.len() == 16);
+    name == EARLIER_NAME || number.is_some_and(|it| it.chars().all(|c| c.is_ascii_hexdigit()))
+}
+
+fn of_authority(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
-    params.distinguished_name = named(NAME);
+    params.distinguished_name = named(name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params

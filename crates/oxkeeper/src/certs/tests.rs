@@ -112,3 +112,15 @@ fn what_is_missing_or_wrong_is_told_with_the_next_step() {
     assert_eq!(host("[::1]").unwrap(), "::1");
     assert_eq!(authority::file_name("../../etc/x").unwrap(), "_.._etc_x.pem");
 }
+
+#[test]
+fn a_ca_with_the_name_of_earlier_releases_still_issues_certificates() {
+    let (dir, key) = (tempfile::tempdir().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::CommonName, "Oxkeeper test authority");
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    fs::write(dir.path().join(ANCHOR), params.self_signed(&key).unwrap().pem()).unwrap();
+    fs::write(dir.path().join("ca.key"), key.serialize_pem()).unwrap();
+    run(&args(dir.path(), server(&["zk"]))).unwrap();
+    shakes(dir.path(), "zk.pem", "zk.pem", "zk").unwrap();
+}
