@@ -1,6 +1,7 @@
 """`oxkeeper init` writes files with which the servers, the tools and the runbooks work."""
 
 import re
+import shutil
 import ssl
 import subprocess
 import urllib.request
@@ -53,6 +54,60 @@ def test_a_later_member_gets_the_same_settings_and_nothing_is_overwritten(tmp_pa
     assert "\ntickTime=1000\n" in first and "\nsnapCount=500\n" in first
     assert (tmp_path / "fd00::4/zoo.cfg").read_text() == f"{first}{added['line']}\n"
     assert before.items() <= contents(tmp_path).items()
+
+
+def append(path, text):
+    path.write_text(path.read_text() + text)
+
+
+def test_a_later_member_gets_edited_settings_and_is_told_what_it_lacks(tmp_path):
+    oxkeeper("init", *NAMES, "--dir", tmp_path, "--backup", "/mnt/backup").ok()
+    append(tmp_path / "zk3/zoo.cfg", "oxkeeper.backup.retention=90d\n")
+    said = oxkeeper("init", "--add", "zk4", "--dir", tmp_path, "-o", "json").ok().json
+    assert "\noxkeeper.backup.retention=90d\n" in (tmp_path / "zk4/zoo.cfg").read_text()
+    missing = " ".join(said["not_carried_over"])
+    assert "zk1/zoo.cfg differs: oxkeeper.backup.retention." in missing and "--from" in missing
+
+
+@pytest.mark.parametrize("flag, host, number", [("--add", "zk8", 8), ("--rebuild", "zk2", 2), ("--rebuild", "zk7", 7)])
+def test_the_copy_of_a_running_member_gives_the_settings_and_the_members(tmp_path, flag, host, number):
+    files, copy = tmp_path / "files", tmp_path / "present"
+    oxkeeper("init", *NAMES, "--dir", files, "--tls", "--san", "zk2=alias").ok()
+    before = contents(files)
+    shutil.copytree(files / "zk1", copy)
+    shared = "ssl.keyStore.password=hunter2\ndataLogDir=/srv/log\noxkeeper.backup.ageIdentityFile=/etc/oxkeeper/age\n"
+    own = "oxkeeper.acceptLostTail=true\nadmin.serverAddress=zk1\ndynamicConfigFile=/etc/oxkeeper/members\n"
+    (copy / "zoo.cfg").write_text(re.sub(r"(?m)^server\..*\n", "", (copy / "zoo.cfg").read_text()) + shared + own)
+    (copy / "members").write_text("".join(f"server.{n}=zk{n}:2999:3999:participant\n" for n in (1, 2, 7)))
+    append(copy / "ca.pem", "another CA\n")
+
+    said = oxkeeper("init", flag, host, "--from", copy, "--dir", files).ok()
+    written = (files / host / "zoo.cfg").read_text()
+    assert f"{shared}admin.serverAddress={host}\nserver.1=" in written
+    assert {int(n) for n in re.findall(r"(?m)^server\.(\d)=zk\1:2999:3999[^;\n]*$", written)} == {1, 2, 7, number}
+    assert (files / host / "myid").read_text() == f"{number}\n"
+    for expected in ("acceptLostTail", "/etc/oxkeeper/age", "present/ca.pem", "RequiresMountsFor=/srv/log"):
+        assert expected in said.text, said
+    assert ("alias" in said.text) == (host == "zk2") and ("members add" in said.text) == (flag == "--add")
+    assert "hunter2" not in said.output
+    assert set(before.values()) <= set(contents(files).values())
+
+
+def test_a_refused_rebuild_changes_nothing(tmp_path):
+    oxkeeper("init", *NAMES, "--dir", tmp_path).ok()
+    (tmp_path / "zk1/version-2").mkdir()
+    before = contents(tmp_path)
+    for words in (["zk1"], ["zk9"], ["zk2", "--add", "zk4"], ["zk2", "--from", tmp_path / "super.auth"]):
+        assert oxkeeper("init", "--rebuild", *words, "--dir", tmp_path).code in (1, 2)
+        assert contents(tmp_path) == before
+
+
+def test_the_unit_waits_for_the_mounts_of_the_data_but_not_of_the_backup(tmp_path):
+    flags = ["--data-dir", "/srv/100% data", "--data-log-dir", "/var/lib/oxkeeper/log", "--backup", "/mnt/backup"]
+    steps = oxkeeper("init", *NAMES, *flags, "--dir", tmp_path).ok().text
+    unit = (harness.COMPAT.parent / "packaging/oxkeeper.service").read_text()
+    mounts = re.findall(r"RequiresMountsFor=(.*)", unit + steps)
+    assert mounts == ["/var/lib/oxkeeper /etc/oxkeeper", "'/srv/100%% data'", "/var/lib/oxkeeper/log"]
 
 
 def test_an_even_number_of_members_is_explained(tmp_path):
@@ -199,6 +254,60 @@ def test_a_member_is_added_by_the_printed_steps_and_removed(site):
     assert site.run(f"shell --connect 127.0.0.4:{site.ports['client']} get /hello").ok().text == "world\n"
     site.run("sessions").ok()
     assert "3 of 3" in site.run("members remove 4").ok().text
+
+
+def test_a_lost_host_is_rebuilt_with_the_present_settings(site):
+    site.run("shell create /hello world").ok()
+    lost = site.servers.pop(1)
+    lost.kill()
+    lost.wait()
+    (site.files / HOSTS[1]).rename(site.root / "lost")
+    for host in HOSTS[::2]:
+        append(site.files / host / "zoo.cfg", "oxkeeper.backup.retention=90d\n")
+    (command,) = blocks("install.md", "Rebuilding a host")
+    site.start(site.shell(command.replace("zk2", HOSTS[1]).replace("present", str(site.files / HOSTS[0]))).ok().text)
+    site.wait_for(f"shell --connect {HOSTS[1]}:{site.ports['client']} get /hello", "world")
+    assert "retention=90d" in (site.files / HOSTS[1] / "zoo.cfg").read_text()
+
+
+@pytest.mark.parametrize("site", ["tls"], indirect=True)
+def test_the_ca_is_changed_by_the_steps_of_the_manual(site, request):
+    def follow(step):
+        step = step.replace("zk1 zk2 zk3", " ".join(HOSTS)).replace("server $host", "server $host 127.0.0.1")
+        return site.shell(step.replace("ssh $host sudo tee /etc/oxkeeper", "tee oxkeeper-init/$host"))
+
+    def accepts(certificate):
+        port = site.ports["client"]
+        return [site.run(f"shell --connect {host}:{port} --cert {certificate} ls /").code == 0 for host in HOSTS]
+
+    client, states = site.client(), []
+    client.start()
+    request.addfinalizer(client.stop)
+    client.add_listener(states.append)
+    shutil.copy(site.files / "admin.pem", site.root / "old.pem")
+    trust, issue, check, distrust = blocks("certificates.md", "Changing the CA")
+
+    follow(trust).ok()
+    old, new = ssl.create_default_context(cafile=site.files / "ca.pem").get_ca_certs()
+    assert old["subject"] != new["subject"]
+    site.run("certs client early --dir new-ca").ok()
+    until(lambda: all(accepts("new-ca/early.pem")), 60, lambda: accepts("new-ca/early.pem"))
+    assert follow(check).code != 0
+    follow(issue).ok()
+    until(lambda: "3 of 3" in follow(check).text, 60, lambda: follow(check))
+    assert all(accepts("old.pem"))
+    follow(distrust).ok()
+    until(lambda: not any(accepts("old.pem")), 90, lambda: accepts("old.pem"))
+    client.create("/hello", b"world")
+    assert not states
+    assert "leader_id" in site.get("admin", "/commands/leader", "admin.pem")
+    assert "\nznode_count" in site.get("metrics", "/metrics")
+    client.stop()
+
+    site.stop()
+    site.start(site.steps)
+    site.start(site.shell("oxkeeper init --add 127.0.0.4").ok().text)
+    site.wait_for(f"shell --connect 127.0.0.4:{site.ports['client']} get /hello", "world")
 
 
 def test_the_backup_restores_all_members(site):

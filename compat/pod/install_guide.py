@@ -74,6 +74,8 @@ def start_generated_ensemble(hosts: Sequence[Host], later: Host) -> None:
     exports = use.splitlines(keepends=True)[0]
     wait_for_ensemble(operator, exports)
     assert operator.do(use).endswith("world\n")
+    (copy,) = blocks("install.md", "Copying the present settings")
+    operator.do(copy.replace("ssh zk1 ", ""))
     write, add = blocks("install.md", "Adding a member")
     operator.do(write.replace("ADDRESS", operator.do(f"getent ahostsv4 {later.name}").split()[0]))
     set_up(later)

@@ -1,4 +1,4 @@
-//! The directory with the generated files. Files are only ever added to it.
+//! The directory with the generated files. No file in it is ever overwritten or deleted.
 //!
 //! ```text
 //! init.json                    the options and the super user's digest, for `--add`
@@ -6,6 +6,7 @@
 //! ca.pem, ca.key, admin.pem    with TLS: the CA, and the operator's certificate
 //! HOST/zoo.cfg, HOST/myid      the files of one member
 //! HOST/ca.pem, HOST/server.pem with TLS: its trust store and its key store
+//! HOST~N/                      the files that a member had before `--rebuild`
 //! ```
 
 use std::fs::{self, DirBuilder, File};
@@ -21,7 +22,7 @@ use super::plan::{
     ADMIN_CERTIFICATE, AUTH_FILE, ENVIRONMENT_FILE, Member, Options, Plan, SERVER_CERTIFICATE,
     parse_host,
 };
-use super::{steps, zoo_cfg};
+use super::steps;
 use crate::certs::authority::{self, ANCHOR, Authority, Holder};
 use crate::certs::{AUTHORITY_DAYS, DAYS};
 
@@ -69,7 +70,7 @@ pub fn read(dir: &Path) -> Result<Plan, Failure> {
         cannot("read", &path)(error)
             .hint("Name the directory of the first `oxkeeper init` with --dir.")
     })?;
-    let mut plan = Plan { dir: dir.to_owned(), options, super_digest, members: Vec::new() };
+    let mut plan = Plan::new(dir.to_owned(), options, super_digest);
     for entry in fs::read_dir(dir).map_err(cannot("read", dir))? {
         let entry = entry.map_err(cannot("read", dir))?;
         let Ok(host) = parse_host(&entry.file_name().to_string_lossy()) else { continue };
@@ -95,13 +96,17 @@ fn read_saved(path: &Path) -> io::Result<Saved> {
     Ok(serde_json::from_value(saved)?)
 }
 
-/// Writes the directory of `member`. `alternative_names` are pairs of a host and another name for it.
-pub fn write_member(
+/// The names and contents of the files of one member.
+type Files = Vec<(&'static str, Vec<u8>)>;
+
+/// Returns the files of `member`. `alternative_names` are pairs of a host and another name for it.
+pub fn member_files(
     plan: &Plan,
     member: &Member,
+    zoo_cfg: Vec<u8>,
     alternative_names: &[(String, String)],
-) -> Result<(), Failure> {
-    let mut files = vec![("zoo.cfg", zoo_cfg::render(plan, member))];
+) -> Result<Files, Failure> {
+    let mut files = vec![("zoo.cfg", zoo_cfg)];
     if plan.options.tls {
         let others = alternative_names.iter().filter(|(host, _)| *host == member.host);
         let mut names = vec![member.host.clone()];
@@ -111,21 +116,43 @@ pub fn write_member(
         names.dedup();
         let (pem, _) = Authority::open(&plan.dir)?.sign(&Holder::Server(&names), DAYS)?;
         let anchor = plan.dir.join(ANCHOR);
-        files.push((SERVER_CERTIFICATE, pem));
-        files.push((ANCHOR, fs::read_to_string(&anchor).map_err(cannot("read", &anchor))?));
+        files.push((SERVER_CERTIFICATE, pem.into()));
+        files.push((ANCHOR, fs::read(&anchor).map_err(cannot("read", &anchor))?));
     }
     // This file is last, so that an incomplete directory does not count as a member.
-    files.push(("myid", format!("{}\n", member.id)));
+    files.push(("myid", format!("{}\n", member.id).into()));
+    Ok(files)
+}
+
+/// Renames the directory of `member`, if there is one, to a name that no host can have.
+pub fn retire_member(plan: &Plan, member: &Member) -> Result<(), Failure> {
+    let old = plan.dir.join(&member.host);
+    if old.join("version-2").exists() {
+        return Err(Failure::new(format!(
+            "{} holds a server's data, and was not changed",
+            old.display()
+        ))
+        .hint("Start that server again, or stop it and move its directory elsewhere."));
+    }
+    let mut names = (1..u32::MAX).map(|number| plan.dir.join(format!("{}~{number}", member.host)));
+    match names.find(|name| !name.exists()).filter(|_| old.exists()) {
+        Some(unused) => fs::rename(&old, unused).map_err(cannot("rename", &old)),
+        None => Ok(()),
+    }
+}
+
+/// Writes the directory of `member`, which must not exist.
+pub fn write_member(plan: &Plan, member: &Member, files: &Files) -> Result<(), Failure> {
     let dir = plan.dir.join(&member.host);
     DirBuilder::new().mode(0o700).create(&dir).map_err(cannot("create", &dir))?;
     files.iter().try_for_each(|(name, text)| write_private(&dir.join(name), text))
 }
 
 /// Creates a file that only its owner can read. It fails if the file exists.
-fn write_private(path: &Path, text: &str) -> Result<(), Failure> {
+fn write_private(path: &Path, text: &impl AsRef<[u8]>) -> Result<(), Failure> {
     let write = || {
         let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
-        file.write_all(text.as_bytes())?;
+        file.write_all(text.as_ref())?;
         file.sync_all()
     };
     write().map_err(cannot("write", path))

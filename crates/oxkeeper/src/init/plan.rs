@@ -8,7 +8,7 @@ use clap::Args;
 use oxkeeper_cli_common::Failure;
 use oxkeeper_config::BackupLocation;
 use oxkeeper_proto::ServerId;
-use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
 use serde::{Deserialize, Serialize};
 
 use crate::certs::{self, authority::ANCHOR};
@@ -68,7 +68,7 @@ pub struct Options {
     pub data_log_dir: Option<String>,
     /// Port for clients [default: 2181, or 2281 with --tls]
     #[arg(long, value_name = "PORT")]
-    client_port: Option<NonZeroU16>,
+    pub client_port: Option<NonZeroU16>,
     /// Port for replication
     #[arg(long, value_name = "PORT", default_value = "2888")]
     pub quorum_port: NonZeroU16,
@@ -154,16 +154,29 @@ pub struct Plan {
     pub options: Options,
     pub super_digest: String,
     pub members: Vec<Member>,
+    /// The member list that a server has stored. It is empty if none is known.
+    pub stored: EnsembleConfig,
 }
 
 impl Plan {
+    /// Returns a plan without members.
+    pub fn new(dir: PathBuf, options: Options, super_digest: String) -> Plan {
+        Plan { dir, options, super_digest, members: Vec::new(), stored: EnsembleConfig::default() }
+    }
+
+    pub fn voters(&self) -> usize {
+        let observers = self.stored.servers.len() - self.stored.voters().count();
+        self.members.len().saturating_sub(observers)
+    }
+
     /// Adds a member with this id, or with the next one.
     pub fn add(&mut self, host: &str, id: Option<ServerId>) -> Result<Member, Failure> {
         let highest = self.members.iter().map(|member| member.id).max().unwrap_or(0);
         let new = Member { id: id.unwrap_or(highest.saturating_add(1)), host: host.to_owned() };
         if let Some(old) = self.members.iter().find(|old| old.id == new.id || old.host == host) {
-            return Err(Failure::usage(format!("{} is already server {}", old.host, old.id))
-                .hint("Every member needs its own host and its own id."));
+            return Err(Failure::usage(format!("{} is already server {}", old.host, old.id)).hint(
+                "Every member needs its own host and its own id. For a lost host, use --rebuild.",
+            ));
         }
         if new.id > MAX_ID {
             return Err(Failure::usage(format!("the id of {host} would be above {MAX_ID}")));
@@ -210,12 +223,18 @@ impl Plan {
 
     /// Returns the `server.N` line, for zoo.cfg and for `oxkeeper members add`.
     pub fn member_line(&self, member: &Member) -> String {
+        if let Some(line) = self.stored.servers.get(&member.id) {
+            return format!("server.{}={line}", member.id);
+        }
         let options = &self.options;
-        let client = match self.listen_address(member) {
-            // A client address in this line would open a plaintext port.
-            _ if options.tls => String::new(),
-            Some(_) => format!(";{}", member.address(options.client_port())),
-            None => format!(";{}", options.client_port()),
+        let plaintext_port = match self.stored.servers.values().next() {
+            Some(other) => other.client.as_ref().map(|client| client.port),
+            None => (!options.tls).then(|| options.client_port()),
+        };
+        let client = match (plaintext_port, self.listen_address(member)) {
+            (None, _) => String::new(),
+            (Some(port), Some(_)) => format!(";{}", member.address(port)),
+            (Some(port), None) => format!(";{port}"),
         };
         let quorum = member.address(options.quorum_port);
         format!("server.{}={quorum}:{}{client}", member.id, options.election_port)

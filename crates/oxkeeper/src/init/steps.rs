@@ -40,14 +40,21 @@ pub fn for_ensemble(plan: &Plan) -> String {
     format!("{}\n{security}\n", steps.text)
 }
 
-/// Returns the steps that add `member` to a running ensemble.
-pub fn for_later_member(plan: &Plan, member: &Member) -> String {
-    let text = format!(
-        "Wrote the configuration of server {} to {}\n\
-         If you have changed settings on the other members, change them there too.\n",
-        member.id,
-        plan.path(&member.host)
+/// Returns the steps that bring back `member` on a new host. They follow `text`.
+pub fn for_rebuilt_member(plan: &Plan, member: &Member, text: String) -> String {
+    let mut steps = Steps { plan, text, count: 0 };
+    steps.add(
+        "Make sure that the old server stays off, and that the others have a leader.\n   \
+         Without a leader, stop here and follow the advice of this command:",
+        [steps.load_environment(), "oxkeeper status".to_owned()],
     );
+    steps.start_servers(std::slice::from_ref(member));
+    steps.compare_settings();
+    steps.text
+}
+
+/// Returns the steps that add `member` to a running ensemble. They follow `text`.
+pub fn for_added_member(plan: &Plan, member: &Member, text: String) -> String {
     let mut steps = Steps { plan, text, count: 0 };
     steps.start_servers(std::slice::from_ref(member));
     let add = format!("oxkeeper members add {}", quote(&plan.member_line(member)));
@@ -56,6 +63,7 @@ pub fn for_later_member(plan: &Plan, member: &Member) -> String {
         &format!("Add it to your clients and to Prometheus, and update {ENVIRONMENT_FILE}:"),
         exports(plan.address_variables()),
     );
+    steps.compare_settings();
     steps.text
 }
 
@@ -74,6 +82,11 @@ fn shell_path(path: impl AsRef<Path>) -> String {
     shell_word(&Path::new(".").join(relative.unwrap_or(path)).to_string_lossy())
 }
 
+/// Quotes a path for a systemd unit, in which `%` begins a specifier.
+fn unit_word(path: &str) -> String {
+    quote_literal(path).replace('%', "%%")
+}
+
 /// A numbered list of steps.
 struct Steps<'a> {
     plan: &'a Plan,
@@ -90,6 +103,13 @@ impl Steps<'_> {
 
     fn load_environment(&self) -> String {
         format!(". {}", shell_path(self.plan.path(ENVIRONMENT_FILE)))
+    }
+
+    fn compare_settings(&mut self) {
+        self.add(
+            "Check that it serves, and that no setting is reported to differ:",
+            ["oxkeeper status".to_owned()],
+        );
     }
 
     fn start_servers(&mut self, members: &[Member]) {
@@ -142,7 +162,8 @@ impl Steps<'_> {
         self.add("Copy the files:", copies);
         let (config, data) = (quote(&plan.options.config_dir), quote(&plan.options.data_dir));
         let directories = self.other_directories().into_iter();
-        let create = directories.map(|dir| format!("sudo install -d -m 750 {OWNER} {dir}"));
+        let create =
+            directories.map(|dir| format!("sudo install -d -m 750 {OWNER} {}", quote(&dir)));
         let install = [
             format!("sudo install -m 600 {OWNER} {UPLOAD}/* {config}"),
             format!("sudo mv {config}/myid {data}/myid"),
@@ -150,9 +171,9 @@ impl Steps<'_> {
         ];
         let title = match plan.options.backup_location() {
             Some(BackupLocation::Folder(_)) => {
-                "On each new host, mount the shared backup folder, and install the files:"
+                "On each new host, mount its disks and the backup folder, and install the files:"
             }
-            _ => "On each new host, install the files:",
+            _ => "On each new host, mount its disks, and install the files:",
         };
         self.add(title, create.chain(install));
     }
@@ -174,9 +195,19 @@ impl Steps<'_> {
         if directories.is_empty() {
             return;
         }
-        let mut lines = vec!["[Service]".to_owned()];
-        lines.extend(directories.iter().map(|dir| format!("ReadWritePaths=-{dir}")));
-        let config = quote(&self.plan.options.config_dir);
+        let options = &self.plan.options;
+        // A missing backup folder must not keep the server from starting.
+        let needed =
+            [&options.config_dir, &options.data_dir].into_iter().chain(&options.data_log_dir);
+        let mounts = needed.filter(|dir| directories.contains(dir));
+        let mut lines =
+            Vec::from_iter(mounts.map(|dir| format!("RequiresMountsFor={}", unit_word(dir))));
+        if !lines.is_empty() {
+            lines.insert(0, "[Unit]".to_owned());
+        }
+        lines.push("[Service]".to_owned());
+        lines.extend(directories.iter().map(|dir| format!("ReadWritePaths=-{}", unit_word(dir))));
+        let config = unit_word(&options.config_dir);
         if config != PACKAGE_CONFIG_DIR {
             lines.push("ExecStart=".to_owned());
             lines.push(format!("ExecStart=oxkeeper control --config {config} start-foreground"));
@@ -184,7 +215,7 @@ impl Steps<'_> {
         self.add("On each new host, add these lines with `sudo systemctl edit oxkeeper`:", lines);
     }
 
-    /// Returns the quoted directories that the server writes to and the package does not provide.
+    /// Returns the directories that the server writes to and the package does not provide.
     fn other_directories(&self) -> Vec<String> {
         let options = &self.plan.options;
         let mut all = vec![options.config_dir.clone(), options.data_dir.clone()];
@@ -193,6 +224,6 @@ impl Steps<'_> {
             all.push(folder.display().to_string());
         }
         all.retain(|dir| dir != PACKAGE_CONFIG_DIR && dir != PACKAGE_DATA_DIR);
-        all.iter().map(|dir| quote(dir)).collect()
+        all
     }
 }
