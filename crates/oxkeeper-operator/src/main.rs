@@ -6,6 +6,7 @@
 //! | [`cluster`] | observes each ensemble, carries out its plan, and writes its status |
 //! | [`znode`] | creates the znodes of applications, with their ACLs and quotas |
 //! | [`objects`], [`exec`], [`context`] | requests to the API server, commands in pods, and events |
+//! | [`connect`] | finds the API server and its proxy |
 //! | [`ownership`] | recognizes the objects of a resource, also after a restore |
 //! | [`adopt`] | takes over an ensemble from a chart or another operator |
 //! | [`tls`] | loads the certificate of an ensemble |
@@ -13,6 +14,7 @@
 
 mod adopt;
 mod cluster;
+mod connect;
 mod context;
 mod domain;
 mod error;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use kube::{Client, Config};
 use oxkeeper_cli_common::Failure;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tracing_subscriber::EnvFilter;
 
+use crate::connect::connect;
 use crate::context::Context;
 use crate::lease::Lease;
 use crate::metrics::Metrics;
@@ -51,7 +51,8 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
     let listener = http::listen(&args.listen).await.map_err(|error| {
         Failure::new(format!("cannot listen on {}: {error}", args.listen)).hint("Change --listen.")
     })?;
-    let client = connect().await.map_err(|error| {
+    // A refused eviction must not be repeated without a new observation.
+    let client = connect(false).map_err(|error| {
         Failure::new(format!("cannot find the Kubernetes API server: {error}"))
             .hint("Run the operator in a pod with a service account token, or set KUBECONFIG.")
     })?;
@@ -72,13 +73,6 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
     }
     tracing::info!("Stopping. The ensembles keep serving.");
     Ok(lease.release().await?)
-}
-
-async fn connect() -> Result<Client, kube::Error> {
-    let mut config = Config::infer().await.map_err(kube::Error::InferConfig)?;
-    // A refused eviction must not be repeated without a new observation.
-    config.default_retry = false;
-    Client::try_from(config)
 }
 
 /// Runs the controllers while this operator holds the Lease. Dropping the future stops them.

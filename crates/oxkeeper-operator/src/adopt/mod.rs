@@ -13,13 +13,13 @@ mod translate;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use kube::Client;
 use oxkeeper_cli_common::{Failure, OutputArgs, outln, output};
 use serde_json::{Map, Value};
 
 use self::installation::Installation;
 use self::runbook::Runbook;
 pub use self::take_over::take_over;
+use crate::connect::connect;
 use crate::objects::Objects;
 
 /// The arguments of `oxkeeper-operator adopt`.
@@ -52,7 +52,7 @@ pub struct AdoptArgs {
 /// Prints the resource that adopts a StatefulSet, with the steps there and back. Changes nothing.
 pub async fn run(args: AdoptArgs) -> Result<(), Failure> {
     let values = args.values.as_deref().map(read_values).transpose()?.unwrap_or_default();
-    let client = Client::try_default().await.map_err(|error| {
+    let client = connect(true).map_err(|error| {
         Failure::new(format!("cannot connect to Kubernetes: {error}")).hint("Set KUBECONFIG.")
     })?;
     let namespace = args.namespace.as_deref().unwrap_or(client.default_namespace());
