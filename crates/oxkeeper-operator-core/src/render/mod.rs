@@ -193,6 +193,10 @@ impl<'a> Renderer<'a> {
     fn object(&self, kind: Kind, name: &str, fields: Value) -> Value {
         let mut object = unowned(self.cluster, kind, name);
         object["metadata"]["ownerReferences"] = json!([owner_reference(self.cluster)]);
+        if self.spec.adopt {
+            // Helm deletes by name, so an object that is created again needs this too.
+            object["metadata"]["annotations"][HELM_POLICY_ANNOTATION] = "keep".into();
+        }
         merged(object, fields)
     }
 

@@ -18,6 +18,8 @@ pub const BOOTSTRAP_ANNOTATION: &str = "oxkeeper.internal/bootstrap";
 pub const RENDERING_ANNOTATION: &str = "oxkeeper.internal/rendering";
 /// The annotation of a task that holds its own UID. A copy of the task has another UID.
 pub const TASK_UID_ANNOTATION: &str = "oxkeeper.internal/uid";
+/// The annotation whose value `keep` stops `helm upgrade` from deleting an object.
+pub const HELM_POLICY_ANNOTATION: &str = "helm.sh/resource-policy";
 /// The name of the server's container.
 pub const SERVER_CONTAINER: &str = "kubernetes-zookeeper";
 /// The key of the members file in its ConfigMap.
