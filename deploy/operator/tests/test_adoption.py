@@ -229,6 +229,9 @@ def test_a_standalone_server_leaves_its_parent_chart_and_grows(zk):
     journal = Journal(zk.namespace, "zk:2181").start()
     follow(runbook(zk, new_image())["steps"])
 
+    zk.namespace.kubectl("delete", "statefulset/zk", "--cascade=orphan")
+    wait("the StatefulSet is recreated", lambda: zk.namespace.find("StatefulSet", "zk"))
+    zk.wait_healthy()
     adopted = objects(zk)
     Path("chart/templates/all.yaml").unlink()
     zk.namespace.helm("upgrade", "zk", "./chart")
@@ -250,11 +253,35 @@ def test_an_adoption_that_is_stuck_is_returned(zk):
     zk.namespace.kubectl("apply", "--filename=zk.yaml")
     wait("a pod has the missing image", lambda: "missing:1" in images(zk))
 
-    # The last step restores Helm's records, which were not removed.
-    follow(printed["way_back"][:-1])
+    follow(printed["way_back"])
     wait_serving(zk, "3.9.7")
     assert objects(zk) == before
     assert journal.finish().expired_sessions == 0
+
+
+@pytest.mark.parametrize(
+    "install", [install_chart, *(pytest.param(it, marks=needs_apache) for it in (install_bitnami, install_pravega))]
+)
+def test_the_way_back_needs_neither_a_quorum_nor_the_operator(zk, operator, install):
+    install(zk)
+    service = {install_chart: "zk-cs", install_bitnami: "zk", install_pravega: "zk-client"}[install]
+    journal = Journal(zk.namespace, f"{service}:2181").start()
+    before, old_images = objects(zk), images(zk)
+    Path("values.yaml").write_text("image: {pullPolicy: Never}")
+    consent = ["--allow-old-version", "--backup-taken", "--without=template-changes"]
+    printed = runbook(zk, "--image=missing:1", "--values=values.yaml", *consent)
+
+    follow(printed["steps"][:3])
+    zk.namespace.kubectl("apply", "--filename=zk.yaml")
+    wait("a pod has the missing image", lambda: "missing:1" in images(zk))
+    operator.stop()
+    zk.namespace.kubectl("delete", "pod", "zk-0", "zk-1", "zk-2")
+    wait("no server runs", lambda: images(zk) == {"missing:1"})
+
+    follow(printed["way_back"])
+    wait_serving(zk)
+    assert (objects(zk), images(zk)) == (before, old_images)
+    journal.finish()
 
 
 @needs_apache

@@ -9,7 +9,7 @@ use crate::json::{compact, is_empty, merged, text};
 
 /// The annotation that records an object's [`UserMetadata`]. It tells an entry that has left the
 /// spec from one that another tool has added.
-const APPLIED: &str = "oxkeeper.internal/user-metadata";
+pub const APPLIED: &str = "oxkeeper.internal/user-metadata";
 
 /// The labels and annotations of one object that come from the spec.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,7 +17,7 @@ mod security;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use metadata::UserMetadata;
+pub use metadata::{APPLIED as USER_METADATA_ANNOTATION, UserMetadata};
 pub use names::*;
 use serde_json::{Value, json};
 

@@ -16,7 +16,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 use crate::error::{Error, Result};
 use crate::objects::{
-    CONFIG_MAP, Kind, Objects, POD, REQUEST_LIMIT, SECRET, STATEFUL_SET, items, name_of,
+    CLAIM, CONFIG_MAP, Kind, Objects, POD, REQUEST_LIMIT, SECRET, STATEFUL_SET, items, name_of,
     secret_value, text,
 };
 
@@ -37,6 +37,8 @@ pub struct Installation {
     pub related: Vec<Value>,
     /// Its pods. This field and the following ones are filled by [`Installation::read_details`].
     pub pods: Vec<Value>,
+    /// The claims of its members.
+    pub claims: Vec<Value>,
     /// All network policies that select its pods.
     pub policies: Vec<Value>,
     /// Helm's record of the deployed release.
@@ -74,8 +76,15 @@ impl Installation {
 
     /// Reads what only the translation needs. The operator's own Role does not permit this.
     pub async fn read_details(&mut self, objects: &Objects) -> Result<()> {
-        let is_member = |pod: &Value| self.is_pod_name(name_of(pod));
+        let is_member = |pod: &Value| self.is_member(name_of(pod));
         self.pods = objects.list_where(POD, &self.selector(), is_member).await?;
+        let is_used = |claim: &Value| {
+            let templates = items(&self.set["spec"]["volumeClaimTemplates"]).iter();
+            let mut pods = templates
+                .filter_map(|it| name_of(claim).strip_prefix(name_of(it))?.strip_prefix('-'));
+            pods.any(|pod| self.is_member(pod))
+        };
+        self.claims = objects.list_where(CLAIM, "", is_used).await?;
         let applies = |policy: &Value| self.is_selected_by(&policy["spec"]["podSelector"]);
         self.policies = objects.list_where(POLICY, "", applies).await?;
         if let Some(name) =
@@ -124,8 +133,11 @@ impl Installation {
         text(&self.set["metadata"]["namespace"])
     }
 
-    fn is_pod_name(&self, pod: &str) -> bool {
-        pod.rsplit_once('-').is_some_and(|(set, n)| set == self.name() && n.parse::<u32>().is_ok())
+    /// Whether the StatefulSet has a pod of this name at its present size.
+    pub fn is_member(&self, pod: &str) -> bool {
+        let replicas = self.set["spec"]["replicas"].as_u64().unwrap_or(1);
+        let (set, ordinal) = pod.rsplit_once('-').unwrap_or_default();
+        set == self.name() && ordinal.parse::<u64>().is_ok_and(|ordinal| ordinal < replicas)
     }
 
     pub fn pod_spec(&self) -> &Value {
@@ -134,9 +146,7 @@ impl Installation {
 
     /// Returns the server's container, or null.
     pub fn container(&self) -> &Value {
-        let is_server =
-            |c: &&Value| matches!(text(&c["name"]), "zookeeper" | "kubernetes-zookeeper");
-        items(&self.pod_spec()["containers"]).iter().find(is_server).unwrap_or(&Value::Null)
+        server_of(self.pod_spec())
     }
 
     /// Returns the related objects of one kind.
@@ -155,8 +165,8 @@ impl Installation {
         string_map(&self.set["spec"]["selector"]["matchLabels"])
     }
 
-    /// Returns the selector of the pods and claims in the syntax of `kubectl -l`.
-    pub fn selector(&self) -> String {
+    /// Returns the selector of the pods in the syntax of `kubectl -l`.
+    fn selector(&self) -> String {
         Selector::from_iter(self.selector_labels()).to_string()
     }
 
@@ -165,6 +175,12 @@ impl Installation {
         let selector = LabelSelector::deserialize(selector).map(Selector::try_from);
         matches!(selector, Ok(Ok(selector)) if selector.matches(&labels))
     }
+}
+
+/// Returns the server's container in the spec of a pod, or null.
+pub fn server_of(pod_spec: &Value) -> &Value {
+    let is_server = |it: &&Value| matches!(text(&it["name"]), "zookeeper" | "kubernetes-zookeeper");
+    items(&pod_spec["containers"]).iter().find(is_server).unwrap_or(&Value::Null)
 }
 
 /// Returns the element of a JSON array that has this `name`, or null.

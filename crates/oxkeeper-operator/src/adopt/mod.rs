@@ -4,6 +4,7 @@
 //! prints that with a [`runbook`]. When the user applies it, the operator calls [`take_over()`].
 
 mod installation;
+mod pruning;
 mod runbook;
 mod take_over;
 #[cfg(test)]

@@ -6,6 +6,7 @@ use oxkeeper_operator_core::{read, render};
 use serde_json::{Value, json};
 
 use super::installation::{ACCOUNT, BUDGET, Installation, SERVICE, named};
+use super::pruning;
 use crate::error::{Error, Result};
 use crate::objects::{CLAIM, Kind, MANAGER, Objects, items, name_of, text};
 
@@ -25,11 +26,10 @@ pub async fn take_over(objects: &Objects, cluster: &Cluster, set: &Identity) -> 
     check_budgets(&found, &wanted)?;
     wait_for_owner_to_stop(objects, &found.set).await?;
 
-    for claim in objects.list(CLAIM, &found.selector()).await? {
-        if read::claim(cluster, &claim).is_some() {
-            // Pravega's finalizer finds the claims that it deletes by this label.
-            release(objects, &claim, json!({"metadata": {"labels": {"uid": null}}})).await?;
-        }
+    // A claim that was made by hand, as when a volume was migrated, may have no labels.
+    for claim in objects.list_where(CLAIM, "", |it| read::claim(cluster, it).is_some()).await? {
+        // Pravega's finalizer finds the claims that it deletes by this label.
+        release(objects, &claim, json!({"metadata": {"labels": {"uid": null}}})).await?;
     }
     for object in &found.related {
         let is_same = |it: &&Value| it["kind"] == object["kind"] && name_of(it) == name_of(object);
@@ -106,10 +106,8 @@ async fn release(objects: &Objects, object: &Value, mut changes: Value) -> Resul
     let metadata = &mut changes["metadata"];
     metadata["resourceVersion"] = object["metadata"]["resourceVersion"].clone();
     metadata["ownerReferences"] = Value::Null;
-    if object["metadata"]["annotations"]["meta.helm.sh/release-name"].is_string() {
-        // `helm upgrade` then does not delete the object. `helm uninstall` reads this annotation
-        // only from the release record, so the printed steps remove that record.
-        metadata["annotations"]["helm.sh/resource-policy"] = "keep".into();
+    for (annotation, value) in pruning::protection(object) {
+        metadata["annotations"][annotation] = value;
     }
     objects.patch(Kind::of(object), name_of(object), &changes).await.map(drop)
 }

@@ -1,9 +1,11 @@
 //! Translates the chart's snapshots and the fixtures of the cluster tests.
 
+use oxkeeper_operator_core::{read, render};
 use serde_json::{Value, json};
 
 use super::AdoptArgs;
 use super::installation::Installation;
+use super::pruning::protection;
 use super::runbook::Runbook;
 use super::take_over::preparation;
 use super::translate::{Adoption, translate};
@@ -244,4 +246,103 @@ fn an_old_service_port_keeps_its_number_and_gives_up_its_name() {
     let container = json!({"ports": [{"name": "zk", "containerPort": 2181}]});
     let kept = json!([{"name": "tcp-80", "port": 80, "targetPort": 2181, "nodePort": 30080}]);
     assert_eq!(preparation(&old, Some(&new), &container)["spec"]["ports"], kept);
+}
+
+/// Gives an installation three pods, which are its template with `change` applied to the spec.
+fn running(mut found: Installation, change: impl Fn(&mut Value)) -> Installation {
+    let mut pod = found.set["spec"]["template"].clone();
+    change(&mut pod["spec"]);
+    found.pods = vec![pod; 3];
+    found
+}
+
+fn claim(name: &str, size: &str, class: &str) -> Value {
+    let spec = json!({"storageClassName": class, "resources": {"requests": {"storage": size}}});
+    json!({"metadata": {"name": name}, "spec": spec})
+}
+
+#[test]
+fn the_ids_and_resources_are_those_of_the_running_pods() {
+    const ASSIGNED: u32 = 1_000_680_000;
+    let admit = |pod: &mut Value| {
+        pod["securityContext"] = json!({"fsGroup": ASSIGNED});
+        pod["containers"][0]["securityContext"] = json!({"runAsUser": ASSIGNED});
+        pod["containers"][0]["resources"]["limits"]["memory"] = "7Gi".into();
+    };
+    for found in [fixture("bitnami"), fixture("pravega"), chart("small")] {
+        let mut found = running(found, admit);
+        let spec = adopt(&found, &args()).cluster.spec;
+        let layout = spec.layout;
+        assert_eq!(
+            [layout.run_as_user, layout.run_as_group, layout.fs_group],
+            [ASSIGNED, 0, ASSIGNED]
+        );
+        assert_eq!(spec.resources["limits"]["memory"], "7Gi");
+        found.pods[1]["spec"]["securityContext"]["fsGroup"] = 5.into();
+        assert!(refusal(&found, &args()).contains("layout.fsGroup"));
+    }
+    assert!(keeps_pods(&running(chart("small"), admit), &AdoptArgs::default()));
+}
+
+#[test]
+fn settings_that_have_not_reached_the_pods_are_refused() {
+    let pods = running(fixture("bitnami"), |_| {}).pods;
+    let found = Installation { pods, ..bitnami(&[("ZOO_TICK_TIME", "3000")]) };
+    assert!(refusal(&found, &args()).contains("--without pod-variables"));
+}
+
+#[test]
+fn the_storage_is_that_of_the_members_claims() {
+    for (mut found, name) in [(fixture("bitnami"), "data"), (chart("production"), "datadir")] {
+        let sizes = [(0, "900Gi"), (1, "1Ti"), (2, "1024Gi"), (9, "2Ti")];
+        found.claims = sizes.map(|(n, size)| claim(&format!("{name}-zk-{n}"), size, "new")).into();
+        let Adoption { cluster, warnings, .. } = adopt(&found, &args());
+        let data = cluster.spec.storage.data;
+        assert_eq!([data.size, data.storage_class], ["1Ti", "new"]);
+        assert!(warnings.contains(&format!("The operator expands the claim {name}-zk-0 to 1Ti.")));
+
+        found.claims[0]["spec"]["storageClassName"] = "old".into();
+        for (given, expected) in [("8Gi", "1Ti"), ("3Ti", "3Ti")] {
+            let values = json!({"storage": {"data": {"size": given}}});
+            let adoption = translate(&found, &args(), &values).expect("it can be adopted");
+            let data = adoption.cluster.spec.storage.data;
+            assert_eq!([data.size, data.storage_class], [expected, ""]);
+        }
+    }
+}
+
+#[test]
+fn a_recreated_stateful_set_is_kept_by_helm_and_its_claims_keep_their_annotations() {
+    let mut found = fixture("pravega");
+    found.set["spec"]["volumeClaimTemplates"][0]["metadata"]["annotations"] =
+        json!({"backup": "daily"});
+    let Adoption { cluster, resource, .. } = adopt(&found, &args());
+    let data = &resource["spec"]["storage"]["data"];
+    assert!(data["annotations"]["backup"] == "daily" && data["labels"]["uid"].is_null(), "{data}");
+    let shape = read::stateful_set(&cluster, &found.set).shape;
+    let set = render::stateful_set(&cluster, &shape);
+    for object in render::supporting(&cluster, &shape, "").iter().chain([&set]) {
+        assert_eq!(object["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
+    }
+}
+
+#[test]
+fn argo_cd_and_flux_are_told_not_to_prune_and_keep_their_other_options() {
+    let mut object = json!({"metadata": {
+        "labels": {"kustomize.toolkit.fluxcd.io/name": "app"},
+        "annotations": {
+            "argocd.argoproj.io/tracking-id": "app:/ServiceAccount:default/zk",
+            "argocd.argoproj.io/sync-options": "Prune=confirm, Validate=false",
+        },
+    }});
+    let expected = json!({
+        "argocd.argoproj.io/sync-options": "Validate=false,Prune=false,Delete=false",
+        "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+        "kustomize.toolkit.fluxcd.io/prune": "disabled",
+    });
+    for _ in 0..2 {
+        let patch = protection(&object).into();
+        json_patch::merge(&mut object["metadata"]["annotations"], &patch);
+        assert_eq!(object["metadata"]["annotations"], expected);
+    }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::Draft;
+use super::{Draft, live};
 use crate::adopt::installation::{BUDGET, SERVICE, named, string_map};
 use crate::objects::{items, name_of, text};
 
@@ -25,7 +25,10 @@ const COPIED: [&str; 8] = [
 pub fn translate(draft: &mut Draft<'_>, image_user: u32, own_mounts: &[&str]) {
     check_version(draft);
     volumes(draft, own_mounts);
-    user(draft, image_user);
+    live::user(draft, image_user);
+    live::resources(draft);
+    live::check_pods(draft);
+    security(draft);
     pod(draft);
     services(draft);
     policies(draft);
@@ -115,23 +118,15 @@ fn volumes(draft: &mut Draft<'_>, own_mounts: &[&str]) {
     }
 }
 
-/// Keeps the owner of the files, because not every kind of volume honors `fsGroup`.
-fn user(draft: &mut Draft<'_>, image_user: u32) {
+/// Copies what the template asks for. A platform adds its own values to new pods again.
+fn security(draft: &mut Draft<'_>) {
     let contexts =
         [draft.found.container(), draft.found.pod_spec()].map(|it| &it["securityContext"]);
-    let id = |field: &str| contexts.iter().find_map(|context| context[field].as_u64());
-    let user = id("runAsUser").unwrap_or(image_user.into());
-    let group = id("runAsGroup").unwrap_or(0);
-    let fs_group = id("fsGroup").unwrap_or(group);
-    draft.set(json!({"layout": {"runAsUser": user, "runAsGroup": group, "fsGroup": fs_group}}));
     for field in ["supplementalGroups", "sysctls", "seLinuxOptions"] {
         let mut values = contexts.iter().filter_map(|context| context.get(field));
         if let Some(value) = values.find(|value| **value != json!({})) {
             draft.set(json!({"podTemplate": {"spec": {"securityContext": {field: value}}}}));
         }
-    }
-    if user == 0 {
-        draft.warn("The servers keep running as root, which owns their files.");
     }
 }
 

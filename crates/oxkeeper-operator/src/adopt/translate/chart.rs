@@ -6,8 +6,11 @@ use oxkeeper_operator_core::api::Cluster;
 use oxkeeper_operator_core::{read, render};
 use serde_json::{Value, json};
 
-use super::Draft;
+use super::{Draft, live};
 use crate::objects::text;
+
+/// The user of Oxkeeper's image.
+const USER: u32 = 1000;
 
 /// The fields that the API server adds to a pod template, with their values as JSON.
 const API_DEFAULTS: [(&str, &str); 10] = [
@@ -71,6 +74,7 @@ pub fn translate(draft: &mut Draft<'_>) {
         "storage": {"retention": null}, "backup": {"restore": null},
     });
     json_patch::merge(&mut values, &obsolete);
+    live::user(draft, USER);
     draft.set(values);
     draft.set_image(text(&found.container()["image"]));
 
@@ -97,10 +101,18 @@ pub fn running_revision(draft: &mut Draft<'_>) -> Option<String> {
     let is_from_operator = |path: &str| {
         !running.contains_key(path) && ADDED_BY_OPERATOR.iter().any(|part| path.contains(part))
     };
+    // These ids are those of the running pods, whatever the template asks for.
+    let is_live = |path: &str| {
+        let field = path.strip_prefix(".spec.securityContext.").unwrap_or_default();
+        live::IDS.contains(&field) && draft.values["layout"][field].is_null()
+    };
     let differences: BTreeSet<_> = (running.keys().chain(wanted.keys()))
         .filter(|path| running.get(*path) != wanted.get(*path) && !is_from_operator(path))
+        .filter(|path| !is_live(path))
         .map(|path| path.trim_start_matches('.'))
         .collect();
+    // The running pods have these resources already, so they need no restart for them.
+    live::resources(draft);
     if !differences.is_empty() {
         let reason = format!(
             "The pod template differs from the chart's values in {}. Describe the difference with \
@@ -110,6 +122,7 @@ pub fn running_revision(draft: &mut Draft<'_>) -> Option<String> {
         draft.leave_out("template-changes", &reason);
         return None;
     }
+    let cluster = Cluster::from_object(&draft.resource()).ok()?;
     read::goal(&cluster).ok().filter(|_| draft.is_rolled_out()).map(|goal| goal.revision)
 }
 

@@ -6,6 +6,7 @@
 mod apache;
 mod bitnami;
 mod chart;
+mod live;
 mod pravega;
 mod settings;
 
@@ -54,6 +55,7 @@ pub fn translate(
         Source::Pravega => pravega::translate(&mut draft),
     }
     draft.set(json!({"replicas": found.set["spec"]["replicas"]}));
+    live::claims(&mut draft);
     draft.check_installation();
     draft.remove_passwords();
     let running =
@@ -138,7 +140,14 @@ impl Draft<'_> {
 
     fn check_installation(&mut self) {
         let found = self.found;
-        if found.set["status"]["readyReplicas"] != found.set["spec"]["replicas"] {
+        let is_down = |pod: &Value| {
+            let mut conditions = items(&pod["status"]["conditions"]).iter();
+            pod["metadata"]["deletionTimestamp"].is_string()
+                || conditions.any(|it| it["type"] == "Ready" && it["status"] != "True")
+        };
+        if found.set["status"]["readyReplicas"] != found.set["spec"]["replicas"]
+            || found.pods.iter().any(is_down)
+        {
             self.refuse("Not all of its pods are ready. Start or repair them first.");
         }
         let budgets: Vec<_> = found.all(BUDGET).map(name_of).collect();
@@ -153,7 +162,8 @@ impl Draft<'_> {
             self.warn(
                 "The ensemble is part of another chart's release, and `helm uninstall` would delete \
                  it. After the adoption, upgrade that release to use an external ZooKeeper at the \
-                 same address. Helm keeps the adopted objects in an upgrade.",
+                 same address. Helm keeps the adopted objects then. An upgrade or rollback that \
+                 still contains ZooKeeper would overwrite them.",
             );
         }
     }

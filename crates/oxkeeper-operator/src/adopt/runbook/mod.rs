@@ -1,11 +1,11 @@
 //! The steps that `adopt` prints around the resource: the adoption, the way back and the cleanup.
 
+mod way_back;
+
 use std::collections::BTreeSet;
 
 use oxkeeper_admin::text::quote;
 use oxkeeper_cli_common::{Failure, terminal};
-use oxkeeper_operator_core::model::Record;
-use oxkeeper_operator_core::render;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -118,7 +118,7 @@ impl Writer<'_> {
         ));
         steps.push(step(
             "Create the resource, and wait until the operator has finished.",
-            &[format!("kubectl apply -f {name}.yaml"), self.wait_for("Healthy")],
+            &[format!("kubectl apply -f {name}.yaml"), self.wait_until_healthy()],
         ));
         if let Some(release) = found.own_release() {
             let records = format!("secrets -l owner=helm,name={}", quote(text(&release["name"])));
@@ -127,86 +127,13 @@ impl Writer<'_> {
                 &[format!("{} &&\n  {kubectl} delete {records}", self.save(&records, "helm"))],
             ));
         }
+        steps.push(step(
+            "Remove ZooKeeper from the manifests of Argo CD, Flux or a parent chart before they \
+             are applied again. The adopted objects and the pods' ServiceAccount are marked to \
+             survive that. Secrets and RoleBindings are not, so keep those that the pods need.",
+            &[],
+        ));
         steps
-    }
-
-    fn way_back(&self, added: &[Value]) -> Vec<Step> {
-        let Writer { found, name, kubectl, saved, .. } = self;
-        let replicas = self.adoption.cluster.spec.replicas;
-        let members_file = render::members_file(&self.adoption.cluster, &Record::default());
-        let added = references(added.iter().chain([&members_file]));
-        let mut steps = vec![
-            step(
-                "Undo any later change of replicas, tls or sasl, and wait until that is done.",
-                &[format!(
-                    "{kubectl} wait statefulset/{name} --for=jsonpath='{{.spec.replicas}}'={replicas}"
-                )],
-            ),
-            step(
-                "Delete the resource and the StatefulSet, but not their pods. Skip the wait if the \
-                 operator is not running.",
-                &[
-                    format!(
-                        r#"{kubectl} patch oxkeepercluster/{name} --type=merge -p '{{"spec":{{"paused":true}}}}'"#
-                    ),
-                    self.wait_for("Paused"),
-                    format!("{kubectl} delete oxkeepercluster/{name} --cascade=orphan"),
-                    format!("{kubectl} delete statefulset/{name} --cascade=orphan"),
-                ],
-            ),
-            self.restore_pods(),
-            step(
-                "Restore the other objects, and delete those that the operator has added.",
-                &[
-                    format!("kubectl replace -f {saved}/objects.json"),
-                    format!("{kubectl} delete --ignore-not-found {added}"),
-                ],
-            ),
-        ];
-        if found.own_release().is_some() {
-            let command = format!("kubectl create -f {saved}/helm.json");
-            steps.push(step("Restore Helm's records, if you have removed them.", &[command]));
-        }
-        if self.adoption.source == Source::Pravega {
-            let uid = &found.set["spec"]["volumeClaimTemplates"][0]["metadata"]["labels"]["uid"];
-            let claims: String = (0..replicas).map(|n| format!(" data-{name}-{n}")).collect();
-            let command = format!("{kubectl} label pvc{claims} uid={}", quote(text(uid)));
-            steps.push(step("Label the claims again, and start Pravega's operator.", &[command]));
-        }
-        steps
-    }
-
-    fn restore_pods(&self) -> Step {
-        let Writer { found, name, kubectl, saved, .. } = self;
-        if self.adoption.source == Source::Oxkeeper {
-            return step(
-                "Restore the StatefulSet. It restarts only the pods that the operator has created.",
-                &[
-                    format!("kubectl create -f {saved}/statefulset.json"),
-                    format!("{kubectl} rollout status statefulset/{name}"),
-                ],
-            );
-        }
-        // The old readiness probes pass before a server has synchronized, so a rolling update could
-        // stop two members at once.
-        let (selector, port) = (found.selector(), self.adoption.cluster.spec.ports.client);
-        let commands = format!(
-            r#"kubectl patch --local -f {saved}/statefulset.json -o json --type=merge \
-  -p '{{"spec":{{"updateStrategy":{{"type":"OnDelete","rollingUpdate":null}}}}}}' | kubectl create -f -
-for pod in $({kubectl} get pods -l {selector} \
-    -o custom-columns=':.status.conditions[?(@.type=="Ready")].status,:.metadata.name' |
-    sort | grep -o ' {name}-[0-9]*$'); do
-  {kubectl} delete pod $pod
-  until {kubectl} exec $pod -c zookeeper -- bash -c \
-    'exec 3<>/dev/tcp/127.0.0.1/{port} && echo srvr >&3 && grep Mode: <&3'; do sleep 5; done
-  {kubectl} wait pod/$pod --for=condition=Ready --timeout=10m
-  sleep 10
-done
-kubectl replace -f {saved}/statefulset.json"#
-        );
-        let text = "Restore the StatefulSet, and replace one pod at a time, unready ones first. The \
-                    loop prints errors until each new server has joined.";
-        step(text, &[commands])
     }
 
     fn cleanup(&self) -> Vec<Step> {
@@ -240,10 +167,10 @@ kubectl replace -f {saved}/statefulset.json"#
         )
     }
 
-    fn wait_for(&self, health: &str) -> String {
+    fn wait_until_healthy(&self) -> String {
         let Writer { kubectl, name, .. } = self;
         format!(
-            "{kubectl} wait oxkeepercluster/{name} --for=jsonpath='{{.status.health}}'={health} \
+            "{kubectl} wait oxkeepercluster/{name} --for=jsonpath='{{.status.health}}'=Healthy \
              --timeout=30m"
         )
     }
