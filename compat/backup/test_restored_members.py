@@ -1,5 +1,7 @@
 """Members that are restored one by one, in their old directories, form one new ensemble."""
 
+import shutil
+
 from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Ensemble, last_zxid
 from compat.lost_disks.runbook import shell
 from compat.lost_disks.site import Site, report, write
@@ -68,3 +70,36 @@ def test_members_agree_although_some_could_not_read_a_later_log(backup, tmp_path
         with connect(server) as client:
             stats.append(client.call(*ops.exists("/queue")).ok())
     assert stats == [stats[0]] * 3
+
+
+def test_a_member_that_is_restored_alone_leaves_the_others_their_writes(backup, tmp_path):
+    original = backup.standalone(tmp_path / "original")
+    write(original, "/old")
+    backup.wait_for(last_zxid(original))
+    original.kill()
+    with Site(tmp_path, **backup.settings(interval=ENSEMBLE_INTERVAL)) as site:
+        *others, late = site
+        for server in site:
+            server.write_config()
+        for server in others:
+            backup.run("restore", "--config", server.config, "--to", server.data).ok()
+        site.form(others)
+        write(site[0], "/uploaded")
+        backup.wait_for(last_zxid(site[0]), timeline=2)
+        refused = backup.run("restore", "--config", late.config, "--to", late.data)
+        assert refused.code == 1 and "still running on servers 1 and 2" in refused.errors, refused
+
+        backup.run("restore", "--to", tmp_path / "elsewhere").ok()
+        shutil.copytree(tmp_path / "elsewhere", late.data, dirs_exist_ok=True)
+        write(site[0], "/acknowledged")
+        late.start()
+        harness.until(lambda: "restored from a backup" in str(site.status()), LIMIT_S, site.status)
+        [compare] = blocks("operations.md", "Members belong to different ensembles")
+        assert "+ /acknowledged" in shell(site, late, compare, code=1)
+        for server in others:
+            server.kill()
+            site.form([server])
+        late.kill()
+        late.wipe()
+        late.start()
+        site.wait_for_data(["/old", "/uploaded", "/acknowledged"])

@@ -2,7 +2,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `peers` | asks whether the ensemble is alive, for `--bootstrap` |
+//! | `peers` | asks whether the ensemble is alive |
 //! | `report` | prints the result |
 
 mod peers;
@@ -41,7 +41,8 @@ const MAX_EPOCH: Epoch = i32::MAX as Epoch - 3 * EPOCH_MARGIN;
 const AFTER_HELP: &str = "\
 With --to, the command writes the data directory of a new ensemble, from which Oxkeeper and Apache \
 ZooKeeper can start. Run it on every member before you start any of them, or copy one result to \
-all. A member that joins later starts with an empty dataDir. The command never writes into a \
+all. A member that joins later, or has lost its disk, starts with an empty dataDir instead; the \
+dataDir of --config is refused while a quorum of its ensemble runs. The command never writes into a \
 directory that holds data, and a failure leaves nothing behind. Sessions and ephemeral \
 znodes are removed. Znodes keep the versions that they had at the point. Sequence counters are \
 raised above every number that the backup shows as issued later. The new ensemble begins 1000 \
@@ -157,6 +158,7 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
         true => Vec::new(),
         false => restore::restored_later(&catalog.timelines, point),
     };
+    refuse_running_ensemble(args, target, &backup, epoch)?;
     refuse_late_member(args, target, &later)?;
     signals::remove_scratch_first();
     let staging = Staging::begin(target)?;
@@ -275,8 +277,35 @@ fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure
     obstacle.map_or(Ok(None), |obstacle| Err(oxkeeper_common::Error::from(obstacle).into()))
 }
 
-/// Refuses to restore a member while an ensemble from an earlier restore may be running. The member
-/// would have the highest epoch, win the next election, and replace that ensemble's writes.
+/// Refuses to restore the member of `--config` while a quorum of its ensemble runs. The member could
+/// not join, and its epoch would win the next election against servers that have no ensemble id.
+fn refuse_running_ensemble(
+    args: &RestoreArgs,
+    target: &Target,
+    backup: &Backup,
+    epoch: Epoch,
+) -> Result<(), Failure> {
+    let is_checked = target.is_configured && !args.bootstrap && args.epoch.is_none();
+    let ensemble = backup.settings.as_ref().and_then(|settings| settings.ensemble.as_ref());
+    let Some(ensemble) = ensemble.filter(|_| is_checked) else { return Ok(()) };
+    let _activity = Activity::start("Looking for running members");
+    let running = peers::running(ensemble)?;
+    if running.is_empty() || !ensemble.is_quorum(|id| running.contains(&id)) {
+        return Ok(());
+    }
+    let running = oxkeeper_admin::text::server_list(&running);
+    Err(Failure::new(format!(
+        "the ensemble is still running on {running}, so nothing was restored"
+    ))
+    .hint(format!(
+        "To repair this member, start it with an empty dataDir: it copies the data from the \
+             leader. To restore the whole ensemble, stop all members first. If they are stopped, \
+             and a proxy keeps their election ports open, add --epoch {epoch}."
+    )))
+}
+
+/// Refuses to restore a member while the backup shows that a restored ensemble may be running. This
+/// also works without `--config`.
 fn refuse_late_member(
     args: &RestoreArgs,
     target: &Target,
@@ -293,8 +322,8 @@ fn refuse_late_member(
         Timestamp(active.written_ms).ago()
     ))
     .hint(format!(
-        "To add this member to that ensemble, start it with an empty dataDir. A restore would make \
-         it replace the ensemble's newer data. To restore the whole ensemble again, stop all \
+        "To add this member to that ensemble, start it with an empty dataDir. A restored member \
+         could not join it. To restore the whole ensemble again, stop all \
          members and add --epoch {epoch}."
     )))
 }

@@ -7,7 +7,8 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use oxkeeper_proto::ensemble::{HostPort, Role};
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, Role};
 
 mod location;
 
@@ -77,6 +78,10 @@ pub struct BackupSettings {
     pub sets_retention: bool,
     /// The quorum addresses of the members as `host:port`, if they are known.
     pub members: Vec<String>,
+    /// The `server.N` lines, if they are known.
+    pub ensemble: Option<EnsembleConfig>,
+    /// The id in the file `myid`, if it is readable.
+    pub my_id: Option<ServerId>,
     /// Warnings about unknown `oxkeeper.backup.*` keys.
     pub warnings: Vec<Warning>,
 }
@@ -161,10 +166,9 @@ impl BackupSettings {
         let data = data::read(&settings).ok();
         let fixed = clients::read_address(&settings).ok().flatten();
         let members = data.as_ref().and_then(|it| membership::read(&settings, &entries, it).ok());
-        let listed = data.as_ref().zip(members.as_ref()).and_then(|(data, members)| {
-            let me = membership::read_my_id(&data.data_dir).ok()?;
-            members.client_address(me, fixed.clone()).ok()?
-        });
+        let my_id = data.as_ref().and_then(|data| membership::read_my_id(&data.data_dir).ok());
+        let listed =
+            members.as_ref().and_then(|it| it.client_address(my_id?, fixed.clone()).ok()?);
         let servers = members.iter().flat_map(|members| members.ensemble.servers.values());
         let addresses = servers.flat_map(|server| server.quorum_addresses());
         let is_unknown = |key: &str| key.starts_with(PREFIX) && catalog::find(key).is_none();
@@ -176,6 +180,8 @@ impl BackupSettings {
             client: listed.or(fixed),
             sets_retention: find(&settings, "retention").is_some(),
             members: addresses.map(|address| address.to_string()).collect(),
+            ensemble: members.map(|members| members.ensemble),
+            my_id: my_id.flatten(),
             warnings: warnings.collect(),
         })
     }

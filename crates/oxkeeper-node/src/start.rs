@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
+use oxkeeper_backup::restore::EPOCH_MARGIN;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_proto::identity::{EnsembleId, Identity};
-use oxkeeper_proto::{Epochs, Zxid};
+use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
+use oxkeeper_proto::{Epoch, Epochs, Zxid};
 use oxkeeper_replica::guard::Mode;
 use oxkeeper_replica::lineage::has_client_znodes;
 use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_storage::identity::{self, RecoveryRequest, Stored};
+use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{Disk, EpochFiles, StorageError};
 use oxkeeper_zab::{IdentityAtStart, Membership};
 
@@ -97,9 +99,10 @@ pub fn start<D: Disk>(
         Some(_) => Some(EpochFiles::new(disk.clone()).load(last)?),
         None => None,
     };
-    if let Some(zab) = &mut zab {
+    if let Some((zab, epochs)) = zab.as_mut().zip(epochs) {
         zab.members.has_znodes = has_client_znodes(&shared.state.read());
-        read_identity(&disk, EnsembleId(random()), now, &mut zab.members)?;
+        let restored = is_restored(&disk, &shared, epochs.current)?.then_some(epochs.current);
+        read_identity(&disk, EnsembleId(random()), restored, now, &mut zab.members)?;
     } else {
         fork_identity(&disk, last)?;
     }
@@ -118,16 +121,32 @@ pub fn start<D: Disk>(
     Ok(Started { shared, node: Node::new(replica, outputs), store, epochs })
 }
 
+/// Whether the directory is as `oxkeeper backup restore` writes it, and has had no leader since.
+/// A leader would have raised the `current` epoch, and a member's own snapshots name the members.
+fn is_restored<D: Disk>(disk: &D, shared: &Shared, current: Epoch) -> Result<bool, StorageError> {
+    Ok(EPOCH_MARGIN <= current
+        && logged_members(shared).is_none_or(|members| members.servers.is_empty())
+        && snapshot_files(disk)?.last().is_some_and(|(oldest, _)| oldest.epoch() == current))
+}
+
 /// Reads the ensemble id and any pending request of `oxkeeper recover` into `members`.
+///
+/// A directory that was `restored` in an epoch begins another history, so it proposes an id of its
+/// own. Otherwise its high epoch would let it replace the data of members that were not restored.
 fn read_identity<D: Disk>(
     disk: &D,
     fresh: EnsembleId,
+    restored: Option<Epoch>,
     now: Now,
     members: &mut Membership,
 ) -> Result<(), StorageError> {
     let stored = match identity::read(disk)? {
         Stored::Identity(identity) => identity,
-        Stored::Missing => Identity::default(),
+        Stored::Missing => restored.map_or_else(Identity::default, |epoch| Identity {
+            id: EnsembleId(fresh.0.max(1)),
+            standing: Standing::Proposed(epoch),
+            ..Identity::default()
+        }),
         Stored::Damaged => {
             tracing::warn!(
                 "The file `{}` in the data directory is damaged. This server will take the \

@@ -137,6 +137,18 @@ impl Identities {
         }
     }
 
+    /// Whether a peer votes for a restored history that would replace this server's. This server
+    /// would refuse such a leader for its proposed id, so it must not elect it either.
+    ///
+    /// `voted` is the epoch in the peer's vote, and `current` is this server's. A restored member
+    /// with an older epoch is only late, and may join.
+    pub fn is_rival(&self, theirs: &Identity, voted: i64, current: Epoch) -> bool {
+        let Standing::Proposed(proposed) = theirs.standing else { return false };
+        self.own.confirmed().is_some_and(|id| id != theirs.id)
+            && !theirs.founded
+            && (i64::from(current)..=i64::from(proposed)).contains(&voted)
+    }
+
     /// Records that `server` belongs to another ensemble, and logs it once.
     pub fn note_foreign(&mut self, server: ServerId, theirs: EnsembleId) {
         let expected = self.own.recovering || self.own.replaces.contains(&theirs);

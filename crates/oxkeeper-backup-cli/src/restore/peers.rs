@@ -1,4 +1,4 @@
-//! Asks the other members whether the ensemble has lived on, for `--bootstrap`.
+//! Asks the other members whether the ensemble has lived on.
 
 use std::time::Duration;
 
@@ -7,6 +7,8 @@ use oxkeeper_admin::join_all;
 use oxkeeper_cli_common::{Failure, block_on};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_config::report::{self, Report};
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::EnsembleConfig;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -49,6 +51,18 @@ pub fn living(peers: &[HostPort], access: &Access) -> Result<Option<Living>, Fai
             .hint("It may have newer data than the backup. Try again when it answers or is gone.")),
         None => Ok(living),
     }
+}
+
+/// Returns the voters whose election port is open. Unlike a client port, that one is in every
+/// member's configuration and needs no credentials, also with Apache ZooKeeper.
+pub fn running(ensemble: &EnsembleConfig) -> Result<Vec<ServerId>, Failure> {
+    let voters = ensemble.servers.iter().filter(|(id, _)| ensemble.is_voter(**id));
+    let ports =
+        voters.flat_map(|(&id, server)| server.election_addresses().map(move |at| (id, at)));
+    let tasks = ports.map(|(id, at)| async move { accepts_connections(&at).await.then_some(id) });
+    let mut ids: Vec<_> = block_on(join_all(tasks))?.into_iter().flatten().collect();
+    ids.dedup();
+    Ok(ids)
 }
 
 async fn accepts_connections(peer: &HostPort) -> bool {

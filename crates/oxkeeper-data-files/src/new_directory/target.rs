@@ -30,7 +30,7 @@ pub struct Target {
     /// Its dataLogDir, if that is known and is another directory.
     pub log_dir: Option<PathBuf>,
     /// Whether `--config` names `data_dir` as the dataDir.
-    is_configured: bool,
+    pub is_configured: bool,
 }
 
 /// Why a directory is not restored into.

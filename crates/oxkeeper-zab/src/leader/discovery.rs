@@ -86,10 +86,10 @@ impl Leader {
                 if core.refuse_newer(server, self.epoch) {
                     tracing::error!(
                         "Refusing server {server}: its history ({theirs}) is newer than that of \
-                         this leader ({ours}). Have other members lost their data? The ensemble \
-                         continues without server {server}. Keep its data directory, which may \
-                         hold the only copy of committed writes. See \"A majority has lost its \
-                         data\" in the manual"
+                         this leader ({ours}). Have other members lost their data? Or was that \
+                         server restored alone? The ensemble continues without server {server}. \
+                         Keep its data directory, which may hold the only copy of committed \
+                         writes. See \"Members belong to different ensembles\" in the manual"
                     );
                 }
                 Ok(())

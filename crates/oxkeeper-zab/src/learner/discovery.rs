@@ -77,9 +77,9 @@ impl Learner {
             tracing::error!(
                 "Refusing to follow leader {leader}: its epoch {epoch:#x} is older than the \
                  history of this server {me} (epoch {:#x}, last zxid {}, accepted epoch {:#x}). \
-                 Have other members lost their data? Keep this server's data directory, which may \
-                 hold the only copy of committed writes. See \"A majority has lost its data\" in \
-                 the manual",
+                 Have other members lost their data? Or was this server restored alone? Keep this \
+                 server's data directory, which may hold the only copy of committed writes. See \
+                 \"Members belong to different ensembles\" in the manual",
                 core.current,
                 core.marks.applied(),
                 core.accepted

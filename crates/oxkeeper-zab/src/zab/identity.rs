@@ -87,6 +87,15 @@ impl Zab {
                 self.election.answer_foreign(self.core.at(), from, n, current, out);
                 return false;
             }
+            Relation::Compatible
+                if identities.is_rival(theirs, n.peer_epoch, self.core.current) =>
+            {
+                // A leader needs the sender's history to refuse it as a learner, and to log that.
+                self.core.note_history(from, n);
+                let current = (self.state(), self.vote);
+                self.election.answer_foreign(self.core.at(), from, n, current, out);
+                return false;
+            }
             Relation::Compatible if theirs.recovering && members.is_voter(from) => {
                 self.join_recovery(from, n, had_joined, out);
                 if !was_recovery && self.core.identities.is_recovery() {

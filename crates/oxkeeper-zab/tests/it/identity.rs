@@ -615,3 +615,52 @@ fn an_overruled_member_without_transactions_keeps_the_id_over_a_restart() {
     world.start(3);
     assert_all_serve(&mut world, &history);
 }
+
+/// Starts a server on a directory that `oxkeeper backup restore` has written in `epoch`.
+fn start_restored(world: &mut World, id: ServerId, epoch: u32) {
+    world.check.split = true;
+    world.lose_disk(id);
+    let disk = &mut world.servers.get_mut(&id).unwrap().disk;
+    (disk.accepted, disk.current) = (epoch, epoch);
+    disk.snapshots = vec![(Zxid::new(epoch, 0), Vec::new())];
+    (disk.identity.id, disk.identity.standing) = (EnsembleId(id as u64), Standing::Proposed(epoch));
+    world.start(id);
+}
+
+#[test]
+fn a_member_that_was_restored_alone_neither_replaces_nor_stops_the_others() {
+    for seed in 0..30 {
+        let (mut world, mut rng) = (serving(&Settings::default(), &[]), Random::new(seed));
+        for id in world.ids() {
+            world.with_ids.insert(id);
+            restart(&mut world, id);
+        }
+        start_restored(&mut world, 3, 1_010);
+        for writes in 3..8 {
+            let stopped = [&[1][..], &[2], &[1, 2], &[1, 3], &[3, 2, 1]][rng.below(5)];
+            stopped.iter().for_each(|id| world.crash(*id));
+            for id in stopped {
+                world.pass(rng.below(3_000) as u64);
+                world.start(*id);
+            }
+            assert!(
+                world.settle(LONG_MS, |world| [1, 2].iter().all(|id| world.server(*id).serving))
+            );
+            assert!(!world.server(3).serving, "seed {seed}");
+            assert_eq!([1, 2].map(|id| world.server(id).tree.len()), [writes; 2], "seed {seed}");
+            write(&mut world, 1);
+        }
+    }
+}
+
+#[test]
+fn members_that_were_restored_together_agree_on_one_id() {
+    let mut world = World::new(&Settings::default());
+    world.with_ids.extend([1, 2, 3]);
+    for batch in [&[1, 2][..], &[3]] {
+        batch.iter().for_each(|id| start_restored(&mut world, *id, 1_001));
+        assert!(world.settle(LONG_MS, World::all_serve));
+        write(&mut world, 1);
+        the_id(&world);
+    }
+}
