@@ -60,8 +60,9 @@ fn different_ids(servers: &[Server]) -> Option<Situation> {
         kind: Kind::Split,
         summary: format!("The ensemble is split: its members have different data. {danger}"),
         advice: format!(
-            "the members are split into {} ensembles with different data: {}. Compare ZXID and \
-             ZNODES, and stop the side with the wrong data. If the other side has no quorum, run \
+            "the members are split into {} ensembles with different data: {}. Delete nothing, and \
+             compare their znodes, because a higher ZXID need not mean newer data. Then stop the \
+             side with the wrong data. If the other side has no quorum, run \
              `oxkeeper recover` on one of its members. {SEE_SPLIT}",
             parts.len(),
             parts.join(", ")
@@ -224,9 +225,9 @@ fn refused_leader(servers: &[Server]) -> Option<Situation> {
         ),
         advice: format!(
             "the serving members may have lost their data or started from old copies, so {newest} \
-             may hold the only copy of acknowledged writes. To continue from it, stop the serving \
-             members, move their version-2 directories away, and run `oxkeeper recover` on \
-             {newest}. {SEE_MAJORITY}"
+             may hold the only copy of acknowledged writes. But if it was restored from a backup, \
+             only its epoch is newer, and they have the latest writes. Delete nothing, and compare \
+             both sides before you run `oxkeeper recover` on {newest}. {SEE_SPLIT}"
         ),
     })
 }

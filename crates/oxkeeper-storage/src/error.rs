@@ -10,7 +10,8 @@ use oxkeeper_common::shell_word;
 /// The remedy for any damage on a member whose ensemble still has a quorum.
 const REPLACE_MEMBER_DATA: &str = "If this server is a member of an ensemble whose other members \
                                    are serving, move this member's version-2 directories away and \
-                                   start it again: it then copies all data from the leader.";
+                                   start it again: it then copies all data from the leader. Keep \
+                                   the old directories until you have checked that data.";
 
 /// Why a record of a log cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -244,7 +245,7 @@ pub enum StorageError {
          would lose acknowledged writes. Restore that file from a backup. If this server is a \
          member of an ensemble whose other members are serving, you can instead start it with \
          empty version-2 directories, but keep the present ones until it has copied all data from \
-         the leader", gap(*.reached, *.next, *.zxid)
+         the leader and you have checked that data", gap(*.reached, *.next, *.zxid)
     )]
     Unbridged {
         /// Path of the newest snapshot that cannot be used.
@@ -335,7 +336,8 @@ pub enum StorageError {
     /// The history cannot be truncated to the zxid that the leader requires.
     #[error(
         "cannot truncate the log to {zxid} as the leader requires: {reason}. Move this member's \
-         version-2 directories away and start it again: it then copies all data from the leader"
+         version-2 directories away and start it again: it then copies all data from the leader. \
+         Keep the old directories until you have checked that data"
     )]
     CannotTruncate {
         /// The last zxid to keep.

@@ -39,8 +39,8 @@ pub fn why_not_serving(server: &Server) -> Option<Problem> {
     if !report.refused_without_id.is_empty() {
         let text = format!(
             "does not serve: its recovery cannot overrule the ensemble led by {}, which has no \
-             ensemble id. Stop the servers of that ensemble, move their version-2 directories \
-             away, and start them one at a time",
+             ensemble id. Stop the servers of that ensemble, rename and keep their version-2 \
+             directories, and start them one at a time",
             server_list(&report.refused_without_id)
         );
         return Some(Problem::of(server, Kind::RecoveryPending, text));
@@ -59,9 +59,9 @@ pub fn why_not_serving(server: &Server) -> Option<Problem> {
     let electing = report.phase == Some(Phase::Election);
     (electing && !refused.is_empty()).then(|| {
         let text = format!(
-            "does not serve: it refuses {} because of a different ensemble id. If this member has \
-             the data that you need, run `oxkeeper recover` on it; otherwise replace its data. \
-             {SEE_SPLIT}",
+            "does not serve: it refuses {} because of a different ensemble id. Either side may \
+             hold the only copy of its writes, so delete nothing before you have compared them. If \
+             this member has the data that you need, run `oxkeeper recover` on it. {SEE_SPLIT}",
             server_list(&refused)
         );
         Problem::of(server, Kind::Split, text)

@@ -15,7 +15,8 @@ pub fn steps(path: &Path, repaired: Option<&Path>, highest: Option<Zxid>) -> Str
     let mut text =
         "\nA member of an ensemble needs no repair while the other members are serving. Stop it, \
          move its version-2 directories away and start it again. It copies all data from the \
-         leader, and nothing is lost.\n\nA standalone server, or the only member that has data, \
+         leader. Keep the old directories until you have checked that data.\
+         \n\nA standalone server, or the only member that has data, \
          can continue from the last usable record. It loses all later writes, including those in \
          later logs, unless a snapshot contains them. To do that, stop the server and run:\n"
             .to_owned();
