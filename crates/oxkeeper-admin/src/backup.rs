@@ -127,6 +127,22 @@ pub(crate) fn several_uploaders(ensemble: &Ensemble) -> Option<String> {
     })
 }
 
+fn overdue_ms(interval_ms: u64) -> u64 {
+    interval_ms.saturating_mul(OVERDUE_INTERVALS).max(MIN_OVERDUE_MS)
+}
+
+/// Returns the problem of a backup that ends `age_ms` ago, if that is too long for its interval.
+pub fn stale(age_ms: u64, interval_ms: u64) -> Option<Problem> {
+    (age_ms > overdue_ms(interval_ms)).then(|| {
+        let text = format!(
+            "the backup is stale: the writes of the last {} cannot be restored. Read the logs of \
+             the members",
+            duration(age_ms)
+        );
+        Problem::of_ensemble(Kind::BackupBehind, text)
+    })
+}
+
 impl Backup {
     /// Takes the figures of the member that uploads, or else of the one that knows the latest
     /// upload, and the problems of all members. Returns `None` if no member reports a backup.
@@ -188,7 +204,7 @@ impl Backup {
     /// Returns the problems of the backup.
     pub fn problems(&self) -> Vec<Problem> {
         let BackupReport { uptime_ms, interval_ms, verify_interval_ms, .. } = self.report;
-        let limit_ms = interval_ms.saturating_mul(OVERDUE_INTERVALS).max(MIN_OVERDUE_MS);
+        let limit_ms = overdue_ms(interval_ms);
         let mut found = Vec::new();
         let mut add = |kind, text: String| found.push(Problem::of_ensemble(kind, text));
         let is_working = self.uploader.is_some() && self.upload_age_ms.is_some();
@@ -221,15 +237,7 @@ impl Backup {
             None if self.reported.contains_key(NOT_RESTORABLE) => {}
             // After a start, the server needs a moment to catch up.
             _ if uptime_ms <= limit_ms => {}
-            Some(ms) if ms <= limit_ms => {}
-            Some(ms) => add(
-                Kind::BackupBehind,
-                format!(
-                    "the backup is stale: the writes of the last {} cannot be restored. Read the logs \
-                 of the members",
-                    duration(ms)
-                ),
-            ),
+            Some(ms) => stale(ms, interval_ms).into_iter().for_each(|it| add(it.kind, it.text)),
             None => add(
                 Kind::BackupNotRestorable,
                 format!(

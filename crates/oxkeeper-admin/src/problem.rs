@@ -41,7 +41,8 @@ pub struct Problem {
 }
 
 impl Problem {
-    pub(crate) fn of_ensemble(kind: Kind, text: impl Into<String>) -> Problem {
+    /// Returns a problem that concerns no single member.
+    pub fn of_ensemble(kind: Kind, text: impl Into<String>) -> Problem {
         Problem { kind, severity: Severity::Problem, member: None, text: text.into() }
     }
 

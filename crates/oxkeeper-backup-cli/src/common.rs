@@ -5,7 +5,7 @@ use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Until};
 use oxkeeper_cli_common::time::iso;
 use oxkeeper_cli_common::{Failure, Table, terminal};
-use oxkeeper_host::units::{count, duration};
+use oxkeeper_host::units::{count, duration, exact_duration};
 use serde::{Serialize, Serializer};
 
 use crate::backup::Backup;
@@ -43,9 +43,18 @@ impl Serialize for Timestamp {
     }
 }
 
-/// Returns the retention that the last uploader of a timeline has recorded, in ms.
+/// Returns the retention that a timeline records, in ms.
 pub fn recorded_retention_ms(manifest: &Manifest) -> Option<u64> {
     manifest.policy.as_ref()?.retention_ms
+}
+
+/// Describes a recorded retention.
+pub fn retention_text(retention_ms: Option<u64>) -> String {
+    match retention_ms {
+        None => "not recorded".to_owned(),
+        Some(0) => "everything is kept".to_owned(),
+        Some(ms) => exact_duration(ms),
+    }
 }
 
 /// Explains why the backup has no readable timeline, or not the one of `--timeline`.

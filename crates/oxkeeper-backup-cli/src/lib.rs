@@ -6,6 +6,7 @@
 //!
 //! | module | job |
 //! |---|---|
+//! | `status` | says whether the backup works |
 //! | `now` | takes one exact snapshot of a live ensemble |
 //! | `list` | shows what can be restored |
 //! | `verify` | restores chains in memory, and records the results |
@@ -13,6 +14,7 @@
 //! | `into` | puts a subtree back into a live ensemble (`restore --into`) |
 //! | `history` | shows every change of a znode, or the grouped changes of a subtree |
 //! | `prune` | applies the retention, or deletes a timeline |
+//! | `policy` | shows or changes the retention and the encryption that a timeline demands |
 //! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
 //! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |
 //! | `common` | times, the default timeline, and the layout of reports |
@@ -28,9 +30,11 @@ mod history;
 mod into;
 mod list;
 mod now;
+mod policy;
 mod prune;
 mod restore;
 pub mod source;
+mod status;
 mod timeline;
 mod verify;
 
@@ -43,22 +47,26 @@ pub type Outcome = Result<Verdict, Failure>;
 #[allow(missing_docs, reason = "the doc comment of each struct is the summary of its subcommand")]
 #[derive(Subcommand, Debug)]
 pub enum Task {
+    Status(Box<status::StatusArgs>),
     Now(Box<now::NowArgs>),
     List(Box<list::ListArgs>),
     Verify(Box<verify::VerifyArgs>),
     Restore(Box<restore::RestoreArgs>),
     History(Box<history::HistoryArgs>),
     Prune(Box<prune::PruneArgs>),
+    Policy(Box<policy::PolicyArgs>),
 }
 
 /// Runs the subcommand.
 pub fn run(task: &Task) -> Outcome {
     match task {
+        Task::Status(args) => status::run(args),
         Task::Now(args) => now::run(args),
         Task::List(args) => list::run(args),
         Task::Verify(args) => verify::run(args),
         Task::Restore(args) => restore::run(args),
         Task::History(args) => history::run(args),
         Task::Prune(args) => prune::run(args),
+        Task::Policy(args) => policy::run(args),
     }
 }

@@ -9,12 +9,12 @@ use oxkeeper_data_files::backups::summary::{
     Chain, Gap, Range, Summary, Timeline, Unreadable, summarize,
 };
 use oxkeeper_files::escape;
-use oxkeeper_host::units::{exact_duration, size};
+use oxkeeper_host::units::size;
 use serde::Serialize;
 
 use crate::Outcome;
 use crate::backup::StoreArgs;
-use crate::common::{Timestamp, fields, indented, no_timeline, table_within};
+use crate::common::{Timestamp, fields, indented, no_timeline, retention_text, table_within};
 
 const AFTER_HELP: &str = "\
 For each timeline, the command shows the ranges in which any time or zxid can be restored. Each row \
@@ -80,11 +80,7 @@ fn text(timeline: &Timeline) -> String {
     };
     let ensemble = timeline.ensemble_id.as_deref();
     let mut text = format!("Timeline {}\n", timeline.timeline);
-    let retention = match timeline.retention_ms {
-        None => "not recorded".to_owned(),
-        Some(0) => "everything is kept".to_owned(),
-        Some(ms) => exact_duration(ms),
-    };
+    let retention = retention_text(timeline.retention_ms);
     let mut lines = vec![
         ("Ensemble id", ensemble.unwrap_or("none (standalone, or Apache ZooKeeper)").to_owned()),
         ("Last upload", format!("{last_upload} ({}) by {last_upload_by}", last_upload.ago())),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_backup::age::{self, Ages};
+use oxkeeper_backup::policy::longer_retention;
 use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::verify::{self, Chain};
 use oxkeeper_backup::{Catalog, Manifest};
@@ -44,7 +45,7 @@ Examples:
 #[command(after_help = AFTER_HELP)]
 pub struct PruneArgs {
     /// How far back any time must stay restorable, such as 36h or 7d; 0 keeps everything
-    /// [default: oxkeeper.backup.retention of --config, or the recorded one if that file has none]
+    /// [default: with --config, the backup's own retention, or that of the file if it is longer]
     #[arg(long, value_name = "DURATION", value_parser = oxkeeper_config::parse_duration)]
     retention: Option<Duration>,
     /// Judge the age of chains by the clocks alone, also if the backup does not confirm it
@@ -147,13 +148,22 @@ pub fn run(args: &PruneArgs) -> Outcome {
     Ok(Verdict::Fine)
 }
 
-/// Returns the retention of the flag, of `--config` or of the manifest. The setting's default is
-/// never used, because the uploader may have its retention from elsewhere.
+/// Returns the retention of the flag, or else the longer of those of `--config` and the manifest.
+/// One member's file must not shorten the backup, and the setting's default is never used.
 fn retention_ms(args: &PruneArgs, backup: &Backup, manifest: &Manifest) -> Result<u64, Failure> {
+    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    if let Some(given) = args.retention {
+        return Ok(ms(given));
+    }
     let settings = backup.settings.as_ref().filter(|settings| settings.sets_retention);
-    let given = args.retention.or(settings.map(|settings| settings.backup.retention));
-    let given_ms = given.map(|given| u64::try_from(given.as_millis()).unwrap_or(u64::MAX));
-    given_ms.or(recorded_retention_ms(manifest)).ok_or_else(|| unknown_retention(None))
+    let configured_ms = settings.map(|settings| ms(settings.backup.retention));
+    let retention_ms = longer_retention(configured_ms, recorded_retention_ms(manifest));
+    if configured_ms.is_some() && configured_ms != retention_ms {
+        errln!(
+            "warning: the backup keeps more than --config says. To prune more, use --retention."
+        );
+    }
+    retention_ms.ok_or_else(|| unknown_retention(None))
 }
 
 fn unknown_retention(recorded_ms: Option<u64>) -> Failure {

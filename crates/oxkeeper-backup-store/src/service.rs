@@ -71,6 +71,8 @@ struct Shared {
 struct State {
     phase: Phase,
     status: Status,
+    /// The retention that the uploader follows, which may be longer than the configured one.
+    retention_ms: Option<u64>,
     /// The problems that the maintenance thread has found.
     problems: Problems,
     /// The problems that the uploader had after its last step.

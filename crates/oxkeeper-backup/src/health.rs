@@ -24,10 +24,13 @@ pub enum Problem {
     VerifyFailing,
     /// The wall clock disagrees with the times in the backup.
     ClockJump,
+    /// This process has a shorter retention than the backup, or no key for an encrypted one.
+    PolicyDiffers,
 }
 
 impl Problem {
-    /// Every kind, the most urgent first.
+    /// The kinds of release 0.3.0, the most urgent first. The length is part of the stable API, so
+    /// only [`Problem::all`] has the later ones.
     pub const ALL: [Problem; 8] = [
         Problem::NotRestorable,
         Problem::Behind,
@@ -38,6 +41,11 @@ impl Problem {
         Problem::VerifyFailing,
         Problem::ClockJump,
     ];
+
+    /// Returns every kind.
+    pub fn all() -> impl Iterator<Item = Problem> {
+        Problem::ALL.into_iter().chain([Problem::PolicyDiffers])
+    }
 
     /// Returns the name in metrics and JSON, which never changes.
     pub fn name(self) -> &'static str {
@@ -50,6 +58,7 @@ impl Problem {
             Problem::PruneFailing => "prune_failing",
             Problem::VerifyFailing => "verify_failing",
             Problem::ClockJump => "clock_jump",
+            Problem::PolicyDiffers => "policy_differs",
         }
     }
 }

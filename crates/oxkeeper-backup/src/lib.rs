@@ -19,6 +19,7 @@
 //! | [`summary`] | describes logs, so that a restore can leave them out |
 //! | [`upload`] | the uploader, and single snapshots |
 //! | [`origin`] | which servers write a timeline |
+//! | [`policy`] | the retention and the encryption that they must keep |
 //! | [`audit`] | checks that the objects of a chain exist |
 //! | [`health`] | the kinds of problem that a backup reports |
 //! | [`select`] | finds the timeline and the zxid that a user means |
@@ -43,6 +44,7 @@ pub mod jumps;
 pub mod manifest;
 pub mod object;
 pub mod origin;
+pub mod policy;
 pub mod read;
 pub mod replay;
 pub mod restore;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::jumps::{LeaderClock, is_clearly_before};
 use crate::object::{Object, sha256};
 use crate::origin::Origin;
+use crate::policy::Policy;
 use crate::{Error, FORMAT_VERSION};
 
 /// One version of a timeline's contents. Times are in ms since 1970.
@@ -41,22 +42,12 @@ pub struct Manifest {
     /// [`crate::age`]. Releases before 0.3.0 neither write nor keep the ages.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ages_ms: BTreeMap<String, u64>,
-    /// The settings of the last uploader. Releases before 0.3.0 neither write nor keep them.
+    /// The retention and the encryption. Releases before 0.3.0 neither write nor keep them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
     /// The servers that write the timeline. Releases before 0.3.0 neither write nor keep this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
-}
-
-/// The settings of an uploader that commands on other machines must follow.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Policy {
-    /// How far back a restore must be possible, in ms. Zero keeps everything.
-    pub retention_ms: Option<u64>,
-    /// The public keys for which objects are encrypted. It is empty for a plaintext backup.
-    pub age_recipients: Vec<String>,
 }
 
 /// The identity of an ensemble's history.

@@ -9,6 +9,7 @@ use crate::jumps::is_clearly_before;
 use crate::manifest::Range;
 use crate::read::Reader;
 use crate::restore::EPOCH_MARGIN;
+use crate::upload::SINGLE_WRITER;
 use crate::{Catalog, Error, Manifest, Store};
 
 /// A timeline that was written less than this long ago is taken to have a running ensemble, in ms.
@@ -58,11 +59,11 @@ pub enum Refusal {
     NoTimeline(u32),
     /// These timelines all fit, and the user must choose one.
     Ambiguous(Vec<u32>),
-    /// Only a timeline that may be a clone's has the time, and the original may still reach it.
+    /// Only a timeline that may be a clone's has the time, and the user may mean the original.
     Fork {
         /// The timeline that has the time.
         timeline: u32,
-        /// The timeline that it has forked from.
+        /// The earlier timeline, which lacks the time.
         original: u32,
     },
     /// A clock has jumped, so that the time does not identify one state.
@@ -148,7 +149,7 @@ impl Catalog {
         }
         match &found[..] {
             [] => Err(outside(&candidates, until)),
-            [(only, point)] => match running_original(&candidates, only, until) {
+            [(only, point)] => match possible_original(&candidates, only, until) {
                 Some(original) => Err(Refusal::Fork { timeline: only.timeline, original }),
                 None => point.clone(),
             },
@@ -176,26 +177,39 @@ fn continues(manifest: &Manifest, older: &Manifest) -> bool {
 /// Returns whether `fork` may have been written from a copy of the disks of `older`, rather than by
 /// servers that have replaced those of `older`.
 pub fn may_be_clone(fork: &Manifest, older: &Manifest) -> bool {
-    let Some(origin) = fork.origin.as_ref().filter(|it| it.forked_from == Some(older.timeline))
-    else {
+    if !is_fork(fork, older) {
         return false;
-    };
+    }
     let restored_epoch = older.highest_zxid().epoch().saturating_add(EPOCH_MARGIN);
     let is_restored = fork.snapshots().next().is_some_and(|it| restored_epoch <= it.zxid.epoch());
-    let is_same_site = older.origin.as_ref().is_some_and(|old| {
-        old.site.directory == origin.site.directory
-            || old.site.members.iter().any(|member| origin.site.members.contains(member))
-    });
     let has_ended = older.written_ms.saturating_add(ACTIVE_MS) < fork.written_ms;
-    !(is_restored || is_same_site && has_ended)
+    !(is_restored || is_same_site(fork, older) && has_ended)
 }
 
-/// Returns the timeline of which `fork` may be a clone, if it may yet reach the time in `until`.
-fn running_original(timelines: &[&Manifest], fork: &Manifest, until: Until) -> Option<u32> {
-    let Until::Time(time_ms) = until else { return None };
-    let mut running =
-        timelines.iter().filter(|it| time_ms < it.written_ms.saturating_add(ACTIVE_MS));
-    running.find(|older| may_be_clone(fork, older)).map(|older| older.timeline)
+fn is_fork(newer: &Manifest, older: &Manifest) -> bool {
+    newer.origin.as_ref().is_some_and(|origin| origin.forked_from == Some(older.timeline))
+}
+
+/// Whether two timelines were last written from one directory, or by ensembles with a common member.
+fn is_same_site(one: &Manifest, other: &Manifest) -> bool {
+    one.origin.as_ref().zip(other.origin.as_ref()).is_some_and(|(one, other)| {
+        one.site.directory == other.site.directory
+            || one.site.members.iter().any(|member| other.site.members.contains(member))
+    })
+}
+
+/// Returns an earlier timeline that the user may mean, although only `found` has the time in
+/// `until`. That is any whose servers are not known to have gone on with `found`: a restore on other
+/// servers looks the same whether it has replaced the original or made a copy of it.
+fn possible_original(timelines: &[&Manifest], found: &Manifest, until: Until) -> Option<u32> {
+    let Until::Time(_) = until else { return None };
+    let is_replaced = |older: &Manifest| {
+        is_same_site(found, older)
+            && (continues(found, older) || is_fork(found, older) && !may_be_clone(found, older))
+    };
+    let older = timelines.iter().filter(|it| it.timeline < found.timeline);
+    let mut uploaded = older.filter(|it| it.writer != SINGLE_WRITER);
+    uploaded.rfind(|older| !is_replaced(older)).map(|older| older.timeline)
 }
 
 /// The point that `until` names in a timeline, if the timeline holds that state.

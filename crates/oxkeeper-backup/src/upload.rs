@@ -11,6 +11,7 @@
 //! | `choice` | chooses or begins a timeline, and watches the other ones |
 //! | `proof` | decides whether a timeline holds this server's history |
 //! | `follow` | decides which member uploads |
+//! | `agreement` | holds the member to the timeline's policy |
 //! | `audits` | checks regularly that the objects still exist |
 //! | `clock` | records elapsed time and clock jumps in the manifest |
 //! | `problems` | derives the status and the problems |
@@ -20,6 +21,7 @@
 //! | `snapshot_file` | uploads a local snapshot in parts, and checks its seals |
 //! | `single` | adds one snapshot to a backup, for `oxkeeper backup now` |
 
+mod agreement;
 mod audits;
 mod choice;
 mod clock;
@@ -37,10 +39,12 @@ mod view;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::Disk;
 
+pub(crate) use self::single::WRITER as SINGLE_WRITER;
 pub use self::single::{Added, SingleSnapshot, add_snapshot, add_snapshot_to};
 pub use self::uploader::Uploader;
-use crate::manifest::{Ensemble, Policy};
+use crate::manifest::Ensemble;
 use crate::origin::Site;
+use crate::policy::{Policy, Voters};
 use crate::{Error, Manifest};
 
 /// The server whose files are uploaded.
@@ -56,6 +60,10 @@ pub trait Source {
     /// Returns the location of the server, which tells it from a server on a copy of its files.
     fn site(&mut self) -> Site {
         Site::default()
+    }
+    /// Returns the voters of the server's ensemble, if it has one and they are known.
+    fn voters(&self) -> Option<Voters> {
+        None
     }
     /// Returns the id of the timeline that was last passed to [`Source::remember_timeline`].
     fn remembered_timeline(&self) -> Option<String> {
@@ -119,7 +127,7 @@ pub struct Settings {
     pub object_bytes: usize,
     /// The number of segments that are moved from the manifest into one index. At least 2.
     pub index_entries: usize,
-    /// The retention and the encryption, which the manifest records for other commands.
+    /// The retention and the encryption that this process is configured with.
     pub policy: Policy,
 }
 

@@ -94,6 +94,10 @@ pub struct Uploads {
     pub(crate) troubled_at: u64,
     /// How far back a restore must be possible, in ms.
     pub(crate) retention_ms: u64,
+    /// The server of which most processes are configured with a shorter retention.
+    pub(crate) misconfigured: Option<usize>,
+    /// Whether that server has been the only voter, and so could shorten the retention.
+    pub(crate) may_shorten: bool,
     /// The requests that are on their way or not answered yet.
     requests: BTreeMap<u64, (Actor, Request)>,
     dice: Dice,
@@ -154,6 +158,9 @@ impl Uploads {
             limits: Limits::default(),
             troubled_at: 0,
             retention_ms,
+            misconfigured: (plan.features.has(Feature::BackupFaults) && seed.is_multiple_of(3))
+                .then(|| (seed / 3) as usize % plan.servers()),
+            may_shorten: false,
             requests: BTreeMap::new(),
             store: SlowStore::default(),
             condition: Condition::Healthy,

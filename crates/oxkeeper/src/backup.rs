@@ -18,6 +18,7 @@ transactions up to the next.
 Exit codes: 0 success; 1 a failure, or damage in the backup; 2 wrong arguments.
 
 Examples:
+  oxkeeper backup status --config zoo.cfg
   oxkeeper backup list --config zoo.cfg
   oxkeeper backup verify --store /mnt/backup/zk
   oxkeeper backup history /prod/config --config zoo.cfg

@@ -36,6 +36,12 @@ pub(super) fn describe(name: &str, reporters: &str) -> (Kind, String) {
             "run `oxkeeper backup list` to see the timelines",
             Kind::BackupOtherHistory,
         ),
+        "policy_differs" => (
+            "has a longer retention than a member, or is encrypted while that member has no key and \
+             cannot upload",
+            "compare the settings there with `oxkeeper backup policy`",
+            Kind::BackupPolicyDiffers,
+        ),
         "prune_failing" => (
             "is not being pruned, so the store keeps growing",
             "run `oxkeeper backup prune` when you have corrected the cause",

@@ -46,7 +46,7 @@ kinds! {
     Split               "split"                 BLOCKS "Members belong to different ensembles";
     TwoLeaders          "two-leaders"           BLOCKS "Two leaders, or a leader that is cut off";
     CutOffLeader        "cut-off-leader"        BLOCKS "Two leaders, or a leader that is cut off";
-    RefusedLeader       "refused-leader"        BLOCKS "A majority has lost its data";
+    RefusedLeader       "refused-leader"        BLOCKS "Members belong to different ensembles";
     LostMajority        "lost-majority"         BLOCKS "A majority has lost its data";
     EmptyMembers        "empty-members"         BLOCKS "A majority has lost its data";
     RecoveryPending     "recovery-pending"      BLOCKS "A majority has lost its data";
@@ -86,6 +86,7 @@ kinds! {
     BackupOldSnapshot   "backup-old-snapshot"   ALLOWS "The backup has an old snapshot";
     BackupHistoryLost   "backup-history-lost"   ALLOWS "The backup has lost its history";
     BackupOtherHistory  "backup-other-history"  ALLOWS "The backup has another history";
+    BackupPolicyDiffers "backup-policy-differs" ALLOWS "The backup has a stricter policy";
     BackupNotPruned     "backup-not-pruned"     ALLOWS "The backup is not pruned";
     BackupWrongTimes    "backup-wrong-times"    ALLOWS "The backup has wrong times";
 }

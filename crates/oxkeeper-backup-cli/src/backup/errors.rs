@@ -50,15 +50,15 @@ impl Backup {
                 let timelines = numbers.iter().filter_map(|number| catalog.timeline(*number));
                 Failure::new(format!("{subject} {problem}")).hint(choices(timelines))
             }
-            Refusal::Fork { timeline, original } => {
-                let both = [original, timeline].into_iter().filter_map(|it| catalog.timeline(it));
-                Failure::new(format!(
-                    "{subject} holds {} only in timeline {timeline}, which may be that of a clone \
-                     of timeline {original}",
-                    state_at(until)
-                ))
-                .hint(choices(both))
-            }
+            Refusal::Fork { timeline, original } => Failure::new(format!(
+                "{subject} holds {} only in timeline {timeline}, which may be that of a clone \
+                     of timeline {original}, or of another ensemble",
+                state_at(until)
+            ))
+            .hint(
+                choices(catalog.timelines.iter())
+                    + "\nFor the last state of a timeline, give no time.",
+            ),
             Refusal::ClockJump { timeline, choices } => {
                 let mut hint = "Choose one of these states, or a zxid between them:".to_owned();
                 for Bound { time_ms, zxid, .. } in choices {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_backup::age::Ages;
 use oxkeeper_backup::health::Problem;
+use oxkeeper_backup::policy::longer_retention;
 use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::upload::{Role, Status};
 use oxkeeper_backup::verify::{self, Method};
@@ -195,12 +196,16 @@ impl Maintenance<'_> {
         duty: Duty,
     ) -> Result<Duration, Error> {
         let own = self.shared.config.retention;
-        let mut retention_ms = own.as_millis() as u64;
-        if duty == Duty::Blocked {
+        let agreed_ms = self.shared.state.lock().retention_ms;
+        let recorded_ms = manifest.policy.as_ref().and_then(|policy| policy.retention_ms);
+        let retention_ms = match duty {
+            // A full store accepts no manifest with the shorter retention that all have agreed on.
+            Duty::Failing => agreed_ms,
+            Duty::Uploading => longer_retention(agreed_ms, recorded_ms),
             // This member may be a clone, whose settings must not shorten the original's history.
-            let recorded_ms = manifest.policy.as_ref().and_then(|policy| policy.retention_ms);
-            retention_ms = retention_ms.max(recorded_ms.filter(|ms| *ms > 0).unwrap_or(u64::MAX));
-        }
+            Duty::Blocked => recorded_ms.and(longer_retention(agreed_ms, recorded_ms)),
+        };
+        let retention_ms = retention_ms.filter(|ms| *ms > 0).unwrap_or(u64::MAX);
         let mono_ms = self.shared.started.elapsed().as_millis() as u64;
         self.ages.observe(manifest, mono_ms);
         let window = self.ages.window(retention_ms, mono_ms, wall_ms());

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use oxkeeper_backup::health::Problem;
-use oxkeeper_backup::manifest::Policy;
+use oxkeeper_backup::policy::{BACKUP_RUN, Policy};
 use oxkeeper_backup::upload::{Role, Settings, Source, Status, Uploader};
 use oxkeeper_backup::{Error, StoreError};
 
@@ -36,6 +36,11 @@ pub(super) fn run(shared: &Shared, name: &str, source: &mut impl Source) {
     let policy = Policy {
         retention_ms: Some(config.retention.as_millis() as u64),
         age_recipients: config.store.age_recipients.clone(),
+        encrypted: Some(
+            config.store.age_identity_file.is_some() || !config.store.age_recipients.is_empty(),
+        ),
+        of_backup_run: name.starts_with(BACKUP_RUN),
+        ..Policy::default()
     };
     let settings = Settings {
         policy,
@@ -124,6 +129,7 @@ impl Uploads<'_> {
             uploaded_bytes: state.status.uploaded_bytes + (new.uploaded_bytes - uploaded_bytes),
             ..new.clone()
         };
+        state.retention_ms = self.uploader.policy().retention_ms;
         state.upload_problems.clone_from(self.uploader.problems());
         drop(state);
         self.log.note(new.error.as_ref());

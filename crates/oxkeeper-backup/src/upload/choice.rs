@@ -71,6 +71,11 @@ impl Uploader {
             Kinship::Foreign => false,
         });
         let forked_from = parent.max_by_key(|it| is_last(it)).map(|parent| parent.timeline);
+        let earlier = catalog
+            .timelines
+            .iter()
+            .max_by_key(|it| (Some(it.timeline) == forked_from, it.written_ms));
+        self.inherit_policy(store, source, view, earlier).await?;
         let timeline = self.begin(store, source, view, catalog.highest + 1, forked_from).await?;
         for (number, error) in &catalog.unreadable {
             tracing::warn!("The backup cannot continue timeline {number}, because {error}");

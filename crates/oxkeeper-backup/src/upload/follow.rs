@@ -141,7 +141,9 @@ impl Uploader {
             Some(_) if timeline.is_active => {
                 !self.is_round_due(now_ms) || catalog::is_newest(store, &timeline.manifest).await?
             }
-            Some(read_ms) if is_overdue(&timeline.standby) => now_ms < read_ms + interval_ms / 5,
+            Some(read_ms) if is_overdue(&timeline.standby) && !self.lacks_key() => {
+                now_ms < read_ms + interval_ms / 5
+            }
             // A member that waits longer because of a slow read must notice a faster store in time.
             Some(read_ms) if timeline.standby.lag_ms(now_ms) >= self.settings.takeover_ms() => {
                 now_ms < read_ms + interval_ms
@@ -154,6 +156,7 @@ impl Uploader {
         if self.has_other_history(source, view, timeline)? {
             return Ok(Next::Leave);
         }
+        self.follow_policy(store, source, view, timeline, !is_fresh).await?;
         if let Some(next) = self.wait_while_behind(source, view, timeline) {
             let is_silent = timeline.standby.silence_ms(now_ms) >= self.settings.heartbeat_ms();
             if next == Next::Leave && is_silent && !view.position.alone {
@@ -167,6 +170,9 @@ impl Uploader {
         }
         if self.look_at_neighbors(store, source, view, timeline).await? {
             return Ok(Next::Leave);
+        }
+        if self.lacks_key() {
+            return Ok(Next::Wait);
         }
         if !timeline.is_active
             && let Some(next) = self.take_over(store, source, view, timeline).await?

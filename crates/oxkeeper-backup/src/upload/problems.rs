@@ -105,6 +105,7 @@ impl Uploader {
             (Problem::HistoryLost, self.health.lost.as_ref().map(|_| lost.to_owned())),
             (Problem::OtherHistory, self.health.other_history.clone().map(|(text, _)| text)),
             (Problem::ClockJump, clock),
+            (Problem::PolicyDiffers, self.policy_problem()),
         ];
         self.problems =
             found.into_iter().filter_map(|(kind, text)| Some((kind, text?))).collect::<Problems>();

@@ -107,6 +107,7 @@ impl Uploader {
                 || begins_range
                 || manifest.writer != self.writer
                 || manifest.origin.is_none()
+                || manifest.policy.as_ref() != Some(&self.policy)
                 || timeline.is_claimed()
                 || self.error.is_some()
                 || self.written_ms + self.settings.heartbeat_ms() <= now_ms);

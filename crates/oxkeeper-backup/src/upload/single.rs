@@ -8,12 +8,13 @@ use pollster::block_on;
 
 use super::snapshot_file::SnapshotUpload;
 use crate::manifest::{End, Ensemble, Range, Recorded, Snapshot};
-use crate::object::{Object, Packer};
-use crate::read::{Reader, children};
+use crate::object::Packer;
+use crate::policy::ends_encrypted;
+use crate::read::Reader;
 use crate::{Catalog, Error, Manifest, Store, catalog};
 
 /// [`Manifest::writer`] of a timeline that holds only single snapshots.
-const WRITER: &str = "oxkeeper backup now";
+pub(crate) const WRITER: &str = "oxkeeper backup now";
 /// The size of a part before compression, in bytes.
 const PART_BYTES: usize = 4 << 20;
 /// A timeline that was written less than this long ago is taken to have an uploader, in ms.
@@ -134,17 +135,13 @@ pub fn add_snapshot_to(
 }
 
 /// Fails if `store` would write plaintext although one of `timelines` is encrypted.
-///
-/// The recorded recipients are not used, because anyone who can write to the store could then
-/// have the data encrypted for a key of their own.
 fn refuse_plaintext(store: &dyn Store, timelines: &[Manifest]) -> Result<(), Error> {
     if store.encrypt(&[]).is_some() {
         return Ok(());
     }
     for manifest in timelines.iter().rev() {
-        let has_recipients =
-            manifest.policy.as_ref().is_some_and(|it| !it.age_recipients.is_empty());
-        if has_recipients || ends_encrypted(store, manifest)? {
+        let is_demanded = manifest.policy.as_ref().is_some_and(|it| it.protection().encrypted);
+        if is_demanded || block_on(ends_encrypted(store, manifest))? {
             return Err(Error::Local(format!(
                 "timeline {} of the backup is encrypted, and no key was given to encrypt the \
                  snapshot. Pass the servers' public keys with --age-recipients, or their zoo.cfg \
@@ -154,30 +151,6 @@ fn refuse_plaintext(store: &dyn Store, timelines: &[Manifest]) -> Result<(), Err
         }
     }
     Ok(())
-}
-
-/// Returns whether the last log of a timeline is encrypted or, without a log, any of its snapshots.
-/// The manifest names no recipients if an older release wrote it, or a server with only an identity.
-fn ends_encrypted(store: &dyn Store, manifest: &Manifest) -> Result<bool, Error> {
-    let is_encrypted = |object: &Object| object.name.ends_with(".age");
-    let mut last = manifest.ranges.last().and_then(|range| range.logs.last().cloned());
-    while let Some(segment) = last {
-        if segment.level == 0 {
-            return Ok(is_encrypted(&segment.object));
-        }
-        last = match block_on(children(store, manifest, &segment)) {
-            Err(error) if error.is_damage() => None,
-            listed => listed?.pop(),
-        };
-    }
-    for snapshot in manifest.snapshots().rev() {
-        match block_on(snapshot.index.read_index::<Object>(store, manifest)) {
-            Ok(parts) if parts.iter().any(is_encrypted) => return Ok(true),
-            Err(error) if !error.is_damage() => return Err(error),
-            _ => {}
-        }
-    }
-    Ok(false)
 }
 
 fn may_be_related(manifest: &Manifest, single: &SingleSnapshot) -> bool {

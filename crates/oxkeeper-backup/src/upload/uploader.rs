@@ -14,6 +14,7 @@ use super::{Settings, Source, Status};
 use crate::catalog::Refusals;
 use crate::health::Problems;
 use crate::object::Packer;
+use crate::policy::Policy;
 use crate::{Error, Manifest, Store, StoreError, catalog};
 
 /// After this many conflicts with a manifest that cannot be found, the store is at fault.
@@ -22,6 +23,8 @@ const MAX_CONFLICTS: u32 = 3;
 /// The backup of one member. Call [`Uploader::step`] repeatedly.
 pub struct Uploader {
     pub(super) settings: Settings,
+    /// The policy that the next upload records.
+    pub(super) policy: Policy,
     /// This process in [`Manifest::writer`].
     pub(super) writer: String,
     pub(super) packer: Packer,
@@ -97,6 +100,7 @@ impl Uploader {
         Uploader {
             writer: format!("{} ({:016x})", settings.name, settings.token),
             packer: Packer::new(settings.token),
+            policy: Policy::default().combined_with(&settings.policy, None),
             settings,
             tail: LogTail::default(),
             clock: ClockWatch::default(),
@@ -261,7 +265,7 @@ impl Uploader {
         manifest.writer.clone_from(&self.writer);
         // Other members recognize progress by a change of this time.
         manifest.written_ms = wall_ms + i64::from(wall_ms == manifest.written_ms);
-        manifest.policy = Some(self.settings.policy.clone());
+        manifest.policy = Some(self.policy.clone());
         let origin = manifest.origin.get_or_insert_default();
         (origin.site, origin.epoch) = (view.site.clone(), view.epoch());
         origin.interval_ms = self.settings.interval_ms;

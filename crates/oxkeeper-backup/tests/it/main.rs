@@ -10,6 +10,7 @@ mod full_store;
 mod health;
 mod member;
 mod points;
+mod policy;
 mod restore;
 mod retention;
 mod ruled_store;

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use oxkeeper_backup::health::Problem;
 use oxkeeper_backup::origin::Site;
+use oxkeeper_backup::policy::Voters;
 use oxkeeper_backup::replay::{ReplayOptions, Replayed, tree_at, znode_count};
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{Position, Settings, Source, Uploader};
@@ -33,6 +34,7 @@ pub struct Server {
     pub writes_snapshots: bool,
     pub kept_from: Option<Zxid>,
     pub site: Site,
+    pub voters: Option<Voters>,
     pub alone: bool,
     pub sync_limit_ms: u64,
     pub history: u64,
@@ -61,6 +63,7 @@ impl Server {
             writes_snapshots: true,
             kept_from: None,
             site: Site::default(),
+            voters: None,
             alone: false,
             sync_limit_ms: 2 * INTERVAL_MS,
             history: 0,
@@ -160,6 +163,10 @@ impl Source for Server {
 
     fn site(&mut self) -> Site {
         self.site.clone()
+    }
+
+    fn voters(&self) -> Option<Voters> {
+        self.voters.clone()
     }
 
     fn remembered_timeline(&self) -> Option<String> {

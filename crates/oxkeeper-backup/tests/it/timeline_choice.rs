@@ -1,7 +1,8 @@
 //! A restore or a single snapshot never uses a timeline that the user cannot have meant.
 
-use oxkeeper_backup::manifest::{Policy, Recorded};
+use oxkeeper_backup::manifest::Recorded;
 use oxkeeper_backup::origin::Origin;
+use oxkeeper_backup::policy::Policy;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{SingleSnapshot, Source, add_snapshot_to};
@@ -12,7 +13,9 @@ use crate::member::*;
 
 #[test]
 fn a_fork_is_chosen_without_its_number_only_after_a_restore() {
-    for (epoch, is_restored) in [(2, false), (1001, true)] {
+    for (epoch, is_restored, is_in_place) in
+        [(2, false, false), (2, false, true), (1001, true, false), (1001, true, true)]
+    {
         let (store, mut fork) = (MemoryStore::default(), Member::new(2, 2));
         Member::new(1, 1).work(&store, 3, 1);
         fork.server.now_ms = 10_000;
@@ -21,11 +24,15 @@ fn a_fork_is_chosen_without_its_number_only_after_a_restore() {
         fork.work(&store, 5, 1);
         let mut catalog = Catalog::read(&store).unwrap();
         catalog.timelines[1].ensemble = None;
-        catalog.timelines[1].origin = Some(Origin { forked_from: Some(1), ..Origin::default() });
+        let origin =
+            catalog.timelines[0].origin.clone().filter(|_| is_in_place).unwrap_or_default();
+        catalog.timelines[1].origin = Some(Origin { forked_from: Some(1), ..origin });
         for until in [Until::End, Until::Time(START_MS + 13_000)] {
+            // A time after the end of the original may mean that end, unless its servers went on.
+            let is_clear = is_restored && (is_in_place || until == Until::End);
             match catalog.select(&store, None, until) {
-                Ok(point) => assert!(is_restored && point.manifest.timeline == 2),
-                Err(Refusal::Ambiguous(_) | Refusal::Fork { .. }) => assert!(!is_restored),
+                Ok(point) => assert!(is_clear && point.manifest.timeline == 2),
+                Err(Refusal::Ambiguous(_) | Refusal::Fork { .. }) => assert!(!is_clear),
                 Err(other) => panic!("{other:?}"),
             }
             catalog.select(&store, Some(2), until).unwrap();

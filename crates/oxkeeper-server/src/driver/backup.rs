@@ -5,6 +5,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use oxkeeper_backup::origin::Site;
+use oxkeeper_backup::policy::Voters;
 use oxkeeper_backup::upload::{Position, Source};
 use oxkeeper_backup_store::{Service, directory_id, mount_point, wall_ms};
 use oxkeeper_node::Op;
@@ -95,6 +96,7 @@ struct ServerSource {
     clock: Clock,
     store: BackupStoreConfig,
     site: Site,
+    voters: Option<Voters>,
     /// The file `backup-timeline`, unless it names another store.
     remembered: Option<BackupTimeline>,
 }
@@ -109,16 +111,25 @@ impl Source for ServerSource {
     fn position(&mut self) -> Option<Position> {
         let (answer, answered) = mpsc::channel();
         self.mailbox.push(Event::Query(Box::new(move |replica, _| {
+            let voters = replica.zab().map(|zab| zab.members().committed().voters().collect());
             // The uploader may have given up.
-            let _ = answer.send((oxkeeper_node::backup::position(replica), members(replica)));
+            let _ =
+                answer.send((oxkeeper_node::backup::position(replica), members(replica), voters));
         })));
-        let (position, members) = answered.recv_timeout(POSITION_TIMEOUT).ok()?;
+        let (position, members, all) = answered.recv_timeout(POSITION_TIMEOUT).ok()?;
         self.site.members = members;
+        if let Some((voters, all)) = self.voters.as_mut().zip(all) {
+            voters.all = all;
+        }
         position
     }
 
     fn site(&mut self) -> Site {
         self.site.clone()
+    }
+
+    fn voters(&self) -> Option<Voters> {
+        self.voters.clone()
     }
 
     fn remembered_timeline(&self) -> Option<String> {
@@ -189,6 +200,7 @@ pub fn start(
     let remembered = BackupTimeline::read(&hold.disk).ok().flatten();
     let remembered = remembered.filter(|timeline| timeline.url == store.url);
     let site = Site { members: Vec::new(), directory: directory_id(&hold.disk) };
-    let source = ServerSource { hold, mailbox, jobs, clock, store, site, remembered };
+    let voters = config.quorum.as_ref().map(|quorum| Voters { me: quorum.me, ..Voters::default() });
+    let source = ServerSource { hold, mailbox, jobs, clock, store, site, voters, remembered };
     Service::start(backup.clone(), name, source).map(Some)
 }

@@ -6,6 +6,7 @@ use std::task::Poll;
 
 use oxkeeper_backup::health::Problems;
 use oxkeeper_backup::origin::Site;
+use oxkeeper_backup::policy::Voters;
 use oxkeeper_backup::upload::{Position, Settings, Source, Status, Uploader};
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::{Dir, MemDisk};
@@ -21,6 +22,7 @@ const TIMELINE_FILE: &str = "simulated-timeline";
 pub struct Window {
     pub disk: MemDisk,
     pub site: Site,
+    pub voters: Option<Voters>,
     pub position: Option<Position>,
     pub mono_ms: u64,
     pub wall_ms: i64,
@@ -44,6 +46,10 @@ impl Source for SimSource {
 
     fn site(&mut self) -> Site {
         self.0.borrow().site.clone()
+    }
+
+    fn voters(&self) -> Option<Voters> {
+        self.0.borrow().voters.clone()
     }
 
     fn remembered_timeline(&self) -> Option<String> {
@@ -94,6 +100,7 @@ impl Agent {
         let window = Window {
             disk,
             site,
+            voters: None,
             position: None,
             mono_ms: 0,
             wall_ms: 0,

@@ -1,11 +1,12 @@
 //! Connects the uploader of a member to its process and its disk.
 
 use oxkeeper_backup::origin::Site;
+use oxkeeper_backup::policy::Voters;
 use oxkeeper_backup::upload::{Position, Role, Settings};
 use oxkeeper_node::Op;
-use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::ServerState;
+use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_storage::pinned_logs::{BACKUP_HOLD, PinnedLogs};
 use oxkeeper_storage::{Dir, MemDisk};
 
@@ -56,7 +57,10 @@ impl World<'_> {
             let known = known.and_then(|bytes| String::from_utf8(bytes).ok());
             let directory = known.unwrap_or_else(|| format!("{token:x}"));
             disk.put(Dir::Logs, DIRECTORY_FILE, directory.as_bytes());
-            let settings = Settings { name, token, ..uploads.settings.clone() };
+            let mut settings = Settings { name, token, ..uploads.settings.clone() };
+            if uploads.misconfigured == Some(server) && token % 5 != 0 {
+                settings.policy.retention_ms = Some(1);
+            }
             let site = Site { members: Vec::new(), directory };
             let agent = Agent::new(settings, disk.clone(), site, self.now);
             Member { agent, incarnation: me.incarnation, config: None, kept_from: None }
@@ -67,10 +71,15 @@ impl World<'_> {
                 let addresses = config.servers.values().flat_map(|server| &server.addresses);
                 member.agent.window.borrow_mut().site.members =
                     addresses.map(|it| format!("{}:{}", it.host, it.quorum_port)).collect();
+                let voters = Voters { me: server as ServerId + 1, all: config.voters().collect() };
+                member.agent.window.borrow_mut().voters = Some(voters);
                 member.config = Some(config.clone());
             }
         }
         let position = self.upload_position(server);
+        let is_alone = |it: &EnsembleConfig| it.voters().eq([server as ServerId + 1]);
+        uploads.may_shorten |=
+            uploads.misconfigured == Some(server) && member.config.as_ref().is_none_or(is_alone);
         let clocks = self.clocks(server);
         let wants_snapshot =
             member.agent.run(&uploads.store, self.now, position, (clocks.mono_ms, clocks.wall_ms));

@@ -14,6 +14,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use oxkeeper_backup::policy::{BACKUP_RUN, Voters};
 use oxkeeper_backup_cli::Outcome;
 use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_backup_store::Service;
@@ -110,6 +111,9 @@ pub fn run(args: &RunArgs) -> Outcome {
         )
     })?;
     let mut server = LiveServer::new(disk, address.clone(), args.access.access()?);
+    let member = file.and_then(|file| file.my_id.zip(file.ensemble));
+    let voters = member.map(|(me, ensemble)| Voters { me, all: ensemble.voters().collect() });
+    server.voters = voters.filter(|voters| !voters.all.is_empty());
     let listeners = args.metrics.as_ref().map(metrics::bind).transpose()?;
 
     let format = if args.output.is_json() { LogFormat::Json } else { LogFormat::Pattern };
@@ -123,7 +127,7 @@ pub fn run(args: &RunArgs) -> Outcome {
         config.interval
     );
     let service =
-        Service::start(config, format!("backup run for {address}"), server).map_err(internal)?;
+        Service::start(config, format!("{BACKUP_RUN} for {address}"), server).map_err(internal)?;
     if let Some(listener) = listeners {
         metrics::serve(listener, service.monitor()).map_err(internal)?;
     }

@@ -198,7 +198,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("backup_damaged_chains", Gauge, "chains", "Number of chains of the backup in which a verification has found damage.").own(),
         entry("backup_uploading", Gauge, "0 or 1", "Whether this process is the one that uploads the backup (1 or 0).").own(),
         entry("backup_waiting", Gauge, "0 or 1", "Whether this process can neither upload nor take over, because its server has no quorum or it has not found its timeline (1 or 0).").own(),
-        entry("backup_problem", Gauge, "0 or 1", "Whether this process sees this problem in the backup (1 or 0): not_restorable, behind, old_snapshot, history_lost, other_history, prune_failing, verify_failing or clock_jump.").label("`key`: problem").own(),
+        entry("backup_problem", Gauge, "0 or 1", "Whether this process sees this problem in the backup (1 or 0): not_restorable, behind, old_snapshot, history_lost, other_history, policy_differs, prune_failing, verify_failing or clock_jump.").label("`key`: problem").own(),
         entry("backup_timeline", Gauge, "number", "Number of the timeline that holds this server's history, or 0 if it is not known yet.").own(),
         entry("backup_stored_bytes", Gauge, "bytes", "Size of the snapshots and transactions of that timeline in the store, in bytes.").own(),
         entry("backup_settings_checksum", Gauge, "checksum", "Checksum of the backup's URL, recipients, intervals and retention, which should be equal on all members. Only servers export it.").own(),

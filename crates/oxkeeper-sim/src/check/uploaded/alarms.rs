@@ -122,6 +122,7 @@ impl World<'_> {
         match problem {
             Problem::HistoryLost => uploads.seen.has_deletions(),
             Problem::OtherHistory => self.has_other_history(uploads),
+            Problem::PolicyDiffers => uploads.misconfigured.is_some(),
             Problem::ClockJump => self.has_wrong_clock(uploads),
             _ if TRANSIENT.contains(&problem) => {
                 let store_at = uploads.troubled_at.max(uploads.seen.damage_recorded_at);

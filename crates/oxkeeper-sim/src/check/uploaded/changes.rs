@@ -76,6 +76,18 @@ impl World<'_> {
         if !is_next && !uploads.seen.has_deletions() {
             return Ok(());
         }
+        let retention_ms = |it: &Manifest| it.policy.as_ref()?.retention_ms;
+        if retention_ms(&manifest) < retention_ms(&known.manifest)
+            && !uploads.may_shorten
+            && !uploads.seen.has_deletions()
+        {
+            let text =
+                format!("one member shortens the retention of timeline {}", manifest.timeline);
+            return Err(Rule::Uploaded.broken(text).by(actor));
+        }
+        if manifest.policy.as_ref().is_some_and(|policy| !policy.requests.is_empty()) {
+            self.summary.count_event("member asks for a shorter retention");
+        }
         let prunes = actor == Actor::Operator && extent(&manifest) != extent(&known.manifest);
         let uploads_to_it = actor != Actor::Operator
             && (manifest.writer != known.manifest.writer

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use oxkeeper_admin::answers::{Mode, Summary};
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_backup::origin::Site;
+use oxkeeper_backup::policy::Voters;
 use oxkeeper_backup::upload::{Position, Source};
 use oxkeeper_cli_common::Failure;
 use oxkeeper_client::Access;
@@ -98,6 +99,8 @@ impl History {
 
 /// A live server and its directories.
 pub(super) struct LiveServer {
+    /// The voters in the file of `--config`.
+    pub voters: Option<Voters>,
     disk: ReadOnlyDisk,
     address: HostPort,
     access: Access,
@@ -121,6 +124,7 @@ impl LiveServer {
     pub fn new(disk: ReadOnlyDisk, address: HostPort, access: Access) -> LiveServer {
         let (history, pairing) = Default::default();
         LiveServer {
+            voters: None,
             disk,
             address,
             access,
@@ -222,6 +226,10 @@ impl Source for LiveServer {
 
     fn writes_snapshots_on_request(&self) -> bool {
         false
+    }
+
+    fn voters(&self) -> Option<Voters> {
+        self.voters.clone()
     }
 
     fn site(&mut self) -> Site {

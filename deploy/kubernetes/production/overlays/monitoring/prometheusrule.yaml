@@ -485,6 +485,7 @@ spec:
     - alert: ZooKeeperBackupSettingsDiffer
       expr: |
         max by (namespace) (backup_settings_checksum{job="zk"}) != min by (namespace) (backup_settings_checksum{job="zk"})
+        or max by (namespace) (backup_problem{job="zk", key="policy_differs"}) == 1
       for: 30m
       labels:
         severity: warning
