@@ -19,7 +19,10 @@ def kinds(*flags):
 
 
 def test_a_rolling_change_takes_effect_with_the_last_member(backup, tmp_path):
-    group = backup.ensemble(tmp_path, interval=ENSEMBLE_INTERVAL, ageRecipients=RECIPIENT, retention="90d")
+    # Without the private key, the members could not verify the earlier objects after the change.
+    group = backup.ensemble(
+        tmp_path, interval=ENSEMBLE_INTERVAL, ageRecipients=RECIPIENT, retention="90d", verifyInterval=0
+    )
     views = [backup.flags, ["--connect", ",".join(server.address for server in group), "--admin", free_port()]]
     for server in group:
         backup.wait_for(write(server))

@@ -45,7 +45,8 @@ Examples:
 #[command(after_help = AFTER_HELP)]
 pub struct PruneArgs {
     /// How far back any time must stay restorable, such as 36h or 7d; 0 keeps everything
-    /// [default: with --config, the backup's own retention, or that of the file if it is longer]
+    /// [default: oxkeeper.backup.retention of --config, or the recorded one if that file has none.
+    /// The file of an ensemble's member never shortens the recorded one]
     #[arg(long, value_name = "DURATION", value_parser = oxkeeper_config::parse_duration)]
     retention: Option<Duration>,
     /// Judge the age of chains by the clocks alone, also if the backup does not confirm it
@@ -148,7 +149,7 @@ pub fn run(args: &PruneArgs) -> Outcome {
     Ok(Verdict::Fine)
 }
 
-/// Returns the retention of the flag, or else the longer of those of `--config` and the manifest.
+/// Returns the retention of the flag, of `--config` or of the manifest.
 /// One member's file must not shorten the backup, and the setting's default is never used.
 fn retention_ms(args: &PruneArgs, backup: &Backup, manifest: &Manifest) -> Result<u64, Failure> {
     let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
@@ -157,7 +158,9 @@ fn retention_ms(args: &PruneArgs, backup: &Backup, manifest: &Manifest) -> Resul
     }
     let settings = backup.settings.as_ref().filter(|settings| settings.sets_retention);
     let configured_ms = settings.map(|settings| ms(settings.backup.retention));
-    let retention_ms = longer_retention(configured_ms, recorded_retention_ms(manifest));
+    let decides_alone = settings.is_some_and(|settings| settings.members.len() < 2);
+    let recorded_ms = recorded_retention_ms(manifest).filter(|_| !decides_alone);
+    let retention_ms = longer_retention(configured_ms, recorded_ms);
     if configured_ms.is_some() && configured_ms != retention_ms {
         errln!(
             "warning: the backup keeps more than --config says. To prune more, use --retention."
