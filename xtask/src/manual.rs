@@ -1,17 +1,33 @@
 //! `cargo xtask manual`: builds the manual as a site with search, and checks all links.
 //!
 //! The pages link to files outside `docs/`, such as the changelog and the chart's README. The site
-//! is therefore built from a copy that keeps the repository's layout. Its table of contents comes
-//! from the index in `docs/README.md`, so that the pages are listed only once.
+//! is therefore built from a copy that keeps the repository's layout.
+//!
+//! The site consists of two books: the user's manual, and the specifications and internals. Each
+//! has its own navigation and search, but they share one directory, so that they can link to each
+//! other. A book's table of contents comes from its index page, so each page is listed only once.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 
 use crate::install;
 use crate::tools::{self, Outcome, command, output, root, target_dir};
 
-const INDEX: &str = "docs/README.md";
-/// Git pathspecs of the files that pages may link to. Markdown files become pages only if the index
+/// One of the site's books.
+struct Book {
+    title: &'static str,
+    /// The page that lists all other pages of the book.
+    index: &'static str,
+    /// The lines of `SUMMARY.md` that come before the index.
+    front_pages: &'static str,
+}
+
+const MANUAL: Book =
+    Book { title: "Oxkeeper", index: "docs/README.md", front_pages: "[Oxkeeper](README.md)\n" };
+const INTERNALS: Book =
+    Book { title: "Oxkeeper's internals", index: "docs/internals/README.md", front_pages: "" };
+
+/// Git pathspecs of the files that pages may link to. Markdown files become pages only if an index
 /// lists them. Those among the sources of a crate are templates.
 const SOURCES: [&str; 8] = [
     "*.md",
@@ -36,21 +52,37 @@ pub fn run() -> Outcome {
         fs::create_dir_all(copy.parent().unwrap_or(&directory))?;
         fs::copy(root().join(file), copy)?;
     }
-    let index = fs::read_to_string(root().join(INDEX))?;
-    fs::write(directory.join("source/SUMMARY.md"), table_of_contents(&index))?;
     for file in ["book.toml", "book.css"] {
         fs::copy(root().join("docs").join(file), directory.join(file))?;
     }
-    tools::run(command(install::mdbook()?, &["build"]).arg(&directory))?;
+    let (site, internals) = (directory.join("site"), directory.join("internals"));
+    build(&MANUAL, &directory, &site)?;
+    build(&INTERNALS, &directory, &internals)?;
+    // mdBook names the navigation and the search index by their hashes, so both books keep theirs.
+    for file in tools::files_below(&internals)? {
+        let target = site.join(&file);
+        if !target.exists() {
+            fs::create_dir_all(target.parent().unwrap_or(&site))?;
+            fs::rename(internals.join(file), target)?;
+        }
+    }
+    fs::remove_dir_all(internals)?;
 
     // The same links must work in the Markdown files and on the site. Nothing is fetched.
-    let site = directory.join("site");
     let args = ["--offline", "--include-fragments", "--no-progress", "--exclude-path", "404.html"];
     let mut check = command(install::lychee()?, &args);
     check.args(files.iter().filter(|file| is_markdown(file))).arg(site.join("**/*.html"));
     tools::run(&mut check)?;
     println!("The manual is in {}.", site.join("index.html").display());
     Ok(())
+}
+
+/// Renders one book from the sources in `directory` into `destination`.
+fn build(book: &Book, directory: &Path, destination: &Path) -> Outcome {
+    let index = fs::read_to_string(root().join(book.index))?;
+    fs::write(directory.join("source/SUMMARY.md"), table_of_contents(book, &index))?;
+    let mut mdbook = command(install::mdbook()?, &["build", "--dest-dir"]);
+    tools::run(mdbook.args([destination, directory]).env("MDBOOK_BOOK__TITLE", book.title))
 }
 
 fn listed_files() -> Outcome<Vec<String>> {
@@ -63,22 +95,38 @@ fn is_markdown(file: &str) -> bool {
     Path::new(file).extension().is_some_and(|extension| extension == "md")
 }
 
-/// Turns the index into mdBook's `SUMMARY.md`. Each heading becomes a part, and each link in the
-/// first column of a table becomes a chapter.
-fn table_of_contents(index: &str) -> String {
-    let mut text = format!("# Summary\n\n[Oxkeeper](README.md)\n[Contents]({INDEX})\n");
+/// Turns the text of a book's index into mdBook's `SUMMARY.md`. Each link in the first column of a
+/// table becomes a chapter, and each heading that has chapters becomes a part.
+fn table_of_contents(book: &Book, index: &str) -> String {
+    let mut text = format!("# Summary\n\n{}[Contents]({})\n", book.front_pages, book.index);
+    let mut part = None;
     for line in index.lines() {
         if let Some(heading) = line.strip_prefix("## ") {
-            text += &format!("\n# {heading}\n\n");
+            part = Some(heading);
         } else if let Some(link) = line.strip_prefix("| [")
             && let Some((title, rest)) = link.split_once("](")
             && let Some((target, _)) = rest.split_once(')')
         {
-            let path = target.strip_prefix("../").map_or(format!("docs/{target}"), String::from);
-            text += &format!("- [{title}]({path})\n");
+            if let Some(heading) = part.take() {
+                text += &format!("\n# {heading}\n\n");
+            }
+            text += &format!("- [{title}]({})\n", resolve(book.index, target).display());
         }
     }
     text
+}
+
+/// Returns the path in the repository to which a relative `link` on `page` leads.
+fn resolve(page: &str, link: &str) -> PathBuf {
+    let mut path = PathBuf::new();
+    for component in Path::new(page).with_file_name(link).components() {
+        if component == Component::ParentDir {
+            path.pop();
+        } else {
+            path.push(component);
+        }
+    }
+    path
 }
 
 #[cfg(test)]
@@ -87,21 +135,29 @@ mod tests {
 
     #[test]
     fn the_index_becomes_parts_and_chapters() {
-        let index = "## Reference\n\n| page | contents |\n|---|---|\n\
+        let index = "## Tasks\n\n| Upgrade | [Hosts](upgrading.md) |\n\
+                     ## Reference\n\n| page | contents |\n|---|---|\n\
                      | [Settings](settings.md) | See [also](other.md). |\n\
                      | [Release notes](../CHANGELOG.md) | Changes. |\n";
-        let expected =
-            "# Reference\n\n- [Settings](docs/settings.md)\n- [Release notes](CHANGELOG.md)\n";
-        assert!(table_of_contents(index).ends_with(expected));
+        let expected = "[Contents](docs/README.md)\n\n# Reference\n\n\
+                        - [Settings](docs/settings.md)\n- [Release notes](CHANGELOG.md)\n";
+        assert!(table_of_contents(&MANUAL, index).ends_with(expected));
     }
 
     #[test]
-    fn the_index_lists_every_page() {
-        let contents = table_of_contents(&fs::read_to_string(root().join(INDEX)).unwrap());
+    fn every_page_is_in_the_index_of_its_book_and_not_in_the_other() {
         let mut pages = listed_files().unwrap();
         pages.retain(|file| file.starts_with("docs/") && is_markdown(file));
         assert!(!pages.is_empty());
-        pages.retain(|page| !contents.contains(&format!("({page})")));
-        assert!(pages.is_empty(), "{INDEX} does not list {pages:?}");
+        for (book, has_internals) in [(MANUAL, false), (INTERNALS, true)] {
+            let index = fs::read_to_string(root().join(book.index)).unwrap();
+            let contents = table_of_contents(&book, &index);
+            for page in &pages {
+                let is_internal =
+                    page.starts_with("docs/spec/") || page.starts_with("docs/internals/");
+                let is_listed = contents.contains(&format!("({page})"));
+                assert_eq!(is_listed, is_internal == has_internals, "{page} in {}", book.index);
+            }
+        }
     }
 }
