@@ -1,4 +1,4 @@
-"""The production image without a cluster: docs/spec/kubernetes.md 3, 7, 8 and the chaos row of 12."""
+"""The production image without a cluster: docs/spec/kubernetes.md 3, 7 and 8."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""The steps of the ZooKeeper tutorial for Kubernetes that need no cluster: docs/spec/kubernetes.md 2 and 12.
+"""The steps of the ZooKeeper tutorial for Kubernetes that need no cluster: deploy/kubernetes/README.md.
 
 The tests of this module are one story, told in the order of the file on the same three pods; T numbers are the
 rows of the acceptance table.

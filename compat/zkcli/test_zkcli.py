@@ -1,6 +1,6 @@
 """The shell that scripts type, beside that of Apache ZooKeeper 3.9.5, and in the shape of the tutorial.
 
-Sources: docs/spec/operations.md 5, docs/spec/kubernetes.md T8, T9, T14, T36.
+Sources: docs/spec/operations.md 5, deploy/kubernetes/README.md T8, T9, T14, T36.
 """
 
 import difflib

@@ -1,4 +1,4 @@
-"""T30 to T40 of docs/spec/kubernetes.md 2.5, and two steps of our own: everything killed, no quorum."""
+"""T30 to T40 of deploy/kubernetes/README.md, and two steps of our own: everything killed, no quorum."""
 
 import re
 

@@ -23,7 +23,7 @@ ROOT = HERE.parent.parent
 LIMIT = 20 * 60
 
 ABOUT = """\
-Runs the acceptance table T1 to T40 of docs/spec/kubernetes.md 2, and a few steps of ours, on the cluster
+Runs the acceptance table T1 to T40 of deploy/kubernetes/README.md, and a few steps of ours, on the cluster
 that KUBECONFIG names. It needs four schedulable workers, volumes that every worker can mount, and the
 image on every node. It drains workers: give it a cluster for tests. Everything it makes is removed again.
 

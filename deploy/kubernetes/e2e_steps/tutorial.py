@@ -1,4 +1,4 @@
-"""T1 to T29 of docs/spec/kubernetes.md 2: create, write, survive, configuration, processes."""
+"""T1 to T29 of deploy/kubernetes/README.md: create, write, survive, configuration, processes."""
 
 import json
 import re
