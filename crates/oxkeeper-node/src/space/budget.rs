@@ -1,4 +1,5 @@
-//! All thresholds that follow from the size of a disk. `docs/sizing.md` lists the results.
+//! All thresholds that follow from the size of a disk. `docs/sizing.md` and
+//! `docs/spec/resources.md` list the results.
 
 use oxkeeper_replica::guard::Level;
 use oxkeeper_storage::Space;
