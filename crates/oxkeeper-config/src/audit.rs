@@ -1,4 +1,4 @@
-//! Whether changes are audited, and where that is written.
+//! The settings of the audit log: whether it is on, and where it is written.
 //!
 //! Source: `docs/spec/operations.md` 7.3.
 
@@ -11,16 +11,16 @@ use crate::LogFormat;
 /// The audit log, if `audit.enable` is true.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditConfig {
-    /// `oxkeeper.audit.file`; none: the log.
+    /// `oxkeeper.audit.file`. With `None`, audit records go to the server's log.
     pub file: Option<PathBuf>,
-    /// `oxkeeper.audit.format`; none: as the log has it.
+    /// `oxkeeper.audit.format`. With `None`, the format of the server's log applies.
     pub format: Option<LogFormat>,
 }
 
-/// What the reference writes its audit log with.
+/// The Java classes with which Apache ZooKeeper writes its audit log.
 const CLASSES: [&str; 2] = [
     "org.apache.zookeeper.audit.Slf4jAuditLogger",
-    // Up to 3.7.
+    // The name up to Apache ZooKeeper 3.7.
     "org.apache.zookeeper.audit.Log4jAuditLogger",
 ];
 

@@ -16,18 +16,19 @@ use super::settings::Settings;
 /// servers add to a request of full length.
 const MIN_EXTRA_SIZE: i64 = 1024;
 
-/// Limits of client connections, with the reference's names.
+/// The limits of client connections and their requests.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientConfig {
-    /// `maxClientCnxns`: connections of one address; 0: no limit.
+    /// `maxClientCnxns`: maximum number of connections from one address; 0 means no limit.
     pub max_per_address: usize,
-    /// `maxCnxns`: all connections; 0: no limit.
+    /// `maxCnxns`: maximum number of connections in total; 0 means no limit.
     pub max_total: usize,
     /// `clientTcpKeepAlive`.
     pub keepalive: bool,
     /// `nio.sessionlessCnxnTimeout`: time to begin a session, in ms.
     pub sessionless_timeout_ms: u64,
-    /// `jute.maxbuffer.extrasize`: slack for records that servers make, in bytes.
+    /// `jute.maxbuffer.extrasize`: the bytes by which a record that a server creates may exceed
+    /// `jute.maxbuffer`.
     pub extra_size: usize,
     /// The limits that the replica enforces on requests and new sessions.
     pub limits: LimitSettings,

@@ -10,12 +10,13 @@ use super::LoadError;
 use super::settings::{Setting, Settings};
 use version_line::VersionLine;
 
-/// A release, as far as this server can tell the difference.
+/// The behaviour in which one release of Apache ZooKeeper differs from the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compat {
     /// Value of `oxkeeper.compat`.
     pub name: &'static str,
-    /// What the server says it is: this release first, for tools that compare it, then ours.
+    /// The version that the server reports. It begins with this release, because tools compare that
+    /// part, and continues with Oxkeeper's version.
     pub version: &'static str,
     /// `znode.container.maxNeverUsedIntervalMs` if it is not set (ZOOKEEPER-4915).
     pub never_used_ms: i64,
@@ -25,15 +26,16 @@ pub struct Compat {
     pub fips_mode: bool,
     /// Logins by DIGEST-MD5 are refused while `fips-mode` is on (ZOOKEEPER-5043).
     pub logins_obey_fips: bool,
-    /// Prometheus finds counters with `_total` behind their names (ZOOKEEPER-4741).
+    /// Whether the names of Prometheus counters end in `_total` (ZOOKEEPER-4741).
     pub counters_end_in_total: bool,
-    /// `envi` names memory after the Java machine, not the system (ZOOKEEPER-4792).
+    /// Whether the memory keys of `envi` are named after the JVM instead of the operating system
+    /// (ZOOKEEPER-4792).
     pub memory_is_of_jvm: bool,
 }
 
 macro_rules! table {
     ($($name:literal $release:literal $never_used:literal $skip:literal $mode:literal $fips:literal $total:literal $jvm:literal;)*) => {
-        /// All of them, the oldest first.
+        /// All releases that `oxkeeper.compat` can name, oldest first.
         pub const RELEASES: &[Compat] = &[$(Compat {
             name: $name,
             version: {
@@ -61,7 +63,7 @@ table! {
 }
 
 impl Compat {
-    /// What counts if nothing is said.
+    /// The release that applies if `oxkeeper.compat` is not set.
     pub const DEFAULT: &'static Compat = &RELEASES[1];
 }
 

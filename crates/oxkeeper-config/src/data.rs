@@ -1,4 +1,4 @@
-//! The data directories: made and checked before anything is opened in them.
+//! Creates and checks the data directories, before any file in them is opened.
 //!
 //! Source: `docs/spec/operations.md` 1.8.
 
@@ -14,7 +14,7 @@ use super::settings::Settings;
 /// Subdirectory of both data directories that holds the files of this format.
 const VERSION_DIR: &str = "version-2";
 
-/// Where data are kept. Files lie in `version-2` below.
+/// The data directories. Snapshots and logs are in their subdirectory `version-2`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataConfig {
     /// Snapshots, epochs, `myid`.
@@ -27,7 +27,7 @@ pub struct DataConfig {
     pub create_database: bool,
 }
 
-/// The directories that the settings name; neither made nor looked at.
+/// Reads the paths of the directories from the settings, without creating or checking them.
 pub(super) fn read(settings: &Settings) -> Result<DataConfig, LoadError> {
     let dir = |key| {
         let text = &settings.get(key).filter(|setting| !setting.text.is_empty())?.text;

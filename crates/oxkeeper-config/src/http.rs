@@ -17,22 +17,23 @@ pub const PROMETHEUS_PROVIDER: &str =
 /// `metricsProvider.*` of the Prometheus provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PrometheusConfig {
-    /// Where it listens; none: nowhere in the open.
+    /// The address of the plaintext port, or `None` if there is no such port.
     pub address: Option<HostPort>,
-    /// Where it listens for TLS: `metricsProvider.httpsPort`.
+    /// The address of the TLS port (`metricsProvider.httpsPort`), if there is one.
     pub secure_address: Option<HostPort>,
     /// Export `process_*` and `jvm_*` as well.
     pub process: bool,
 }
 
-/// May a command that gives away or replaces everything be used?
+/// The setting of an AdminServer command that exposes or replaces all data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Enabled {
-    /// No.
+    /// The command is disabled.
     Off,
-    /// Nothing was said: by those who have a right of their own to it, and not because `/` is open to all.
+    /// The setting is absent. The caller needs permissions of its own: an ACL of `/` that is open
+    /// to everyone is not enough.
     Guarded,
-    /// Yes, it was asked for: by whomever the ACL of `/` lets.
+    /// The command is explicitly enabled, for every caller that the ACL of `/` permits.
     Asked,
 }
 
@@ -41,9 +42,9 @@ pub enum Enabled {
 pub struct AdminConfig {
     /// Where it listens.
     pub address: HostPort,
-    /// `admin.commandURL`: what stands before the name of a command.
+    /// `admin.commandURL`: the URL path that precedes the name of a command.
     pub url: String,
-    /// `admin.idleTimeout`: how long a connection may say nothing.
+    /// `admin.idleTimeout`: how long a connection may stay idle.
     pub idle: Duration,
     /// `admin.snapshot.enabled`
     pub snapshot: Enabled,
@@ -51,14 +52,18 @@ pub struct AdminConfig {
     pub restore: Enabled,
     /// `admin.record.enabled`
     pub record: Enabled,
-    /// `admin.rateLimiterIntervalInMS`: between two snapshots, and between two restores.
+    /// `admin.rateLimiterIntervalInMS`: minimum time between two restores. As in Apache ZooKeeper,
+    /// the minimum between two snapshots is a thousandth of it.
     pub interval: Duration,
-    /// `IPAuthenticationProvider.usexforwardedfor`: who asks is whom a proxy names.
+    /// `IPAuthenticationProvider.usexforwardedfor`: whether the caller's address is taken from a
+    /// proxy's `X-Forwarded-For` header.
     pub trusts_proxies: bool,
 }
 
-/// Unlike the reference's, the port is opened only if it, or the server behind it, is asked for: what is open must
-/// have been wanted.
+/// Reads the settings of the AdminServer. Returns `None` if it is off.
+///
+/// Unlike in Apache ZooKeeper, it takes `admin.serverPort` or `admin.enableServer=true` to open the
+/// port, so that no port is open by accident.
 pub(super) fn read_admin(settings: &Settings) -> Result<Option<AdminConfig>, LoadError> {
     let enable = settings.property("admin.enableServer").map(|setting| setting.text.as_str());
     let port = settings.property("admin.serverPort");
@@ -110,7 +115,7 @@ pub(super) fn read_prometheus(settings: &Settings) -> Result<Option<PrometheusCo
     let secure = settings.get("metricsProvider.httpsPort").map_or(Ok(0), number)?;
     let open = match port {
         Some(port) => number(port)?,
-        // Who asks for the secure port alone gets no other.
+        // If only the HTTPS port is set, the plaintext port stays closed.
         None if secure != 0 => 0,
         None => 7000,
     };
@@ -128,7 +133,7 @@ fn port_number(setting: &Setting, number: i64) -> Result<u16, LoadError> {
     })
 }
 
-/// A host, all addresses unless set, and a port; port 0 is none.
+/// Returns the address to listen on, or `None` if `port` is 0. The default host is the wildcard.
 fn http_address(host: Option<&Setting>, port: u16) -> Option<HostPort> {
     let host = host.map_or("0.0.0.0", |host| &host.text);
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);

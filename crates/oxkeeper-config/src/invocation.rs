@@ -6,12 +6,12 @@ use std::path::PathBuf;
 
 use super::LoadError;
 
-/// What the command line asks for.
+/// The parsed command line of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Invocation {
     /// `-Dname=value`, in order; a later one wins.
     pub properties: Vec<(String, String)>,
-    /// What to run.
+    /// The source of the configuration: a file, or the arguments themselves.
     pub form: Form,
 }
 
@@ -25,7 +25,7 @@ pub enum Form {
 }
 
 impl Invocation {
-    /// Reads the arguments of the server. Flags for a Java machine are ignored.
+    /// Reads the arguments of the server. JVM flags are ignored.
     pub fn parse<S: AsRef<str>>(
         arguments: impl IntoIterator<Item = S>,
     ) -> Result<Invocation, LoadError> {
@@ -57,7 +57,7 @@ fn split_property(text: &str) -> (String, String) {
     (name.to_owned(), value.to_owned())
 }
 
-/// Flags of a Java machine whose value is the next word.
+/// Whether `flag` is a JVM flag that takes the next argument as its value.
 fn takes_value(flag: &str) -> bool {
     matches!(flag, "-cp" | "-classpath" | "--class-path" | "-p" | "--module-path" | "-jar")
 }

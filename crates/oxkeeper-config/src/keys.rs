@@ -6,10 +6,11 @@ use super::catalog::{self, KEYS, Key, Kind, State};
 use super::settings::{Setting, Settings};
 use super::{LoadError, Place, Warning};
 
-/// Switches that protect connections between servers, and that count only in the file, whatever guides say.
+/// The prefixes of the switches that protect connections between servers. They work only in the
+/// file, although some guides give them as flags.
 const OF_THE_FILE: &[&str] = &["sslQuorum", "portUnification", "quorum.auth."];
 
-/// Properties that start scripts set for the reference's logging.
+/// Properties that start scripts set for Apache ZooKeeper's logging.
 const OF_SCRIPTS: &[&str] = &["log.", "root.logger", "console.threshold", "tracelog."];
 
 fn begins(list: &[&str], key: &str) -> bool {
@@ -20,15 +21,15 @@ fn is_membership(key: &str) -> bool {
     begins(&["server.", "group", "weight"], key) && catalog::find(key).is_none()
 }
 
-/// Does the reference make a property of this key of the file?
+/// Whether Apache ZooKeeper copies this key of `zoo.cfg` into a system property.
 pub(super) fn becomes_property(key: &str) -> bool {
     let parsed = catalog::find(key).is_some_and(|found| found.place == catalog::Place::File);
     !parsed && !is_membership(key)
 }
 
-/// Looks at every key once, and warns of what is ignored.
+/// Checks every key once, and warns about those that are ignored.
 pub(super) fn check(settings: &Settings) -> Result<(), LoadError> {
-    // Those that the reference parses itself: a wrong value is fatal, used or not.
+    // Apache ZooKeeper parses these keys itself, so an invalid value is fatal even if it is unused.
     let named = KEYS.iter().filter(|key| !key.name.ends_with('*'));
     for Key { name, kind, .. } in named.filter(|key| key.place == catalog::Place::File) {
         match kind {
@@ -123,7 +124,8 @@ fn check_yes_or_no(settings: &Settings, key: &str, Setting { text, place }: &Set
     }
 }
 
-/// The reference's own check, which comes before the question whether SASL is there.
+/// Rejects a requirement for SASL between servers while `quorum.auth.enableSasl` is off. Apache
+/// ZooKeeper makes the same check, before it finds out whether SASL is available.
 fn check_flags_of_quorum_sasl(settings: &Settings) -> Result<(), LoadError> {
     let enabled = settings.boolean("quorum.auth.enableSasl")?;
     for flag in ["quorum.auth.learnerRequireSasl", "quorum.auth.serverRequireSasl"] {
@@ -164,7 +166,7 @@ pub(super) fn comment(key: &str, setting: &Setting) -> Option<Warning> {
         State::Idle => {
             Some(Warning::info(format!("{place}: {key} has no effect on this server. {help}")))
         }
-        // Nothing is asked for.
+        // An unsupported feature that is switched off needs no warning.
         State::Missing if *kind == Kind::Switch && !setting.is_true() => None,
         State::Missing => {
             Some(Warning::warn(format!("{place}: not supported: {key} is ignored. {help}")))
@@ -182,7 +184,7 @@ pub(super) fn comment(key: &str, setting: &Setting) -> Option<Warning> {
     }
 }
 
-/// What to do about an unknown key.
+/// Returns a hint for an unknown key, such as the key that was probably meant.
 fn meant(key: &str) -> String {
     let (name, id) = key.split_at(key.trim_end_matches(|c: char| c.is_ascii_digit()).len());
     if !id.is_empty() && strsim::damerau_levenshtein(&name.to_lowercase(), "server.") <= 1 {

@@ -76,7 +76,7 @@ impl Jaas {
         let file = JaasFile::parse(&text, |name| java_property(settings, name));
         let file = file.map_err(|error| wrong(&error))?;
         if let Some(found) = JaasFile::find_typographic(&text) {
-            // Nobody has asked for the file in the home directory, so a doubtful one is not used.
+            // No setting names the file in the home directory, so a doubtful one is not used.
             if origin == Origin::Home {
                 return Err(wrong(&found));
             }

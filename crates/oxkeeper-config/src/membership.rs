@@ -1,4 +1,4 @@
-//! Who belongs to the ensemble, which member this server is, and whether there is an ensemble.
+//! Reads the members of the ensemble and this server's id, and decides whether it runs standalone.
 //!
 //! Source: `docs/spec/operations.md` 1.2, 1.3, 1.6, 1.7.
 
@@ -17,7 +17,7 @@ use super::settings::{Place, Setting, Settings};
 use super::surprises::PropertiesFile;
 use super::{DataConfig, LoadError, Warning};
 
-/// The members, and where each one stands.
+/// The members, and the line of the configuration that defines each of them.
 pub(super) struct Membership {
     pub(super) ensemble: EnsembleConfig,
     places: BTreeMap<ServerId, Place>,
@@ -96,7 +96,8 @@ fn read_dynamic(
     Ok(membership)
 }
 
-/// `<zoo.cfg>.dynamic.next`: members that were proposed, and perhaps acknowledged. `None`: there are none.
+/// Reads `<zoo.cfg>.dynamic.next`: a proposed membership, which this server may have acknowledged.
+/// Returns `None` if there is no such file.
 pub(super) fn read_next(settings: &Settings) -> Result<Option<EnsembleConfig>, LoadError> {
     let file = format!("{}.dynamic.next", settings.file);
     let hint = "The file records a membership change that this server may have acknowledged. Copy it \
@@ -206,7 +207,8 @@ impl Membership {
         Err(LoadError::of_file(file, message, hint))
     }
 
-    /// Checks the numbers of participants and observers; true: this server is part of an ensemble.
+    /// Checks the numbers of participants and observers. Returns whether this server is part of an
+    /// ensemble.
     pub(super) fn is_distributed(&self, settings: &Settings) -> Result<bool, LoadError> {
         let standalone = settings.boolean("standaloneEnabled")?;
         let voters = self.ensemble.voters().count();
@@ -259,7 +261,8 @@ impl Membership {
         Ok(voters > 1 || (voters > 0 && !standalone))
     }
 
-    /// The client address: zoo.cfg's, or the one of this server's line, which must not disagree.
+    /// Returns the client address in this server's `server.N` line, or else `fixed`, which comes
+    /// from `clientPort` and `clientPortAddress`. Fails if the two disagree.
     pub(super) fn client_address(
         &self,
         me: Option<ServerId>,
@@ -315,7 +318,8 @@ impl Membership {
     }
 }
 
-/// Do both stand for one address, by name or in numbers? A name that does not resolve yet is believed.
+/// Whether both addresses are the same, after resolving host names. A name that does not resolve
+/// yet is assumed to match.
 fn is_same_place(one: &HostPort, other: &HostPort) -> bool {
     let in_numbers = |address: &HostPort| {
         address.host.contains(':') || address.host.parse::<std::net::IpAddr>().is_ok()

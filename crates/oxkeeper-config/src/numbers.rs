@@ -1,9 +1,10 @@
-//! Whole numbers among properties, as the reference's machine reads them.
+//! Parses integers in system properties as Apache ZooKeeper does.
 //!
-//! Most go through `Integer.getInteger` or `Long.getLong`, which know hexadecimal and octal digits; a
-//! few are parsed as decimals. Source: `docs/spec/operations.md` 1.4.
+//! It reads most of them with `Integer.getInteger` or `Long.getLong`, which also accept hexadecimal
+//! and octal numbers. A few must be decimal.
+//! Source: `docs/spec/operations.md` 1.4.
 
-/// How the reference reads a number.
+/// The way in which Apache ZooKeeper parses a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reading {
     /// 32 bits, `Integer.decode`.
@@ -15,7 +16,7 @@ pub(super) enum Reading {
 }
 
 impl Reading {
-    /// The number in `text`; `None` where the reference keeps its default.
+    /// Parses `text`. Returns `None` in the cases in which Apache ZooKeeper keeps its default.
     pub(super) fn read(self, text: &str) -> Option<i64> {
         match self {
             Reading::Integer => decode_long(text).filter(|number| i32::try_from(*number).is_ok()),
@@ -25,8 +26,8 @@ impl Reading {
     }
 }
 
-/// `Long.decode`: an optional sign, then `0x`, `0X` or `#` and hexadecimal digits, `0` and octal digits, or decimal
-/// digits.
+/// `Long.decode`: an optional sign, then `0x`, `0X` or `#` and hexadecimal digits, `0` and octal
+/// digits, or decimal digits.
 pub fn decode_long(text: &str) -> Option<i64> {
     let (sign, digits) = match text.as_bytes().first()? {
         b'-' => ("-", &text[1..]),
@@ -39,7 +40,7 @@ pub fn decode_long(text: &str) -> Option<i64> {
         (None, Some(octal)) if !octal.is_empty() => (octal, 8),
         _ => (digits, 10),
     };
-    // The parser would take a sign here as well.
+    // `from_str_radix` would accept a sign after the prefix, which Java does not.
     if digits.starts_with(['-', '+']) {
         return None;
     }

@@ -10,7 +10,7 @@ use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, Role};
 use super::settings::Settings;
 use super::{QuorumConfig, ServerConfig, Warning};
 
-/// An address on which the server listens, after the name that messages use for it.
+/// The name of a port in messages, and the address on which the server listens.
 type Listener = (String, HostPort);
 
 /// Reports malformed addresses, and ports that have two uses.

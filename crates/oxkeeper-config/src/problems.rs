@@ -1,10 +1,10 @@
-//! What is wrong with a configuration, or worth a word.
+//! The errors and warnings about a configuration.
 
 use oxkeeper_proto::ServerId;
 
 use super::Place;
 
-/// How loud a [`Warning`] is.
+/// The severity of a [`Warning`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Level {
@@ -16,9 +16,9 @@ pub enum Level {
 /// Something in the configuration that an operator should know. It does not prevent loading.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// How loud.
+    /// The severity.
     pub level: Level,
-    /// One line.
+    /// The message, in one line.
     pub text: String,
     /// Identifies the warnings that tools treat specially.
     pub kind: WarningKind,
@@ -58,10 +58,10 @@ impl Warning {
     }
 }
 
-/// Why a server cannot start with what it was told.
+/// The reason why a server cannot start with its configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// The command line is neither form.
+    /// The command line matches neither of the two usages.
     #[error(
         "{0}.\nUsage: oxkeeper server [-Dname=value ...] <zoo.cfg>\n       \
          oxkeeper server [-Dname=value ...] <port> <dataDir> [tickTime] [maxClientCnxns]"
@@ -80,7 +80,7 @@ pub enum LoadError {
     /// A setting is wrong or missing.
     #[error("{place}: {message}. {hint}")]
     Setting {
-        /// Where.
+        /// The file, line or flag that the error is about.
         place: Place,
         /// What is wrong.
         message: String,

@@ -170,7 +170,7 @@ fn split(text: &[char]) -> (&[char], &[char]) {
 
 /// Resolves escapes; `None` for a malformed `\u`.
 fn unescape(text: &[char]) -> Option<String> {
-    // As UTF-16, so that two escapes can make one character.
+    // Collect UTF-16 units, because two escapes can form a surrogate pair.
     let mut units = Vec::with_capacity(text.len());
     let mut chars = text.iter().copied();
     while let Some(c) = chars.next() {

@@ -19,13 +19,13 @@ pub struct QuorumConfig {
     pub role: Role,
     /// Members, as the files have them; they can change with `reconfigEnabled`.
     pub members: Membership,
-    /// The members stand in zoo.cfg itself, not in a file that it names.
+    /// Whether the members are listed in `zoo.cfg` itself, and not in a dynamic file.
     pub members_in_file: bool,
-    /// `standaloneEnabled`: an ensemble never has one voter alone.
+    /// `standaloneEnabled`: if true, an ensemble must have at least two voters.
     pub standalone_enabled: bool,
     /// Ticks a learner may take to connect and synchronize.
     pub init_limit: u64,
-    /// Ticks of silence after which a peer is given up.
+    /// `syncLimit`: the ticks of silence after which a peer counts as lost.
     pub sync_limit: u64,
     /// Ticks a learner may take to connect; `init_limit` if not set.
     pub connect_limit: u64,
@@ -56,7 +56,8 @@ pub struct QuorumConfig {
 /// How observers reach the ensemble.
 #[derive(Clone, Copy, Debug)]
 pub struct ObserverConfig {
-    /// `observerMasterPort`: where followers serve observers; an observer turns to them if it is set.
+    /// `observerMasterPort`: the port on which followers serve observers. If it is set, observers
+    /// connect to a follower.
     pub master_port: Option<u16>,
     /// `observerMaster.sizeLimit`: at least this many bytes may wait for a follower's observer.
     pub queue_limit: usize,
@@ -68,8 +69,8 @@ pub struct ObserverConfig {
     pub election_delay_ms: u64,
 }
 
-/// Fills in the ensemble, if there is one, and what the members' list says of the client port.
-/// With `assumed_id`, the files `myid` and `voters` are not read.
+/// Sets the ensemble in `config`, if there is one, and takes the client addresses from this
+/// server's `server.N` line. With `assumed_id`, the files `myid` and `voters` are not read.
 pub(super) fn read(
     settings: &Settings,
     entries: &[properties::Property],
@@ -176,7 +177,8 @@ fn milliseconds(settings: &Settings, key: &str) -> u32 {
     ms.unwrap_or_else(|| settings.decimal(key))
 }
 
-/// The members in force, and the change of them that was under way when the server ended, if there was one.
+/// Returns the current membership, together with any reconfig that was in progress when the server
+/// last stopped.
 fn members(
     settings: &Settings,
     config: &ServerConfig,
@@ -195,7 +197,8 @@ fn members(
     Ok(members)
 }
 
-/// Who is known to have had a vote, so that it counts no more once it has lost its data.
+/// Reads which servers are known to have had a vote. The vote of such a server no longer counts
+/// once it has lost its data. The file `voters` is read only if `is_local`.
 fn voted(settings: &Settings, config: &ServerConfig, is_local: bool) -> Result<Voted, LoadError> {
     let ids = if is_local { voters::read(&config.data.data_dir) } else { Ok(Default::default()) };
     let ids = ids.map_err(|error| {

@@ -94,7 +94,8 @@ impl Details {
     }
 }
 
-/// What a member last read from the manifest of its backup. Ages are by the member's own clock.
+/// The state of the backup, as a member last read it from the manifest. Ages are by the member's
+/// own clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BackupReport {

@@ -1,11 +1,11 @@
-//! What requests may do.
+//! The settings of optional features and rules for requests, such as quotas and TTL znodes.
 //!
 //! Source: `docs/spec/operations.md` 1.5.
 
 use super::Compat;
 use super::settings::{Setting, Settings};
 
-/// Rules of requests, with the reference's names.
+/// The optional features and rules for requests. Each field is one setting of Apache ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleConfig {
     /// `enforceQuota`.

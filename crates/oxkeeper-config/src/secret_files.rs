@@ -9,7 +9,7 @@ use oxkeeper_security::secret::is_secret;
 use super::Warning;
 use super::settings::Settings;
 
-/// Ends of keys that name a file, and what is in it.
+/// The suffixes of the keys that name a secret file, each with a description of its content.
 const FILES: [(&str, &str); 5] = [
     ("backup.credentialsFile", "credentials"),
     ("backup.ageIdentityFile", "a private key"),
@@ -17,10 +17,11 @@ const FILES: [(&str, &str); 5] = [
     ("passwordPath", "a password"),
     ("java.security.auth.login.config", "passwords"),
 ];
-/// The bit of a file's mode that lets everybody read.
+/// The permission bit that makes a file world-readable.
 const OTHERS_READ: u32 = 0o004;
 
-/// Warns of each such file that the settings name, and of the configuration file if it is one.
+/// Warns about each world-readable secret file that the settings name. The configuration file
+/// counts too if it contains a password.
 pub(super) fn check(settings: &Settings) {
     let mut found = BTreeMap::new();
     if settings.entries.keys().any(|key| is_secret(key)) {
@@ -41,7 +42,7 @@ pub(super) fn check(settings: &Settings) {
     }
 }
 
-/// A file that cannot be looked at is the concern of who reads it.
+/// Whether `path` is a world-readable file. Errors are left to the code that reads the file.
 fn is_readable_by_all(path: &Path) -> bool {
     path.metadata()
         .is_ok_and(|found| found.is_file() && found.permissions().mode() & OTHERS_READ != 0)

@@ -1,7 +1,7 @@
-//! Who may come in, and how connections are protected.
+//! Reads the authentication and TLS settings of all ports.
 //!
-//! Source: `docs/spec/operations.md` 1.5, 8; `docs/spec/client-protocol.md` 11 to 13; `docs/spec/quorum-protocol.md`
-//! 16.4, 16.5.
+//! Source: `docs/spec/operations.md` 1.5, 8; `docs/spec/client-protocol.md` 11 to 13;
+//! `docs/spec/quorum-protocol.md` 16.4, 16.5.
 
 use std::sync::Arc;
 
@@ -17,32 +17,32 @@ use super::logins::{self, Jaas};
 use super::settings::{Setting, Settings};
 use super::{LoadError, Warning};
 
-/// Who may come in, and how connections are protected. Without any setting: in the open.
+/// The authentication and TLS settings of all ports. By default, all connections are plaintext.
 #[derive(Clone, Debug, Default)]
 pub struct SecurityConfig {
-    /// Schemes, super users, and whom requests are refused to.
+    /// The authentication schemes, the super users, and the schemes that clients must use.
     pub auth: AuthSettings,
-    /// TLS on the ports for clients; none: no client can use it.
+    /// TLS on the client ports, or `None` if clients cannot use TLS.
     pub clients: Option<TlsSettings>,
-    /// `client.portUnification`: the plain port takes both.
+    /// `client.portUnification`: whether the plaintext client port also accepts TLS.
     pub clients_either: bool,
-    /// Who a client with a certificate is.
+    /// The rule that derives a client's identity from its certificate.
     pub client_id: ClientId,
-    /// How clients log in; none: they cannot.
+    /// The SASL settings for clients, or `None` if they cannot log in with SASL.
     pub logins: Option<Arc<SaslServerSettings>>,
-    /// Settings `superUser` and `superUser.*`: ids of logins that may do everything.
+    /// The settings `superUser` and `superUser.*`, whose values are the SASL ids of super users.
     pub super_logins: Vec<(String, String)>,
-    /// `java.security.krb5.conf`; none: where the Kerberos library looks by itself.
+    /// `java.security.krb5.conf`. With `None`, the Kerberos library finds the file itself.
     pub krb5_conf: Option<String>,
-    /// TLS between servers; none: nobody speaks it.
+    /// TLS between servers, or `None` if this server neither starts nor accepts it.
     pub peers: Option<TlsSettings>,
-    /// `sslQuorum`: this server speaks TLS to others.
+    /// `sslQuorum`: whether this server uses TLS when it connects to other servers.
     pub calls_tls: bool,
-    /// `portUnification`: others may speak TLS or not.
+    /// `portUnification`: whether other servers may connect both with TLS and in plaintext.
     pub peers_either: bool,
-    /// Proofs between servers.
+    /// SASL authentication between servers.
     pub peer_logins: PeerLogins,
-    /// TLS of the AdminServer's port; none: in the open.
+    /// TLS on the AdminServer's port, or `None` if that port is plaintext.
     pub admin: Option<AdminTls>,
     /// The clients' trust store, against which `Authorization: x509` at the AdminServer is checked.
     /// Without it, that header authenticates nobody.
@@ -54,26 +54,27 @@ pub struct SecurityConfig {
 /// TLS of the AdminServer's port, with the keys of the ports between servers.
 #[derive(Clone, Debug)]
 pub struct AdminTls {
-    /// Keys and anchors.
+    /// The key store, the trust store and the other TLS settings.
     pub settings: TlsSettings,
-    /// `admin.portUnification` without `admin.forceHttps`: both are served.
+    /// Whether both HTTP and HTTPS are served: `admin.portUnification` without `admin.forceHttps`.
     pub either: bool,
 }
 
-/// `quorum.auth.*`: how servers prove to each other that they belong to the ensemble.
+/// `quorum.auth.*`: the SASL authentication between the servers of an ensemble.
 #[derive(Clone, Debug, Default)]
 pub struct PeerLogins {
-    /// How others do it here, if they can; who they may be depends on the members.
+    /// The settings for authenticating servers that connect, or `None` if SASL is off. The
+    /// permitted hosts are not included, because they depend on the current members.
     pub accepts: Option<SaslServerSettings>,
-    /// `serverRequireSasl`: nobody else comes in.
+    /// `serverRequireSasl`: whether servers that do not authenticate are refused.
     pub demanded: bool,
-    /// `learnerRequireSasl`: how this server does it.
+    /// The credentials with which this server logs in to others, if `learnerRequireSasl` is on.
     pub proves: Option<SaslClientSettings>,
     /// `quorum.auth.kerberos.servicePrincipal`.
     pub service_principal: String,
 }
 
-/// Reads all of it. `secure_client`: there is a port for TLS alone.
+/// Reads all security settings. `secure_client` is true if there is a TLS-only client port.
 pub(super) fn read(settings: &Settings, secure_client: bool) -> Result<SecurityConfig, LoadError> {
     let jaas = Jaas::read(settings)?;
     let clients_either = settings.flag("client.portUnification");
@@ -124,7 +125,8 @@ fn admin(settings: &Settings) -> Result<Option<AdminTls>, LoadError> {
     Ok(Some(AdminTls { settings: tls, either: !forced }))
 }
 
-/// Keys of the reference's next release, `metricsProvider.ssl.*`.
+/// Reads `metricsProvider.ssl.*`, the TLS settings of the metrics port. The keys are those of
+/// Apache ZooKeeper's next release.
 fn metrics(settings: &Settings) -> Result<Option<TlsSettings>, LoadError> {
     if settings.get("metricsProvider.httpsPort").is_none_or(|port| port.text == "0") {
         return Ok(None);
@@ -269,7 +271,7 @@ fn enforced(settings: &Settings, auth: &AuthSettings) -> Result<Vec<String>, Loa
     }
 }
 
-/// What `authProvider.*` names: Java classes that have their like here.
+/// The Java classes in `authProvider.*` for which this server has a built-in equivalent.
 #[derive(Default)]
 struct Providers {
     sasl: bool,

@@ -10,7 +10,7 @@ use super::numbers::Reading;
 use super::properties::Property;
 use super::{LoadError, Warning};
 
-/// Where a setting stands.
+/// The origin of a setting, for messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     /// A line of a file.
@@ -19,7 +19,7 @@ pub enum Place {
     File(String),
     /// A `-Dname=value`.
     Property(String),
-    /// A word of the command line.
+    /// An argument on the command line.
     Argument(&'static str),
 }
 
@@ -34,14 +34,14 @@ impl fmt::Display for Place {
     }
 }
 
-/// A value and where it stands.
+/// The value of a setting, and its origin.
 #[derive(Clone)]
 pub(super) struct Setting {
     pub(super) text: String,
     pub(super) place: Place,
 }
 
-/// It may be a password.
+/// Omits the value, which may be a password.
 impl fmt::Debug for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "(a value of {})", self.place)
@@ -69,18 +69,18 @@ impl Setting {
     }
 }
 
-/// What counts without a setting.
+/// Returns the default of `key` from the catalog. Panics if the catalog has none of type `T`.
 pub(super) fn default<T: FromStr>(key: &str) -> T {
     let declared = catalog::find(key).and_then(|found| found.default.parse().ok());
     declared.unwrap_or_else(|| panic!("the catalog has no default for {key}"))
 }
 
-/// Whole numbers.
+/// An integer type that a setting can have.
 pub(super) trait Number: TryFrom<i64> + FromStr + fmt::Display {}
 
 impl<T: TryFrom<i64> + FromStr + fmt::Display> Number for T {}
 
-/// All settings of a start.
+/// All settings that the file and the command line give.
 #[derive(Debug)]
 pub(super) struct Settings {
     /// Name of the file, as given.
@@ -142,7 +142,7 @@ impl Settings {
         self.warnings.take()
     }
 
-    /// An error about a key, at its line if it stands in the file.
+    /// Returns an error about `key`, which names its line if the file has one.
     pub(super) fn about(&self, key: &str, message: &str, hint: &str) -> LoadError {
         match self.get(key) {
             Some(setting) => setting.wrong(message, hint),
@@ -150,7 +150,7 @@ impl Settings {
         }
     }
 
-    /// A key of the file; an empty value counts.
+    /// Looks up `key` in the file. An empty value counts as set.
     pub(super) fn get(&self, key: &str) -> Option<&Setting> {
         self.looked_up.borrow_mut().insert(key.to_owned());
         self.entries.get(key)
@@ -174,23 +174,23 @@ impl Settings {
         flags.chain(entries).filter(|(key, _)| key.starts_with(prefix)).collect()
     }
 
-    /// A process property without prefix, which the file may hold as well.
+    /// Looks up `key` in the file, or else the flag `-D<key>` without the prefix `zookeeper.`.
     pub(super) fn process(&self, key: &str) -> Option<&Setting> {
         self.get(key).or_else(|| self.properties.get(key))
     }
 
-    // ---- keys that the reference parses itself: a wrong value is fatal
+    // ---- keys that Apache ZooKeeper parses itself: an invalid value is fatal
 
     pub(super) fn number<T: FromStr>(&self, key: &str) -> Result<T, LoadError> {
         self.get(key).map_or_else(|| Ok(default(key)), |setting| setting.parsed(key))
     }
 
-    /// Where the default depends on something.
+    /// Like `number`, with a default that the caller supplies instead of the catalog.
     pub(super) fn number_or<T: FromStr>(&self, key: &str, default: T) -> Result<T, LoadError> {
         self.get(key).map_or(Ok(default), |setting| setting.parsed(key))
     }
 
-    /// A port; 0 and absence are the same.
+    /// Reads a port number. Returns `None` if it is 0 or not set.
     pub(super) fn port(&self, key: &str) -> Result<Option<u16>, LoadError> {
         let Some(setting) = self.get(key) else { return Ok(None) };
         let number: i32 = setting.parsed(key)?;
@@ -218,15 +218,15 @@ impl Settings {
         }
     }
 
-    // ---- keys that the reference turns into properties: a wrong value is the default
+    // ---- keys that Apache ZooKeeper turns into properties: an invalid value means the default
 
-    /// A number among properties that the reference reads with `Integer.getInteger`. One that does not
-    /// decode, or has no meaning here, is the default, with a warning.
+    /// Reads a property that Apache ZooKeeper parses with `Integer.getInteger`. A value that is
+    /// malformed or out of range gives the default and a warning.
     pub(super) fn integer<T: Number>(&self, key: &str) -> T {
         self.lenient(self.property(key), key, default(key), Reading::Integer)
     }
 
-    /// Where the default depends on something.
+    /// Like `integer`, with a default that the caller supplies instead of the catalog.
     pub(super) fn integer_or<T: Number>(&self, key: &str, default: T) -> T {
         self.lenient(self.property(key), key, default, Reading::Integer)
     }
@@ -236,12 +236,12 @@ impl Settings {
         self.lenient(self.property(key), key, default(key), Reading::Long)
     }
 
-    /// As [`Settings::integer`], of decimal digits.
+    /// Like [`Settings::integer`], for a 64-bit number that must be decimal.
     pub(super) fn decimal<T: Number>(&self, key: &str) -> T {
         self.lenient(self.property(key), key, default(key), Reading::Decimal)
     }
 
-    /// As [`Settings::integer`], of a process property without prefix.
+    /// Like [`Settings::integer`], for a property without the prefix `zookeeper.`.
     pub(super) fn process_integer<T: Number>(&self, key: &str) -> T {
         self.lenient(self.process(key), key, default(key), Reading::Integer)
     }
@@ -251,13 +251,13 @@ impl Settings {
         self.lenient(self.process(key), key, default(key), Reading::Long)
     }
 
-    /// As [`Settings::integer`], with a fraction.
+    /// Like [`Settings::integer`], for a floating-point number.
     pub(super) fn real(&self, key: &str) -> f64 {
         let Some(setting) = self.property(key) else { return default(key) };
         setting.text.parse().unwrap_or_else(|_| self.use_default(setting, key, default(key)))
     }
 
-    /// A number where the caller found it; see [`Settings::integer`].
+    /// Parses a setting that the caller has looked up, by the rules of [`Settings::integer`].
     pub(super) fn lenient<T: Number>(
         &self,
         setting: Option<&Setting>,
@@ -278,18 +278,18 @@ impl Settings {
         default
     }
 
-    /// True for the text `true` only; with default true, false for anything else.
+    /// Reads a boolean property. Any value other than `true` is false, even if the default is true.
     pub(super) fn flag(&self, key: &str) -> bool {
         self.flag_or(key, default(key))
     }
 
-    /// Where the default depends on something.
+    /// Like `flag`, with a default that the caller supplies instead of the catalog.
     pub(super) fn flag_or(&self, key: &str, default: bool) -> bool {
         self.property(key).map_or(default, |setting| self.is_on(setting, key))
     }
 
-    /// Of our own: something that must not stay on. In the file or a process property; off unless
-    /// `true`, and loud if it is.
+    /// Reads one of Oxkeeper's rescue settings from the file or a property. Only `true` turns it
+    /// on. It must not stay on, so it is then reported at error level, with its `consequence`.
     pub(super) fn rescue(&self, key: &str, consequence: &str) -> bool {
         let on = self.process(key).filter(|setting| self.is_on(setting, key));
         if let Some(Setting { place, .. }) = on {
@@ -313,7 +313,7 @@ impl Settings {
         setting.is_true()
     }
 
-    /// Off only for `no`.
+    /// Reads a switch that is on unless its value is exactly `no`.
     pub(super) fn unless_no(&self, key: &str) -> bool {
         self.property(key).is_none_or(|setting| setting.text != "no")
     }

@@ -1,6 +1,7 @@
-//! The configuration as operators may see it: without secrets.
+//! Hides the secrets in the configuration that operators can see.
 //!
-//! Source: `docs/spec/operations.md` 3.3; the reference shows them (CVE-2026-24308 is about its log).
+//! Apache ZooKeeper shows them (CVE-2026-24308 is about its log).
+//! Source: `docs/spec/operations.md` 3.3.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +9,10 @@ use oxkeeper_security::secret::is_secret;
 
 use super::settings::Settings;
 
-/// In place of a secret.
+/// The text that replaces a secret.
 const HIDDEN: &str = "***";
 
-/// The text of a file, each secret hidden. A value that goes on over several lines is hidden on each.
+/// Returns the text of a file with each secret hidden, including its continuation lines.
 pub(super) fn text(bytes: &[u8]) -> String {
     let mut hides = false;
     let text = String::from_utf8_lossy(bytes);
@@ -60,8 +61,8 @@ fn secret_key(line: &str) -> Option<&str> {
 }
 
 impl Settings {
-    /// Everything that is a property in the reference's process: what `-D` says, and the file's keys that it does not
-    /// parse itself.
+    /// Returns the system properties that Apache ZooKeeper would have, with secrets hidden: the
+    /// `-D` flags, and the keys of the file that it does not parse itself.
     pub(super) fn shown(&self) -> BTreeMap<String, String> {
         let entries = self.entries.iter().filter(|(key, _)| super::keys::becomes_property(key));
         let entries = entries.map(|(key, setting)| (format!("zookeeper.{key}"), setting));

@@ -1,4 +1,4 @@
-//! How data are kept.
+//! The settings of the transaction log, snapshots and purging.
 //!
 //! Source: `docs/spec/operations.md` 1.5.
 
@@ -11,7 +11,7 @@ use super::numbers::Reading;
 use super::settings::{Settings, default};
 use super::{LoadError, Warning};
 
-/// How data are kept, with the reference's names.
+/// The settings of the transaction log, snapshots and purging.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StorageConfig {
     /// `preAllocSize` in KiB.
@@ -32,15 +32,15 @@ pub struct StorageConfig {
     pub snapshot_size_factor: f64,
     /// `snapshot.compression.method`.
     pub compression: Compression,
-    /// `serializeLastProcessedZxid.enabled`: do snapshots tell the last zxid?
+    /// `serializeLastProcessedZxid.enabled`: whether snapshots record the last zxid.
     pub last_zxid_section: bool,
     /// `snapshot.trust.empty`.
     pub trust_empty_snapshot: bool,
-    /// `oxkeeper.skipLoneChecks`, a rescue setting: a record of the log that is a check outside of a
-    /// multi is skipped.
+    /// `oxkeeper.skipLoneChecks`, a rescue setting: skips log records that hold a check operation
+    /// outside a multi.
     pub skip_lone_checks: bool,
-    /// `oxkeeper.acceptLostTail`, a rescue setting: the server starts although transactions at the end
-    /// of its log are known to be lost.
+    /// `oxkeeper.acceptLostTail`, a rescue setting: the server starts although transactions at the
+    /// end of its log are known to be lost.
     pub accept_lost_tail: bool,
     /// `digest.enabled`.
     pub digests: bool,
@@ -100,7 +100,8 @@ pub(super) fn read(settings: &Settings) -> Result<StorageConfig, LoadError> {
     })
 }
 
-/// Hours, or a number with a unit as release 3.10 takes it (ZOOKEEPER-4829).
+/// Reads `autopurge.purgeInterval`: a number of hours, or a duration with a unit as in Apache
+/// ZooKeeper 3.10 (ZOOKEEPER-4829).
 fn read_purge_interval(settings: &Settings) -> Result<Duration, LoadError> {
     const KEY: &str = "autopurge.purgeInterval";
     const MAX_MS: u64 = u32::MAX as u64 * DAY_MS;
@@ -111,7 +112,8 @@ fn read_purge_interval(settings: &Settings) -> Result<Duration, LoadError> {
     Ok(Duration::from_secs(u64::from(hours) * 3600))
 }
 
-/// The one number that is heard with and without the prefix, which wins.
+/// Reads `fsync.warningthresholdms`. Unlike other numbers, its flag works both with and without the
+/// prefix `zookeeper.`. The flag with the prefix wins.
 fn read_fsync_warning(settings: &Settings) -> u64 {
     const KEY: &str = "fsync.warningthresholdms";
     let setting = settings.property(KEY).or_else(|| settings.process(KEY));

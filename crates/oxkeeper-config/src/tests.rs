@@ -227,7 +227,7 @@ fn numbers_among_properties_are_read_as_java_decodes_them() {
     ] {
         assert_eq!(max_buffer(text), (number, false), "{text}");
     }
-    // Where Java keeps the default, so do we, and say it.
+    // Where Java keeps the default, Oxkeeper does too, and warns.
     for text in ["4M", "0x", "#", "", "08", "0x-1", "--1", "1_000", "10 000", "2147483648", "-1"] {
         assert_eq!(max_buffer(text), (DEFAULT_MAX_BUFFER, true), "{text}");
     }
@@ -493,7 +493,7 @@ fn keys_of_the_reference_are_no_misspellings() {
         let about = |warning: &&Warning| warning.text.contains(part);
         warnings.iter().find(about).unwrap_or_else(|| panic!("{part}: {found:#?}")).level
     };
-    // What people write to be protected, and is not.
+    // People set these keys for security, but they protect nothing.
     assert_eq!(level("requireClientAuthScheme"), Level::Error);
     assert_eq!(level("client.secure is for clients"), Level::Info);
     assert_eq!(level("jaasLoginRenew"), Level::Warn);
@@ -659,7 +659,7 @@ fn http_ports_are_closed_unless_asked_for() {
     assert_eq!(admin("admin.serverPort=81").as_deref(), Some("0.0.0.0:81"));
     assert_eq!(admin("admin.serverPort=81\nadmin.enableServer=false"), None);
     assert_eq!(admin("admin.serverPort=0"), None);
-    // The reference decodes this one, and keeps its default where that fails.
+    // Apache ZooKeeper reads this key with `Integer.decode`, and keeps the default if that fails.
     assert_eq!(admin("admin.serverPort=0x51").as_deref(), Some("0.0.0.0:81"));
     assert_eq!(admin("admin.serverPort=x").as_deref(), Some("0.0.0.0:8080"));
     assert_eq!(load("admin.serverPort=70000").err().unwrap().exit_code(), 2);

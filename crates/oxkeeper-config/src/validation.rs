@@ -48,7 +48,8 @@ fn check_tls(settings: &Settings, security: &SecurityConfig) {
     }
 }
 
-/// Reports a `superDigest` that no password matches. The value may be a password, so it is not shown.
+/// Reports a `superDigest` that no password matches. The value may be a password, so it is not
+/// shown.
 fn check_super_digest(settings: &Settings, auth: &AuthSettings) {
     const KEY: &str = "DigestAuthenticationProvider.superDigest";
     let setting = settings.property(KEY).filter(|setting| !setting.text.is_empty());

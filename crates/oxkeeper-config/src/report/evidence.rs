@@ -25,7 +25,8 @@ pub struct Evidence {
     pub log_disk: Option<Usage>,
     /// How many more files fit on the fuller of the two, rounded down to a power of two.
     pub free_inodes: Option<u64>,
-    /// For how long a log write or a measurement of the disks has been waiting, if a second or more.
+    /// For how long a log write or a measurement of the disks has been waiting, if a second or
+    /// more.
     pub disk_stalled_ms: Option<u64>,
     /// The new epochs that this voter entered after it had lost its leader or its quorum without
     /// notice. Several members count the same election.

@@ -24,15 +24,17 @@ pub struct Guard {
     /// The used part of this server's budget, which may exceed 100. It is `None` if the size of the
     /// memory is unknown, so that the memory is not guarded.
     pub used_percent: Option<u64>,
-    /// This server's budget and its use; `None` unless `mntr` is allowed or the caller is authorized.
+    /// This server's budget and its use; `None` unless `mntr` is allowed or the caller is
+    /// authorized.
     pub bytes: Option<GuardMemory>,
     /// The writes that this server has refused, or with `warn` would have refused.
     pub refused_writes: Recent,
-    /// The same for requests that set watches or add identities.
+    /// Like `refused_writes`, for requests that set watches or add identities.
     pub refused_watches: Recent,
-    /// The same for new sessions.
+    /// Like `refused_writes`, for new sessions.
     pub refused_sessions: Recent,
-    /// Those that have grown most since the memory became low, largest first.
+    /// The subtrees, sessions and hosts that have grown most since the memory became low, largest
+    /// first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub users: Vec<GuardUser>,
 }
@@ -61,7 +63,8 @@ pub enum GuardLevel {
     Normal,
     /// The server warns, and refuses nothing.
     Low,
-    /// Memory: those that have grown most may not grow. Disk: only deletes, sessions and locks pass.
+    /// Memory: those that have grown most may not grow. Disk: only deletes, sessions and locks
+    /// pass.
     Short,
     /// Memory: only sessions and locks may grow. Disk: only deletes and sessions pass.
     Full,
