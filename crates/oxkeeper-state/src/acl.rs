@@ -1,4 +1,4 @@
-//! Access control: who may do what, which lists are valid, what a reader of a list may see.
+//! Access control: checks permissions, validates and expands ACLs, and redacts them for getACL.
 //!
 //! Source: `docs/spec/client-protocol.md` 11.1 to 11.4 and 8 (getACL).
 
@@ -12,8 +12,8 @@ use oxkeeper_proto::{Encode, ErrorCode};
 use crate::auth::{AuthSettings, Provider};
 use crate::x500;
 
-/// Does `acl` grant at least one of `wanted` (bits of [`perms`]) to someone with these identities?
-/// An empty list grants everything.
+/// Whether `acl` grants at least one of `wanted` (bits of [`perms`]) to a client with the
+/// identities `ids`. An empty list grants everything.
 pub fn permits(settings: &AuthSettings, acl: &[Acl], wanted: i32, ids: &[Id]) -> bool {
     if settings.skip_acl || acl.is_empty() {
         return true;
@@ -30,8 +30,8 @@ pub fn permits(settings: &AuthSettings, acl: &[Acl], wanted: i32, ids: &[Id]) ->
         })
 }
 
-/// As [`permits`], for the list of a stored node. `None` is a list that the ACL table lacks (a fuzzy
-/// snapshot before its replay): closed to all but the super user.
+/// Like [`permits`], for the ACL of a stored node. `acl` is `None` if the ACL table lacks it, as it
+/// may before a fuzzy snapshot is replayed. Only the super user has access then.
 pub fn permits_node(settings: &AuthSettings, acl: Option<&[Acl]>, wanted: i32, ids: &[Id]) -> bool {
     match acl {
         Some(acl) => permits(settings, acl, wanted, ids),
@@ -39,7 +39,7 @@ pub fn permits_node(settings: &AuthSettings, acl: Option<&[Acl]>, wanted: i32, i
     }
 }
 
-/// Is `held`, an id of the connection, meant by `granted`, an id of the ACL, both of one scheme?
+/// Whether the connection's id `held` matches the ACL's id `granted`. Both have the same scheme.
 fn matches(settings: &AuthSettings, provider: Provider, held: &str, granted: &str) -> bool {
     match provider {
         Provider::Ip => match (parse_ip(held), IpRange::parse(granted)) {
@@ -74,7 +74,7 @@ impl IpRange {
         (bits <= width).then_some(IpRange { base, bits })
     }
 
-    /// Equal family, and equal after masking.
+    /// Whether `ip` has the range's address family and its first `bits` bits.
     fn contains(self, ip: IpAddr) -> bool {
         match (self.base, ip) {
             (IpAddr::V4(base), IpAddr::V4(ip)) => {
@@ -93,13 +93,13 @@ impl IpRange {
 
 fn parse_ip(text: &str) -> Option<IpAddr> {
     if text.contains(':') {
-        // Groups only: the reference knows no dotted quad at the end.
+        // Apache ZooKeeper does not accept an IPv6 address that ends in a dotted quad.
         if text.contains('.') {
             return None;
         }
         return text.parse::<Ipv6Addr>().ok().map(IpAddr::V6);
     }
-    // Unlike the standard parser, the reference accepts leading zeros (decimal).
+    // Unlike Rust's parser, Apache ZooKeeper accepts leading zeros, and reads them as decimal.
     let mut octets = [0; 4];
     let mut parts = text.split('.');
     for octet in &mut octets {
@@ -108,11 +108,11 @@ fn parse_ip(text: &str) -> Option<IpAddr> {
     parts.next().is_none().then_some(IpAddr::V4(Ipv4Addr::from(octets)))
 }
 
-/// Checks the list of a create or setACL and expands it to what is stored.
+/// Validates the ACL of a create or setACL, and returns the list to store.
 ///
-/// Exact duplicates go, `auth` becomes one entry per authenticating identity of the requester.
-/// Returns `None` as soon as the encoded entries exceed `max_bytes`.
-/// Errors: `InvalidAcl`, or `MarshallingError` for a null id where the scheme needs one.
+/// Exact duplicates are removed, and `auth` becomes one entry per authenticating identity of the
+/// requester. Returns `None` as soon as the encoded entries exceed `max_bytes`. Errors:
+/// `InvalidAcl`, or `MarshallingError` for a null id where the scheme needs one.
 pub fn expand(
     settings: &AuthSettings,
     entries: Option<&[AclEntry<'_>]>,
@@ -124,7 +124,8 @@ pub fn expand(
         return Err(ErrorCode::InvalidAcl);
     }
     let mut expanded = Vec::with_capacity(entries.len());
-    // Long lists are sorted out by a set; a quadratic scan would let one request stall the server.
+    // A set finds the duplicates in a long list. A quadratic scan would let one request stall the
+    // server.
     let mut seen = (entries.len() > 16).then(|| hashbrown::HashSet::with_hasher(hasher()));
     let mut len = 0;
     for (at, entry) in entries.iter().enumerate() {
@@ -188,8 +189,8 @@ fn expand_entry(
     Ok(())
 }
 
-/// Two parts around a colon, the second not empty. The reference splits and then ignores empty parts
-/// at the end, so colons may trail.
+/// Whether `id` has the form `user:hash` with a non-empty hash. Trailing colons are allowed,
+/// because Apache ZooKeeper ignores empty parts at the end when it splits the id.
 fn is_valid_digest_id(id: &str) -> bool {
     match id.trim_end_matches(':').split_once(':') {
         Some((_, hash)) => !hash.contains(':'),

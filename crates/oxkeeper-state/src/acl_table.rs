@@ -30,9 +30,9 @@ pub struct AclTable {
     sorted: CowMap<Arc<[Acl]>>,
     open: Arc<[Acl]>,
     encoded_bytes: usize,
-    /// Given out last.
+    /// The id that was assigned last.
     last_id: AclId,
-    /// The one that a node got last: most nodes have the same.
+    /// The id that a node received last. It is cached because most nodes have the same ACL.
     recent: AclId,
     /// The list of `recent`, unless it was dropped, so that it is found without hashing.
     recent_list: Option<Arc<[Acl]>>,
@@ -77,7 +77,7 @@ impl AclTable {
         self.shared(id).map(|list| &**list)
     }
 
-    /// As [`AclTable::get`], shared.
+    /// Like [`AclTable::get`], but returns the `Arc`, so that the caller can keep the list.
     pub fn shared(&self, id: AclId) -> Option<&Arc<[Acl]>> {
         if id == OPEN_ACL {
             return Some(&self.open);
@@ -86,7 +86,8 @@ impl AclTable {
         recent.or_else(|| self.lists.get(&id).map(|entry| &entry.list))
     }
 
-    /// The id of `list` (an entry is made if needed), for one more node.
+    /// Returns the id of `list`, and increments its reference count. Adds an entry if there is
+    /// none.
     pub fn intern(&mut self, list: &[Acl]) -> AclId {
         if let Some(entry) = self.lists.get_mut(&self.recent)
             && *entry.list == *list
@@ -106,14 +107,14 @@ impl AclTable {
         id
     }
 
-    /// One more node has this id.
+    /// Increments the reference count of `id`.
     pub fn retain(&mut self, id: AclId) {
         if let Some(entry) = self.lists.get_mut(&id) {
             entry.nodes += 1;
         }
     }
 
-    /// One node less has this id; the last one takes the entry along.
+    /// Decrements the reference count of `id`, and removes the entry when no node uses it.
     pub fn release(&mut self, id: AclId) {
         let Some(entry) = self.lists.get_mut(&id) else { return };
         entry.nodes = entry.nodes.saturating_sub(1);

@@ -32,7 +32,7 @@ pub struct Change<'a> {
     pub parent_acl: Option<&'a [Acl]>,
 }
 
-/// Is told every change of a znode, in order, while the transaction is applied.
+/// Receives every change of a znode, in order, while a transaction is applied.
 pub trait Changes {
     /// One change. Readers cannot see it yet.
     fn changed(&mut self, change: &Change<'_>);
@@ -43,7 +43,7 @@ pub trait Changes {
     }
 }
 
-/// Nobody is told.
+/// Ignores all changes.
 impl Changes for () {
     fn changed(&mut self, _: &Change<'_>) {}
 
@@ -52,18 +52,18 @@ impl Changes for () {
     }
 }
 
-/// What a transaction did: what its reply says.
+/// The result of applying a transaction, from which the reply is built.
 ///
 /// If no reply is wanted, paths are empty, stats are zero and lists are empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// A create of any kind.
     Created {
-        /// Which one, by the record's type: a multi's result is typed by it.
+        /// The type of the create record, which decides the type of its result in a multi.
         op: OpCode,
         /// Full path, sequence number included.
         path: String,
-        /// As of creation.
+        /// The stat at the time of creation.
         stat: Stat,
     },
     /// A delete.
@@ -89,15 +89,15 @@ pub enum Outcome {
     Multi(Vec<Outcome>),
     /// A multi that failed: one [`ErrorCode`] number per operation, 0 before the failed one.
     MultiFailed(Vec<i32>),
-    /// A session.
+    /// A session was created.
     SessionCreated {
         /// Negotiated timeout in ms.
         timeout_ms: i32,
     },
-    /// A session's end.
+    /// A session was closed or has expired.
     SessionClosed,
-    /// A failed request, as an [`ErrorCode`] number; or one whose effect, in a replay, was there
-    /// already or no longer possible.
+    /// The request failed with this [`ErrorCode`] number. In a replay, this also means that the
+    /// transaction's effect was already present or is no longer possible.
     Failed(i32),
 }
 
@@ -119,7 +119,8 @@ pub(crate) fn split_path(path: &str) -> Option<(&str, &str)> {
     (!name.is_empty() && parent != "/").then_some((parent, name))
 }
 
-/// Who did it and when; and whether somebody waits for the outcome.
+/// The transaction that is being applied, the receiver of its changes, and whether a reply needs
+/// its outcome.
 struct Context<'a> {
     header: TxnHeader,
     zxid: Zxid,
@@ -128,7 +129,8 @@ struct Context<'a> {
 }
 
 impl State {
-    /// These transactions are about to be applied: several together take less time if all are named before.
+    /// Prefetches the znodes of the transactions that will be applied next into the CPU cache. A
+    /// batch is applied faster that way.
     pub fn prefetch<'a, 'b: 'a>(&self, next: impl Iterator<Item = &'a Payload<'b>>) {
         self.tree.prefetch(next.filter_map(|payload| payload.txn.path()));
     }
@@ -147,7 +149,7 @@ impl State {
         let zxid = Zxid(header.zxid);
         let mut context = Context { header, zxid, changes, want_reply };
         let outcome = self.apply_txn(&payload.txn, &mut context);
-        // Not before: a snapshot named by this zxid must have all effects of a multi.
+        // Advance the zxid only now: a snapshot named after it must have all effects of a multi.
         self.last_zxid = self.last_zxid.max(zxid);
         let digest = payload.digest.filter(|digest| digest.version == DIGEST_VERSION);
         if let Some(digest) = digest {
@@ -241,12 +243,13 @@ impl State {
         }
     }
 
-    /// A replayed create of a node that a fuzzy snapshot already had.
+    /// Replays the create of a node that a fuzzy snapshot already has.
     ///
-    /// The parent may have been written before the node: type 1 still raises its cversion (the
-    /// other types do not, in the reference). The node's ACL may be one that the snapshot's table
-    /// did not have yet: type 1 sets it; the others only if the node's is unknown, which nothing
-    /// else would ever repair.
+    /// The snapshot may have the parent from before the create. A plain create (type 1) therefore
+    /// still raises the parent's cversion. As in Apache ZooKeeper, the other types do not.
+    ///
+    /// The snapshot's ACL table may also lack the node's ACL. A plain create always sets the ACL.
+    /// The other types set it only if it is unknown, because nothing else would ever repair that.
     fn create_existing(
         &mut self,
         create: &CreateTxn<'_>,
@@ -266,7 +269,8 @@ impl State {
         NODE_EXISTS
     }
 
-    /// The parent's share of a create; `cversion` -1 means one more than it has.
+    /// Updates the parent's cversion and pzxid for a create, unless its cversion is already that
+    /// high. A `cversion` of -1 means the current one plus 1.
     fn raise_cversion(&mut self, parent: NodeId, path: &str, cversion: i32, zxid: Zxid) {
         let stored = self.tree.persisted(parent).cversion;
         let cversion = if cversion == -1 { stored.wrapping_add(1) } else { cversion };
@@ -278,11 +282,11 @@ impl State {
         }
     }
 
-    /// Deletes a node as part of transaction `zxid`, with what a replay may find below it.
+    /// Deletes a node as part of transaction `zxid`, with any descendants that it has in a replay.
     pub(crate) fn delete(&mut self, zxid: Zxid, path: &str, changes: &mut dyn Changes) -> Outcome {
         let Some((parent_path, name)) = split_path(path) else { return NO_NODE };
         let Some(parent) = self.tree.lookup_parent(parent_path) else { return NO_NODE };
-        // Also if the node is missing: a fuzzy snapshot may have the parent from before.
+        // Do this even if the node is missing: a fuzzy snapshot may have an older parent.
         if self.tree.persisted(parent).pzxid < zxid.0 {
             self.change_stat(parent, parent_path, |stat| stat.pzxid = zxid.0);
         }
@@ -306,7 +310,7 @@ impl State {
         self.quota_deleted(path, parent_path, name, self.tree.data(node).map_or(0, <[u8]>::len));
         let mut doomed = vec![];
         if self.tree.child_count(node) > 0 {
-            // Only in a replay: these were created later, and will be again.
+            // Descendants exist only in a replay. Later transactions will create them again.
             self.tree.visit_below(node, |node| doomed.push(node));
         }
         for below in doomed {
@@ -320,7 +324,8 @@ impl State {
         }
     }
 
-    /// Takes a node that is about to go out of all that is derived from the tree.
+    /// Removes a node that is about to be deleted from the digest, the size of all paths, the
+    /// indexes by owner and the reference count of its ACL.
     fn forget(&mut self, node: NodeId, path: &str) {
         self.subtract_digest(node, path);
         self.path_bytes -= path.len() as u64;
@@ -411,7 +416,7 @@ impl State {
         }
     }
 
-    /// All operations or none; the leader has found out which.
+    /// Applies all operations of a multi, or none if the leader has recorded an error for any.
     fn multi(&mut self, txns: &[Txn<'_>], context: &mut Context<'_>) -> Outcome {
         if txns.iter().any(|txn| matches!(txn, Txn::Error(_))) {
             let code = |txn: &Txn<'_>| if let Txn::Error(code) = txn { *code } else { 0 };
@@ -433,7 +438,7 @@ impl State {
         Outcome::Multi(outcomes)
     }
 
-    /// Ends a session, with the listed nodes and all other ephemerals that are known to be its.
+    /// Closes a session, and deletes the listed nodes and all other ephemerals that it owns.
     fn close_session<P: AsRef<str>>(&mut self, paths: &[P], context: &mut Context<'_>) -> Outcome {
         let session = context.header.client_id;
         self.sessions.remove(&session);

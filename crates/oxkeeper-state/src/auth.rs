@@ -35,7 +35,7 @@ impl DigestAlgorithm {
     pub const NAMES: &str =
         "SHA1, SHA-224, SHA-256, SHA-384, SHA-512, SHA3-224, SHA3-256, SHA3-384, SHA3-512";
 
-    /// By its name in Java, in upper or lower case.
+    /// Parses the Java name of an algorithm, ignoring case.
     pub fn parse(name: &str) -> Option<DigestAlgorithm> {
         Some(match &*name.to_ascii_uppercase() {
             "SHA" | "SHA1" | "SHA-1" => DigestAlgorithm::Sha1,
@@ -66,32 +66,36 @@ impl DigestAlgorithm {
     }
 }
 
-/// Which schemes exist and who is above all ACLs. The same on every server of an ensemble.
+/// The authentication schemes and super users. They must be the same on all members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthSettings {
     /// `skipACL=yes`: no permission is ever checked.
     pub skip_acl: bool,
-    /// Is the `digest` scheme there? (`DigestAuthenticationProvider.enabled`)
+    /// `DigestAuthenticationProvider.enabled`: whether the `digest` scheme is enabled.
     pub digest_enabled: bool,
     /// `DigestAuthenticationProvider.digestAlg`.
     pub digest_algorithm: DigestAlgorithm,
-    /// `DigestAuthenticationProvider.superDigest`: the `digest` identity (`user:hash`) that is also super.
+    /// `DigestAuthenticationProvider.superDigest`: the `digest` identity (`user:hash`) that is also
+    /// super.
     pub super_digest: Option<Id>,
-    /// Is the `sasl` scheme there?
+    /// Whether the `sasl` scheme is enabled.
     pub sasl_enabled: bool,
-    /// Can clients log in by SASL? The scheme alone lets ACLs name those who could.
+    /// Whether clients can log in with SASL. `sasl_enabled` alone only lets ACLs name SASL users.
     pub sasl_logins: bool,
     /// `letAnySaslUserDoX`: an ACL id of scheme `sasl` that matches every SASL user.
     pub any_sasl_user: Option<String>,
-    /// `allowSaslFailedClients`: who fails to log in goes on without the identity, unless it is enforced.
+    /// `allowSaslFailedClients`: whether a client whose login fails continues without a SASL
+    /// identity. It does not apply if SASL is enforced.
     pub failed_sasl_goes_on: bool,
-    /// Is the `x509` scheme there?
+    /// Whether the `x509` scheme is enabled.
     pub x509_enabled: bool,
     /// `X509AuthenticationProvider.superUser`: a subject name that matches every `x509` entry.
     pub x509_super: Option<String>,
-    /// The `ensemble` scheme, if configured: names it accepts (`ensembleAuthName`), none = all.
+    /// `ensembleAuthName`: the names that the `ensemble` scheme accepts. An empty list accepts all
+    /// names, and `None` means that the scheme is not configured.
     pub ensemble_names: Option<Vec<String>>,
-    /// `enforce.auth.schemes`: without an identity of one of these, requests are refused. Empty = off.
+    /// `enforce.auth.schemes`: without an identity of one of these, requests are refused. Empty =
+    /// off.
     pub enforced_schemes: Vec<String>,
 }
 
@@ -125,7 +129,7 @@ pub(crate) enum Provider {
 }
 
 impl Provider {
-    /// May the `auth` scheme expand to identities of this provider?
+    /// Whether the `auth` scheme may expand to identities of this provider.
     pub(crate) fn is_authenticating(self) -> bool {
         matches!(self, Provider::Digest | Provider::Sasl | Provider::X509)
     }
@@ -143,17 +147,18 @@ impl AuthSettings {
         }
     }
 
-    /// Can a connection have identities of this scheme, or an ACL name them?
+    /// Whether `scheme` has a provider, so that connections and ACLs can use it.
     pub fn has_scheme(&self, scheme: &str) -> bool {
         self.provider(scheme).is_some()
     }
 
-    /// Must a connection have an identity of this scheme, or of another that is enforced?
+    /// Whether `scheme` is one of the enforced schemes, of which a connection needs at least one.
     pub fn enforces(&self, scheme: &str) -> bool {
         self.enforced_schemes.iter().any(|enforced| enforced == scheme)
     }
 
-    /// May a connection with these identities make requests (11.6)?
+    /// Whether a connection with these identities may make requests
+    /// (`docs/spec/client-protocol.md` 11.6).
     pub fn enforcement_met(&self, ids: &[Id]) -> bool {
         self.enforced_schemes.is_empty() || ids.iter().any(|id| self.enforces(&id.scheme))
     }
@@ -187,7 +192,7 @@ pub fn ip_identity(peer: IpAddr) -> Id {
 
 /// The `digest` identity that `user:password` stands for: `user:base64(hash(user:password))`.
 ///
-/// Nothing is checked, so nothing can fail: the password only selects who one is.
+/// This cannot fail: a wrong password simply gives a different identity.
 pub fn digest_identity(algorithm: DigestAlgorithm, auth: &[u8]) -> Id {
     let text = decode_utf8(auth);
     let user = text.split(':').next().unwrap_or_default();
@@ -227,8 +232,8 @@ pub fn authenticate(
     }
 }
 
-/// What whoAmI calls the user of an identity: the id, without the hash of a digest; nothing for a
-/// scheme without provider.
+/// Returns the user name that whoAmI reports: the id, without the hash of a digest. It is empty for
+/// a scheme without a provider.
 pub fn user_name<'a>(settings: &AuthSettings, id: &'a Id) -> Cow<'a, str> {
     match settings.provider(&id.scheme) {
         None => "".into(),
@@ -252,7 +257,8 @@ mod tests {
         assert_eq!(digest_identity(Sha1, b"ben:passwd").id, "ben:GnIFqmuceuc/72KWrVhTHjDv9u4=");
     }
 
-    /// Made by Java: `DigestAuthenticationProvider.generateDigest("super:test")` with each algorithm.
+    /// The expected hashes come from Java's
+    /// `DigestAuthenticationProvider.generateDigest("super:test")`.
     #[test]
     fn other_hashes_match_the_reference() {
         let id = |name| digest_identity(DigestAlgorithm::parse(name).unwrap(), b"super:test").id;

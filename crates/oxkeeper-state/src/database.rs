@@ -1,4 +1,4 @@
-//! A data directory to a state: the snapshot, then the log.
+//! Builds a state from a data directory: loads the snapshot, and then replays the log.
 //!
 //! Source: `docs/spec/storage-formats.md` 7, 8.
 
@@ -8,7 +8,7 @@ use oxkeeper_proto::{Acl, Zxid};
 
 use crate::{Options, State, StateLoader};
 
-/// What a data directory is loaded into.
+/// Receives the snapshot and the transactions of a data directory, and builds a state from them.
 #[derive(Debug)]
 pub struct StateDatabase {
     seed: u64,
@@ -21,14 +21,14 @@ pub struct StateDatabase {
 
 #[derive(Debug)]
 enum Stage {
-    /// Nothing has come yet; a directory may have no snapshot.
+    /// Nothing has been loaded yet. A directory may have no snapshot at all.
     Empty,
     Loading(Box<StateLoader>),
     Loaded(Box<State>),
 }
 
 impl StateDatabase {
-    /// Nothing. Arguments as in [`State::with_options`].
+    /// Creates an empty database. The arguments are those of [`State::with_options`].
     pub fn new(seed: u64, options: Options) -> StateDatabase {
         StateDatabase {
             seed,
@@ -111,7 +111,8 @@ impl Database for StateDatabase {
             Stage::Loading(loader) => {
                 let mut state = loader.finish_for_replay(zxid)?;
                 state.infers_settings = self.infers_settings;
-                // zxid 0: no digest known; older than the name: a leader that has just begun.
+                // A digest section with zxid 0 means that no digest is known. One that is older
+                // than the snapshot's name comes from a leader that has just begun its epoch.
                 let known = digest.filter(|digest| {
                     digest.version == DIGEST_VERSION
                         && digest.zxid != Zxid::ZERO
@@ -170,7 +171,7 @@ fn apply_and_compare(state: &mut State, payload: &Payload<'_>) -> DigestCheck {
         Some(digest) if state.has_digest(digest.tree as u64) && state.is_verified() => {
             DigestCheck::Equal
         }
-        // A tree that was not exact before says nothing when it differs.
+        // A different digest is a mismatch only if the tree was exact before.
         Some(_) if exact_before => DigestCheck::Unequal,
         _ => DigestCheck::NotCompared,
     }

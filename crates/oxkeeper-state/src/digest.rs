@@ -6,7 +6,8 @@
 
 use oxkeeper_proto::snapshot::StatPersisted;
 
-/// Nodes whose path starts so count 0 (`/zookeeper` itself and the root count).
+/// Nodes whose path has this prefix are not part of the digest. `/zookeeper` itself and the root
+/// are.
 const EXCLUDED: &str = "/zookeeper/";
 
 /// The length of a stat as it is hashed.

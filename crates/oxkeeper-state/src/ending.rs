@@ -1,4 +1,5 @@
-//! Sessions whose ephemeral znodes are being deleted in steps, and the reads that must wait for them.
+//! Sessions whose ephemeral znodes are being deleted in steps, and the reads that must wait for
+//! them.
 //!
 //! A session is *ending* from the transaction that sets its timeout to [`ENDING_TIMEOUT_MS`] until
 //! its closeSession. Its remaining ephemerals are still in the tree, but no client may see them,

@@ -57,8 +57,8 @@ impl State {
     /// `digest`. Until then digests of records are not compared. A section that is older than the
     /// snapshot's name, or has zxid 0, is ignored.
     pub fn expect_digest(&mut self, at: Zxid, digest: u64) {
-        // Apache ZooKeeper changes the znodes before it records the digest, so its file can hold the
-        // transaction after `at`. The tree then never has this digest.
+        // Apache ZooKeeper changes the znodes before it records the digest, so its file can hold
+        // the transaction after `at`. The tree then never has this digest.
         let lags = matches!(self.trust, Trust::Presumed { newest } if newest.is_next(at));
         if at > Zxid::ZERO && at >= self.last_zxid && !lags {
             self.trust = Trust::FuzzyUntil { at, expected: digest };

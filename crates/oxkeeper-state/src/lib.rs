@@ -15,7 +15,7 @@
 //! | [`load`], [`database`] | a snapshot, a data directory to a state |
 //! | [`stand_in`] | replacements for data that keep the digests |
 //! | [`walk`] | the state as a snapshot, step by step, while it changes |
-//! | [`watch`] | who is told what |
+//! | [`watch`] | watches and their notifications |
 //! | [`prepare`] | request to transaction, against all that is proposed but not yet applied |
 //! | [`serve`] | reads |
 //! | [`reply`] | bodies of replies to writes |

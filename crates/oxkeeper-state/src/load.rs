@@ -1,4 +1,4 @@
-//! Snapshot to state: takes the nodes as they are read.
+//! Builds a state from a snapshot, node by node as the snapshot is read.
 //!
 //! Source: `docs/spec/storage-formats.md` 6.2, 7.5.
 
@@ -24,21 +24,22 @@ pub struct StateLoader {
     root_seen: bool,
     /// The largest zxid of a transaction that has left a trace in a stat.
     newest: Zxid,
-    /// Of the last node.
+    /// The path of the node that was loaded last.
     path: String,
-    /// That node and those above it, each with the length of its path: one of them is usually the next one's parent.
+    /// The last node and its ancestors, each with the length of its path. One of them is usually
+    /// the parent of the next node.
     line: Vec<(usize, NodeId)>,
-    /// Parents of others, lately.
+    /// A cache of recently used parents that were not in `line`, by path.
     parents: HashMap<Box<str>, NodeId, FixedState>,
 }
 
-/// Parents that are remembered.
+/// Maximum number of entries in the cache of parents. A full cache is cleared.
 const PARENTS: usize = 4096;
 /// A parent with a longer path is not remembered, or the paths could take as much as the tree.
 const MAX_PARENT_BYTES: usize = 1024;
 
 impl StateLoader {
-    /// Starts with nothing. `seed` as in [`State::new`].
+    /// Creates an empty loader. See [`State::new`] for `seed`.
     pub fn new(seed: u64, options: Options) -> StateLoader {
         let mut state = State::bare(seed, options);
         state.tree.begin_load();
@@ -54,10 +55,11 @@ impl StateLoader {
         }
     }
 
-    /// The state after `zxid`, the snapshot's name or the zxid of a SNAP packet; or what is missing.
+    /// Returns the state after `zxid`, which is the snapshot's name or the zxid of a SNAP packet.
+    /// The error says what the snapshot lacks.
     ///
-    /// The snapshot is taken for fuzzy without a known end: digests are compared from the first
-    /// equal one on, unless [`State::expect_digest`] tells more.
+    /// The snapshot is treated as fuzzy with an unknown end. Digests are therefore compared only
+    /// from the first equal one on, unless [`State::expect_digest`] gives the end.
     pub fn finish(self, zxid: Zxid) -> Result<State, String> {
         let mut state = self.finish_for_replay(zxid)?;
         state.tree.end_start();
@@ -116,7 +118,7 @@ impl StateLoader {
 }
 
 impl StateLoader {
-    /// The node at `path`, which becomes the last one of the line.
+    /// Finds the parent node at `path`, and makes it the last entry of `self.line`.
     fn parent(&mut self, path: &str) -> Result<Option<NodeId>, String> {
         if self.path.as_bytes().starts_with(path.as_bytes())
             && let Ok(at) = self.line.binary_search_by_key(&path.len(), |(len, _)| *len)

@@ -40,7 +40,8 @@ pub(crate) fn acl_bytes(list: &[Acl]) -> usize {
 /// The numbers of live bytes at which the guard's levels begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Thresholds {
-    /// From here on, only sessions and locks may grow. It is negative if others use the whole budget.
+    /// From here on, only sessions and locks may grow. It is negative if others use the whole
+    /// budget.
     pub full: i64,
     /// The distance from [`Self::short`] to `full`.
     pub margin: i64,
@@ -50,12 +51,12 @@ impl Thresholds {
     /// The thresholds of a server whose memory is unknown.
     pub const NONE: Thresholds = Thresholds { full: 1 << 60, margin: 1 << 50 };
 
-    /// From here on, growth is attributed to those that cause it.
+    /// The live bytes from which growth is attributed to the users that cause it.
     pub fn low(self) -> i64 {
         self.short() - self.margin / 2
     }
 
-    /// From here on, those that have grown most are refused.
+    /// The live bytes from which the users that have grown most are refused.
     pub fn short(self) -> i64 {
         self.full - self.margin
     }
@@ -119,7 +120,7 @@ pub(crate) fn subtree_of(path: &str) -> &str {
     path.split('/').nth(1).unwrap_or(NEW_SUBTREES)
 }
 
-/// The same for a create or a delete, which is attributed to the parent.
+/// Like `subtree_of`, for a create or a delete, which is attributed to the parent.
 pub(crate) fn subtree_of_parent(path: &str) -> &str {
     subtree_of(path.rsplit_once('/').map_or("", |(parent, _)| parent))
 }

@@ -1,4 +1,5 @@
-//! The owner field of a znode: whose, or what kind it is.
+//! Interprets a znode's `ephemeralOwner` field, which holds a session id or marks a container or a
+//! TTL znode.
 //!
 //! Source: `docs/spec/client-protocol.md` 7.4, `docs/spec/storage-formats.md` 6.2.
 
@@ -24,16 +25,16 @@ pub fn are_of_one_server(a: SessionId, b: SessionId) -> bool {
     a >> 56 == b >> 56 && distance_ms < BORROWED_CLOCK_OFFSET_MS / 2
 }
 
-/// What an owner field says.
+/// The kind of znode that an owner field stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OwnerKind {
     /// A plain node.
     None,
     /// Reaped once its last child is gone.
     Container,
-    /// Reaped when it has no children and was not modified for so long.
+    /// Reaped when it has no children and has not been modified for `ttl_ms`.
     Ttl {
-        /// In ms.
+        /// The time to live, in ms.
         ttl_ms: i64,
     },
     /// Dies with its session.
@@ -56,7 +57,7 @@ impl Default for OwnerRules {
 }
 
 impl OwnerRules {
-    /// What `owner` means.
+    /// Returns the kind of a znode with the owner field `owner`.
     pub fn kind(self, owner: i64) -> OwnerKind {
         match owner {
             0 => OwnerKind::None,
@@ -67,8 +68,8 @@ impl OwnerRules {
                 OwnerKind::Ttl { ttl_ms: owner & if is_current { MAX_TTL_MS } else { i64::MAX } }
             }
             _ if self.extended_types && owner as u64 & EXTENDED == EXTENDED => {
-                // Bits 40 to 55 name a feature; no other than 0 exists. A node with another one
-                // is kept as a plain node rather than lost.
+                // Bits 40 to 55 select an extended type, and only 0 (TTL) is defined. A node of
+                // another type is kept as a plain node, so that it is not lost.
                 let low = owner & !(EXTENDED as i64);
                 if low <= MAX_TTL_MS { OwnerKind::Ttl { ttl_ms: low } } else { OwnerKind::None }
             }
@@ -103,7 +104,7 @@ impl OwnerRules {
         }
     }
 
-    /// What clients see of a stored stat (`docs/spec/client-protocol.md` 7.2).
+    /// Converts a stored stat to the one that clients see (`docs/spec/client-protocol.md` 7.2).
     pub fn client_stat(self, stat: &StatPersisted, data_length: usize, children: u32) -> Stat {
         let ephemeral_owner = match self.kind(stat.ephemeral_owner) {
             OwnerKind::Ephemeral(session) => session,

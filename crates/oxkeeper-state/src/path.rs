@@ -1,7 +1,7 @@
 //! Which paths are legal, and how they split.
 //!
-//! Source: `docs/spec/client-protocol.md` 7.5. Legality is defined on UTF-16 units, so every character
-//! beyond U+FFFF (two surrogates) is illegal.
+//! Source: `docs/spec/client-protocol.md` 7.5. Legality is defined on UTF-16 units, so every
+//! character beyond U+FFFF (two surrogates) is illegal.
 
 /// The four nodes that no client may delete.
 const PROTECTED: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];
@@ -20,12 +20,13 @@ pub fn is_valid(path: &str) -> bool {
     }
 }
 
-/// Printable ASCII, and no name is empty or begins with a dot. Nearly all paths are.
+/// The fast check that nearly all paths pass: only printable ASCII, and no component that is empty
+/// or begins with a dot.
 fn is_plain(path: &[u8]) -> bool {
     let fits = |(before, byte): (&u8, &u8)| {
         (0x20..0x7f).contains(byte) & !((*before == b'/') & matches!(byte, b'/' | b'.'))
     };
-    // Without an early end, so that many bytes are looked at together.
+    // There is no early exit, so that the compiler can vectorize the loop.
     path.iter().zip(&path[1..]).fold(!path.ends_with(b"/"), |all, pair| all & fits(pair))
 }
 
@@ -40,12 +41,12 @@ fn is_valid_char(c: char) -> bool {
     )
 }
 
-/// Does the path hold a NUL? It is all that `exists` refuses.
+/// Whether `path` contains a NUL. This is the only check that `exists` makes of a path.
 pub fn has_nul(path: &str) -> bool {
     path.as_bytes().contains(&0)
 }
 
-/// Is this one of the built-in nodes that cannot be deleted (7.6)?
+/// Whether `path` is a built-in node that cannot be deleted (`docs/spec/client-protocol.md` 7.6).
 pub fn is_protected(path: &str) -> bool {
     PROTECTED.contains(&path)
 }
@@ -61,15 +62,16 @@ pub fn is_system(path: &str) -> bool {
     contains("/zookeeper", path)
 }
 
-/// What stands before the last slash, and behind it. Names are short: the searches of `str` take longer to begin.
+/// Splits `path` at its last slash. Names are short, so a plain loop is faster than the search
+/// methods of `str`, which take longer to set up.
 #[inline]
 pub(crate) fn cut_last(path: &str) -> Option<(&str, &str)> {
     let slash = path.bytes().rposition(|byte| byte == b'/')?;
     Some((&path[..slash], &path[slash + 1..]))
 }
 
-/// The part before the last slash, "/" for a top-level node, and the name behind it. `None` fails the
-/// weak check: no slash at all, or a NUL.
+/// Returns the parent's path, which is "/" for a top-level node, and the name. Returns `None` if
+/// `path` has no slash or contains a NUL; nothing else is checked.
 pub fn split(path: &str) -> Option<(&str, &str)> {
     if has_nul(path) {
         return None;

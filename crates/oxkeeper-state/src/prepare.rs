@@ -1,9 +1,10 @@
-//! Request to transaction: the leader's checks, against the state plus everything that is proposed but
-//! not applied yet.
+//! Turns requests into transactions. The leader checks each request against the state plus
+//! everything that is proposed but not applied yet.
 //!
-//! This is the only place where a write can fail. A request that fails still becomes a transaction (an
-//! error, or a multi that failed) and uses its zxid; only what cannot be parsed is refused without one.
-//! The order of the checks decides which error a client sees; it is the reference's.
+//! This is the only place where a write can fail. A request that fails still becomes a transaction
+//! (an error, or a multi that failed) and uses its zxid; only what cannot be parsed is refused
+//! without one. The order of the checks decides which error a client sees, and is the same as in
+//! Apache ZooKeeper.
 //! Source: `docs/spec/client-protocol.md` 7 to 9, 11, 14; `docs/spec/storage-formats.md` 3, 9.
 
 mod attempt;
@@ -50,28 +51,28 @@ use size::Size;
 pub struct PrepareSettings {
     /// Schemes, super user, `skipACL`.
     pub auth: AuthSettings,
-    /// `extendedTypesEnabled`: may nodes with a time to live be created?
+    /// `extendedTypesEnabled`: whether TTL nodes may be created.
     pub extended_types: bool,
-    /// `enforceQuota`: do hard limits refuse writes?
+    /// `enforceQuota`: whether writes that exceed a hard limit are refused.
     pub enforce_quota: bool,
     /// Predict the tree digest and send it along. Needs a state that keeps one.
     pub digests: bool,
     /// Write a create2 inside a multi as a create: members older than 3.8.2 lose what follows it
     /// (`docs/spec/quorum-protocol.md` 18, trap 1). The reply degrades to that of a create.
     pub multi_create2_as_create: bool,
-    /// A standalone server with `reconfigEnabled=true`: it answers a reconfig with `Unimplemented`,
-    /// where others say that it is disabled.
+    /// True on a standalone server with `reconfigEnabled=true`, which answers a reconfig with
+    /// `Unimplemented` instead of `ReconfigDisabled`.
     pub nothing_to_reconfigure: bool,
-    /// `znode.container.maxNeverUsedIntervalMs`: a container that never had a child may be reaped when
-    /// it is older than this, in ms; 0: never.
+    /// `znode.container.maxNeverUsedIntervalMs`: a container that never had a child may be reaped
+    /// when it is older than this, in ms; 0: never.
     pub reap_never_used_ms: i64,
-    /// A version of data or of an ACL that would become -1, which stands for "any" in requests, becomes 0
-    /// (ZOOKEEPER-4743).
+    /// A version of data or of an ACL that would become -1, which stands for "any" in requests,
+    /// becomes 0 (ZOOKEEPER-4743).
     pub versions_skip_any: bool,
     /// Longest payload of a transaction, with header and digest, in bytes: `jute.maxbuffer` plus
     /// `jute.maxbuffer.extrasize`. A request that needs more fails with `BadArguments`.
     pub max_txn_bytes: usize,
-    /// `closeSessionTxn.enabled`: does a closeSession record list the session's ephemerals?
+    /// `closeSessionTxn.enabled`: whether a closeSession record lists the session's ephemerals.
     pub close_session_lists_paths: bool,
 }
 
@@ -105,19 +106,21 @@ pub struct WriteRequest<'a> {
     pub body: &'a [u8],
     /// Identities of the requester.
     pub ids: &'a [Id],
-    /// Of the transaction to be made.
+    /// The zxid that the transaction will have.
     pub zxid: Zxid,
     /// The leader's wall clock, in ms since 1970.
     pub time_ms: i64,
 }
 
-/// What the session tracker says about the requester. Asked for at the place in the order of checks
-/// where the reference asks.
+/// The session tracker's verdict on the requester. It is consulted at the same point in the order
+/// of checks as in Apache ZooKeeper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionCheck {
-    /// May the session write here? Else `SessionExpired` or `SessionMoved`.
+    /// `Ok` if the session may write through its server, or else `SessionExpired` or
+    /// `SessionMoved`.
     pub any: Result<(), ErrorCode>,
-    /// May it own ephemeral nodes? Else also `EphemeralOnLocalSession`.
+    /// Like `any`, for creating an ephemeral node, which can also fail with
+    /// `EphemeralOnLocalSession`.
     pub ephemeral: Result<(), ErrorCode>,
 }
 
@@ -136,18 +139,19 @@ impl SessionCheck {
 pub enum Prepared {
     /// Payload of a proposal: header, record, digest. It uses the zxid and must be proposed.
     Txn(Bytes),
-    /// No transaction, no zxid used: the body cannot be parsed (`MarshallingError`), the operation is
-    /// no write (`Unimplemented`; close the connection), or there is nothing to reap any more.
+    /// No transaction, no zxid used: the body cannot be parsed (`MarshallingError`), the operation
+    /// is no write (`Unimplemented`; close the connection), or there is nothing to reap any more.
     Refused(ErrorCode),
 }
 
-/// The state as it will be when all proposals are applied, and the rules.
+/// Turns requests into transactions, against the state as it will be when all proposals are
+/// applied.
 #[derive(Debug)]
 pub struct Prepare {
     overlay: Overlay,
     settings: PrepareSettings,
     payloads: Payloads,
-    /// The path of the last request that a quota refused, until somebody asks.
+    /// The path of the last request that a quota refused, until `take_over_quota` takes it.
     over_quota: Option<String>,
     /// See [`Prepare::take_exceeded_quota`].
     exceeded: Option<Box<crate::quota::Exceeded>>,
@@ -156,7 +160,7 @@ pub struct Prepare {
 }
 
 impl Prepare {
-    /// Nothing is proposed beyond `state`.
+    /// Starts from `state`, with no outstanding proposals.
     pub fn new(state: &State, settings: PrepareSettings) -> Prepare {
         Prepare {
             overlay: Overlay::new(state),
@@ -173,7 +177,7 @@ impl Prepare {
         &self.settings
     }
 
-    /// The path on which a quota has refused the last request, if one has; told once.
+    /// Takes the path on which a quota has refused the last request, if one has.
     pub fn take_over_quota(&mut self) -> Option<String> {
         self.over_quota.take()
     }
@@ -184,12 +188,13 @@ impl Prepare {
         self.exceeded.take()
     }
 
-    /// Changes a rule; holds for requests prepared from here on.
+    /// Lets the caller change the settings for the requests that are prepared from now on.
     pub fn settings_mut(&mut self) -> &mut PrepareSettings {
         &mut self.settings
     }
 
-    /// Transactions up to `zxid` are applied to the state that later calls are given.
+    /// Forgets the pending changes up to `zxid`. The state that later calls receive must include
+    /// them.
     pub fn applied(&mut self, zxid: Zxid) {
         self.overlay.applied(zxid);
     }
@@ -257,8 +262,8 @@ impl Prepare {
         }
     }
 
-    /// Prepares a reconfig in an ensemble whose members can change. (Elsewhere it is refused as any other
-    /// request that fails.)
+    /// Prepares a reconfig in an ensemble whose members can change. On other servers, a reconfig is
+    /// prepared like any other request, and fails.
     pub fn prepare_reconfig(
         &mut self,
         state: &State,
@@ -322,16 +327,17 @@ impl Prepare {
     }
 }
 
-/// Encodes payloads one behind the other into blocks: made one after the other, they are also forgotten so.
+/// Encodes consecutive payloads into shared blocks of memory. That suits them because they are
+/// freed in the order of their creation.
 #[derive(Debug, Default)]
 struct Payloads {
     scratch: Vec<u8>,
-    /// Room that is left.
+    /// The unused rest of the current block.
     block: BytesMut,
 }
 
 impl Payloads {
-    /// Bytes of a block, which lives as long as one payload in it.
+    /// The size of a block in bytes. A block stays allocated while any payload in it is in use.
     const BLOCK: usize = 16 << 10;
 
     /// Encodes a payload of at most `max_len` bytes. A long one gets an allocation of its own, so

@@ -15,13 +15,13 @@ use oxkeeper_proto::jute::decode_utf8;
 
 use crate::state::State;
 
-/// Above all quota nodes.
+/// The root of all quota nodes.
 pub const QUOTA_ROOT: &str = "/zookeeper/quota";
 /// Name of a limits node.
 pub const LIMITS_NODE: &str = "zookeeper_limits";
 /// Name of a usage node.
 pub const STATS_NODE: &str = "zookeeper_stats";
-/// Between the parts of a text.
+/// The characters that separate the `key=number` pairs in a quota's text.
 const SEPARATORS: [char; 2] = [',', ';'];
 
 /// Path of the limits node of the quota on `path`.
@@ -55,7 +55,7 @@ pub(crate) fn accepts(path: &str, data: Option<&[u8]>) -> bool {
 /// Splits `key=number`; `None` if the pair is malformed.
 fn parse_pair(pair: &str) -> Option<(&str, i64)> {
     let (key, value) = pair.split_once('=').filter(|(key, _)| !key.is_empty())?;
-    // What follows a second `=` does not matter, but for an empty number, which is -1 then.
+    // Text after a second `=` is ignored, except that it makes an empty number count as -1.
     match value.split('=').next().unwrap_or_default() {
         "" if !value.trim_end_matches('=').is_empty() => Some((key, -1)),
         number => Some((key, number.parse().ok()?)),
@@ -95,7 +95,7 @@ impl Track {
     /// Reads the text; `None` if a part lacks its key or its `=`, or has a value that is no number.
     pub fn parse_strictly(text: &[u8]) -> Option<Track> {
         let text = decode_utf8(text);
-        // Separators come in runs; only one in front leaves an empty part.
+        // Consecutive separators count as one. Only a leading one gives an empty part.
         let text = text.trim_end_matches(SEPARATORS);
         if text.starts_with(SEPARATORS) {
             return None;
@@ -195,20 +195,21 @@ impl Quotas {
     }
 }
 
-/// Quotas of one namespace, the first part of their paths, added up as the reference does: -1 is "no limit", and counts.
+/// The sums of the quotas in one namespace, which is the first component of their paths. As in
+/// Apache ZooKeeper, a limit of -1 ("no limit") is added like any other number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QuotaTotals {
-    /// Nodes: the hard limit, or else the soft one.
+    /// The limit on nodes: the hard one, or else the soft one.
     pub count_limit: i64,
-    /// Bytes of data, likewise.
+    /// The limit on bytes of data: the hard one, or else the soft one.
     pub bytes_limit: i64,
-    /// Nodes there are.
+    /// The number of nodes in use.
     pub count: i64,
-    /// Bytes there are.
+    /// The bytes of data in use.
     pub bytes: i64,
 }
 
-/// Counting.
+/// The accounting of quota usage.
 impl State {
     pub(crate) fn quota_created(&mut self, path: &str, parent_path: &str, name: &str, len: usize) {
         if let Some(quota) = quota_path(parent_path) {

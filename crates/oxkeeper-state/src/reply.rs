@@ -1,4 +1,4 @@
-//! Replies to writes, from what applying the transaction did.
+//! Encodes the reply to a write from the outcome of its transaction.
 //!
 //! Source: `docs/spec/client-protocol.md` 3, 4, 9.1.
 
@@ -8,8 +8,8 @@ use oxkeeper_proto::{Encode, OpCode, Stat, Zxid};
 
 use crate::apply::Outcome;
 
-/// Appends the reply to a write: `op` is the request's operation number. A failed one is a header of 16
-/// bytes; a multi that failed is none such, its error is in its body.
+/// Appends the reply to a write whose request had the opcode `op`. A failed write gets only the
+/// 16-byte header. A failed multi is different: its errors are in the body.
 pub fn put_reply(out: &mut Vec<u8>, xid: i32, zxid: Zxid, op: i32, outcome: &Outcome) {
     put_frame(out, |out| {
         let err = if let Outcome::Failed(code) = outcome { *code } else { 0 };
@@ -79,7 +79,7 @@ fn put_part(out: &mut Vec<u8>, outcome: &Outcome) {
     }
 }
 
-/// One result of a multi that failed, or of a read in a multiRead that did.
+/// Appends an error result: for an operation of a failed multi, or a failed read of a multiRead.
 pub(crate) fn put_error_part(out: &mut Vec<u8>, code: i32) {
     MultiHeader { kind: OpCode::Error.code(), done: false, err: code }.encode(out);
     put_int(out, code);

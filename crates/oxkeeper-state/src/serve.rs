@@ -1,11 +1,12 @@
 //! Reads: answered from the state as it is, straight into the connection's output.
 //!
 //! A reply is written behind its header's place; if the read fails, what was written is cut off and
-//! only the header stays. A watch is set while the state cannot change (the caller holds `&State`), so
-//! its notification can neither be missed nor precede the reply.
+//! only the header stays. A watch is set while the state cannot change (the caller holds `&State`),
+//! so its notification can neither be missed nor precede the reply.
 //!
-//! [`ReadCall::serve`] bounds the [`work`] of one call. A read that needs more is answered in steps,
-//! as a [`LongRead`] or a [`KeeperStream`], and a long setWatches continues in further calls.
+//! [`ReadCall::serve`] bounds the [`work`] of one call. A read that needs more is answered in
+//! steps, as a [`LongRead`] or a [`KeeperStream`], and a long setWatches continues in further
+//! calls.
 //! Source: `docs/spec/client-protocol.md` 3, 8 to 10.
 
 mod keeper;
@@ -49,18 +50,18 @@ macro_rules! not_a_read {
 }
 pub(crate) use not_a_read;
 
-/// Is told what was read.
+/// Receives a report of each read, for statistics.
 pub trait Reads {
-    /// The znode at `path`, with so many bytes of data or names of children.
+    /// Reports a read of the znode at `path` that returned `bytes` of data or child names.
     fn read(&self, path: &str, bytes: usize);
 }
 
-/// Nobody is told.
+/// Ignores all reads.
 impl Reads for () {
     fn read(&self, _: &str, _: usize) {}
 }
 
-/// Who reads.
+/// The connection that reads, and the settings that apply to it.
 #[derive(Clone, Copy)]
 pub struct ReadContext<'a> {
     /// The connection, as the owner of watches.
@@ -73,7 +74,7 @@ pub struct ReadContext<'a> {
     pub settings: &'a AuthSettings,
     /// Limits of one multiRead, and of a list with data.
     pub limits: MultiReadLimits,
-    /// Is told what was read.
+    /// Receives a report of each read, for statistics.
     pub reads: &'a dyn Reads,
 }
 
@@ -144,7 +145,7 @@ impl ReadCall<'_> {
     }
 }
 
-/// Appends a reply frame; an error leaves the header alone.
+/// Appends a reply frame. After an error, the frame consists of the header only.
 fn put_reply(
     out: &mut Vec<u8>,
     xid: i32,
@@ -163,7 +164,7 @@ fn put_reply(
     out[start..start + 4].copy_from_slice(&len.to_be_bytes());
 }
 
-/// Decodes a request record; whatever is wrong with it is -5.
+/// Decodes a request record. Every failure is a `MarshallingError` (-5).
 fn decode<'a, T: Decode<'a>>(r: &mut Reader<'a>) -> Result<T, ErrorCode> {
     T::decode(r).map_err(|_| ErrorCode::MarshallingError)
 }
@@ -298,7 +299,7 @@ impl<'a> Read<'a> {
         acl::permits_node(self.context.settings, acl, wanted, self.context.ids)
     }
 
-    /// The node at `path`, if it is there and one of the permissions too.
+    /// Returns the node at `path`, if it exists and the client has one of the permissions `wanted`.
     fn readable(&self, path: &str, wanted: i32) -> Result<NodeId, ErrorCode> {
         let node = self.state.tree.lookup(path).ok_or(ErrorCode::NoNode)?;
         if self.permits(node, wanted) { Ok(node) } else { Err(ErrorCode::NoAuth) }
@@ -330,7 +331,7 @@ impl<'a> Read<'a> {
         }
     }
 
-    /// The one read that leaves a watch also when the node is absent.
+    /// Answers `exists`, which unlike other reads sets its watch even if the node is absent.
     fn exists(&self, request: &ReadRequest<'_>, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
         let path = &*request.path;
         if path::has_nul(path) {
@@ -382,7 +383,7 @@ impl<'a> Read<'a> {
         let tree = &self.state.tree;
         let top = self.readable(path, perms::READ)?;
         if top == Tree::ROOT {
-            // Under its empty name the reference counts the root itself as well.
+            // With the empty path, Apache ZooKeeper counts the root itself as well.
             put_int(out, tree.descendants_count(top) as i32 + i32::from(path.is_empty()));
         } else if !self.leaves_gap(Source::Descendants(top), "", out) {
             let (mut count, mut parents) = (0, vec![top]);
@@ -406,14 +407,15 @@ impl<'a> Read<'a> {
         Ok(())
     }
 
-    /// Of the own session, whose path starts with the string: not by components, no permission asked.
+    /// Lists the session's ephemerals whose paths begin with `prefix`. The prefix is compared as a
+    /// string, and not by components. No permission is needed.
     fn get_ephemerals(
         &self,
         prefix: Option<Cow<'_, str>>,
         out: &mut Vec<u8>,
     ) -> Result<(), ErrorCode> {
         let prefix = prefix.as_deref().unwrap_or_default();
-        // Blank is what Java trims: everything up to the space.
+        // A prefix is blank if Java's `trim` would remove all of it: characters up to U+0020.
         let all = prefix == "/" || prefix.chars().all(|c| c <= ' ');
         let (prefix, session) = (if all { "" } else { prefix }, self.context.session);
         if self.leaves_gap(Source::Ephemerals(session), prefix, out) {

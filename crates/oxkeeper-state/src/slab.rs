@@ -1,4 +1,5 @@
-//! Values addressed by `u32`, in chunks: growing never moves, copies or doubles what is there.
+//! Stores values by `u32` index. It grows in chunks, so it never has to move all values or double
+//! its memory.
 
 use crate::free_slots::FreeSlots;
 
@@ -42,7 +43,7 @@ impl<T> Slab<T> {
         self.len
     }
 
-    /// Bytes taken, used or not, without what the values point to.
+    /// The allocated bytes, including free slots, but not the memory that the values point to.
     pub(crate) fn memory(&self) -> usize {
         self.chunks.iter().map(|chunk| chunk.capacity() * size_of::<T>()).sum()
     }
@@ -74,7 +75,7 @@ impl<T> Slab<T> {
             return (number * CHUNK + chunk.len() - 1) as u32;
         }
         if self.chunks.last().is_none_or(|chunk| chunk.len() == CHUNK) {
-            // The two top indices are marks (`NONE`, `FULL`).
+            // The highest indices are reserved for sentinels such as `NONE`.
             assert!(self.slots() < u32::MAX - CHUNK as u32, "a slab holds less than 2^32 values");
             // The first chunk grows as it is filled, so that a small tree stays small.
             let first = self.chunks.is_empty();

@@ -1,9 +1,9 @@
 //! Short replacements for the data of znodes, with which a tree keeps its digest.
 //!
 //! A tool that replays a history can then verify every digest without holding the data. A stand-in
-//! consists of a summary that the tool chooses, the length of the data, and four bytes that give the
-//! path and the stand-in the same CRC-32 as the path and the data. Null and empty data, and the znodes
-//! that do not count in the digest, get none.
+//! consists of a summary that the tool chooses, the length of the data, and four bytes that give
+//! the path and the stand-in the same CRC-32 as the path and the data. Null and empty data, and the
+//! znodes that do not count in the digest, get none.
 
 use crate::{State, digest};
 

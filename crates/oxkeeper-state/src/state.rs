@@ -23,10 +23,10 @@ pub const CONFIG_NODE: &str = "/zookeeper/config";
 /// Digests are remembered after transactions whose zxid is a multiple of this.
 const PAST_DIGEST_INTERVAL: i64 = 128;
 
-/// So many of them.
+/// Maximum number of past digests that are kept.
 const PAST_DIGESTS: usize = 1024;
 
-/// What is chosen when a state is made.
+/// The options that are chosen when a state is created.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// Keep the tree digest (`digest.enabled`).
@@ -46,7 +46,7 @@ impl Default for Options {
 pub struct DigestMismatch {
     /// The transaction after which it was seen.
     pub zxid: Zxid,
-    /// What the record, or the snapshot's digest section, says.
+    /// The digest in the record, or in the snapshot's digest section.
     pub expected: u64,
     /// The digest of this tree.
     pub actual: u64,
@@ -54,7 +54,8 @@ pub struct DigestMismatch {
 
 /// The state of one server after all transactions up to [`State::last_zxid`].
 ///
-/// Changed by [`State::apply`] only; a few local effects that are no transactions are named so.
+/// Only [`State::apply`] changes it, apart from a few methods that are documented as local effects,
+/// which no transaction records.
 #[derive(Debug)]
 pub struct State {
     /// The znodes.
@@ -231,8 +232,8 @@ impl State {
         self.section_mismatch.or(self.last_mismatch)
     }
 
-    /// Tree digests of the past, oldest first: every 128th, while the tree was exact. Nothing of them
-    /// is kept on disk (`docs/spec/operations.md` 2.2, `hash`).
+    /// Tree digests of the past, oldest first: every 128th, while the tree was exact. Nothing of
+    /// them is kept on disk (`docs/spec/operations.md` 2.2, `hash`).
     pub fn past_digests(&self) -> impl ExactSizeIterator<Item = (Zxid, u64)> {
         self.past_digests.iter().copied()
     }
@@ -310,7 +311,7 @@ impl State {
         self.ephemerals.iter().map(|(id, slots)| (*id, slots.len()))
     }
 
-    /// Bytes that sessions and the lists of their ephemerals take, about.
+    /// The approximate memory of the sessions and the lists of their ephemerals, in bytes.
     pub fn session_memory(&self) -> usize {
         // Nodes of B-trees are two thirds full on average.
         let tree = |entries: usize, entry: usize| entries * entry * 3 / 2;
@@ -335,7 +336,7 @@ impl State {
         1 + self.path_bytes + self.tree.data_bytes()
     }
 
-    /// The path under quota that `path` counts for, if any: the longest that is it or above it.
+    /// Returns the path of the quota that applies to `path`: the nearest one at or above it.
     pub fn quota_of<'a>(&self, path: &'a str) -> Option<&'a str> {
         self.quotas.longest(path)
     }
@@ -427,7 +428,8 @@ impl State {
         }
     }
 
-    /// Tells `changes` of a change of `node`, which still, or already, exists.
+    /// Reports a change of `node` to `changes`. The node must exist, so call this after a create
+    /// and before a delete.
     pub(crate) fn report(
         &self,
         changes: &mut dyn Changes,

@@ -70,7 +70,7 @@ pub struct NewNode<'a> {
     pub stat: StatPersisted,
 }
 
-/// A node of a load has the parent and the name of another one.
+/// The error for a loaded node that has the same parent and name as another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AddedTwice(pub NodeId);
 
@@ -85,7 +85,8 @@ pub struct Tree {
     owners: OwnerRules,
     len: usize,
     data_bytes: u64,
-    /// The parent that a change was about last, with its path: the next is often about the same.
+    /// The path and id of the parent in the last change. It is cached because the next change often
+    /// has the same parent.
     last_parent: (String, NodeId),
     /// The views of the snapshots in progress. Every change of a node is reported to them first.
     views: Views,
@@ -147,7 +148,7 @@ impl Tree {
         names.try_fold(from, |node, name| self.find(self.index.hash(node.0, name), node.0, name))
     }
 
-    /// The same for a node that is to change.
+    /// Like `lookup`, for a node that is about to change. It caches the node's parent.
     pub(crate) fn lookup_by_parent(&mut self, path: &str) -> Option<NodeId> {
         match cut_last(path) {
             Some((parent, name)) if parent.len() > 1 => {
@@ -158,7 +159,7 @@ impl Tree {
         }
     }
 
-    /// The same for a node whose children are to change.
+    /// Like `lookup`, for a node whose children are about to change. It caches that node.
     pub(crate) fn lookup_parent(&mut self, path: &str) -> Option<NodeId> {
         if self.last_parent.0 != path {
             let node = self.lookup(path)?;
@@ -182,8 +183,9 @@ impl Tree {
         self.index.find(hash, is).map(NodeId)
     }
 
-    /// Reads what transactions about these paths will read. Waits for memory overlap here, step by step for many
-    /// nodes; those of transactions that are applied one after the other do not.
+    /// Prefetches the index entries and znodes of `paths` into the CPU cache. Done for a whole
+    /// batch, the cache misses overlap; applying transactions one by one would pay for each in
+    /// turn.
     pub(crate) fn prefetch<'a>(&self, paths: impl Iterator<Item = &'a str>) {
         let mut last = ("", Some(Tree::ROOT));
         let keys = paths.filter_map(|path| {
@@ -227,7 +229,7 @@ impl Tree {
 
     /// Appends the full path; nothing for the root.
     pub fn push_path(&self, node: NodeId, out: &mut String) {
-        // Not by recursion: a client chooses the depth.
+        // Recursion could overflow the stack, because clients choose the depth of the tree.
         let mut names = SmallVec::<[NodeId; 16]>::new();
         let mut next = node;
         while let Some(parent) = self.parent(next) {
@@ -274,7 +276,7 @@ impl Tree {
         self.record(self.node(node)).map_or(0, |record| record.stat.ephemeral_owner)
     }
 
-    /// What the owner field means.
+    /// The kind of the node, according to its owner field.
     pub fn owner_kind(&self, node: NodeId) -> OwnerKind {
         self.owners.kind(self.owner(node))
     }
@@ -388,14 +390,15 @@ impl Tree {
     }
 }
 
-/// Changes.
+/// The methods that change the tree.
 impl Tree {
     /// Until [`Tree::end_load`], nodes are added by [`Tree::insert_loading`] only.
     pub(crate) fn begin_load(&mut self) {
         self.index.begin_load(self.slots());
     }
 
-    /// Adds a child like [`Tree::insert`]. It is found only after [`Tree::flush_load`], which also tells if it was there.
+    /// Adds a child like [`Tree::insert`]. Lookups find it only after [`Tree::flush_load`], which
+    /// also detects duplicates.
     pub(crate) fn insert_loading(&mut self, parent: NodeId, new: &NewNode<'_>) -> NodeId {
         let hash = self.index.hash(parent.0, new.name.as_bytes());
         let node = self.add(parent, new);
@@ -410,12 +413,13 @@ impl Tree {
         self.index.flush(same_key(nodes, blobs)).map_err(|twice| AddedTwice(NodeId(twice)))
     }
 
-    /// What was added is flushed. Until [`Tree::end_start`], 8 more bytes per node buy faster inserts.
+    /// Ends the load of a snapshot. All added nodes must have been flushed. The index keeps 8 more
+    /// bytes for each node until [`Tree::end_start`], which makes inserts faster.
     pub(crate) fn end_load(&mut self) {
         self.index.end_load();
     }
 
-    /// Back to normal.
+    /// Frees the extra memory that the index uses during the load and the replay.
     pub(crate) fn end_start(&mut self) {
         self.index.end_start();
     }
@@ -534,7 +538,8 @@ impl Tree {
         self.extremes.note_sequence(node, cversion);
     }
 
-    /// The same; returns the node's [digest](Tree::digest) after it, and keeps what makes the next one cheap.
+    /// Changes the stored stat, and returns the node's new [digest](Tree::digest). It caches the
+    /// CRC of path and data, which makes the next digest cheap.
     pub(crate) fn update_stat_digested(
         &mut self,
         node: NodeId,
@@ -599,7 +604,7 @@ impl Tree {
         } else {
             self.nodes.get_mut(prev).next = next;
         }
-        // The successor's, or else the first child's, link to what was before `node`.
+        // Update `prev` of the next sibling, or of the first child if `node` was the last.
         let follower = if next != NONE { next } else { first };
         if follower != node.0 {
             self.nodes.get_mut(follower).prev = prev;

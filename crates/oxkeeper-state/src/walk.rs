@@ -2,9 +2,9 @@
 //!
 //! Each step needs the state for a moment only, so neither readers nor the writer wait. The result
 //! is nevertheless exactly the state at [`Walk::begin`]: sessions and the ACL table are shared
-//! copy-on-write, and the writer saves the pre-image of each node that it changes before the walk has
-//! written it. Nodes are written by slot, unwritten ancestors first, so every parent precedes its
-//! children. Which nodes belong to the snapshot does not depend on the zxids in their stats.
+//! copy-on-write, and the writer saves the pre-image of each node that it changes before the walk
+//! has written it. Nodes are written by slot, unwritten ancestors first, so every parent precedes
+//! its children. Which nodes belong to the snapshot does not depend on the zxids in their stats.
 
 mod tables;
 
@@ -23,7 +23,8 @@ use crate::tree::{FrozenView, NodeId, Tree};
 /// When pre-images take more bytes than this, the walk writes their nodes first, to free them.
 const BACKLOG_BYTES: usize = 4 << 20;
 
-/// A node's unwritten ancestors are written at once up to this many bytes. They may be the whole tree.
+/// A node's unwritten ancestors are written at once up to this many bytes. They may be the whole
+/// tree.
 const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// The smallest value of [`Walk::usual_memory_limit`].
@@ -40,7 +41,7 @@ pub struct Walk {
     tables: Box<Tables>,
     /// The nodes that are not written yet; shared with the tree's writer.
     view: Arc<Mutex<FrozenView>>,
-    /// Slots at the beginning; later ones hold later nodes.
+    /// The number of slots when the walk began. Higher slots hold only newer nodes.
     slots: u32,
     next: u32,
     nodes: u64,
@@ -73,8 +74,8 @@ impl WalkEnd {
     }
 }
 
-/// A parent and its path, for the many siblings that follow each other. Not kept between steps: the
-/// parent may be gone then.
+/// The last parent and its path, cached because siblings are often consecutive. It is not kept
+/// between steps, because the parent may be deleted meanwhile.
 struct Parent {
     node: NodeId,
     path: String,
@@ -115,7 +116,8 @@ impl Walk {
     }
 
     /// Makes the snapshot fuzzy, like those of Apache ZooKeeper: each node is written as it is when
-    /// the walk comes to it. This exists to test the replay rules. Call it before the state changes.
+    /// the walk comes to it. This exists to test the replay rules. Call it before the state
+    /// changes.
     #[cfg(feature = "test-support")]
     pub fn imitate_fuzzy(&mut self) {
         self.view.lock().make_fuzzy();
@@ -156,15 +158,16 @@ impl Walk {
         self.tables.put_all(out);
     }
 
-    /// Appends the next part of what [`Walk::put_tables`] appends: at most `max_entries` entries and
-    /// about `max_bytes`. It does not need the state. Returns true once the tables are complete;
-    /// later calls append nothing.
+    /// Appends the next part of what [`Walk::put_tables`] appends: at most `max_entries` entries
+    /// and about `max_bytes`. It does not need the state. Returns true once the tables are
+    /// complete; later calls append nothing.
     pub fn step_tables(&mut self, max_entries: u32, max_bytes: usize, out: &mut Vec<u8>) -> bool {
         self.tables.put_some(max_entries, max_bytes, out)
     }
 
-    /// Appends nodes until about `max_nodes` are looked at or `max_bytes` appended (exceeded by the
-    /// last node and its ancestors). True: the end of the nodes has been appended too.
+    /// Appends nodes until about `max_nodes` are visited or `max_bytes` are appended. The last node
+    /// and its ancestors may exceed these limits. Returns true once it has also appended the marker
+    /// that ends the nodes.
     ///
     /// # Panics
     ///
@@ -211,7 +214,8 @@ impl Walk {
 
 impl Drop for Walk {
     fn drop(&mut self) {
-        // Freeing many pre-images takes a while, and the writer must not wait for the lock meanwhile.
+        // Freeing many pre-images takes a while, and the writer must not wait for the lock
+        // meanwhile.
         let view = std::mem::take(&mut *self.view.lock());
         drop(view);
     }

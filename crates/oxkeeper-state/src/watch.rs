@@ -1,7 +1,8 @@
-//! Watches: which connection is told of which change.
+//! The watch table, which decides which connections are notified of a change.
 //!
-//! A watch is a (connection, path) with a set of modes. It is four bytes in a table of its path and four in one of
-//! its connection, so that firing, removing and the end of a connection cost what they touch:
+//! A watch is a (connection, path) with a set of modes. It takes four bytes in a table of its path,
+//! and four in a table of its connection. The cost of firing, removing and closing a connection
+//! therefore depends only on the watches concerned:
 //!
 //! ```text
 //! paths     path      -> { slot of a watcher, modes }
@@ -45,8 +46,8 @@ pub type WatcherId = u64;
 
 /// All watches of the connections of one server.
 ///
-/// It lives behind a lock of its own: reads take it to set a watch, applying a transaction takes it to
-/// find whom to notify.
+/// It lives behind a lock of its own: reads take it to set a watch, applying a transaction takes it
+/// to find whom to notify.
 #[derive(Debug)]
 pub struct WatchTable {
     paths: Slab<PathEntry>,
@@ -56,13 +57,14 @@ pub struct WatchTable {
     /// Slots of `watchers`.
     by_id: HashMap<WatcherId, u32, FixedState>,
     hasher: FixedState,
-    /// Of all watches. Without recursive ones, changes need not look at ancestors.
+    /// The counts of all watches. If none is recursive, a change need not look at its ancestors.
     counts: Counts,
     /// Paths with a watch of the data table.
     data_paths: usize,
-    /// What `paths` and `watchers` point to.
+    /// The heap bytes that the entries of `paths` and `watchers` point to.
     bytes: usize,
-    /// Current step of a notification; marks watchers that had theirs.
+    /// The number of the current notification step. A watcher that is marked with it has been
+    /// notified already.
     step: u64,
     /// See [`WatchTable::connection_bytes`].
     connection_bytes: usize,
@@ -76,7 +78,8 @@ impl Default for WatchTable {
 }
 
 impl WatchTable {
-    /// No watches. `seed` only decides where entries lie in memory; clients should not know it.
+    /// Creates an empty table. `seed` only decides where entries lie in memory; clients should not
+    /// know it.
     pub fn new(seed: u64) -> Self {
         let hasher = FixedState::with_seed(seed);
         WatchTable {
@@ -94,12 +97,12 @@ impl WatchTable {
         }
     }
 
-    /// No watches at all?
+    /// Whether the table has no watches.
     pub fn is_empty(&self) -> bool {
         self.paths.len() == 0
     }
 
-    /// Bytes taken, a little less than it really is.
+    /// The allocated bytes, slightly underestimated.
     pub fn memory(&self) -> usize {
         self.paths.memory() + self.watchers.memory() + self.by_path.allocation_size() + self.bytes
     }
@@ -158,9 +161,9 @@ impl WatchTable {
         true
     }
 
-    /// Adds modes to what `watcher` watches at `path`. Modes already there have no further effect.
+    /// Adds `modes` to the watch of `watcher` at `path`. Modes that it already has do not change.
     ///
-    /// A connection that is not registered becomes so, with the identities `ids`.
+    /// An unknown connection is first registered with the identities `ids`.
     pub fn add(&mut self, watcher: WatcherId, ids: &[Id], path: &str, modes: Modes) {
         let slot = match self.by_id.get(&watcher) {
             Some(&slot) => slot,
@@ -173,7 +176,7 @@ impl WatchTable {
         self.change(path, slot, |before| before | modes);
     }
 
-    /// Does `watcher` have a watch of this kind at exactly this path (checkWatches)?
+    /// Whether `watcher` has a watch of this kind at exactly `path`, as checkWatches asks.
     pub fn contains(&self, watcher: WatcherId, path: &str, kind: WatchKind) -> bool {
         self.modes(watcher, path).intersects(kind.checked())
     }
@@ -185,13 +188,13 @@ impl WatchTable {
         before.intersects(kind.removed())
     }
 
-    /// What `watcher` watches at exactly this path.
+    /// Returns the modes in which `watcher` watches exactly `path`.
     pub fn modes(&self, watcher: WatcherId, path: &str) -> Modes {
         let Some((path, watcher)) = self.slots(watcher, path) else { return Modes::NONE };
         self.paths.get(path).watches.modes(watcher)
     }
 
-    /// Of the path and of the watcher.
+    /// Returns the slots of `path` and of `watcher`, if both are in the table.
     fn slots(&self, watcher: WatcherId, path: &str) -> Option<(u32, u32)> {
         Some((self.path_slot(path)?, *self.by_id.get(&watcher)?))
     }
@@ -213,8 +216,8 @@ impl WatchTable {
         slot
     }
 
-    /// Changes the modes of a watch, and returns those that it had. Without modes the watch goes, and with its last
-    /// watch a path.
+    /// Changes the modes of a watch, and returns the previous ones. A watch without modes is
+    /// removed, and so is a path without watches.
     fn change(&mut self, path: u32, watcher: u32, to: impl FnOnce(Modes) -> Modes) -> Modes {
         let (at, who) = (self.paths.get_mut(path), self.watchers.get_mut(watcher));
         let before = at.watches.modes(watcher);

@@ -1,7 +1,8 @@
-//! Names of subjects in ACLs of the scheme `x509`: what Java's `X500Principal` takes for one, which is RFC 2253 with
-//! blanks, `;` and quotes. Source: `docs/spec/client-protocol.md` 11.4.
+//! Validates the subject names in ACLs of the scheme `x509`. It accepts the same names as Java's
+//! `X500Principal`: RFC 2253, and also blanks, `;` and quotes.
+//! Source: `docs/spec/client-protocol.md` 11.4.
 
-/// Types of attributes by name. Others are written as numbers: `1.2.840.113549.1.9.1`.
+/// The attribute types that have a keyword. Others are written as OIDs: `1.2.840.113549.1.9.1`.
 const KEYWORDS: [&str; 21] = [
     "CN",
     "C",
@@ -26,7 +27,7 @@ const KEYWORDS: [&str; 21] = [
     "SERIALNUMBER",
 ];
 
-/// Is this the name of a subject? The empty one is.
+/// Whether `text` is a valid distinguished name. The empty name is valid.
 pub fn is_name(text: &str) -> bool {
     text.is_empty() || attributes(text).into_iter().all(is_attribute)
 }
@@ -81,7 +82,8 @@ fn is_hex(text: &str) -> bool {
         && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// How far a value goes until one of `ends`; `None`: what a backslash escapes there is nothing to escape.
+/// Returns the length of `text` up to the first unescaped character of `ends`, or `None` if that
+/// part has an invalid escape.
 fn plain_len(text: &str, ends: &[char]) -> Option<usize> {
     let mut chars = text.char_indices();
     while let Some((at, c)) = chars.next() {
@@ -104,7 +106,7 @@ fn plain_len(text: &str, ends: &[char]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// What Java 17 says.
+    /// The expected results are those of Java 17.
     #[test]
     fn names_are_those_that_java_takes() {
         let good = [

@@ -1,7 +1,7 @@
-//! One request, checked step by step in the reference's order.
+//! Checks one request step by step, in the same order as Apache ZooKeeper.
 //!
-//! Every operation makes all its checks before its first change; only a multi has changes to take back.
-//! Source of the orders: `docs/spec/client-protocol.md` 8, 9.
+//! Every operation makes all its checks before its first change; only a multi has changes to roll
+//! back. Source of the orders: `docs/spec/client-protocol.md` 8, 9.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -19,10 +19,10 @@ use crate::quota::{self, Exceeded, Track};
 use crate::state::CONFIG_NODE;
 use crate::{State, acl, path};
 
-/// A request on its way to a transaction.
+/// A request that is being turned into a transaction.
 pub(super) struct Attempt<'a> {
     pub(super) overlay: &'a mut Overlay,
-    /// Where a quota has refused it.
+    /// Receives the path on which a quota has refused the request.
     pub(super) over_quota: &'a mut Option<String>,
     /// The limit of a quota that it exceeds.
     pub(super) exceeded: &'a mut Option<Box<Exceeded>>,
@@ -37,7 +37,7 @@ pub(super) struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Checks and makes the changes in the overlay. On an error there are none.
+    /// Checks `operation`, and records its changes in the overlay. An error changes nothing.
     pub(super) fn operation<'b>(&mut self, operation: Operation<'b>) -> Result<Txn<'b>, ErrorCode> {
         match operation {
             Operation::Create(create) => self.create(create),
@@ -53,7 +53,7 @@ impl Attempt<'_> {
             Operation::Keeper(write) => self.keeper_alone(write),
             Operation::Multi(parts) => self.multi(parts),
             Operation::BadMulti => Err(ErrorCode::MarshallingError),
-            // Of an ensemble whose members can change: `Prepare::prepare_reconfig`.
+            // An ensemble whose members can change uses `Prepare::prepare_reconfig` instead.
             Operation::Reconfig if self.settings.nothing_to_reconfigure => {
                 self.check_session(false)?;
                 Err(ErrorCode::Unimplemented)
@@ -73,7 +73,8 @@ impl Attempt<'_> {
         self.request.zxid
     }
 
-    /// Is the session alive, here, and (for ephemerals) global?
+    /// Checks that the session is alive and has not moved. With `ephemeral`, it must also be
+    /// global.
     pub(super) fn check_session(&self, ephemeral: bool) -> Result<(), ErrorCode> {
         if self.overlay.is_closing(self.request.session) {
             return Err(ErrorCode::SessionExpired);
@@ -128,7 +129,8 @@ impl Attempt<'_> {
         Ok(Txn::Delete { op: OpCode::Delete, path })
     }
 
-    /// A deletion by the server: containers and nodes whose time is up, checked once more.
+    /// Prepares the server's deletion of a container or TTL node, after checking again that it is
+    /// due.
     fn delete_container<'b>(&mut self, path: Cow<'b, str>) -> Result<Txn<'b>, ErrorCode> {
         if path::is_protected(&path) {
             return Err(ErrorCode::BadArguments);
@@ -197,7 +199,7 @@ impl Attempt<'_> {
         }
     }
 
-    /// Writes the new members into the node that tells of them.
+    /// Writes the new membership into `/zookeeper/config`.
     pub(super) fn reconfig<'b>(&mut self, text: &'b [u8]) -> Result<Txn<'b>, ErrorCode> {
         let node = self.get(CONFIG_NODE)?;
         self.permit(&node, perms::WRITE)?;
@@ -251,9 +253,11 @@ impl Attempt<'_> {
         Ok(Txn::Check { path, version: self.next(node.stat.version) })
     }
 
-    /// All operations, each on top of those before it; or none, with an error entry for the one that
-    /// failed and for each after it. What the reference stumbles over (a null id) fails
-    /// the multi as a whole.
+    /// Prepares a multi, in which each operation sees the effects of the earlier ones.
+    ///
+    /// If one fails, all are rolled back, and that operation and each later one get an error entry.
+    /// A `MarshallingError`, such as for a null id, fails the request as a whole, as in Apache
+    /// ZooKeeper.
     fn multi<'b>(&mut self, parts: Vec<Operation<'b>>) -> Result<Txn<'b>, ErrorCode> {
         let count = parts.len();
         let mut txns = Vec::with_capacity(count);
@@ -294,7 +298,8 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Builds the record of a multi of `count` operations, of which the one after `txns` has failed.
+    /// Builds the record of a multi of `count` operations, of which the one after `txns` has
+    /// failed.
     fn failed_multi<'b>(
         &mut self,
         mut txns: Vec<Txn<'b>>,
@@ -346,7 +351,7 @@ impl Attempt<'_> {
             return Ok(());
         }
         let Some(used) = track(&quota::stats_path(quota)) else { return Ok(()) };
-        // Sums wrap around, as in the reference.
+        // Sums wrap around, as in Apache ZooKeeper.
         let count = counts.then(|| used.count.wrapping_add(count));
         let bytes = weighs.then(|| used.bytes.wrapping_add(bytes));
         let exceeds = |unit, usage: Option<i64>, limit_name, limit: i64| {

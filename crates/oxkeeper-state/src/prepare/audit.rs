@@ -1,4 +1,4 @@
-//! What a request has changed, or tried to change, in the words of the audit log.
+//! Describes the changes that a request has made or attempted, as records of the audit log.
 //!
 //! Source: `docs/spec/operations.md` 7.3.
 
@@ -13,20 +13,22 @@ use crate::Outcome;
 /// One operation of a client, done or refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditRecord {
-    /// Apache's name for it.
+    /// The name of the operation in Apache ZooKeeper's audit log.
     pub operation: &'static str,
-    /// The node; none for what has failed as a whole.
+    /// The path of the znode. It is `None` for a null path, and for a failed multi or reconfig.
     pub znode: Option<String>,
-    /// What kind of node was to be created.
+    /// The type of znode that a create asked for.
     pub znode_type: Option<&'static str>,
     /// The new ACL of a setACL, without hashes of passwords.
     pub acl: Option<String>,
-    /// Was it done?
+    /// Whether the operation succeeded.
     pub done: bool,
 }
 
-/// The records of a write request with this outcome, in its order. Of a multi there is one for each part, or a
-/// single one if it has failed. None for what changes no node, and for what cannot be read.
+/// Returns the audit records of a write request, in the order of its operations.
+///
+/// A multi has a record for each operation, or a single one if it has failed. There is none for an
+/// operation that changes no znode, or for a request that cannot be parsed.
 pub fn audit_records(op: i32, body: &[u8], outcome: &Outcome) -> Vec<AuditRecord> {
     match (parse(op, body), outcome) {
         (Ok(Operation::Multi(parts)), Outcome::Multi(outcomes)) => parts
@@ -74,7 +76,7 @@ fn plain_record(operation: &Operation<'_>, outcome: &Outcome) -> Option<AuditRec
     Some(match operation {
         Operation::Create(Create { path: asked, flags, .. }) => {
             let znode = match outcome {
-                // With the number that it got.
+                // This path includes the sequence number.
                 Outcome::Created { path, .. } => Some(path.clone()),
                 _ => path(asked),
             };
@@ -110,8 +112,8 @@ fn znode_type(flags: i32) -> Option<&'static str> {
     })
 }
 
-/// `scheme:id:cdrwa`, with commas. A hash in it would be worth an attempt to find its password: an `x` stands
-/// for it, as for callers of getACL without permission.
+/// Formats an ACL as comma-separated `scheme:id:cdrwa` entries. A digest's hash would allow
+/// guessing its password, so it is replaced by `x`, as in a getACL without ADMIN permission.
 fn acl_text(acl: &[AclEntry<'_>]) -> String {
     let entry = |entry: &AclEntry<'_>| {
         let scheme = entry.scheme.as_deref().unwrap_or_default();

@@ -184,8 +184,8 @@ impl Attempt<'_> {
 }
 
 impl Prepare {
-    /// Must [`Prepare::repeated_deletes`] be proposed next? This is the case after a closeSession
-    /// whose paths did not fit into its record.
+    /// Whether [`Prepare::repeated_deletes`] must be proposed next. This is the case after a
+    /// closeSession whose paths did not fit into its record.
     ///
     /// Preparing any other request discards the remaining deletes, because that request may
     /// create one of their paths again.
@@ -239,7 +239,8 @@ impl Prepare {
 /// Turns the empty path list of an encoded closeSession into a null list.
 ///
 /// Apache ZooKeeper logs all ephemerals that a list omits in a single line, which for a million
-/// paths can exhaust its heap. With a null list it deletes them silently and still finds the digest.
+/// paths can exhaust its heap. With a null list it deletes them silently and still finds the
+/// digest.
 pub(super) fn with_null_list(payload: &[u8]) -> Bytes {
     const COUNT: std::ops::Range<usize> = 32..36;
     let mut payload = payload.to_vec();

@@ -58,8 +58,8 @@ impl Prepare {
     /// Returns the transaction `zxid` that deletes up to `max_znodes` more ephemerals of `session`.
     /// It must be proposed. `None` means that only the closeSession is left, and uses no zxid.
     ///
-    /// The caller must prepare neither the closeSession before all of these transactions are applied,
-    /// nor any write for which [`Self::write_sees_ending`] is true.
+    /// The caller must prepare neither the closeSession before all of these transactions are
+    /// applied, nor any write for which [`Self::write_sees_ending`] is true.
     ///
     /// # Panics
     /// If the session is not ending in `state`.
@@ -125,7 +125,8 @@ impl Prepare {
 }
 
 impl Attempt<'_> {
-    /// Deletes the next ephemerals of the requester's session in the overlay, and returns the records.
+    /// Deletes the next ephemerals of the requester's session in the overlay, and returns the
+    /// records.
     fn delete_ephemerals(
         &mut self,
         cursor: &mut CloseCursor,

@@ -16,7 +16,7 @@ use super::size;
 use crate::owner::MAX_TTL_MS;
 use crate::{OPEN_ACL, OwnerKind, path, quota};
 
-/// What the flag of a create says.
+/// The decoded flags of a create request.
 struct Flags {
     ephemeral: bool,
     sequential: bool,
@@ -26,7 +26,7 @@ struct Flags {
 impl Flags {
     fn parse(flags: i32) -> Result<Flags, ErrorCode> {
         let (ephemeral, sequential, ttl) = match flags {
-            // 4 is a container; but it is the operation that makes one, not the flag.
+            // Flag 4 means a container, but only the opcode decides whether one is created.
             0 | 4 => (false, false, false),
             1 => (true, false, false),
             2 => (false, true, false),
@@ -74,12 +74,12 @@ impl Attempt<'_> {
         Ok(Txn::Create(CreateTxn { op, path, data, acl: acl.into(), mode, parent_cversion }))
     }
 
-    /// What kind of node the operation makes.
+    /// Returns the kind of node to create, after checking that opcode, flags and TTL agree.
     fn mode(&self, create: &Create<'_>, flags: &Flags) -> Result<CreateMode, ErrorCode> {
         if flags.ttl && !self.settings.extended_types {
             return Err(ErrorCode::Unimplemented);
         }
-        // A time to live goes with a TTL flag, and both with createTTL only.
+        // A TTL flag and createTTL require each other, and a time to live within bounds.
         let by_ttl_op = create.op == OpCode::CreateTtl;
         if flags.ttl != by_ttl_op || (flags.ttl && !(1..=MAX_TTL_MS).contains(&create.ttl_ms)) {
             return Err(ErrorCode::BadArguments);
@@ -92,13 +92,13 @@ impl Attempt<'_> {
         })
     }
 
-    /// The parent's share of a create; returns its new create counter.
+    /// Updates the parent for a create, and returns its new cversion, which counts creates.
     fn grow(&mut self, parent_path: &str, parent: Record) -> i32 {
         let zxid = self.zxid();
         let counter = parent.stat.cversion.wrapping_add(1);
         let mut changed = parent.clone();
         changed.children += 1;
-        // As it is applied: a counter that wraps around changes nothing.
+        // This mirrors `State::apply`, in which a counter that wraps around changes nothing.
         if counter > parent.stat.cversion {
             changed.stat.cversion = counter;
             changed.stat.pzxid = zxid.0;

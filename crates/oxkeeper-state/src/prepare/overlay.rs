@@ -1,11 +1,13 @@
-//! What proposals that are not applied yet will have changed, path by path.
+//! Tracks, by path, the changes that are proposed but not applied yet.
 //!
-//! A record holds what checks and the digest need of a node as it will be: the stat, the number of
-//! children, the length of the data and the digest's value after path and data; never the data. It
-//! stays until the last transaction that changed the node is applied. A multi that fails takes its
-//! changes back by the undo list. The ephemerals of a closing session get no record: they are hidden
-//! by their owner, so that a large session does not fill the overlay. Likewise, the znodes below a
-//! recursive removal are hidden by their path.
+//! A record describes a node as it will be, as far as the checks and the digest need it: the stat,
+//! the number of children, the length of the data, and the CRC of path and data. It never holds the
+//! data. It stays until the last transaction that changed the node is applied. A failed multi rolls
+//! its changes back with the undo list.
+//!
+//! The ephemerals of a closing session get no record: they are hidden by their owner, so that a
+//! large session does not fill the overlay. Likewise, the znodes below a recursive removal are
+//! hidden by their path.
 
 mod children;
 
@@ -30,13 +32,13 @@ const KEPT_CAPACITY: usize = 8192;
 /// The ACL of a record.
 #[derive(Clone, Debug)]
 pub(super) enum AclRef {
-    /// In the state's table; stays there, as no proposal changes the node's ACL.
+    /// An id in the state's ACL table. It stays valid because no proposal changes the node's ACL.
     Stored(AclId),
-    /// Proposed.
+    /// An ACL that a pending proposal sets.
     New(Arc<[Acl]>),
 }
 
-/// A node as it will be.
+/// A node as it will be when all proposals are applied.
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) stat: StatPersisted,
@@ -55,18 +57,18 @@ struct Entry {
     record: Option<Record>,
 }
 
-/// What a transaction left in the overlay.
+/// An addition of a transaction to the overlay, which is removed when that transaction is applied.
 #[derive(Debug)]
 enum Trace {
     Node(Arc<str>),
-    /// One more of the candidates for the session's end.
+    /// A path was added to the ephemerals that a close of this session must consider.
     Ephemeral(SessionId),
     Closing(SessionId),
     /// One more recursive removal of this path.
     Subtree(Arc<str>),
 }
 
-/// Where a multi began.
+/// The information that is needed to roll the overlay back to the beginning of a multi.
 #[derive(Debug)]
 struct Undo {
     traces: usize,
@@ -113,7 +115,7 @@ impl Overlay {
         self.digest
     }
 
-    /// Drops what is in `state` already.
+    /// Drops the changes that `state` already includes.
     pub(super) fn settle(&mut self, state: &State) {
         self.applied(state.last_zxid());
         if self.traces.is_empty() {
@@ -176,7 +178,7 @@ impl Overlay {
         self.lookup(state, path).map(|node| self.load(state, node, path))
     }
 
-    /// Will there be a node at `path`?
+    /// Whether a node will exist at `path` when all proposals are applied.
     pub(super) fn exists(&self, state: &State, path: &str) -> bool {
         match self.nodes.get(path) {
             Some(entry) => entry.record.is_some(),
@@ -232,7 +234,7 @@ impl Overlay {
         }
     }
 
-    /// The digest's value after path and data, if it will be needed.
+    /// Returns the CRC of path and data, or 0 if the tree digest will not need it.
     pub(super) fn prefix(&self, path: &str, data: Option<&[u8]>) -> u32 {
         if self.digests && digest::counts(path) { digest::prefix(path, data) } else { 0 }
     }
@@ -287,7 +289,7 @@ impl Overlay {
         }
         let mut deleted = Deleted::with_capacity(state.ephemerals_count_of(session));
         let mut paths = PathBuffer::default();
-        // Paths for which a record, not the state, says whose they will be.
+        // The future owner of these paths is in a record of the overlay, and not in the state.
         let mut changed: Vec<String> = Vec::new();
         for node in state.ephemeral_nodes(session) {
             let path = paths.path(&state.tree, node);
@@ -323,20 +325,20 @@ impl Overlay {
         self.nodes.contains_key(path) || self.is_removed(path)
     }
 
-    /// Deletes an unchanged ephemeral of an ending session. It gets no record, because no write that
-    /// depends on it is prepared while it is in the state. The caller must update its parent.
+    /// Deletes an unchanged ephemeral of an ending session. It gets no record, because no write
+    /// that depends on it is prepared while it is in the state. The caller must update its parent.
     pub(super) fn delete_ending(&mut self, state: &State, node: NodeId, path: &str) {
         if self.digests {
             self.digest = self.digest.wrapping_sub(state.tree.digest(node, path));
         }
     }
 
-    /// Is the end of the session proposed?
+    /// Whether a closeSession of `session` is proposed and not applied.
     pub(super) fn is_closing(&self, session: SessionId) -> bool {
         !self.closing.is_empty() && self.closing.contains(&session)
     }
 
-    /// From here on changes can be taken back.
+    /// Begins a multi, whose changes `roll_back` can undo.
     pub(super) fn begin(&mut self) {
         assert!(self.undo.is_none(), "a multi does not contain another");
         let (traces, digest) = (self.traces.len(), self.digest);
@@ -380,7 +382,7 @@ impl Overlay {
         maps.max(self.closing.capacity()).max(self.traces.capacity())
     }
 
-    /// Is nothing kept?
+    /// Whether the overlay holds no pending change.
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
         self.nodes.is_empty()

@@ -10,7 +10,7 @@ use oxkeeper_proto::{Decode, DecodeError, ErrorCode, OpCode, Reader};
 #[derive(Debug)]
 pub(super) struct Create<'a> {
     pub(super) op: OpCode,
-    /// `None`: null, which fails late with -5.
+    /// `None` for a null path, which fails later with `MarshallingError` (-5).
     pub(super) path: Option<Cow<'a, str>>,
     pub(super) data: Option<&'a [u8]>,
     pub(super) acl: Option<Vec<AclEntry<'a>>>,
@@ -24,7 +24,7 @@ pub(super) struct Create<'a> {
 pub(super) enum Operation<'a> {
     Create(Create<'a>),
     Delete {
-        /// `None`: null, which fails late with -5.
+        /// `None` for a null path, which fails later with `MarshallingError` (-5).
         path: Option<Cow<'a, str>>,
         version: i32,
     },
@@ -32,7 +32,7 @@ pub(super) enum Operation<'a> {
         path: Cow<'a, str>,
     },
     SetData {
-        /// `None`: null, which alone is as bad as an empty path.
+        /// `None` for a null path. Outside a multi, it fails like an empty path.
         path: Option<Cow<'a, str>>,
         data: Option<&'a [u8]>,
         version: i32,
@@ -44,14 +44,14 @@ pub(super) enum Operation<'a> {
     },
     /// Only inside a multi.
     Check {
-        /// `None`: null, which no multi that is prepared has.
+        /// `None` for a null path, which makes the multi fail before any operation is prepared.
         path: Option<Cow<'a, str>>,
         version: i32,
     },
     Keeper(KeeperWrite<'a>),
     Multi(Vec<Operation<'a>>),
-    /// A multi that cannot be parsed or holds what it must not. Unlike other such requests it uses a
-    /// zxid.
+    /// A multi that is malformed or has forbidden content. Unlike other malformed requests, it uses
+    /// a zxid.
     BadMulti,
     Reconfig,
     CreateSession {
@@ -61,7 +61,7 @@ pub(super) enum Operation<'a> {
 }
 
 impl Operation<'_> {
-    /// Of those that may stand in a multi.
+    /// Whether this is a create, delete, setData or check with a null path.
     fn has_null_path(&self) -> bool {
         matches!(
             self,
@@ -97,13 +97,16 @@ impl Operation<'_> {
     }
 }
 
-/// Does the body of a write parse? A learner answers -5 itself when it does not, as the leader would
-/// make no transaction of it. Any multi does: the leader makes a transaction of every one.
+/// Whether the body of a write can be parsed. If not, the leader would make no transaction of it,
+/// so a learner answers with `MarshallingError` (-5) itself.
+///
+/// A malformed multi counts as parsed, because the leader does make a transaction of it. The
+/// exception is a multi that fails on a null ACL.
 pub fn parses(op: i32, body: &[u8]) -> bool {
     !matches!(parse(op, body), Err(ErrorCode::MarshallingError))
 }
 
-/// Does the request create an ephemeral, alone or among others?
+/// Whether the request creates an ephemeral node, on its own or inside a multi.
 pub fn makes_ephemeral(op: i32, body: &[u8]) -> bool {
     parse(op, body).is_ok_and(|operation| operation.makes_ephemeral())
 }
@@ -124,7 +127,7 @@ pub(crate) fn write_target<'a>(op: OpCode, r: &mut Reader<'a>) -> Option<(Cow<'a
     }
 }
 
-/// Decodes a request. `Unimplemented`: no write.
+/// Decodes a write request. Fails with `Unimplemented` if `op` is not a write.
 pub(super) fn parse(op: i32, body: &[u8]) -> Result<Operation<'_>, ErrorCode> {
     let op = OpCode::from_code(op).ok_or(ErrorCode::Unimplemented)?;
     let mut r = Reader::new(body);
@@ -145,7 +148,8 @@ pub(super) fn parse(op: i32, body: &[u8]) -> Result<Operation<'_>, ErrorCode> {
     operation.map_err(|_| ErrorCode::MarshallingError)
 }
 
-/// An operation that may stand alone as well as (check: only) in a multi.
+/// Decodes an operation that a multi may contain, and returns `None` for any other. Except for
+/// check, these are also valid on their own.
 fn parse_part<'a>(r: &mut Reader<'a>, op: OpCode) -> Option<Result<Operation<'a>, DecodeError>> {
     Some(match op {
         OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
@@ -161,8 +165,8 @@ fn parse_part<'a>(r: &mut Reader<'a>, op: OpCode) -> Option<Result<Operation<'a>
     })
 }
 
-// These records are read field by field: a null path is no error of the format in the reference, it
-// fails later, with its zxid used.
+// These records are read field by field to allow a null path. Apache ZooKeeper decodes one without
+// an error, and the request fails later, after it has used a zxid.
 
 fn parse_create<'a>(r: &mut Reader<'a>, op: OpCode) -> Result<Operation<'a>, DecodeError> {
     Ok(Operation::Create(Create {
@@ -187,17 +191,17 @@ fn parse_check<'a>(r: &mut Reader<'a>) -> Result<Operation<'a>, DecodeError> {
     Ok(Operation::Check { path: r.opt_string()?, version: r.int()? })
 }
 
-/// A null path is as bad as an empty one.
+/// Decodes a setACL. A null path is treated as an empty one, which is invalid too.
 fn parse_set_acl<'a>(r: &mut Reader<'a>) -> Result<Operation<'a>, DecodeError> {
     let path = r.opt_string()?.unwrap_or_default();
     Ok(Operation::SetAcl { path, acl: r.opt_vec()?, version: r.int()? })
 }
 
-/// Why a multi as a whole fails with -5.
+/// The reason why a whole multi fails with `MarshallingError` (-5).
 enum Spoiled {
-    /// It cannot be read, or holds what it must not, such as a null path. Uses a zxid.
+    /// It cannot be decoded, or has forbidden content such as a null path. It uses a zxid.
     Malformed,
-    /// The reference's decoder stumbles over a null ACL before it takes a zxid.
+    /// A create has a null ACL. Apache ZooKeeper fails on that before it assigns a zxid.
     NullAcl,
 }
 
@@ -208,14 +212,14 @@ fn parse_multi<'a>(r: &mut Reader<'a>, kind: OpCode) -> Result<Operation<'a>, Sp
     loop {
         let header = MultiHeader::decode(r).map_err(|_| Spoiled::Malformed)?;
         if header.done {
-            // The reference looks at all paths before it tries the first part.
+            // Apache ZooKeeper looks at all paths before it tries the first operation.
             let spoiled = null_path || reads;
             return if spoiled { Err(Spoiled::Malformed) } else { Ok(Operation::Multi(parts)) };
         }
         let is_known = |op: &OpCode| kind == OpCode::KeeperMulti || !op.is_keeper_extension();
         let op = OpCode::from_code(header.kind).filter(is_known).ok_or(Spoiled::Malformed)?;
-        // The reference's decoder takes reads as well; it is their mixture with writes that stops it, once
-        // it has read the second kind.
+        // Apache ZooKeeper's decoder accepts reads too. It fails on a mixture of reads and writes,
+        // once it has decoded an operation of the second kind.
         if parts.is_empty() && matches!(op, OpCode::GetData | OpCode::GetChildren) {
             r.opt_string().and_then(|_| r.bool()).map_err(|_| Spoiled::Malformed)?;
             reads = true;
@@ -234,9 +238,12 @@ fn parse_multi<'a>(r: &mut Reader<'a>, kind: OpCode) -> Result<Operation<'a>, Sp
     }
 }
 
-/// Inside a multi the reference takes flags differently than outside (as tried with 3.9.5): flag 4 makes a
-/// container of any create; createTTL with a flag that is not about a time to live is a plain create. In
-/// other creates an unknown flag, a null ACL and the flag of a TTL spoil the whole request, in this order.
+/// Applies Apache ZooKeeper's special rules for the flags of a create inside a multi, as observed
+/// with 3.9.5.
+///
+/// Flag 4 turns any create into a createContainer. A createTTL without a TTL flag is a plain
+/// create. In the other creates, an unknown flag, a null ACL or a TTL flag fails the whole request,
+/// and they are checked in this order.
 fn settle_in_multi(create: &mut Create<'_>) -> Result<(), Spoiled> {
     if create.op != OpCode::CreateTtl {
         match create.flags {

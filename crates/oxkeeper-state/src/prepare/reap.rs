@@ -9,8 +9,8 @@ use super::PrepareSettings;
 use crate::page::Page;
 use crate::{NodeId, OwnerKind, State};
 
-/// Is a childless node to be reaped? A container that never had a child is, when it is older than
-/// `never_used_ms` (0: never).
+/// Whether a childless node must be reaped. A container that never had a child is due once it is
+/// older than `never_used_ms`, or never if that is 0.
 pub(super) fn is_due(
     kind: OwnerKind,
     stat: &StatPersisted,

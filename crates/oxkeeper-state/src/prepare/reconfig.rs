@@ -1,6 +1,7 @@
-//! A request to change the members of the ensemble: what it asks for, and whether that may be.
+//! Parses and validates a reconfig, the request that changes the members of the ensemble.
 //!
-//! The order of the checks decides which error a client sees; it is the reference's.
+//! The order of the checks decides which error a client sees, and is the same as in Apache
+//! ZooKeeper.
 //! Source: `docs/spec/quorum-protocol.md` 15.2.
 
 use std::fmt;
@@ -13,24 +14,25 @@ use crate::acl;
 use crate::auth::AuthSettings;
 use crate::state::{CONFIG_NODE, State};
 
-/// Is whoever has these identities allowed to change who belongs to the ensemble, and who leads it?
+/// Whether a client with the identities `ids` may change the members or transfer leadership. That
+/// takes WRITE permission on `/zookeeper/config`.
 pub fn may_change_members(state: &State, settings: &AuthSettings, ids: &[Id]) -> bool {
     let node = state.tree.lookup(CONFIG_NODE);
     let acl = node.and_then(|node| state.acls.get(state.tree.acl(node)));
     acl::permits_node(settings, acl, perms::WRITE, ids)
 }
 
-/// The ensemble, as a reconfig finds it.
+/// The state of the ensemble against which a reconfig is checked.
 pub struct Members<'a> {
     /// The newest configuration, in force or proposed.
     pub last_seen: &'a EnsembleConfig,
-    /// It is only proposed: one change at a time.
+    /// Whether `last_seen` is only proposed. A further reconfig is refused meanwhile.
     pub changing: bool,
-    /// Voters that there must be: 2, or 1 with `standaloneEnabled=false`.
+    /// Minimum number of voters: 2, or 1 with `standaloneEnabled=false`.
     pub min_voters: usize,
-    /// May a server have several addresses (`multiAddress.enabled`)?
+    /// `multiAddress.enabled`: whether a server may have several addresses.
     pub multi_address: bool,
-    /// Is the server connected, and told everything that is proposed?
+    /// Returns whether a server is the leader itself, or a live follower that is up to date.
     pub follows: &'a dyn Fn(ServerId) -> bool,
 }
 
@@ -66,11 +68,12 @@ impl Members<'_> {
         Ok(EnsembleConfig { version: zxid.0, ..next })
     }
 
-    /// All members anew: entries as in a dynamic file, separated by commas or newlines.
+    /// Parses the complete member list of a non-incremental reconfig. Its entries are those of a
+    /// dynamic configuration file, separated by commas or newlines.
     fn whole(&self, list: &str) -> Result<EnsembleConfig, ErrorCode> {
         let entries = || list.split([',', '\n']).map(str::trim).filter(|entry| !entry.is_empty());
         let key = |entry: &str| entry.split('=').next().map(|key| key.trim().to_owned());
-        // What cannot be an entry is found before what is wrong with the others.
+        // An unknown key takes precedence over errors in the other entries.
         let known = |key: String| {
             key == "version"
                 || ["server.", "group", "weight"].iter().any(|kind| key.starts_with(kind))
@@ -93,20 +96,21 @@ impl Members<'_> {
             || voters == 0 && (self.min_voters < 2 || observers > 0)
             || voters == 1 && self.min_voters == 2 && observers > 0
         {
-            // The reference's parser gives up in its own way.
+            // Apache ZooKeeper's parser fails on these lists, which gives a different error code.
             return Err(ErrorCode::MarshallingError);
         }
         Ok(next)
     }
 
-    /// Some leave, then some join, perhaps in place of others with their ids.
+    /// Removes the leaving servers, and then adds the joining ones. A joining server replaces any
+    /// member with the same id.
     fn incremental(&self, asked: &ReconfigRequest<'_>) -> Result<EnsembleConfig, ErrorCode> {
         if !self.last_seen.groups.is_empty() {
             return Err(ErrorCode::BadArguments);
         }
         let mut next = self.last_seen.clone();
         for leaving in words(asked.leaving.as_deref(), ',') {
-            // Not a number: the reference fails later, as if the request could not be read.
+            // Apache ZooKeeper reports an id that is not a number as a malformed request.
             let id: ServerId = leaving.parse().map_err(|_| ErrorCode::MarshallingError)?;
             next.servers.remove(&id);
         }
@@ -129,8 +133,8 @@ impl Members<'_> {
     }
 }
 
-/// What the reference expects to be a number, or finds to be no port, it refuses as if the request could not
-/// be read; a port that is no number is a bad argument all the same.
+/// Returns the error code that Apache ZooKeeper gives for an invalid entry. A malformed number and
+/// a port out of range are a `MarshallingError`, but a non-numeric port is `BadArguments`.
 fn refusal(error: &ConfigError) -> ErrorCode {
     match error {
         ConfigError::Number { .. } => ErrorCode::MarshallingError,
@@ -143,12 +147,13 @@ fn refusal(error: &ConfigError) -> ErrorCode {
     }
 }
 
-/// What stands between separators, without spaces around it; nothing is no word.
+/// Splits `list` at `separator`, trims the parts, and skips the empty ones.
 fn words(list: Option<&str>, separator: char) -> impl Iterator<Item = &str> {
     list.unwrap_or_default().split(separator).map(str::trim).filter(|word| !word.is_empty())
 }
 
-/// Do both servers use the same address? Those that mean another machine everywhere do not count.
+/// Whether two servers share an address. Loopback and wildcard addresses do not count, because they
+/// mean a different machine on each host.
 fn clash(one: &ServerSpec, other: &ServerSpec) -> bool {
     let addresses = |spec: &ServerSpec| -> Vec<HostPort> {
         let peers = spec.quorum_addresses().chain(spec.election_addresses());
@@ -186,7 +191,7 @@ mod tests {
         Ok(text.strip_suffix("\nversion=7").unwrap().to_owned())
     }
 
-    /// As Apache ZooKeeper 3.9.5 answers.
+    /// The expected results are those of Apache ZooKeeper 3.9.5.
     #[test]
     fn a_joiner_is_read_as_java_splits_it() {
         let joined =

@@ -1,9 +1,10 @@
-//! setWatches and setWatches2: watches of a connection that was lost, set again.
+//! setWatches and setWatches2, which restore the watches of a lost connection.
 //!
-//! What changed meanwhile is reported at once, with zxid -1, and not de-duplicated across lists. A
-//! change of a znode that the connection may not read is not reported (CVE-2026-59739).
-//! A null list, or a null path where something could be missed, ends the request with
-//! an error; what came before it has been done. Source: `docs/spec/client-protocol.md` 10.5.
+//! Missed changes are reported at once, with zxid -1, and not de-duplicated across lists. A change
+//! of a znode that the connection may not read is not reported (CVE-2026-59739). A null list, or a
+//! null path where something could be missed, ends the request with an error; the earlier paths
+//! keep their effect.
+//! Source: `docs/spec/client-protocol.md` 10.5.
 
 use oxkeeper_proto::client::{EventKind, perms, put_notification};
 use oxkeeper_proto::snapshot::StatPersisted;
@@ -34,7 +35,8 @@ impl List {
         }
     }
 
-    /// What a watcher who has seen everything up to `seen` missed at a node (`None`: absent).
+    /// Returns the event that a client has missed at a node if it has seen all zxids up to `seen`.
+    /// `node` is `None` if the node does not exist.
     fn missed(self, node: Option<&StatPersisted>, seen: i64) -> Option<EventKind> {
         match (self, node) {
             (List::Data | List::Child, None) => Some(EventKind::NodeDeleted),

@@ -1,7 +1,7 @@
 //! Names and data of znodes: one block each, in pages of equal blocks, addressed by `u32`.
 //!
-//! A general allocator would cost a 16-byte pointer and a rounded size for every znode. Here a block
-//! is addressed by 4 bytes and wastes at most 7 (up to 256 bytes) of its size:
+//! A general allocator would cost a 16-byte pointer and a rounded size for every znode. Here a
+//! block is addressed by 4 bytes and wastes at most 7 (up to 256 bytes) of its size:
 //!
 //! ```text
 //! block:  unused bytes at the end: 7 bits | data is null: 1 bit
@@ -9,7 +9,8 @@
 //!         name  data  unused
 //! ```
 //!
-//! Blocks above [`MAX_BLOCK`] are boxes of their own. A page whose last block is freed is given back.
+//! Blocks above [`MAX_BLOCK`] are boxes of their own. A page whose last block is freed is given
+//! back.
 
 /// Bytes per page; at most `1 << BLOCK_BITS` blocks.
 const PAGE: usize = 64 << 10;
@@ -34,19 +35,19 @@ impl Blob {
     pub(super) const NONE: Blob = Blob(u32::MAX);
 }
 
-/// Equal blocks.
+/// A page of blocks that all have the same size.
 #[derive(Debug)]
 struct Page {
-    /// Empty while the page is given back.
+    /// Empty while the page is freed.
     bytes: Box<[u8]>,
     class: u8,
     /// Blocks in use.
     used: u16,
     /// Blocks ever used; those at and above it are untouched.
     touched: u16,
-    /// First freed block; its first two bytes name the next.
+    /// The head of the free list. The first two bytes of a free block give the next one.
     free: u16,
-    /// Position among the pages of its class with room, or `NOT_LISTED`.
+    /// The position in its size class's list of pages with free blocks, or `NOT_LISTED`.
     listed: u32,
 }
 
@@ -54,12 +55,12 @@ struct Page {
 #[derive(Debug)]
 pub(super) struct Blobs {
     pages: Vec<Page>,
-    /// Per class, the pages with room.
+    /// For each size class, the pages that have a free block.
     open: Vec<Vec<u32>>,
     free_pages: Vec<u32>,
     large: Vec<Box<[u8]>>,
     free_large: Vec<u32>,
-    /// Of all boxes.
+    /// The total size of the blocks that are boxed separately.
     large_bytes: usize,
     /// The size of all blocks that are in use in pages.
     small_bytes: usize,
@@ -200,7 +201,7 @@ impl Blobs {
             page.listed = self.open[class].len() as u32;
             self.open[class].push(index);
         }
-        // One page with room stays, so that a lone node does not allocate a page per change.
+        // Keep one page with free blocks, or a lone node would allocate a page for each change.
         if empty && self.open[class].len() > 1 {
             self.unlist(index);
             self.pages[index as usize].bytes = Box::default();
@@ -307,7 +308,7 @@ impl Blobs {
         Some(index)
     }
 
-    /// Takes a page off the list of those with room.
+    /// Removes a page from the list of pages that have a free block.
     fn unlist(&mut self, index: u32) {
         let page = &mut self.pages[index as usize];
         let (class, at) = (page.class as usize, page.listed as usize);

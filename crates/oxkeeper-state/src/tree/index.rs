@@ -2,8 +2,8 @@
 //!
 //! A segment doubles alone, so no insert rehashes more than a thousandth of the tree. The segments'
 //! shares of the hash range grow geometrically from one to two: their doublings are spread evenly
-//! over the growth of the tree, and the memory per node hardly depends on the number of nodes. A small tree has one
-//! segment, which stays in a processor's cache.
+//! over the growth of the tree, and the memory per node hardly depends on the number of nodes. A
+//! small tree has one segment, which stays in a processor's cache.
 
 use std::hash::{BuildHasher, Hasher};
 use std::iter::Zip;
@@ -17,25 +17,26 @@ use smallvec::SmallVec;
 use super::segment::Segment;
 
 const SEGMENTS: usize = 1024;
-/// So many entries are kept in one segment.
+/// The number of entries at which the single segment of a small tree is split.
 const SMALL: usize = 5120;
 
-/// The table. It stores slab indices only; the caller compares.
+/// The hash table. It stores only slab indices, so the caller compares the keys.
 #[derive(Debug)]
 pub(super) struct Index {
     hasher: FixedState,
     /// One, or [`SEGMENTS`].
     segments: Vec<Segment>,
-    /// Of each slab index, as long as a start lasts; else empty. A segment then grows, and other nodes are ruled
-    /// out, without a look at the nodes.
+    /// The hash of each slab index during startup, and empty afterwards. With these, a segment can
+    /// grow and rule out other keys without reading the nodes.
     hashes: Vec<KeyHash>,
-    /// What makes inserts fast while a snapshot is read: they wait until a node is looked for, and go into one segment
-    /// after the other. A segment fits into a processor's cache, and gets its size at once. This many indices are in
-    /// the table.
+    /// While a snapshot is loaded, the number of slab indices that are already in the table.
+    ///
+    /// The others are deferred until a lookup needs them, and are then inserted segment by segment.
+    /// That is fast because a segment fits into the CPU cache, and is resized only once.
     loaded: Option<usize>,
 }
 
-/// So many inserts are worth an order, and threads.
+/// Minimum number of deferred inserts for which sorting by segment and using threads pays off.
 const MANY: usize = 16 * SEGMENTS;
 
 /// Hash of a (parent, name).
@@ -65,7 +66,8 @@ impl Index {
         }
     }
 
-    /// From here on, 12 more bytes per node buy faster inserts, by [`Index::insert_loading`] only.
+    /// Begins the load of a snapshot, which uses 12 more bytes for each node to insert faster. Only
+    /// [`Index::insert_loading`] may insert during the load.
     pub(super) fn begin_load(&mut self, slots: u32) {
         // The root is not in the table.
         assert_eq!(slots, 1, "a load starts with the root alone");
@@ -80,7 +82,7 @@ impl Index {
         self.hashes.push(hash);
     }
 
-    /// Puts what waits into the table. An error is an index whose key another one has.
+    /// Inserts the deferred indices into the table. The error is an index with a duplicate key.
     pub(super) fn flush(&mut self, same: impl Fn(u32, u32) -> bool + Sync) -> Result<(), u32> {
         let Some(loaded) = &mut self.loaded else { return Ok(()) };
         let new = std::mem::replace(loaded, self.hashes.len()) as u32..self.hashes.len() as u32;
@@ -99,7 +101,8 @@ impl Index {
         twice.map_or(Ok(()), Err)
     }
 
-    /// The same, on all processors: each has some of the segments.
+    /// Inserts the indices `new` on all processors, each of which fills some of the segments.
+    /// Returns an index with a duplicate key, if there is one.
     #[allow(
         clippy::disallowed_methods,
         reason = "forked and joined: the outcome is that of one thread"
@@ -133,7 +136,8 @@ impl Index {
         })
     }
 
-    /// These indices, those of one segment behind each other; and where each segment's end.
+    /// Returns the indices `new` sorted by segment, and the end offset of each segment in that
+    /// list.
     fn by_segment(&self, new: Range<u32>) -> (Vec<u32>, Vec<usize>) {
         let mut places = vec![0; SEGMENTS];
         for index in new.clone() {
@@ -158,7 +162,7 @@ impl Index {
         assert_eq!(loaded, Some(self.hashes.len()), "a load is flushed before it ends");
     }
 
-    /// Gives back what only a start needs.
+    /// Frees the hashes, which are kept only during startup.
     pub(super) fn end_start(&mut self) {
         self.hashes = Vec::new();
     }
@@ -179,7 +183,8 @@ impl Index {
         self.segments[self.segment(hash)].find(hash.within_segment(), is)
     }
 
-    /// Fetches what [`Index::find`] will read first. The second loop is so short that many of its waits overlap.
+    /// Prefetches the buckets that [`Index::find`] will read first. The second loop is so short
+    /// that many of its cache misses overlap.
     pub(super) fn touch(&self, hashes: &[KeyHash]) {
         let starts = hashes
             .iter()
@@ -188,12 +193,13 @@ impl Index {
         std::hint::black_box(starts.iter().fold(0, |all, word| all ^ **word));
     }
 
-    /// What [`Index::find`] will most likely find, without a look at the node.
+    /// Returns the index that [`Index::find`] will most likely find, without reading the node.
     pub(super) fn guess(&self, hash: KeyHash) -> Option<u32> {
         self.find(hash, |_| true)
     }
 
-    /// Adds an index that is not in the table; `hashes` gives the hashes of many indices that are in it.
+    /// Adds an index that is not in the table; `hashes` gives the hashes of many indices that are
+    /// in it.
     pub(super) fn insert(
         &mut self,
         hash: KeyHash,
@@ -220,7 +226,8 @@ impl Index {
         self.segments[segment].insert(hash.within_segment(), index);
     }
 
-    /// Empties a segment. All hashes are made first, so that the waits for the memory of their znodes overlap.
+    /// Empties a segment, and returns its entries with their hashes. All hashes are computed first,
+    /// so that the cache misses for their znodes overlap.
     fn take(
         &mut self,
         segment: usize,
@@ -234,7 +241,7 @@ impl Index {
         hashes.into_iter().zip(indices)
     }
 
-    /// The one segment becomes many.
+    /// Splits the single segment of a small tree into `SEGMENTS` segments.
     fn split(&mut self, hashes: impl Fn(&Self, &[u32]) -> Vec<KeyHash>) {
         let entries = self.take(0, hashes);
         self.segments.resize_with(SEGMENTS, Segment::default);
@@ -253,7 +260,8 @@ impl Index {
     }
 }
 
-/// Adds indices to a segment, which gets its size at once. Returns one whose key another has.
+/// Adds the indices `new` to a segment, which is resized at most once. Returns an index with a
+/// duplicate key, if there is one.
 fn fill(
     segment: &mut Segment,
     hashes: &[KeyHash],
@@ -261,12 +269,13 @@ fn fill(
     same: impl Fn(u32, u32) -> bool,
 ) -> Option<u32> {
     let within = |index: u32| hashes[index as usize].within_segment();
-    // In a round of their own, so that the waits for memory overlap.
+    // The hashes are fetched in a separate pass, so that the cache misses overlap.
     let hashed =
         |indices: &[u32]| -> Vec<_> { indices.iter().map(|it| (within(*it), *it)).collect() };
     if segment.room() < new.len() {
         let old = std::mem::take(segment).indices();
-        // Up to a quarter more, by chance: segments must not all be full at the same time.
+        // Add a random spare capacity of up to a quarter, so that the segments do not all fill up
+        // at the same time.
         let spare = within(new[0]) as usize % (new.len() / 4 + 1);
         *segment = Segment::with_capacity(old.len() + old.len().max(new.len() + spare));
         hashed(&old).into_iter().for_each(|(hash, index)| segment.insert(hash, index));

@@ -1,4 +1,4 @@
-//! What is kept per znode besides name and data.
+//! The in-memory layout of a znode, apart from its name and data.
 
 use std::num::NonZero;
 
@@ -11,12 +11,14 @@ use crate::slab::Slab;
 
 /// No node.
 pub(super) const NONE: u32 = u32::MAX;
-/// Low bits of the czxid that an unchanged node keeps itself: a million transactions.
+/// The number of low bits of the czxid that an unchanged node stores itself. They span a million
+/// transactions.
 const CZXID_BITS: u32 = 20;
-/// The same of the ctime: 4.7 hours.
+/// The number of low bits of the ctime that an unchanged node stores itself. They span 4.7 hours.
 const CTIME_BITS: u32 = 24;
 const ORIGIN_SHIFT: u32 = CZXID_BITS + CTIME_BITS;
-/// Instead of the index of an origin: the node has a [`Record`]. So many origins there are at most.
+/// Replaces the index of an `Origin` in the stamp of a node that has a [`Record`]. It is also the
+/// maximum number of `Origin` values.
 pub(super) const CHANGED: u32 = (u64::MAX >> ORIGIN_SHIFT) as u32;
 
 /// A znode, 24 bytes. Name and data are in its blob.
@@ -50,7 +52,7 @@ impl Stamp {
         Stamp(u64::from(CHANGED) << ORIGIN_SHIFT | u64::from(index))
     }
 
-    /// Index of the [`Record`]; without one, [`Origins`] know what it means.
+    /// Returns the index of the node's [`Record`]. If there is none, [`Origins`] decodes the stamp.
     pub(super) fn record(self) -> Option<u32> {
         (self.origin() == CHANGED).then_some(self.0 as u32)
     }
@@ -64,7 +66,7 @@ fn low(value: u64, bits: u32) -> u64 {
     value & ((1 << bits) - 1)
 }
 
-/// What unchanged nodes have in common.
+/// A stat base: the ACL and the high bits of czxid and ctime, which many unchanged nodes share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Origin {
     acl: AclId,
@@ -80,7 +82,7 @@ pub(super) struct Record {
     /// `NONE` if there is none.
     pub first_child: u32,
     pub children: u32,
-    /// Once they were needed.
+    /// The cached digests, once they have been computed.
     pub digests: Option<Digests>,
 }
 
@@ -90,12 +92,13 @@ impl Record {
     }
 }
 
-/// Of a node as it is.
+/// The cached digests of a node's current path, data and stat.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Digests {
     /// [`crate::digest::prefix`] of path and data.
     pub prefix: u32,
-    /// With the stat. One that is 0 is not kept, which saves every record eight bytes.
+    /// The digest including the stat. A digest of 0 is not cached, which saves eight bytes in every
+    /// record.
     pub whole: NonZero<u32>,
 }
 
@@ -111,12 +114,13 @@ pub(super) fn fresh_stat(czxid: i64, ctime: i64) -> StatPersisted {
     }
 }
 
-/// The origins, counted: one for each ACL, million transactions and 4.7 hours of which unchanged nodes are left.
+/// The stat bases with their reference counts. There is one for each combination of ACL, million
+/// transactions and 4.7 hours that still has unchanged nodes.
 #[derive(Debug)]
 pub(super) struct Origins {
     entries: Slab<(Origin, u32)>,
     index: HashTable<u32>,
-    /// Used last, and most often next.
+    /// The index of the stat base that was used last, which the next node usually needs too.
     last: u32,
 }
 
@@ -144,12 +148,12 @@ impl Origins {
         &self.entries.get(index).0
     }
 
-    /// Of a node without a record.
+    /// Returns the ACL id of a node that has no record.
     pub(super) fn acl(&self, stamp: Stamp) -> AclId {
         self.get(stamp.origin()).acl
     }
 
-    /// Of a node without a record.
+    /// Returns the stat of a node that has no record.
     pub(super) fn stat(&self, stamp: Stamp) -> StatPersisted {
         let origin = self.get(stamp.origin());
         fresh_stat(
@@ -158,7 +162,8 @@ impl Origins {
         )
     }
 
-    /// The stamp of one more node; `None` if it needs a record: it has changed, or all origins are taken.
+    /// Returns the stamp for a new node, and increments the reference count of its stat base.
+    /// Returns `None` if the node needs a record, because it has changed or the table is full.
     pub(super) fn retain(&mut self, acl: AclId, stat: &StatPersisted) -> Option<Stamp> {
         let StatPersisted { czxid, ctime, .. } = *stat;
         if *stat != fresh_stat(czxid, ctime) {
@@ -176,7 +181,7 @@ impl Origins {
     }
 
     fn add(&mut self, origin: Origin) -> Option<u32> {
-        // Freed slots are used first, so no index reaches the limit of their number.
+        // Freed slots are reused first, so limiting the count also keeps indices below `CHANGED`.
         (self.index.len() < CHANGED as usize).then(|| {
             let at = self.entries.insert((origin, 0));
             self.index.insert_unique(origin.hash(), at, |at| self.entries.get(*at).0.hash());
@@ -184,7 +189,7 @@ impl Origins {
         })
     }
 
-    /// One node less.
+    /// Decrements the reference count of the stamp's stat base, and frees an unused one.
     pub(super) fn release(&mut self, stamp: Stamp) {
         let at = stamp.origin();
         let (origin, nodes) = self.entries.get_mut(at);
@@ -203,7 +208,8 @@ impl Origins {
 }
 
 impl Origin {
-    /// ACL ids, zxids and times are given out by servers: no attacker picks collisions.
+    /// This hash needs no seed: servers assign ACL ids, zxids and times, so an attacker cannot
+    /// choose collisions.
     fn hash(&self) -> u64 {
         let mut hash = 0u64;
         for word in [self.acl as u64, self.czxid_high as u64, self.ctime_high as u64] {

@@ -1,28 +1,34 @@
-//! A part of the index: slab indices by a hash of 32 bits, in buckets that are one line of a processor's cache each.
+//! One segment of the index: a hash table from 32-bit hashes to slab indices, in which each bucket
+//! is one cache line.
 //!
-//! A table of a library has tags and values apart, and cannot be asked to fetch a place without looking at it: in a
-//! large tree that is two waits for memory, one after the other. Here it is one, and many can overlap
-//! ([`Segment::start`]). Who finds its bucket full goes on to the next and leaves a count behind, so removals leave no
-//! tombstones. Source: Amble and Knuth, "Ordered hash tables" (1974); the counts are those of Folly's F14.
+//! A library's hash table stores tags and values apart, and offers no prefetching. In a large tree,
+//! a lookup then costs two cache misses in sequence. Here it costs one, and those of many lookups
+//! can overlap ([`Segment::start`]).
+//!
+//! An insert that finds its bucket full increments an overflow count there and tries the next
+//! bucket, so removals need no tombstones.
+//! Source: Amble and Knuth, "Ordered hash tables" (1974); the counts are those of Folly's F14.
 
 const PLACES: usize = 12;
-/// Entries for each bucket, at most. With ten, a search for what is not there reads seven where znodes come and go.
+/// Maximum average number of entries in a bucket. With ten, a search for a missing key reads seven
+/// buckets in a tree whose znodes are often created and deleted.
 const FULL: usize = 9;
-/// The tag of a place that is not used.
+/// The tag of an unused position in a bucket.
 const FREE: u8 = 0;
 
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(C, align(64))]
 struct Bucket {
     tags: [u8; PLACES],
-    /// Entries that came by when it was full, by their [`class`]: where znodes come and go, nearly every bucket has
-    /// some, and a single count would stop no search. One that reaches its highest value stays there.
+    /// The numbers of entries that overflowed from this bucket, by their [`class`]. If znodes are
+    /// often created and deleted, nearly every bucket has some, so a single count would end no
+    /// search. A count that reaches its maximum stays there.
     passed: [u8; 4],
     indices: [u32; PLACES],
 }
 
 impl Bucket {
-    /// The places that have this tag, all compared at once.
+    /// Returns the positions that have `tag`. All tags of the bucket are compared at once.
     #[inline]
     fn places(&self, tag: u8) -> impl Iterator<Item = usize> + use<> {
         const ONES: u128 = (u128::MAX / 0xff) >> (8 * (16 - PLACES));
@@ -45,12 +51,13 @@ fn tag(hash: u32) -> u8 {
     (hash as u8).max(FREE + 1)
 }
 
-/// The bits above the tag.
+/// Selects the overflow count for `hash`, from the bits above the tag.
 fn class(hash: u32) -> usize {
     (hash >> 8) as usize % 4
 }
 
-/// It does not grow: the caller, who knows the hashes, makes a larger one.
+/// A hash table of fixed capacity. To grow it, the caller, which knows the hashes, builds a larger
+/// one.
 #[derive(Debug, Default)]
 pub(super) struct Segment {
     buckets: Box<[Bucket]>,
@@ -66,7 +73,7 @@ impl Segment {
         self.len
     }
 
-    /// For so many more entries.
+    /// The number of entries that can still be inserted.
     pub(super) fn room(&self) -> usize {
         self.buckets.len() * FULL - self.len
     }
@@ -85,7 +92,7 @@ impl Segment {
         all
     }
 
-    /// All buckets, in the order in which a hash tries them.
+    /// Returns the probe sequence of `hash`: all buckets, in the order in which they are tried.
     #[inline]
     fn way(&self, hash: u32) -> impl Iterator<Item = usize> + use<> {
         let len = self.buckets.len();
@@ -93,7 +100,8 @@ impl Segment {
         (first..first + len).map(move |at| if at < len { at } else { at - len })
     }
 
-    /// A word of the bucket where a search for this hash begins; who reads it has all of that at hand.
+    /// Returns a word of the first bucket for `hash`. Reading it loads that bucket into the CPU
+    /// cache.
     #[inline]
     pub(super) fn start(&self, hash: u32) -> Option<&u32> {
         self.way(hash).next().map(|first| &self.buckets[first].indices[0])
@@ -110,7 +118,7 @@ impl Segment {
         None
     }
 
-    /// Adds an index that it does not have. There must be [room](Segment::room).
+    /// Adds an index that is not in the segment. There must be [capacity](Segment::room) left.
     #[inline]
     pub(super) fn insert(&mut self, hash: u32, index: u32) {
         assert!(self.room() > 0, "a full segment is replaced");

@@ -140,7 +140,7 @@ fn a_remembered_parent_is_found_only_as_long_as_it_is_there() {
     assert_eq!(tree.lookup_by_parent("/a/b/c"), Some(c));
     tree.remove(a);
     assert_eq!(tree.lookup_by_parent("/a/b/c"), None);
-    // Others have their places now.
+    // New nodes reuse the freed slots.
     for name in ["d", "e", "f"] {
         add(&mut tree, Tree::ROOT, name);
     }

@@ -1,4 +1,4 @@
-//! What is kept of a watched path and of a connection, in slabs addressed by `u32`.
+//! The watch table's entries for paths and connections, in slabs addressed by `u32`.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use super::growth::Account;
 use super::slots::SlotSet;
 use super::{Modes, WatcherId};
 
-/// A table with room for so few is not made smaller.
+/// A hash table with at most this capacity is never shrunk.
 const SMALL: usize = 14;
 
-/// Is it time to give room back?
+/// Whether a hash table is empty enough to be shrunk.
 pub(super) fn is_sparse(len: usize, capacity: usize) -> bool {
     SMALL < capacity && len < capacity / 4
 }
 
-/// What one connection watches at a path: its slot, and in the lowest bits the modes.
+/// One connection's watch at a path: the connection's slot, with the modes in the lowest bits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Watch(u32);
 
@@ -42,7 +42,8 @@ impl Watch {
     }
 }
 
-/// Without a seed: watchers are told in the order that it gives.
+/// Hashes a watcher's slot. It uses no seed, because it decides the order in which watchers are
+/// notified.
 fn hash(watcher: u32) -> u64 {
     FixedState::default().hash_one(watcher)
 }
@@ -66,7 +67,7 @@ impl Watches {
         one.into_iter().chain(many.into_iter().flatten()).copied()
     }
 
-    /// What `watcher` watches here.
+    /// Returns the modes in which `watcher` watches this path.
     pub(super) fn modes(&self, watcher: u32) -> Modes {
         let is = |watch: &Watch| watch.watcher() == watcher;
         let found = match self {
@@ -119,7 +120,7 @@ impl Watches {
     }
 }
 
-/// Watches with a mode of the data table, of the child table, and recursive ones.
+/// The numbers of watches in the data table and in the child table, and of recursive watches.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     pub(super) data: u32,
@@ -128,7 +129,7 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    /// One watch changes its modes.
+    /// Updates the counts for a watch whose modes change from `before` to `after`.
     pub(super) fn change(&mut self, before: Modes, after: Modes) {
         let counts = [
             (&mut self.data, Modes::DATA_TABLE),
@@ -183,7 +184,7 @@ impl<T> Slab<T> {
         self.0.len()
     }
 
-    /// Bytes taken, used or not, without what the values point to.
+    /// The allocated bytes, including free slots, but not the memory that the values point to.
     pub(super) fn memory(&self) -> usize {
         self.0.memory()
     }

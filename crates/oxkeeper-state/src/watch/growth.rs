@@ -1,7 +1,8 @@
 //! Counts the memory of watches and connections, and refuses the connections that grow most.
 //!
 //! Connections set watches without the replica, and can add many megabytes between two of its
-//! steps. The table therefore applies the guard's thresholds itself. Source: `docs/spec/guard.md` 4.
+//! steps. The table therefore applies the guard's thresholds itself.
+//! Source: `docs/spec/guard.md` 4.
 
 use std::cmp::Reverse;
 
@@ -11,7 +12,8 @@ use super::entries::PathEntry;
 use super::{WatchTable, WatcherId};
 use crate::memory::{CONNECTION_BYTES, Thresholds, identity_bytes};
 
-/// The bytes of a watched path without its text: its entry, and the allocator's header and rounding.
+/// The bytes of a watched path without its text: its entry, and the allocator's header and
+/// rounding.
 const PATH_BYTES: usize = size_of::<PathEntry>() + 16;
 /// Every connection may grow by this many bytes, which is enough to log in and to wait for locks.
 const MIN_SHARE: i64 = 4 << 10;
@@ -161,7 +163,8 @@ impl WatchTable {
         self.limit.refusals.take()
     }
 
-    /// The `count` connections that have grown most, with their growth and whether they are refused.
+    /// The `count` connections that have grown most, with their growth and whether they are
+    /// refused.
     pub fn largest_watchers(&self, count: usize) -> Vec<(WatcherId, i64, bool)> {
         let all = self.watchers.iter();
         let all = all.map(|it| (it.id, it.account.grown(&self.limit), it.account.is_refused));

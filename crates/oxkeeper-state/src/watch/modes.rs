@@ -38,7 +38,7 @@ impl Modes {
     /// Every mode.
     pub const ALL: Modes = Modes(31);
 
-    /// So many bits hold any set.
+    /// The number of bits that a set of modes needs.
     pub(super) const BITS: u32 = Modes::ALL.0.count_ones();
 
     pub(super) fn bits(self) -> u32 {
@@ -49,7 +49,7 @@ impl Modes {
         Modes(word as u8 & Modes::ALL.0)
     }
 
-    /// Is any of `others` among these?
+    /// Whether this set has any of the modes in `others`.
     pub fn intersects(self, others: Modes) -> bool {
         self.0 & others.0 != 0
     }
@@ -87,7 +87,8 @@ impl BitOr for Modes {
     }
 }
 
-/// What checkWatches and removeWatches look at (10.6).
+/// The type of watch that a checkWatches or removeWatches names
+/// (`docs/spec/client-protocol.md` 10.6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchKind {
     /// Type 1: one-shot child watches.

@@ -1,4 +1,6 @@
-//! From a change to notifications: steps, order and filter (10.2, 10.4).
+//! Turns a change into notifications, in the required order and filtered by ACL.
+//!
+//! Source: `docs/spec/client-protocol.md` 10.2, 10.4.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::client::{Acl, EventKind, perms};
@@ -13,17 +15,17 @@ use crate::path;
 /// One step of a notification.
 struct Step<'a> {
     kind: EventKind,
-    /// What the notification names.
+    /// The path in the notification.
     path: &'a str,
-    /// Of the node named.
+    /// The ACL of the node at `path`.
     acl: &'a [Acl],
     table: Modes,
     one_shot: Modes,
 }
 
 impl WatchTable {
-    /// Hands `emit` a notification per watcher concerned, in the order they must be sent, and uses up
-    /// the one-shot watches.
+    /// Hands `emit` a notification per watcher concerned, in the order they must be sent, and uses
+    /// up the one-shot watches.
     pub fn fire(
         &mut self,
         change: &Change<'_>,
@@ -46,7 +48,7 @@ impl WatchTable {
             }
         }
         if kind == EventKind::NodeDeleted {
-            // Same step as above: who was told of the deletion is not told twice.
+            // This is still the same step, so no watcher is notified of the deletion twice.
             let child = Step { table: Modes::CHILD_TABLE, one_shot: Modes::CHILD, ..data };
             self.notify(path, &child, settings, emit);
         }
@@ -67,7 +69,8 @@ impl WatchTable {
         self.step += 1;
     }
 
-    /// Notifies whoever has a watch of `step.table` at `at`, unless they were in this step.
+    /// Notifies the watchers that have a watch of `step.table` at the path `at`, except those that
+    /// this step has notified already.
     fn notify(
         &mut self,
         at: &str,
@@ -117,7 +120,7 @@ pub struct Notifier<'a, S> {
 }
 
 impl<'a, S: FnMut(WatcherId, Zxid, EventKind, &str)> Notifier<'a, S> {
-    /// Fires `watches`; whoever may not read the node under `settings` is left out.
+    /// Creates a notifier that fires `watches`. It skips watchers that may not read the node.
     pub fn new(watches: &'a mut WatchTable, settings: &'a AuthSettings, sink: S) -> Self {
         Notifier { watches, settings, sink }
     }

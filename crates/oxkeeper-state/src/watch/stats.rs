@@ -1,5 +1,5 @@
-//! What operators see of the watches (`wchs`, `wchc`, `wchp`): data and exists watches, persistent
-//! ones included; child watches are not counted, as in the reference.
+//! The watch statistics for `wchs`, `wchc` and `wchp`. They cover data and exists watches,
+//! including persistent ones. As in Apache ZooKeeper, child watches are not counted.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,8 @@ impl WatchTable {
         }
     }
 
-    /// Watched paths and their watchers (`wchp`). The null path is printed as the reference prints it.
+    /// Watched paths and their watchers (`wchp`). The null path is printed as Apache ZooKeeper
+    /// prints it.
     pub fn by_path(&self) -> BTreeMap<&str, Vec<WatcherId>> {
         let mut paths = BTreeMap::new();
         for path in self.paths.iter().filter(|path| path.counts.data > 0) {

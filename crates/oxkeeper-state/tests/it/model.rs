@@ -1,5 +1,5 @@
-//! The state against a naive model: any transactions, sensible or not, have the effects that
-//! `docs/spec/storage-formats.md` 8.1 says, and the digest that section 9 says.
+//! Compares the state with a naive model. Any transactions, sensible or not, must have the effects
+//! of `docs/spec/storage-formats.md` 8.1 and the digest of section 9.
 
 use std::collections::BTreeMap;
 

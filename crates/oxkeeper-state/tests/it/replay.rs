@@ -1,5 +1,5 @@
-//! The rules of replay, one by one (`docs/spec/storage-formats.md` 8), and what readers of a change
-//! are told.
+//! Tests each rule of replay (`docs/spec/storage-formats.md` 8), and the changes that are reported
+//! to watches.
 
 use oxkeeper_proto::client::{Acl, EventKind};
 use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
@@ -67,7 +67,8 @@ fn deleting_a_missing_node_raises_its_parents_pzxid() {
     assert_eq!(stat(&state, "/").pzxid, 5);
 }
 
-/// ZOOKEEPER-3306, ZOOKEEPER-4689, ZOOKEEPER-4846: the ACL may be one that the snapshot's table did not have yet.
+/// ZOOKEEPER-3306, ZOOKEEPER-4689, ZOOKEEPER-4846: the ACL may be one that the snapshot's table did
+/// not have yet.
 #[test]
 fn creating_an_existing_node_sets_its_acl_for_type_1_or_if_it_is_unknown() {
     let mut body = Vec::new();
@@ -148,8 +149,8 @@ fn a_sessions_end_deletes_the_listed_nodes_and_all_others_it_owns() {
     assert_eq!(stat(&state, "/").pzxid, 4);
 }
 
-/// ZOOKEEPER-3145: a fuzzy snapshot had the parent from before the session's end and the ephemeral no more;
-/// after the replay the parent's pzxid was too old, and setWatches missed the change.
+/// ZOOKEEPER-3145: a fuzzy snapshot had the parent from before a session's close, but no longer its
+/// ephemeral. After the replay the parent's pzxid was too old, and setWatches missed the change.
 #[test]
 fn a_sessions_end_raises_the_pzxid_of_parents_whose_ephemeral_is_gone() {
     let mut state = State::new(1);
@@ -301,7 +302,7 @@ fn digests_are_not_compared_before_a_fuzzy_snapshot_is_complete() {
         payload.digest = Some(TxnDigest { version: 2, tree });
         payload
     };
-    // Nor remembered.
+    // The digests of a fuzzy tree are not kept as past digests either.
     let mut fuzzy = snapshot(256, 77);
     fuzzy.apply(&record(128, 5), &mut (), false);
     fuzzy.apply(&record(256, 5), &mut (), false);

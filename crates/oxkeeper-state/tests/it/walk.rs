@@ -50,7 +50,7 @@ fn steps(range: std::ops::Range<usize>) -> impl Strategy<Value = Vec<Step>> {
 
 const BYTES: [u8; 40] = *b"0123456789012345678901234567890123456789";
 
-/// What a leader makes of a request: a transaction that succeeds on `state`, or an error.
+/// Prepares `step` as a leader would: returns a transaction that succeeds on `state`, or an error.
 fn prepare(state: &State, step: &Step) -> Txn<'static> {
     let path = PATHS[step.path];
     let tree = &state.tree;
@@ -105,7 +105,7 @@ fn prepare(state: &State, step: &Step) -> Txn<'static> {
     }
 }
 
-/// Applies what a leader makes of `step`, and returns it as it is logged.
+/// Prepares and applies `step`, and returns the payload that would be logged.
 fn run(state: &mut State, step: &Step) -> Payload<'static> {
     let txn = prepare(state, step);
     let zxid = state.last_zxid().0 + 1;
@@ -179,7 +179,7 @@ proptest! {
             loaded.apply(payload, &mut (), false);
         }
         prop_assert_eq!(loaded.last_digest_mismatch(), None);
-        // A walk that ends at zxid 0 has no digest to say.
+        // A walk that ends at zxid 0 cannot record a digest.
         prop_assert!(loaded.is_exact() || at == Zxid::ZERO);
         prop_assert_eq!(loaded.digest(), live.digest());
         let (have, want) = (plain_tree(&loaded), plain_tree(&live));
@@ -399,14 +399,14 @@ fn reloaded(walk: &mut Walk, live: &State, log: &[Payload<'_>]) -> State {
     loaded
 }
 
-/// The first, second .. create below the root.
+/// Returns the create of the root's child number `number`, counted from 1.
 fn node(number: i32, path: &'static str, mode: CreateMode) -> Txn<'static> {
     let (op, path, acl) = (OpCode::Create2, path.into(), acl(0));
     Txn::Create(CreateTxn { op, path, data: None, acl: acl.into(), mode, parent_cversion: number })
 }
 
-/// A snapshot was named by a createSession whose session was not in its table yet: nothing replayed it, and
-/// its ephemerals went, on this server alone (ZOOKEEPER-3144).
+/// ZOOKEEPER-3144: a snapshot was named after a createSession, but did not have that session yet.
+/// The replay skipped it, and its ephemerals were deleted on this server only.
 #[test]
 fn a_session_that_opens_while_a_snapshot_is_taken_is_there_after_the_replay() {
     let opens = payload(7, 1, Txn::CreateSession { timeout_ms: 4000 });
@@ -438,8 +438,8 @@ impl Changes for Interrupted {
     }
 }
 
-/// A multi's first operation set the last zxid; a snapshot begun then was named by the multi and had half of
-/// it, and nothing replayed the rest (ZOOKEEPER-3127).
+/// ZOOKEEPER-3127: a multi's first operation set the last zxid. A snapshot that began then was
+/// named after the multi but held only part of it, and the replay skipped the rest.
 #[test]
 fn a_snapshot_begun_amid_a_multi_is_named_by_the_zxid_before_it() {
     let mut live = State::new(3);

@@ -12,7 +12,7 @@ use crate::State;
 /// recursive removals need it, so it is built on demand and dropped when they are applied.
 #[derive(Debug)]
 pub(super) struct SiblingIndex {
-    /// Each path after the number of its slashes.
+    /// Pairs of a path's number of slashes and the path.
     paths: BTreeSet<(usize, Arc<str>)>,
     /// The last transaction that has used the index.
     pub used_by: Zxid,

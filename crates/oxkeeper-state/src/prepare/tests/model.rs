@@ -1,5 +1,5 @@
-//! The specification of writes, as naively as it can be said: one map from path to node, requests one
-//! after another, a multi by copying everything. Shares no code with what it is compared to.
+//! A naive model of writes: one map from path to node, one request at a time, and a full copy for
+//! each multi. It shares no code with the implementation that it checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,7 @@ pub(super) enum Acls {
     None,
 }
 
-/// What a write did.
+/// The outcome of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Done {
     Created(i32, String, Stat),
@@ -94,7 +94,7 @@ pub(super) struct Node {
     aversion: i32,
 }
 
-/// Who asks, and when.
+/// The requester, zxid and time of a write.
 pub(super) struct Who<'a> {
     pub(super) session: i64,
     /// A digest identity, if the connection has one.
@@ -175,7 +175,7 @@ impl Model {
         }
     }
 
-    /// The tree digest, from nothing.
+    /// Computes the tree digest from scratch.
     pub(super) fn digest(&self) -> u64 {
         let mut sum = 0u64;
         for (path, node) in &self.nodes {
@@ -346,8 +346,8 @@ impl Model {
     }
 
     fn multi(&mut self, who: &Who<'_>, ops: &[Op]) -> Done {
-        // In a create other than createTTL an unknown flag or that of a TTL spoils the request; a null ACL
-        // stops the reference's decoder before a zxid is taken, if it is reached.
+        // Except in a createTTL, an unknown flag or a TTL flag fails the whole request. If Apache
+        // ZooKeeper's decoder reaches a null ACL first, it fails before a zxid is assigned.
         for op in ops {
             match op {
                 Op::Create { op: 21, .. } => {}
@@ -406,8 +406,8 @@ impl Model {
     }
 }
 
-/// What an operation means inside a multi: there it is the flag that makes a container, and that tells
-/// whether a createTTL is one.
+/// Returns the meaning of `op` inside a multi, where the flag decides whether a create makes a
+/// container, and whether a createTTL makes a TTL node.
 fn in_multi(op: &Op) -> Op {
     let mut op = op.clone();
     if let Op::Create { op, flags, ttl, .. } = &mut op {

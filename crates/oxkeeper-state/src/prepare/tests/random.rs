@@ -1,5 +1,5 @@
-//! Random requests, prepared up to 50 ahead of being applied: every outcome, every predicted digest and
-//! the tree at the end are the naive model's.
+//! Random requests, prepared up to 50 ahead of being applied: every outcome, every predicted digest
+//! and the tree at the end are the naive model's.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -50,7 +50,7 @@ fn path(rng: &mut Rng) -> String {
     path
 }
 
-/// The path of a node that exists, or any.
+/// Returns the path of an existing node, or sometimes a random path.
 fn known_path(rng: &mut Rng, model: &Model) -> String {
     if rng.below(3) == 0 {
         return path(rng);
@@ -104,7 +104,7 @@ fn part(rng: &mut Rng, model: &Model) -> Op {
 fn request(rng: &mut Rng, model: &Model) -> Op {
     match rng.below(20) {
         0..11 => match part(rng, model) {
-            // Alone it is no request.
+            // A check is valid only inside a multi.
             Op::Check { .. } => Op::OpenSession,
             op => op,
         },
@@ -193,7 +193,7 @@ impl Run {
         self.world.ids = vec![Id::new("ip", "127.0.0.1")];
         self.world.ids.extend(user.map(|user| Id::new("digest", user)));
         let (code, body) = encode(&op);
-        // The end of a session is known to preparation until it is applied, then to the tracker.
+        // `Prepare` knows of a close until it is applied. After that, the session tracker does.
         let check = match self.ended.contains(&session) {
             true => SessionCheck::failed(ErrorCode::SessionExpired),
             false => SessionCheck::LIVE,
@@ -253,7 +253,7 @@ fn random_requests_prepared_ahead_do_what_the_naive_model_does() {
             while run.ahead.len() > depth {
                 run.apply_one();
             }
-            // Now and then the log catches up by some.
+            // Now and then, several pending transactions are applied at once.
             if run.rng.below(10) == 0 {
                 for _ in 0..run.rng.below(depth as u64 + 1) {
                     run.apply_one();

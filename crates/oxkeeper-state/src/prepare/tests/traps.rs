@@ -247,7 +247,7 @@ fn trap_36_quota_usage_counts_the_quota_node_itself_and_hard_limits_refuse() {
     );
     let after = oxkeeper_proto::Stat { data_length: 15, ..stat };
     assert_eq!(world.stat(usage), after, "no field but the length changes");
-    // Without enforcement limits are words.
+    // Without `enforceQuota`, limits refuse nothing.
     world.prepare.settings_mut().enforce_quota = false;
     world.make("/a/d");
 }
@@ -508,7 +508,7 @@ fn versions_of_later_releases_never_become_the_one_that_matches_all() {
     }
 }
 
-/// Somebody else has written meanwhile; also where that is proposed and not applied yet.
+/// Another write has come first. It counts even while it is only proposed.
 #[test]
 fn a_write_that_names_an_older_version_fails() {
     let mut world = World::new();
@@ -629,8 +629,8 @@ fn trap_39_all_ephemerals_of_a_session_die_under_one_zxid() {
     world.node("/z");
 }
 
-/// No leader of ours makes an ephemeral below an ephemeral, but another's log or snapshot may hold one;
-/// the first close of that session as leader ended the process.
+/// Oxkeeper never creates an ephemeral below an ephemeral, but a log or snapshot from elsewhere may
+/// hold one. Closing that session used to crash the leader.
 #[test]
 fn a_session_with_an_ephemeral_below_an_ephemeral_can_be_closed() {
     let mut world = World::new();
@@ -706,7 +706,7 @@ fn a_multi_that_holds_what_it_must_not_fails_as_a_whole_and_uses_a_zxid() {
     }
     let truncated = &multi(&[good()])[..20];
     assert_eq!(world.run(OpCode::Multi, truncated), failed(ErrorCode::MarshallingError));
-    // With createTTL the flag is looked at like anything else.
+    // An invalid flag of a createTTL fails that operation, like any other bad argument.
     let ttl = multi(&[good(), (OpCode::CreateTtl, create_ttl("/b", 9, 5))]);
     assert_eq!(world.run(OpCode::Multi, &ttl), Outcome::MultiFailed(vec![0, -8]));
     assert!(world.state.tree.lookup("/a").is_none());
@@ -762,7 +762,7 @@ fn trap_43_a_container_is_reaped_once_used_and_a_ttl_counts_from_mtime() {
     assert_eq!(due(&world, 900), ["/c"], "setData refreshes mtime");
     assert_eq!(to_reap(&world, i64::MAX, 0, false), ["/c"]);
 
-    // What changed since is found out when the deletion is prepared.
+    // A change since the search is noticed when the deletion is prepared.
     let reap = |world: &mut World, path: &str| {
         let body = oxkeeper_proto::Encode::to_bytes(&path.to_owned());
         world.prepare(0, OpCode::DeleteContainer.code(), &body)

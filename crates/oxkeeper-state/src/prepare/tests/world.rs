@@ -1,4 +1,4 @@
-//! A state with a leader's preparation in front of it.
+//! A test fixture that prepares requests as a leader does, and applies them to a state.
 
 use oxkeeper_proto::client::{
     AclEntry, CheckRequest, CreateRequest, CreateTtlRequest, DeleteRequest, Id, MultiHeader,

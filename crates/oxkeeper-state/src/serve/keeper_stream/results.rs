@@ -41,7 +41,8 @@ pub(super) struct Results {
     /// The length of the frame, once the second build has begun.
     measured: Option<usize>,
     list: Option<List>,
-    /// For each list, its number of names or [`FAILED`]; for a recursive one, its end in `recursive`.
+    /// For each list, its number of names or [`FAILED`]; for a recursive one, its end in
+    /// `recursive`.
     outcomes: VecDeque<u32>,
     /// The bodies of all recursive lists, and how many of their bytes this build has copied.
     recursive: Vec<u8>,
@@ -72,7 +73,8 @@ impl Results {
         self.buffer.len().max(self.limits.whole_bytes) + self.recursive.len() + numbers
     }
 
-    /// Whether the frame, or the `payload` that was examined for it, is above the size of a whole reply.
+    /// Whether the frame, or the `payload` that was examined for it, is above the size of a whole
+    /// reply.
     pub fn is_large(&self, payload: usize) -> bool {
         self.was_discarded() || self.limits.whole_bytes < payload
     }

@@ -20,7 +20,8 @@ pub struct PlainNode {
 /// All nodes by path ("/" for the root).
 pub type PlainTree = BTreeMap<String, PlainNode>;
 
-/// The nodes of a state, found through the children lists; checks all ways to a node on the way.
+/// Collects the nodes of a state through the child lists, and checks that the other ways to find
+/// each node agree.
 pub fn plain_tree(state: &State) -> PlainTree {
     let tree = &state.tree;
     let (mut nodes, mut pending) = (PlainTree::new(), vec![Tree::ROOT]);
