@@ -12,10 +12,10 @@ use oxkeeper_server::mailbox::{Mailbox, Room, Sleep, StandIn};
 /// A point in time.
 type Time = usize;
 
-/// Too much for a sender, as in the server.
+/// The items that stop the receiver. As in the server, a stop is too much work to run inline.
 const STOP: [u32; 8] = [u32::MAX; 8];
 
-/// The room of loom's threads, and a clock that stands still until the test says so.
+/// The lock and wake-up for loom's threads, with a clock that only the test advances.
 struct Model {
     slot: Mutex<Slot<u32, Time>>,
     changed: Condvar,
@@ -68,7 +68,7 @@ impl Model {
         Model { slot, changed, now: AtomicUsize::new(0) }
     }
 
-    /// It is `now`; whoever waits for that sees it.
+    /// Advances the clock to `now`, and wakes the waiting threads.
     fn pass(&self, now: Time) {
         self.now.store(now, Ordering::SeqCst);
         drop(self.slot.lock().unwrap());
@@ -76,14 +76,14 @@ impl Model {
     }
 }
 
-/// The work of a receiver, whoever does it.
+/// The receiver's work, which a sender may also run inline.
 struct Work {
     busy: AtomicBool,
     done: Mutex<usize>,
     more_done: Condvar,
     /// When the receiver must wake next, as a step of the replica would say.
     deadline: Option<Time>,
-    /// Items that a sender does at most.
+    /// Maximum number of items that a sender runs inline.
     few: usize,
 }
 
@@ -127,8 +127,8 @@ fn mailbox(work: &Arc<Work>) -> Arc<Mailbox<u32, Model>> {
     mailbox
 }
 
-/// Two senders, and a receiver that works until it is told to stop. If something stayed behind, all would
-/// wait for ever: loom calls that a deadlock.
+/// Runs two senders, and a receiver that works until it is stopped. If an item were left in the
+/// mailbox, all would wait for ever, which loom reports as a deadlock.
 fn everything_is_done(few: usize) {
     loom::model(move || {
         let work = Work::new(few, None);
@@ -176,7 +176,8 @@ fn without_a_stand_in_the_receiver_is_woken() {
     everything_is_done(0);
 }
 
-/// A receiver that sleeps until 2 while a sender stands in; time stands still but for `pass`.
+/// The receiver sleeps until time 2 while a sender runs its work inline. The clock advances only to
+/// `pass`.
 fn the_receiver_wakes(new_deadline: Time, pass: Option<Time>) {
     loom::model(move || {
         let work = Work::new(7, Some(new_deadline));

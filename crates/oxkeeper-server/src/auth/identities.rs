@@ -1,4 +1,5 @@
-//! Who a client is: by its certificate, before it says anything, or by a login of its own (SASL).
+//! Derives a client's identities from its TLS certificate, before its first request, or from a SASL
+//! login.
 //!
 //! Source: `docs/spec/client-protocol.md` 11.4, 12, 13.
 
@@ -19,20 +20,20 @@ use crate::auth::blocking_pool::BlockingPool;
 use crate::auth::security::host_names::is_for_address;
 use crate::config::SecurityConfig;
 
-/// So long a client's login may wait for a disk at each of its steps.
+/// Maximum time for which one step of a client's login may wait for the disk.
 const STEP: Duration = Duration::from_secs(10);
 
-/// What makes identities of proofs.
+/// Turns certificates and SASL logins into identities for ACLs.
 #[derive(Debug, Default)]
 pub struct Identities {
     client_id: CompiledClientId,
-    /// Is a certificate to be one for the address that its owner comes from? (`clientHostnameVerification`)
+    /// `clientHostnameVerification`: whether a certificate must be valid for the client's address.
     names: ClientNames,
     /// `ssl.allowReverseDnsLookup`: whether that check may look up the name of the address.
     reverse_lookup: bool,
     /// The clients' trust store, for certificates that were presented to the AdminServer.
     client_trust: Option<Arc<ClientTrust>>,
-    /// The certificate that may do everything.
+    /// The `x509` id of the super user.
     super_subject: Option<String>,
     logins: RwLock<Option<Arc<SaslServerSettings>>>,
     super_logins: Vec<(String, String)>,
@@ -40,7 +41,7 @@ pub struct Identities {
 }
 
 impl Identities {
-    /// As configured.
+    /// Takes the rules and the SASL credentials from `config`.
     pub fn new(config: &SecurityConfig, client_trust: Option<Arc<ClientTrust>>) -> Identities {
         Identities {
             client_id: config.client_id.compile(),
@@ -59,8 +60,8 @@ impl Identities {
         *self.logins.write() = Some(logins);
     }
 
-    /// Of a client that has shown this chain in its handshake; none if it has shown none. The error says why it
-    /// cannot be let in.
+    /// Returns the identities of a client that presented `chain` in its TLS handshake. An empty
+    /// chain gives none. The error says why the client is refused.
     pub async fn of_certificates(
         &self,
         chain: &[CertificateDer<'_>],
@@ -128,8 +129,9 @@ impl Identities {
     }
 }
 
-/// The name of an address is looked up only on request, because whoever controls DNS could then
-/// pass for another client (CVE-2026-24281).
+/// Whether `certificate` is valid for the address `from`. Reverse DNS is used only with
+/// `reverse_lookup`, because an attacker who controls DNS could then pass for another client
+/// (CVE-2026-24281).
 async fn is_for(certificate: &Certificate<'_>, from: IpAddr, reverse_lookup: bool) -> bool {
     let from = from.to_canonical();
     let is_local = from == Ipv4Addr::LOCALHOST || from == Ipv6Addr::LOCALHOST;
@@ -137,12 +139,13 @@ async fn is_for(certificate: &Certificate<'_>, from: IpAddr, reverse_lookup: boo
         || is_for_address(certificate, from, reverse_lookup).await
 }
 
-/// The login of one connection: there is one at most.
+/// The state of a connection's SASL login. A connection has at most one.
 #[derive(Debug, Default)]
 pub struct Exchange(Option<Server>);
 
 impl Exchange {
-    /// Takes the client's next token. The error says why the login has failed; the client is not told.
+    /// Handles the client's next SASL token. The error says why the login has failed, and is not
+    /// sent to the client.
     pub async fn step(
         &mut self,
         identities: &Identities,

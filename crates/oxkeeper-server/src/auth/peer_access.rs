@@ -1,7 +1,8 @@
-//! How the servers of an ensemble come in to each other: TLS or not, and the proof that they belong to it.
+//! Secures the connections between the servers of an ensemble with TLS and SASL.
 //!
-//! The proof is SASL (`quorum.auth.*`). Who connects proves; who accepts checks. While an ensemble is being moved to it
-//! some do not prove yet, and are let in all the same until the proof is demanded.
+//! With SASL (`quorum.auth.*`), the server that connects logs in, and the one that accepts checks
+//! the login. Servers that do not log in are accepted until `serverRequireSasl` is set, so that an
+//! ensemble can turn SASL on step by step.
 //! Source: `docs/spec/quorum-protocol.md` 16.4, 16.5.
 
 use std::io;
@@ -27,32 +28,33 @@ use crate::config::PeerLogins;
 use crate::net::stream::Stream;
 use crate::net::transport::{Acceptor, Connector};
 
-/// How servers come in, and are spoken to.
+/// TLS and SASL for the connections from and to other servers.
 #[derive(Clone, Debug, Default)]
 pub struct PeerAccess {
     /// Accepts connections from other servers.
     pub acceptor: Acceptor,
     /// Dials other servers.
     pub connector: Connector,
-    /// `clientHostnameVerification`: whether the certificate of a server that connects must fit its host.
+    /// `clientHostnameVerification`: whether the certificate of a server that connects must fit its
+    /// host.
     pub check_names: bool,
     /// `hostnameVerification`: whether the certificate of a dialed server must fit its host.
     pub check_dialed_names: bool,
     /// `allowReverseDnsLookup`: whether these checks may look up the name of an address.
     pub reverse_lookup: bool,
-    /// The proofs.
+    /// SASL authentication, in both directions.
     pub logins: Logins,
 }
 
 impl PeerAccess {
-    /// Lets a server in that belongs to the ensemble. The caller bounds the time.
+    /// Authenticates a server that has connected. The caller must apply a timeout.
     ///
     /// Its certificate must fit the address that it connects from, which lets a new server follow
     /// the leader before it is a member. The host of a member is accepted from any address,
     /// because proxies and NAT hide the source, and DNS lags when a container moves.
     ///
-    /// `from` is passed in because the socket may no longer know it: a server with a lower id closes
-    /// its election connection right after its first message.
+    /// `from` is passed in because the socket may no longer know it: a server with a lower id
+    /// closes its election connection right after its first message.
     pub async fn admit(
         &self,
         stream: &mut Stream,
@@ -109,7 +111,7 @@ fn wrong_host(certificate: &Certificate<'_>, expected: &str) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, text)
 }
 
-/// Proofs between servers.
+/// SASL authentication between servers.
 #[derive(Clone, Debug, Default)]
 pub struct Logins {
     /// Shared by all clones, so that a reload reaches every port.
@@ -139,7 +141,7 @@ impl Logins {
         self.settings.read().clone()
     }
 
-    /// Proves to the other side, called by the name of `host`, that this server belongs to the ensemble.
+    /// Logs in with SASL to the server that was dialed as `host`, if `learnerRequireSasl` is on.
     pub async fn prove(&self, stream: &mut Stream, host: &str, limit: Duration) -> io::Result<()> {
         let Some(settings) = self.settings().proves.clone() else { return Ok(()) };
         let principal = quorum_service_principal(
@@ -157,7 +159,8 @@ impl Logins {
         proved.unwrap_or_else(|_| Err(wrong(late)))
     }
 
-    /// Lets the other side prove that it belongs to the ensemble.
+    /// Checks the SASL login of a server that has connected. A missing or failed login is tolerated
+    /// unless `serverRequireSasl` is on.
     async fn check(&self, stream: &mut Stream, members: &EnsembleConfig) -> io::Result<()> {
         let Some(settings) = self.settings().accepts.clone() else { return Ok(()) };
         let Some(first) = self.first(stream).await? else { return Ok(()) };
@@ -173,7 +176,7 @@ impl Logins {
             }
             Err(error) => error,
         };
-        // It may be gone.
+        // The other server may have closed the connection already.
         let _ = send(stream, Status::Error, Some(Vec::new())).await;
         if self.settings().demanded {
             return Err(error);
@@ -185,7 +188,8 @@ impl Logins {
         Ok(())
     }
 
-    /// The first packet of a proof. `None`: there is none, and none is demanded.
+    /// Reads the first SASL packet. Returns `None` if the peer sends none, and SASL is not
+    /// required.
     async fn first(&self, stream: &mut Stream) -> io::Result<Option<AuthPacket>> {
         match receive(stream).await {
             Ok(None) if self.settings().demanded => Err(wrong(
@@ -262,7 +266,7 @@ async fn exchange(
     Err(wrong("the exchange took too many rounds"))
 }
 
-/// One step of an exchange: where it may wait, if it may.
+/// Runs one step of a SASL exchange: in `pool` if the step may block, and otherwise inline.
 async fn run<T: Send + 'static>(
     pool: Option<&BlockingPool>,
     step: impl FnOnce() -> Result<T, SaslError> + Send + 'static,
@@ -278,7 +282,8 @@ async fn send(stream: &mut Stream, status: Status, token: Option<Vec<u8>>) -> io
     stream.write_all(&AuthPacket { status, token }.to_bytes()).await
 }
 
-/// The next packet; `None`: the other side is gone. What is none is put back, and is `InvalidData`.
+/// Reads the next SASL packet. Returns `None` if the peer has closed the connection. Bytes that are
+/// not SASL are put back into the stream, and give the error `InvalidData`.
 async fn receive(stream: &mut Stream) -> io::Result<Option<AuthPacket>> {
     let mut buf = Vec::new();
     loop {

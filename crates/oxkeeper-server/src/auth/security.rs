@@ -21,19 +21,19 @@ use crate::config::{AdminTls, SecurityConfig};
 use crate::net::transport::{Acceptor, Connector, TlsAcceptor, TlsConnector, TlsThreads};
 pub use follow::{Followed, metrics};
 
-/// Time for a handshake, as in the reference's library.
+/// The timeout of a TLS handshake, as in the network library of Apache ZooKeeper.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// Why there is no protection.
+/// The reason why TLS or SASL cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum SecurityError {
     /// Keys or certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// Nobody can log in, or this server cannot.
+    /// The SASL credentials for incoming or outgoing logins cannot be used.
     #[error("cannot set up SASL for {0}: {1}")]
     Login(&'static str, SaslError),
-    /// No threads for handshakes.
+    /// The threads for TLS handshakes cannot be started.
     #[error("cannot start the threads for TLS: {0}")]
     System(#[from] io::Error),
 }
@@ -41,27 +41,28 @@ pub enum SecurityError {
 /// The TLS and login settings of all ports of a server, ready for use.
 #[derive(Debug, Default)]
 pub struct Transports {
-    /// Of the client port.
+    /// The acceptor of `clientPort`.
     pub clients: Acceptor,
-    /// Of the client port for TLS alone.
+    /// The acceptor of `secureClientPort`.
     pub secure_clients: Option<Acceptor>,
-    /// Of the other servers.
+    /// TLS and SASL for connections between servers.
     pub peers: PeerAccess,
-    /// Of the AdminServer's port.
+    /// The acceptor of the AdminServer's port.
     pub admin: Acceptor,
     /// The clients' trust store, which decides whether a certificate that was presented to the
     /// AdminServer is an `x509` identity.
     pub client_trust: Option<Arc<ClientTrust>>,
-    /// Of a second port for metrics.
+    /// The acceptor of the HTTPS port for metrics.
     pub metrics: Option<Acceptor>,
-    /// How all keys and certificates are.
+    /// The status of all keys and certificates, for monitoring.
     pub followed: Vec<Arc<Followed>>,
-    /// They make handshakes for as long as this lives.
+    /// Keeps the threads for TLS handshakes running until this value is dropped.
     _threads: Option<TlsThreads>,
 }
 
 impl Transports {
-    /// Reads all keys and certificates, and follows their files from now on.
+    /// Loads all keys and certificates, and starts the tasks that reload them when their files
+    /// change.
     pub fn open(config: &SecurityConfig) -> Result<Transports, SecurityError> {
         check_logins(config)?;
         let logins = Logins::new(config.peer_logins.clone());
@@ -117,7 +118,7 @@ impl Transports {
     }
 }
 
-/// Can all keys, certificates and logins be used? What a start finds out, without a start.
+/// Checks that all keys, certificates and SASL credentials can be used, without starting a server.
 pub fn check(config: &SecurityConfig) -> Result<(), SecurityError> {
     check_logins(config)?;
     let admin = config.admin.as_ref().map(|admin| &admin.settings);
@@ -127,7 +128,8 @@ pub fn check(config: &SecurityConfig) -> Result<(), SecurityError> {
     Ok(())
 }
 
-/// A keytab that is not there is told at the start, as by the reference.
+/// Checks the SASL credentials, so that a missing keytab is reported at the start, as in Apache
+/// ZooKeeper.
 fn check_logins(config: &SecurityConfig) -> Result<(), SecurityError> {
     let clients = config.logins.as_ref().map(|logins| logins.check());
     let members = config.peer_logins.accepts.as_ref().map(|logins| logins.check());
@@ -153,7 +155,7 @@ fn acceptor(
     }
 }
 
-/// Reads keys and certificates, and keeps them as their files are.
+/// Loads keys and certificates, and starts the tasks that reload them.
 struct Keys<'a> {
     threads: &'a TlsThreads,
     followed: Vec<Arc<Followed>>,

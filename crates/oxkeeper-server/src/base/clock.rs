@@ -22,7 +22,7 @@ impl Clock {
         self.start.elapsed().as_millis() as u64
     }
 
-    /// The same in us.
+    /// Monotonic microseconds.
     pub fn mono_us(&self) -> u64 {
         self.start.elapsed().as_micros() as u64
     }

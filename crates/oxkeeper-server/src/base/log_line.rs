@@ -17,7 +17,7 @@ pub(crate) struct Source<'a> {
     pub(crate) level: Level,
     /// Module or logger.
     pub(crate) target: &'a str,
-    /// In the source; 0 if that says nothing.
+    /// The line number in the source code, or 0 if it would be meaningless.
     pub(crate) line: u32,
 }
 
@@ -26,7 +26,7 @@ impl Source<'_> {
         self.my_id.map(|id| id.to_string()).unwrap_or_default()
     }
 
-    /// As ZooKeeper's logs have it.
+    /// Formats a line in the pattern of Apache ZooKeeper's log.
     pub(crate) fn pattern(&self, message: &str) -> String {
         format!(
             "{} [myid:{}] - {:<5} [{}:{}@{}] - {}",
@@ -40,7 +40,7 @@ impl Source<'_> {
         )
     }
 
-    /// As one object.
+    /// Formats a line as one JSON object.
     pub(crate) fn json(&self, message: &str, fields: Map<String, Value>) -> String {
         let mut line = Map::new();
         let mut put = |name: &str, value: Value| line.insert(name.to_owned(), value);

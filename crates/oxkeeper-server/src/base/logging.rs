@@ -2,8 +2,8 @@
 
 use std::sync::OnceLock;
 
-/// Were the lines of ZooKeeper 3.4 asked for (`OXKEEPER_LOG_COMPAT=3.4`)? It tells at INFO of
-/// every connection and four-letter word what later versions tell at DEBUG.
+/// Whether `OXKEEPER_LOG_COMPAT=3.4` asks for the log lines of ZooKeeper 3.4. That release logs
+/// each connection and four-letter command at INFO, while later ones use DEBUG.
 pub(crate) fn as_in_3_4() -> bool {
     static ASKED: OnceLock<bool> = OnceLock::new();
     *ASKED.get_or_init(|| std::env::var("OXKEEPER_LOG_COMPAT").is_ok_and(|asked| asked == "3.4"))

@@ -1,10 +1,10 @@
-//! A queue that is emptied in one go: many senders, one receiver, which is a thread or a task.
+//! A queue with many senders and one receiver, a thread or a task, which takes all items at once.
 //!
-//! A receiver may have a [`StandIn`]: then a sender that finds it asleep can do its work itself, if it is
-//! little, and spare the two the hand-over ([`Mailbox::deliver`]). A lone request saves a context switch
-//! that way; under load the receiver is awake, and senders only queue.
+//! If the receiver is asleep and has a [`StandIn`], a sender may run a small amount of its work
+//! inline instead of waking it ([`Mailbox::deliver`]). That saves a lone request a context switch.
+//! Under load the receiver is awake, and senders only queue.
 //!
-//! Who works when is for the [`Slot`] to say; how senders and receiver exclude and wake each other, for a [`Room`].
+//! The [`Slot`] decides which thread does the work. A [`Room`] provides the lock and the wake-up.
 
 pub mod slot;
 
@@ -18,15 +18,15 @@ use tokio::sync::Notify;
 
 use slot::{Slot, Then};
 
-/// Does what the receiver would do, while that sleeps.
+/// Runs the receiver's work inline, on a sender's thread, while the receiver sleeps.
 pub trait StandIn<T, D = Instant>: Send + Sync {
-    /// Is this little work, that nobody but the sender waits for?
+    /// Whether `items` are little enough work to run inline, and would delay only the sender.
     fn may(&self, items: &[T]) -> bool;
-    /// Does it, leaving `items` empty. Returns when the receiver must wake by itself.
+    /// Handles `items` and leaves the vector empty. Returns the receiver's next deadline.
     fn run(&self, items: &mut Vec<T>) -> Option<D>;
 }
 
-/// A lock around a slot, and a place for the receiver to sleep.
+/// The lock around a slot, and the means to wake the receiver.
 pub trait Room<T> {
     /// A point in time.
     type Deadline: Copy + Ord;
@@ -41,14 +41,14 @@ pub trait Room<T> {
     fn wake(&self);
 }
 
-/// A room whose receiver is a thread.
+/// Lets a receiver that is a thread block until it is woken.
 pub trait Sleep<T>: Room<T> {
-    /// Unlocks the slot, sleeps until woken or until `deadline`, and locks it again. True: the deadline
-    /// has passed.
+    /// Unlocks the slot, sleeps until woken or until `deadline`, and locks it again. True: the
+    /// deadline has passed.
     fn sleep(&self, guard: &mut Self::Guard<'_>, deadline: Option<Self::Deadline>) -> bool;
 }
 
-/// Times in a row that a sender stands in before it wakes the receiver.
+/// Maximum number of consecutive batches that a sender runs inline before it wakes the receiver.
 const MAX_ROUNDS: usize = 4;
 
 /// Collects items until the receiver takes all of them.
@@ -70,17 +70,18 @@ impl<T, R: Room<T>> std::fmt::Debug for Mailbox<T, R> {
 }
 
 impl<T, R: Room<T>> Mailbox<T, R> {
-    /// An empty mailbox in this room.
+    /// Creates an empty mailbox that uses `room` for locking and waking.
     pub fn new(room: R) -> Self {
         Mailbox { room, stand_in: OnceLock::new() }
     }
 
-    /// The room it is in.
+    /// Returns the mailbox's means of locking and waking.
     pub fn room(&self) -> &R {
         &self.room
     }
 
-    /// Lets senders do the receiver's work, if they [`deliver`](Self::deliver). At most once.
+    /// Lets senders that call [`deliver`](Self::deliver) run the receiver's work inline. Call it at
+    /// most once.
     pub fn represent(&self, stand_in: Box<dyn StandIn<T, R::Deadline>>) {
         assert!(self.stand_in.set(stand_in).is_ok(), "a mailbox has one receiver");
     }
@@ -113,8 +114,9 @@ impl<T, R: Room<T>> Mailbox<T, R> {
         }
     }
 
-    /// Does the receiver's work, and what has come meanwhile: most often another answer to what was sent
-    /// before. But the sender has work of its own.
+    /// Runs the receiver's work inline, including items that arrive meanwhile, which are usually
+    /// further answers to earlier messages. The rounds are limited because the sender has work of
+    /// its own.
     fn stand_in<'a>(&'a self, mut slot: R::Guard<'a>, stand_in: &dyn StandIn<T, R::Deadline>) {
         let mut items = Vec::new();
         for round in 1.. {
@@ -127,7 +129,7 @@ impl<T, R: Room<T>> Mailbox<T, R> {
                 continue;
             }
             if slot.items().is_empty() {
-                // Its capacity is of use.
+                // Put the vector back, so that its allocation is reused.
                 *slot.items() = items;
             }
             let wake = slot.stood_in(deadline);
@@ -160,7 +162,8 @@ impl<T, R: Room<T>> Mailbox<T, R> {
 impl<T> Mailbox<T> {
     /// Waits for items, or until `deadline`. [`Self::collect`] is next; it may find nothing.
     ///
-    /// `alarm` is the same in each call: most have the deadline of the one before, and setting a timer is not free.
+    /// Pass the same `alarm` in each call. The deadline is usually unchanged, and the cost of
+    /// resetting the timer is then saved.
     pub async fn wait(&self, deadline: Option<Instant>, mut alarm: Pin<&mut tokio::time::Sleep>) {
         self.room.lock().wait(deadline);
         loop {
@@ -191,9 +194,9 @@ impl<T> Mailbox<T> {
     }
 }
 
-/// What ends a receiver's sleep.
+/// The primitive that wakes a sleeping receiver.
 pub trait Bell: Default {
-    /// Ends it.
+    /// Wakes the receiver.
     fn ring(&self);
 }
 
@@ -209,17 +212,17 @@ impl Bell for Condvar {
     }
 }
 
-/// A slot in real time.
+/// A locked slot whose deadlines use the real clock.
 #[derive(Debug)]
 pub struct Timed<T, B> {
     slot: Mutex<Slot<T, Instant>>,
     bell: B,
 }
 
-/// The room of a task that receives.
+/// The lock and wake-up for a receiver that is an async task.
 pub type ForTask<T> = Timed<T, Notify>;
 
-/// The room of a thread that receives.
+/// The lock and wake-up for a receiver that is a thread.
 pub type ForThread<T> = Timed<T, Condvar>;
 
 impl<T, B: Bell> Default for Timed<T, B> {
@@ -393,7 +396,7 @@ mod tests {
             receiver.take(&mut Vec::new(), Some(start + Duration::from_secs(60)));
             start.elapsed()
         });
-        // Until the receiver sleeps, an item only queues; then one is stood in for.
+        // Items are only queued until the receiver sleeps. The next one is then run inline.
         while !thread.is_finished() {
             mailbox.deliver(1);
             std::thread::sleep(Duration::from_millis(1));

@@ -17,8 +17,8 @@ mod opening;
 pub use ip_stack::IpStack;
 pub use opening::{Opening, RetryPolicy};
 
-/// Connections that may wait to be accepted, unless the configuration says otherwise: all clients of a lost server come
-/// at once, and who finds no room knocks again after a second. `net.core.somaxconn` bounds it.
+/// The default accept backlog, which `net.core.somaxconn` caps. It is large because all clients of
+/// a lost server connect at once, and a client that finds it full retries only after a second.
 pub const DEFAULT_BACKLOG: i32 = 16_384;
 
 /// A port that could not be opened.
@@ -28,7 +28,7 @@ pub struct BindError {
     pub purpose: Purpose,
     /// The address as configured.
     pub address: HostPort,
-    /// Which of several addresses that the name stands for.
+    /// The IP address that failed, if the host name has several.
     pub at: Option<IpAddr>,
     /// The system's reason.
     pub source: io::Error,
@@ -150,9 +150,10 @@ fn open_wildcard(port: u16, stack: IpStack, backlog: i32) -> io::Result<TcpListe
     })
 }
 
-/// Listens on every address that `address` stands for. Addresses of other machines (a name may have
-/// several) are skipped as long as one is ours; one of ours that somebody else has is an error, since
-/// clients would find him there. Resolves names on the caller's thread.
+/// Listens on every IP address that `address` resolves to. Resolves names on the caller's thread.
+///
+/// Addresses of other machines are skipped, as long as one is local. A local address that is in use
+/// is an error, because clients would reach the other process there.
 pub fn bind(
     address: &HostPort,
     stack: IpStack,
@@ -181,7 +182,7 @@ pub fn bind(
     }
 }
 
-/// Is the address none of this machine, or of a family that it does not have?
+/// Whether a bind has failed because this machine lacks the address or its address family.
 fn is_not_ours(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrNotAvailable
         || error.raw_os_error() == Some(rustix::io::Errno::AFNOSUPPORT.raw_os_error())
@@ -204,7 +205,7 @@ fn failed(
 
 fn open(address: SocketAddr, stack: IpStack, backlog: i32) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    // A restart must not wait for connections of the process before it to be forgotten.
+    // A restart must not have to wait for the previous process's connections in `TIME_WAIT`.
     socket.set_reuse_address(true)?;
     if address.is_ipv6() {
         socket.set_only_v6(!address.ip().is_unspecified())?;

@@ -7,18 +7,19 @@ use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-/// Connections that are accepted, or closed, in one turn.
+/// Minimum number of connections that are accepted, or closed, in one turn.
 const IN_ONE_TURN: u32 = 4;
-/// But one for each such time that the others' turn has taken.
+/// After other tasks have run for long, a turn handles one connection for each period of this
+/// length that they took.
 const ONE_IN: Duration = Duration::from_micros(500);
 /// Connections that may wait to be closed.
 const MOST_WAITING: usize = 8192;
 
-/// Makes a loop take turns with everybody else. However busy they are, it is not starved: sessions expire if their
-/// clients do not get in.
+/// Makes a loop yield to other tasks regularly. Busy tasks cannot starve it, because sessions would
+/// expire if their clients could not reconnect.
 #[derive(Default)]
 pub struct Pace {
-    /// Of this turn.
+    /// The number of connections that are left in this turn.
     left: u32,
 }
 
@@ -34,7 +35,7 @@ impl Pace {
     }
 }
 
-/// Closes connections that their clients have left, at a [`Pace`]: nobody waits for that.
+/// Closes the sockets of disconnected clients at a [`Pace`], since no client waits for that.
 #[derive(Clone)]
 pub struct Closer(mpsc::Sender<Box<dyn FnOnce() + Send>>);
 
@@ -69,7 +70,8 @@ mod tests {
 
     use super::*;
 
-    /// Counts how many of them are closed. Their closer is dropped, as when a port moves.
+    /// Queues `connections` closes, and returns a counter of the finished ones. The closer is
+    /// dropped, as when a port moves.
     fn leave(connections: usize) -> Arc<AtomicUsize> {
         let (closer, closed) = (Closer::start(), Arc::new(AtomicUsize::new(0)));
         for closed in std::iter::repeat_n(closed.clone(), connections) {
@@ -80,7 +82,7 @@ mod tests {
         closed
     }
 
-    /// Turns of this length that another task has until so many connections are closed.
+    /// Returns how many turns of `length` another task gets until all `connections` are closed.
     async fn turns(connections: usize, length: Duration) -> usize {
         let closed = leave(connections);
         let other = tokio::spawn(async move {

@@ -1,7 +1,8 @@
-//! A connection to somebody, in the open or over TLS: whoever reads and writes it sees no difference.
+//! A plaintext or TLS connection, with the same interface for both.
 //!
-//! It is split in two halves for two tasks. A write that does not wait ([`WriteHalf::try_write`]) counts bytes as written
-//! when the socket has them, also over TLS; so "all is written" means the same on both.
+//! It is split in two halves for two tasks. A write that does not wait ([`WriteHalf::try_write`])
+//! counts bytes as written when the socket has them, also over TLS; so "all is written" means the
+//! same on both.
 
 use std::io::{self, IoSlice};
 use std::net::{Shutdown, SocketAddr};
@@ -16,18 +17,18 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 mod packet_ends;
 mod tls;
 
-/// A connection to somebody.
+/// A plaintext or TLS connection.
 #[derive(Debug)]
 pub struct Stream {
     read: ReadHalf,
     write: WriteHalf,
 }
 
-/// Its incoming side.
+/// The incoming side of a connection.
 #[derive(Debug)]
 pub struct ReadHalf {
     source: Source,
-    /// Read before, and put back: it comes again, first of all.
+    /// Bytes that were read and then put back. The next read returns them first.
     put_back: Vec<u8>,
 }
 
@@ -37,10 +38,10 @@ enum Source {
     Tls(tls::ReadHalf),
 }
 
-/// Its outgoing side. Dropping it says that nothing more comes.
+/// The outgoing side of a connection. Dropping it shuts that direction down.
 #[derive(Debug)]
 pub enum WriteHalf {
-    /// As it is.
+    /// Plaintext.
     Plain(OwnedWriteHalf),
     /// Over TLS.
     Tls(tls::WriteHalf),
@@ -54,19 +55,19 @@ impl From<TcpStream> for Stream {
 }
 
 impl Stream {
-    /// The handshake is done.
+    /// Wraps a connection whose TLS handshake is complete.
     pub fn over_tls(socket: TcpStream, connection: rustls::Connection) -> Stream {
         let (read, write) = tls::split(socket, connection);
         Stream { read: ReadHalf::new(Source::Tls(read)), write: WriteHalf::Tls(write) }
     }
 
-    /// What was read too much comes again, before what was put back earlier and has not come yet.
+    /// Makes the next reads return `bytes`, ahead of any unread bytes that were put back earlier.
     pub fn put_back(&mut self, mut bytes: Vec<u8>) {
         bytes.append(&mut self.read.put_back);
         self.read.put_back = bytes;
     }
 
-    /// One half for who reads, one for who writes.
+    /// Splits the stream, so that separate tasks can read and write.
     pub fn into_split(self) -> (ReadHalf, WriteHalf) {
         (self.read, self.write)
     }
@@ -81,7 +82,7 @@ impl Stream {
         self.write.socket().peer_addr()
     }
 
-    /// Whether others can read along.
+    /// Whether the connection is plaintext.
     pub fn is_plain(&self) -> bool {
         matches!(self.write, WriteHalf::Plain(_))
     }
@@ -112,7 +113,8 @@ impl WriteHalf {
         }
     }
 
-    /// Writes what the socket takes at once. After `WouldBlock` the next call must begin with the same bytes.
+    /// Writes as much as the socket takes without blocking. After `WouldBlock`, the next call must
+    /// begin with the same bytes.
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             WriteHalf::Plain(half) => half.try_write(bytes),
@@ -160,7 +162,8 @@ impl WriteHalf {
         self.socket().writable().await
     }
 
-    /// Drops it when the other half is gone: the socket's end says that nothing more comes.
+    /// Drops this half after the read half. Closing the socket ends the stream, so a plaintext
+    /// connection needs no separate shutdown.
     pub fn close(self) {
         match self {
             WriteHalf::Plain(half) => half.forget(),
@@ -222,7 +225,7 @@ impl AsyncWrite for WriteHalf {
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // What is written is in the socket.
+        // Bytes count as written only when the socket has them, so there is nothing to flush.
         Poll::Ready(Ok(()))
     }
 

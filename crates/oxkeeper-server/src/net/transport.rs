@@ -2,7 +2,8 @@
 //!
 //! Handshakes run on threads of their own ([`TlsThreads`]), because a signature takes up to a
 //! millisecond and established clients must not wait for unauthenticated peers. A silent connection
-//! costs a task and an entry in [`PendingHandshakes`], which closes its oldest entry when it is full.
+//! costs a task and an entry in [`PendingHandshakes`], which closes its oldest entry when it is
+//! full.
 //! Source: `docs/spec/client-protocol.md` 13, `docs/spec/quorum-protocol.md` 16.4.
 
 use std::collections::VecDeque;
@@ -29,8 +30,8 @@ use crate::net::stream::Stream;
 #[cfg(test)]
 mod tests;
 
-/// First byte of a TLS connection. No protocol of ours begins with it: their first byte is that of a length or a
-/// version, 0 or 255.
+/// First byte of a TLS connection. No protocol of ours begins with it: their first byte is that of
+/// a length or a version, 0 or 255.
 pub const TLS_HANDSHAKE: u8 = 0x16;
 
 /// The shortest time between two log lines about the connections that a port cannot take.
@@ -125,8 +126,8 @@ pub async fn accept_all(
     }
 }
 
-/// Connections that have not said yet who they are. Beyond its size the oldest is closed: who has something to say
-/// says it at once, so those who are silent cannot keep him out.
+/// The connections that have not identified themselves yet. When the list is full, the oldest is
+/// closed. A real peer identifies itself at once, so silent connections cannot lock it out.
 ///
 /// It holds fewer than its size when file descriptors are scarce ([`FileLimit::max_unidentified`]).
 #[derive(Debug)]
@@ -136,12 +137,12 @@ pub struct PendingHandshakes {
 }
 
 impl PendingHandshakes {
-    /// Empty.
+    /// Creates an empty list for at most `size` connections.
     pub fn new(size: usize) -> PendingHandshakes {
         PendingHandshakes { size, waiting: VecDeque::new() }
     }
 
-    /// One more, and the task that waits for its word.
+    /// Adds a connection, with the task that waits for its first message.
     pub fn enter(&mut self, connection: u64, task: AbortHandle) {
         self.waiting.retain(|(_, task)| !task.is_finished());
         let size = self.size.min(FileLimit::current().max_unidentified());
@@ -153,7 +154,7 @@ impl PendingHandshakes {
         self.waiting.push_back((connection, task));
     }
 
-    /// It has said who it is, or is gone.
+    /// Removes a connection that has identified itself or has ended.
     pub fn leave(&mut self, connection: u64) {
         self.waiting.retain(|(id, _)| *id != connection);
     }
@@ -179,16 +180,17 @@ impl TlsThreads {
         Ok(TlsThreads(runtime))
     }
 
-    /// For who has handshakes to make.
+    /// Returns a handle for running handshakes on these threads.
     pub fn handle(&self) -> Handle {
         self.0.handle().clone()
     }
 }
 
-/// What is in force now: keys and anchors are replaced while connections come in.
+/// Returns the current TLS configuration, which a reload of the certificates can replace at any
+/// time.
 pub type Newest<T> = Arc<dyn Fn() -> Arc<T> + Send + Sync>;
 
-/// The same, of a port: for a client that begins so.
+/// Returns the current TLS configuration of a port for the client that has sent this `ClientHello`.
 pub type NewestFor = Arc<dyn Fn(&ClientHello<'_>) -> Arc<ServerConfig> + Send + Sync>;
 
 /// Decides whether an accepted connection uses TLS.
@@ -199,14 +201,15 @@ pub enum Acceptor {
     Plain,
     /// Over TLS only.
     Tls(TlsAcceptor),
-    /// As whoever comes begins to speak (port unification); silence for this long counts as in the open.
+    /// TLS or plaintext, depending on the peer's first byte (port unification). A peer that is
+    /// silent for this long counts as plaintext.
     Either(TlsAcceptor, Duration),
 }
 
-/// What a handshake needs.
+/// The settings for the server side of a TLS handshake.
 #[derive(Clone)]
 pub struct TlsAcceptor {
-    /// Who we are, and whom we trust.
+    /// This server's certificate, and the authorities that it trusts.
     pub config: NewestFor,
     /// See [`TlsThreads`].
     pub threads: Handle,
@@ -225,7 +228,8 @@ impl fmt::Debug for Acceptor {
 }
 
 impl Acceptor {
-    /// Lets a connection in. The error says what was wrong with its TLS handshake.
+    /// Turns an accepted socket into a stream, after the TLS handshake if there is one. The error
+    /// says why the handshake has failed.
     pub async fn enter(&self, socket: TcpStream) -> io::Result<Stream> {
         match self {
             Acceptor::Plain => Ok(socket.into()),
@@ -233,7 +237,7 @@ impl Acceptor {
             Acceptor::Either(tls, silence) => {
                 match timeout(*silence, begins_tls(&socket)).await {
                     Ok(Ok(true)) => tls.enter(socket).await,
-                    // Also who is gone already: whoever reads finds out.
+                    // This includes a closed connection, which the first read will detect.
                     _ => Ok(socket.into()),
                 }
             }
@@ -271,10 +275,10 @@ pub enum Connector {
     Tls(TlsConnector),
 }
 
-/// What a handshake needs.
+/// The settings for the client side of a TLS handshake.
 #[derive(Clone)]
 pub struct TlsConnector {
-    /// Who we are, and whom we trust.
+    /// This server's certificate, and the authorities that it trusts.
     pub config: Newest<ClientConfig>,
     /// See [`TlsThreads`].
     pub threads: Handle,
@@ -290,7 +294,8 @@ impl fmt::Debug for Connector {
 }
 
 impl Connector {
-    /// Begins to speak on a connection that was made to the host of this name.
+    /// Turns a socket that was connected to `host` into a stream, after the TLS handshake if TLS is
+    /// configured.
     pub async fn greet(
         &self,
         socket: TcpStream,
@@ -313,7 +318,7 @@ impl Connector {
     }
 }
 
-/// Makes a handshake on the threads for it, and brings the connection back.
+/// Runs a handshake on the TLS threads, and moves the connection back to the caller's runtime.
 async fn elsewhere<F>(
     threads: &Handle,
     limit: Duration,
@@ -323,7 +328,7 @@ async fn elsewhere<F>(
 where
     F: Future<Output = io::Result<(TcpStream, rustls::Connection)>> + Send + 'static,
 {
-    // A socket belongs to the runtime that waits for it.
+    // A tokio socket is registered with one runtime, so it must be detached before it moves.
     let socket = socket.into_std()?;
     let shake = async move {
         let silent =
@@ -332,7 +337,7 @@ where
         let (socket, connection) = done.unwrap_or_else(|_| Err(silent()))?;
         Ok((socket.into_std()?, connection))
     };
-    // Ends with whoever waits for it.
+    // The set cancels the handshake if the caller's future is dropped.
     let mut task = JoinSet::new();
     task.spawn_on(shake, threads);
     let done = task.join_next().await.expect("there is one").map_err(io::Error::other)?;
@@ -340,7 +345,7 @@ where
     Ok(Stream::over_tls(TcpStream::from_std(socket)?, connection))
 }
 
-/// What went wrong in a handshake, for an operator.
+/// Rewrites the error of a handshake as a message for operators.
 fn told(error: &io::Error) -> io::Error {
     use rustls::{CertificateError, Error as E, InvalidMessage};
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<E>());

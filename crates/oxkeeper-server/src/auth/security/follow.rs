@@ -1,4 +1,4 @@
-//! Keys and certificates follow their files, and monitoring sees how they are.
+//! Reloads keys and certificates when their files change, and reports their status as metrics.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -7,23 +7,23 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use oxkeeper_security::tls::{Reload, Tls};
 
-/// How often the files are compared. Whoever rotates certificates waits for longer than this anyway.
+/// How often the files are checked for changes. A rotation of certificates takes longer anyway.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// A certificate that ends sooner is told of, once a day.
+/// A certificate that expires within this many seconds is logged once a day.
 const ENDS_SOON_S: i64 = 30 * DAY_S;
 const DAY_S: i64 = 24 * 60 * 60;
 
-/// How the keys and certificates of one port, or of the connections to others, are.
+/// The status of the keys and certificates of one port, or of the outgoing connections.
 #[derive(Debug)]
 pub struct Followed {
-    /// What they are for, in words.
+    /// Their purpose in log lines, such as "the client port".
     pub of: &'static str,
-    /// When the first certificate ends, in Unix time; `i64::MAX`: there is none.
+    /// The earliest expiry of a certificate in Unix time, or `i64::MAX` if there is none.
     ends_s: AtomicI64,
-    /// The files have changed, and what they say now cannot be used.
+    /// Whether the files have changed, and their new content cannot be used.
     refused: AtomicBool,
     reloads: AtomicU64,
-    /// BlockingPool of lists of revoked certificates that gave none when they were asked last.
+    /// The number of URLs of certificate revocation lists whose last fetch has failed.
     pub(super) silent_places: AtomicU64,
 }
 
@@ -35,7 +35,7 @@ impl Followed {
     }
 }
 
-/// Numbers for monitoring, of all together; none if nobody speaks TLS.
+/// Returns the TLS metrics of all ports together. There are none if TLS is not in use.
 pub fn metrics(all: &[Arc<Followed>]) -> Vec<(&'static str, i64)> {
     let Some(ends_s) = all.iter().map(|one| one.ends_s.load(Ordering::Relaxed)).min() else {
         return Vec::new();
@@ -55,7 +55,8 @@ pub fn metrics(all: &[Arc<Followed>]) -> Vec<(&'static str, i64)> {
     metrics
 }
 
-/// Takes over what files say as soon as they change. What cannot be used is told, and the old stays in use.
+/// Reloads the files whenever they change, and warns of certificates that expire soon. Unusable
+/// files are logged, and the previous certificates stay in use.
 pub(super) async fn follow<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, seen: Arc<Followed>) {
     let of = seen.of;
     let (mut told, mut told_of_end_s) = (None, i64::MIN);
@@ -98,7 +99,7 @@ pub(super) async fn follow<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, seen: Arc
     }
 }
 
-/// Logs an error unless it was the last one.
+/// Logs an error unless it equals the previous one, which `told` holds.
 pub(super) fn tell_once(told: &mut Option<String>, what: &str, error: &dyn Display) {
     let text = error.to_string();
     if told.as_ref() != Some(&text) {

@@ -25,22 +25,23 @@ use tokio::time::{sleep, timeout};
 use super::follow::{Followed, now_s, tell_once};
 use oxkeeper_names as names;
 
-/// How often is looked for new places.
+/// How often to look for new URLs of revocation lists.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Time for a list, from the name of its host to its last byte.
+/// The timeout for fetching one list, from the DNS lookup to the last byte.
 const LIMIT: Duration = Duration::from_secs(30);
-/// No list is longer. Those of public authorities have some MiB.
+/// Maximum size of a list, in bytes. Those of public authorities have a few MiB.
 const LONGEST: usize = 32 << 20;
-/// A certificate that is revoked today is refused after this time at the latest, if its authority says so at once.
+/// Maximum time between two fetches of a list. It bounds how long a certificate is still accepted
+/// after its authority has published the revocation.
 const LONGEST_PAUSE_S: i64 = 300;
-/// After a failure, and before a list that ends soon.
+/// Minimum time between two fetches. It applies after a failure, and to a list that expires soon.
 const SHORTEST_PAUSE_S: i64 = 10;
 /// Maximum time until a list in a local file is read again. Java caches lists for as long.
 const LONGEST_FILE_PAUSE_S: i64 = 30;
 /// Maximum number of HTTP redirects for one list.
 const MAX_REDIRECTS: usize = 5;
 
-/// Why there is no list.
+/// The reason why a list could not be fetched.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
     #[error(
@@ -121,20 +122,21 @@ async fn keep<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, url: String, seen: Arc
     }
 }
 
-/// How long a list is good enough: half of the time that it has left, within bounds.
+/// Returns the seconds until a list is fetched again: half of its remaining validity, within
+/// bounds.
 fn pause_s(ends_s: Option<i64>, now_s: i64) -> i64 {
     let left_s = ends_s.map_or(i64::MAX, |ends_s| ends_s.saturating_sub(now_s));
     (left_s / 2).clamp(SHORTEST_PAUSE_S, LONGEST_PAUSE_S)
 }
 
-/// Fetches a list and puts it in force; gives the Unix time at which it ends.
+/// Fetches a list and installs it. Returns the Unix time at which it expires.
 async fn renew<C: Send + Sync + 'static>(
     tls: &Arc<Tls<C>>,
     url: &str,
 ) -> Result<Option<i64>, Box<dyn std::error::Error + Send + Sync>> {
     let list = timeout(LIMIT, fetch(url)).await.unwrap_or(Err(FetchError::Slow))?;
     let (tls, url) = (tls.clone(), url.to_owned());
-    // A long list takes its time.
+    // Parsing a long list would block the runtime.
     Ok(spawn_blocking(move || tls.take_crl(&url, list)).await??)
 }
 

@@ -1,4 +1,5 @@
-//! What is in a mailbox, and who works: the receiver, a sender in its stead, or nobody.
+//! The items of a mailbox, and the state machine that decides which thread handles them: the
+//! receiver, or a sender that runs the work inline (`Represented`).
 //!
 //! ```text
 //!            no items, it waits                  little work
@@ -10,8 +11,8 @@
 //!     +----------------------------------------------------------------+
 //! ```
 //!
-//! Whoever makes it awake wakes the receiver, which is the only one to leave that state. So work is done
-//! by one at a time, and whatever is in the slot has somebody who will look at it.
+//! The thread that enters `Awake` must wake the receiver, and only the receiver leaves that state.
+//! So only one thread works at a time, and every queued item will be handled.
 
 /// The content of a mailbox and the state of its receiver. `D`: a point in time.
 #[derive(Debug)]
@@ -20,10 +21,10 @@ pub struct Slot<T, D> {
     receiver: Receiver<D>,
 }
 
-/// What the receiving thread does; no sender makes a system call unless it sleeps.
+/// The state of the receiver. Senders make no system call unless it sleeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Receiver<D> {
-    /// It runs, or has been told to.
+    /// It runs, or has been woken.
     Awake,
     /// It sleeps until it is woken or the deadline passes.
     Asleep { deadline: Option<D> },
@@ -31,10 +32,10 @@ enum Receiver<D> {
     Represented { deadline: Option<D>, late: bool },
 }
 
-/// What a sender does once it has added items.
+/// The action that a sender must take after it has added items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Then {
-    /// Nothing: somebody is at work, and will see them.
+    /// Do nothing: another thread is working, and will see the items.
     Leave,
     /// Wake the receiver.
     Wake,
@@ -49,12 +50,13 @@ impl<T, D> Default for Slot<T, D> {
 }
 
 impl<T, D: Copy + Ord> Slot<T, D> {
-    /// What nobody has collected yet.
+    /// The items that have not been collected yet.
     pub fn items(&mut self) -> &mut Vec<T> {
         &mut self.items
     }
 
-    /// A sender has added items. `may`: is this work that it may do itself?
+    /// Decides what a sender does after it has added items. `may` says whether it may run them
+    /// inline.
     pub fn added(&mut self, may: impl FnOnce(&[T]) -> bool) -> Then {
         let Receiver::Asleep { deadline } = self.receiver else { return Then::Leave };
         if may(&self.items) {
@@ -66,15 +68,18 @@ impl<T, D: Copy + Ord> Slot<T, D> {
         }
     }
 
-    /// Swaps the items into `into`, which must be empty. For the receiver, and for a sender in its stead.
+    /// Swaps the items into `into`, which must be empty. Called by the receiver, or by a sender
+    /// that runs its work inline.
     pub fn collect(&mut self, into: &mut Vec<T>) {
         assert!(!matches!(self.receiver, Receiver::Asleep { .. }), "a sleeper does no work");
         debug_assert!(into.is_empty());
         std::mem::swap(&mut self.items, into);
     }
 
-    /// A sender gives the work back: to nobody, unless there is some that the receiver must do.
-    /// `new_deadline`: when the receiver must wake by itself from now on. True: wake it.
+    /// Ends a sender's inline work. `new_deadline` is the receiver's next deadline.
+    ///
+    /// Returns true if the sender must wake the receiver, because items are left, or because the
+    /// deadline has passed or is now earlier.
     #[must_use]
     pub fn stood_in(&mut self, new_deadline: Option<D>) -> bool {
         let Receiver::Represented { deadline, late } = self.receiver else {
@@ -98,12 +103,13 @@ impl<T, D: Copy + Ord> Slot<T, D> {
         }
     }
 
-    /// May the receiver run?
+    /// Whether the receiver may run.
     pub fn is_awake(&self) -> bool {
         matches!(self.receiver, Receiver::Awake)
     }
 
-    /// When the receiver must wake by itself. Not before it is woken, if a sender knows that it is late.
+    /// The time at which the receiver must wake by itself. It is `None` if that time has passed
+    /// during a sender's inline work, because the sender will then wake it.
     pub fn deadline(&self) -> Option<D> {
         match self.receiver {
             Receiver::Asleep { deadline } | Receiver::Represented { deadline, late: false } => {
@@ -117,7 +123,7 @@ impl<T, D: Copy + Ord> Slot<T, D> {
     pub fn passed(&mut self) {
         match &mut self.receiver {
             Receiver::Asleep { .. } => self.receiver = Receiver::Awake,
-            // What there is to do is known only when the sender has finished.
+            // The receiver's next work is known only when the sender has finished.
             Receiver::Represented { late, .. } => *late = true,
             Receiver::Awake => {}
         }

@@ -1,8 +1,9 @@
-//! A port of this server at all the addresses that its `server.N` line names: what can be opened is,
-//! the rest as soon as it can be.
+//! Opens a port at all addresses of this server's `server.N` line, and keeps retrying those that
+//! fail.
 //!
-//! An address may be of no use for a while: its name does not resolve yet, its interface is not up, or
-//! somebody else has the port. As long as one is open that is told, and tried again in the background.
+//! An address may be unusable for a while: its name does not resolve yet, its interface is down, or
+//! another process has the port. If at least one address is open, such a failure is logged and
+//! retried in the background.
 //!
 //! A name is resolved again for as long as the port is open. If it moves to another address of this
 //! machine, the port moves with it, and established connections stay.
@@ -27,25 +28,25 @@ use super::{
 };
 use oxkeeper_names as names;
 
-/// While another address is open, one that is not is tried again after this, then after twice that,
-/// up to the second.
+/// The first and the longest pause between retries of an address while another one is open. The
+/// pause doubles after each attempt.
 const REST_AFTER: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
 /// The time between two lookups of a name whose port is open.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(3);
 
-/// How to go about it while nothing is open.
+/// The retry policy that applies while no address is open.
 #[derive(Clone, Copy, Debug)]
 pub struct RetryPolicy {
-    /// Attempts at each address before the port counts as one that cannot be opened; 0: no end.
+    /// The number of attempts at each address before opening the port fails; 0 means no limit.
     pub attempts: u32,
-    /// Pause behind the n-th of them.
+    /// Returns the pause after the attempt with this number.
     pub pause: fn(u32) -> Duration,
-    /// Tell of attempts that fail while others follow.
+    /// Whether to log a failed attempt that will be retried.
     pub told: bool,
 }
 
-/// What one attempt at one address has brought.
+/// The result of one attempt to open one address.
 struct Outcome {
     target: usize,
     listeners: Vec<TcpListener>,
@@ -55,16 +56,17 @@ struct Outcome {
     error: Option<BindError>,
 }
 
-/// What is known of one address.
+/// The failures of one configured address.
 #[derive(Default)]
 struct Target {
     failures: u32,
     error: Option<BindError>,
-    /// The failure that was told last, until it is over.
+    /// The failure that was logged last, until the address is open.
     told: Option<String>,
 }
 
-/// The attempts to open a port. They, and the sockets that nobody has taken over, end with it.
+/// The attempts to open a port. Dropping it cancels them, and closes the sockets that it has not
+/// handed over.
 pub struct Opening {
     retry: RetryPolicy,
     targets: Vec<Target>,
@@ -73,8 +75,8 @@ pub struct Opening {
 }
 
 impl Opening {
-    /// Begins to open `addresses`, or their ports on all addresses of this machine. Names are resolved
-    /// anew at each attempt.
+    /// Begins to open `addresses`, or their ports on all addresses of this machine. Names are
+    /// resolved again at each attempt.
     pub fn start(
         addresses: &[HostPort],
         on_all: bool,
@@ -101,8 +103,8 @@ impl Opening {
         Opening { retry, targets, outcomes, _attempts: attempts }
     }
 
-    /// Waits for the first sockets. The error is that of the first address, once each one has failed
-    /// as often as it may.
+    /// Waits for the first sockets. The error is that of the first address, once each one has
+    /// failed as often as it may.
     pub async fn first(&mut self) -> Result<Vec<TcpListener>, BindError> {
         loop {
             let outcome = self.outcomes.recv().await.expect("an attempt goes on until it is open");
@@ -155,7 +157,7 @@ impl Opening {
 }
 
 impl Target {
-    /// Tells of a failure that is news, and of its end.
+    /// Logs a failure that differs from the previous one, or the end of a failure.
     fn tell(&mut self) {
         let text = self.error.as_ref().map(BindError::to_string);
         match (&text, &self.told) {
@@ -169,7 +171,7 @@ impl Target {
     }
 }
 
-/// One address, and what of it is open.
+/// One configured address, and the sockets that are bound for it.
 struct Place {
     address: HostPort,
     stack: IpStack,
@@ -199,7 +201,7 @@ async fn keep_opening(
             any_open.store(true, Ordering::Relaxed);
         }
         let done = error.is_none();
-        // Whoever waited may be gone; then this task is about to be ended.
+        // If the receiver is gone, this task is about to be cancelled.
         let _ = outcomes.send(Outcome { target, listeners, stale, error });
         if done && !is_name {
             return;
@@ -217,8 +219,8 @@ async fn keep_opening(
 }
 
 impl Place {
-    /// Opens what is not open yet; says what else is in the way. Addresses of other machines, which a
-    /// name may stand for as well, are no fault as long as one is ours.
+    /// Binds the addresses that are not bound yet, and returns the new listeners and any remaining
+    /// error. A name may also resolve to other machines, which is no error if one address is local.
     async fn open(&mut self) -> (Vec<TcpListener>, Option<BindError>) {
         if names::is_wildcard(&self.address.host) {
             return match open_wildcard(self.address.port, self.stack, DEFAULT_BACKLOG) {

@@ -1,4 +1,5 @@
-//! The two halves of a TLS connection. Each call holds the session for as long as it works, never while it waits.
+//! The two halves of a TLS connection. They share one session, which a call locks while it works
+//! and never while it waits.
 
 use std::io::{self, IoSlice, Read, Write};
 use std::net::Shutdown;
@@ -16,7 +17,8 @@ use super::packet_ends::PacketEnds;
 /// Most plaintext that is encrypted before the socket has taken it.
 pub(super) const MOST_AT_ONCE: usize = 256 << 10;
 /// Maximum number of packets that are encrypted before the socket has taken them. rustls sends this
-/// many records with one system call, and adds up the lengths of all waiting records for each new one.
+/// many records with one system call, and adds up the lengths of all waiting records for each new
+/// one.
 const MAX_PACKETS_AT_ONCE: usize = 64;
 
 struct Session {
@@ -26,7 +28,8 @@ struct Session {
 
 struct State {
     connection: Connection,
-    /// Plaintext that is encrypted, but not all in the socket: the caller has it still, and will bring it again.
+    /// The length of the plaintext whose ciphertext is not all in the socket yet. The caller still
+    /// holds that plaintext, and will pass it again.
     in_flight: usize,
     /// The position in the packets that [`WriteHalf::try_write_packets`] has encrypted.
     packets: PacketEnds,
@@ -38,11 +41,11 @@ impl std::fmt::Debug for Session {
     }
 }
 
-/// Decrypts what comes.
+/// Decrypts incoming data.
 #[derive(Debug)]
 pub struct ReadHalf(Arc<Session>);
 
-/// Encrypts what goes. Dropping it says goodbye and ends the outgoing direction.
+/// Encrypts outgoing data. Dropping it sends `close_notify` and shuts that direction down.
 #[derive(Debug)]
 pub struct WriteHalf(Arc<Session>);
 
@@ -112,7 +115,7 @@ impl WriteHalf {
         }
     }
 
-    /// Says goodbye, as far as the socket takes it at once.
+    /// Sends `close_notify` if the socket takes it without blocking, and shuts writing down.
     pub(super) fn shut_down(&self) -> io::Result<()> {
         let mut state = self.0.state.lock();
         state.connection.send_close_notify();
@@ -130,7 +133,8 @@ impl Drop for WriteHalf {
 }
 
 impl Session {
-    /// Puts what has arrived into `buf`. True: there was something, or the end; false: wait for the socket.
+    /// Decrypts the data that has arrived into `buf`. Returns true if there was some or the stream
+    /// has ended, and false if the caller must wait for the socket.
     fn read(&self, buf: &mut ReadBuf<'_>) -> io::Result<bool> {
         let mut state = self.state.lock();
         let before = buf.filled().len();
@@ -147,8 +151,8 @@ impl Session {
                 Err(error) => return Err(error),
             }
             let done = state.connection.process_new_packets();
-            // An answer of TLS itself, such as the alert that says what was wrong. What the socket does not take goes
-            // with the next write.
+            // Send any reply of TLS itself, such as an alert about an error. If the socket is full,
+            // the rest goes out with the next write.
             let _ = state.flush(&self.socket);
             done.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
         }
@@ -184,11 +188,12 @@ impl State {
         Ok(encrypted)
     }
 
-    /// Moves decrypted bytes to `buf`; true at the end of all.
+    /// Moves decrypted bytes to `buf`. Returns true at the end of the stream.
     fn take_plaintext(&mut self, buf: &mut ReadBuf<'_>) -> io::Result<bool> {
         while buf.remaining() > 0 {
             match self.connection.reader().read(buf.initialize_unfilled()) {
-                // Frames have lengths of their own: who leaves without a goodbye, as Java does, has left.
+                // Java closes without `close_notify`, so that counts as a normal end too. Frames
+                // have their own lengths, which reveal a truncation.
                 Ok(0) => return Ok(true),
                 Ok(len) => buf.advance(len),
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(true),
@@ -199,7 +204,7 @@ impl State {
         Ok(false)
     }
 
-    /// Puts what is encrypted into the socket; true: all of it.
+    /// Writes the pending ciphertext to the socket. Returns whether all of it was written.
     fn flush(&mut self, socket: &TcpStream) -> io::Result<bool> {
         while self.connection.wants_write() {
             match self.connection.write_tls(&mut Socket(socket)) {
@@ -213,7 +218,7 @@ impl State {
     }
 }
 
-/// The socket, without waiting.
+/// Adapts a socket to `Read` and `Write`, without blocking.
 struct Socket<'a>(&'a TcpStream);
 
 impl Read for Socket<'_> {
