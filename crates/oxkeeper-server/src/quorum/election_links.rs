@@ -1,17 +1,17 @@
 //! The election port: one connection per pair of servers, always opened by the larger id.
 //!
-//! One task owns all peers ([`Actor`]); small tasks read, write, connect and shake hands, and report
-//! to it. Only the newest message for a peer waits, and it is sent on one connection only. The
-//! election sends its current vote on each new connection. Nothing here blocks the caller.
+//! One task owns all peers ([`Actor`]); small tasks read, write, connect and run handshakes, and
+//! report to it. Only the newest message for a peer waits, and it is sent on one connection only.
+//! The election sends its current vote on each new connection. Nothing here blocks the caller.
 //!
-//! A peer without connection is tried again quickly while a message waits for it, so that an
-//! ensemble that starts at once finds together at once. A peer whose id is larger is only knocked at:
-//! it calls back.
+//! A disconnected peer is retried quickly while a message waits for it, so that servers that start
+//! together connect without delay. A peer with a larger id only gets a *knock*: a short connection
+//! that carries this server's id, and makes the peer connect back.
 //!
 //! A firewall or a proxy may drop a connection without telling either end. If an answer is late
 //! ([`liveness`]) although a new connection reaches the peer, the connection is replaced.
-//! Connecting is limited by `cnxTimeout`, names included. An inbound introduction is limited by
-//! `syncLimit`, and so is the time for which bytes may stay unacknowledged.
+//! Connecting is limited by `cnxTimeout`, including DNS lookups. An inbound introduction is limited
+//! by `syncLimit`, and so is the time for which bytes may stay unacknowledged.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 5.
 
@@ -65,21 +65,21 @@ const BIND_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// The pause after a connection that has ended without a frame, which is how a proxy refuses.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
-/// A peer that cannot be reached is told of this often.
+/// Minimum time between two warnings about the same unreachable peer.
 const UNREACHABLE_TOLD_EVERY: Duration = Duration::from_secs(10);
-/// Inbound connections that have not said who they are.
+/// Maximum number of inbound connections that have not identified themselves yet.
 const MAX_HANDSHAKES: usize = 64;
 /// Servers outside the configuration that may hold a connection at once.
 const MAX_STRANGERS: usize = 64;
 /// A legacy observer that has no id of its own announces this one.
 const NO_ID: ServerId = ServerId::MAX;
 
-/// What the election port needs to know.
+/// The settings of the election port.
 #[derive(Clone, Debug)]
 pub struct ElectionConfig {
     /// This server.
     pub me: ServerId,
-    /// How servers come in, and are spoken to.
+    /// TLS and SASL for the connections from and to other servers.
     pub access: PeerAccess,
     /// All members at the start, with their election addresses; `me` must be one of them.
     pub members: Membership,
@@ -99,10 +99,10 @@ pub struct ElectionConfig {
     pub keepalive: bool,
 }
 
-/// What happened on the election port.
+/// An event of the election port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ElectionEvent {
-    /// A server, perhaps a stranger, sent a notification.
+    /// A server has sent a notification. It need not be a member.
     Notified {
         /// The sender.
         from: ServerId,
@@ -113,7 +113,7 @@ pub enum ElectionEvent {
     Link {
         /// The other end.
         peer: ServerId,
-        /// Connected?
+        /// Whether the connection is now up.
         up: bool,
     },
 }
@@ -239,7 +239,7 @@ impl ElectionLinks {
         self.tell(Command::ProbeVoters(leader));
     }
 
-    /// The members are these from now on, or are about to be.
+    /// Applies a membership that is committed or proposed.
     pub fn change_members(&self, members: Membership) {
         self.tell(Command::Members(members));
     }
@@ -250,7 +250,7 @@ impl ElectionLinks {
     }
 
     fn tell(&self, command: Command) {
-        // The actor is gone only after a shutdown; then there is nobody left to tell.
+        // The actor is gone only after a shutdown, when commands no longer matter.
         let _ = self.mailbox.send(command);
     }
 }
@@ -302,7 +302,7 @@ enum Command {
 enum Outcome {
     /// The peer's id is smaller: this connection stays.
     Linked(Stream),
-    /// The peer's id is larger: it was told who we are, and calls back.
+    /// The peer's id is larger: it has received this server's id, and will connect back.
     Knocked,
 }
 
@@ -325,11 +325,12 @@ struct Peer {
     waiting: Option<Instant>,
     /// Attempts that failed or only knocked since the last connection or new message.
     failures: u32,
-    /// When it was last told that it cannot be reached, since it could be.
+    /// When the peer was last logged as unreachable. A new connection resets it.
     told: Option<Instant>,
     /// Addresses it announced on its last knock.
     announced: Vec<HostPort>,
-    /// Where that knock came from, until it is answered: later somebody else may have that address.
+    /// The source address of the peer's last knock. It is kept only until the knock is answered,
+    /// because another host may have that address later.
     knocked_from: Option<IpAddr>,
     link: Option<Link>,
     attempt: Option<Attempt>,
@@ -363,16 +364,16 @@ fn retry_pause(waited: Duration, failures: u32, knocked: bool) -> Duration {
         3..60 => Duration::from_millis(500),
         _ => LONGEST_PAUSE,
     };
-    // Knocking again makes the peer drop the call it is making: give it time.
+    // Another knock would make the peer drop the connection that it is opening, so wait longer.
     if knocked { pause.max(Duration::from_secs(1)) } else { pause }
 }
 
 struct Actor {
     config: Arc<ElectionConfig>,
     members: Membership,
-    /// Where this server listens.
+    /// The addresses on which this server listens.
     own: Vec<HostPort>,
-    /// Accepts there.
+    /// The task that accepts connections on those addresses.
     accepting: Option<AbortHandle>,
     /// Our initial message, encoded.
     introduction: Bytes,
@@ -467,7 +468,8 @@ impl Actor {
         }
     }
 
-    /// Connections stay, unless the other end has moved: then it is to be found at its new address.
+    /// Applies a new membership. Connections are kept, except to a peer whose address has changed,
+    /// which must be reached at the new one.
     fn change_members(&mut self, members: Membership) {
         let before = std::mem::replace(&mut self.members, members);
         self.track_voters();
@@ -480,7 +482,8 @@ impl Actor {
         let me = self.config.me;
         let own: Vec<_> = match self.members.committed().servers.get(&me) {
             Some(spec) => spec.election_addresses().collect(),
-            // It goes on without a vote, where others may still find it.
+            // A removed server runs on without a vote. It keeps its port, so that others can still
+            // reach it.
             None => return,
         };
         if own == self.own {
@@ -502,7 +505,8 @@ impl Actor {
         self.peers.entry(id).or_default()
     }
 
-    /// The addresses at which a server is dialed: those that it has announced, and its configured ones.
+    /// The addresses at which a server is dialed: those that it has announced, and its configured
+    /// ones.
     fn addresses(&self, id: ServerId) -> Vec<HostPort> {
         let mut addresses = self.peers.get(&id).map(|it| it.announced.clone()).unwrap_or_default();
         for address in election_addresses(&self.members, id) {
@@ -596,7 +600,7 @@ impl Actor {
         let peer = self.peer(id);
         peer.attempt = None;
         if peer.is_linked() {
-            // It called us in the meantime.
+            // The peer has connected to this server in the meantime.
             return;
         }
         let knocked = match result {
@@ -619,7 +623,7 @@ impl Actor {
         }
     }
 
-    /// Lets an inbound connection say who it is.
+    /// Starts the task that reads the initial message of an inbound connection.
     fn greet(&mut self, socket: TcpStream, from: SocketAddr) {
         self.next_id += 1;
         let (id, mailbox, config) = (self.next_id, self.mailbox.clone(), self.config.clone());
@@ -656,7 +660,7 @@ impl Actor {
         if peer > self.config.me {
             return self.install(peer, stream);
         }
-        // A smaller id asks to be called; the old connection is stale.
+        // A peer with a smaller id is asking for a connection, so any existing one is stale.
         self.peer(peer).knocked_from = self.note_connection(peer, &stream);
         drop(stream);
         self.replace(peer);
@@ -756,7 +760,7 @@ impl Actor {
     }
 }
 
-/// Where a member is called: by the configuration in force, and by the one that is about to be.
+/// Returns a member's election addresses in the committed configuration and in the proposed one.
 fn election_addresses(members: &Membership, id: ServerId) -> Vec<HostPort> {
     let mut addresses = Vec::new();
     for config in [members.committed(), members.last_seen()] {
@@ -776,7 +780,7 @@ fn open(config: &ElectionConfig, addresses: &[HostPort], attempts: u32) -> Openi
     Opening::start(addresses, config.listen_on_all, config.ip_stack, Purpose::Election, retry)
 }
 
-/// What this server says first on a connection that it has opened.
+/// Encodes the initial message, which this server sends on each connection that it opens.
 fn introduction(config: &ElectionConfig, own: &[HostPort]) -> Bytes {
     let (protocol, told) = match config.multi_address {
         true => (InitialMessage::V2, own.len()),
@@ -788,7 +792,7 @@ fn introduction(config: &ElectionConfig, own: &[HostPort]) -> Bytes {
 }
 
 async fn accept(listener: TcpListener, mailbox: mpsc::UnboundedSender<Command>) {
-    // Nobody to tell: the actor is gone, and this task goes with it.
+    // Sending fails only if the actor is gone, and this task then ends too.
     let admit = |socket, from| drop(mailbox.send(Command::Accepted { socket, from }));
     transport::accept(listener, "election", admit).await;
 }

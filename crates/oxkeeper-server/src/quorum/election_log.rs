@@ -11,11 +11,11 @@ use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::quorum::{Notification, ServerState};
 use parking_lot::Mutex;
 
-/// What this server last said of itself.
+/// The state and round in this server's last notification.
 struct Own {
     state: i32,
     round: i64,
-    /// Since when it has been looking; nothing once it has a role.
+    /// When this server began looking for a leader, or `None` once it has a role.
     looking_since: Option<Instant>,
 }
 
@@ -29,7 +29,7 @@ impl Default for ElectionLog {
 }
 
 impl ElectionLog {
-    /// This server sends `notification`, perhaps one of several alike.
+    /// Notes a notification that this server sends, and logs it if it begins a new round.
     pub(crate) fn sent(&self, me: ServerId, notification: &Notification) {
         if SUSPECTING <= notification.state {
             return;
@@ -67,7 +67,7 @@ impl ElectionLog {
         );
     }
 
-    /// The election is over; this server takes up the role that `role` names in capitals.
+    /// Logs the end of an election and its duration. `role` is the new role, in capitals.
     pub(crate) fn took(&self, role: &'static str) {
         let since = self.0.lock().looking_since.take();
         let ms = since.map_or(0, |since| since.elapsed().as_millis());
@@ -75,7 +75,7 @@ impl ElectionLog {
     }
 }
 
-/// The role has got one stage further.
+/// Logs that `role` has reached the next Zab phase.
 pub(crate) fn stage(role: &str, stage: &str) {
     tracing::info!("Peer state changed: {role} - {stage}");
 }

@@ -1,9 +1,10 @@
-//! What waits to be written to one quorum connection.
+//! Writes the outgoing packets and snapshots of one quorum connection.
 //!
-//! The sender hands over whole buffers. While nothing is queued they go straight into the socket, on
-//! the sender's thread, without blocking: one system call, no hand-over. What the socket does not
-//! take is queued, and a task writes it as the peer reads. A snapshot stream is produced piece by
-//! piece on a blocking thread; what is sent after it waits behind it.
+//! The sender hands over whole buffers. While nothing is queued they go straight into the socket,
+//! on the sender's thread, without blocking: that takes one system call and no change of threads.
+//! Bytes that the socket does not take are queued, and a task writes them as the peer reads. A
+//! snapshot stream is produced piece by piece on a blocking thread, and later packets wait until it
+//! has ended.
 //!
 //! The queue and its size limit are [`oxkeeper_node::outbox`], which the simulator runs too.
 
@@ -39,7 +40,7 @@ impl SnapshotSource for TreeStream {
     }
 }
 
-/// Is told how many bytes of a snapshot the socket has taken so far, and whether that was all.
+/// Receives the number of snapshot bytes that the socket has taken so far, and whether that is all.
 pub(crate) type Progress = Box<dyn Fn(u64, bool) + Send + Sync>;
 
 struct Tree {
@@ -56,18 +57,18 @@ struct Sending {
     failure: Option<String>,
 }
 
-/// What came and went over one connection since it was made, or counted anew.
+/// The traffic of one connection since it was opened, or since its counters were reset.
 #[derive(Clone, Copy, Debug)]
 pub struct Traffic {
     /// Buffers that wait to be written.
     pub queued: usize,
-    /// Their bytes.
+    /// The bytes in the queued buffers.
     pub queued_bytes: usize,
-    /// How many these may be.
+    /// The limit of `queued_bytes`.
     pub limit_bytes: usize,
     /// Packets received.
     pub received: u64,
-    /// Buffers sent; several packets of one moment are one.
+    /// The number of buffers sent. Packets that are sent together count as one.
     pub sent: u64,
 }
 
@@ -102,12 +103,12 @@ impl Outbox {
         outbox
     }
 
-    /// Packets have come in.
+    /// Counts received packets.
     pub(crate) fn received(&self, packets: usize) {
         self.received.fetch_add(packets as u64, Ordering::Relaxed);
     }
 
-    /// For operators.
+    /// Returns the statistics of the connection, for monitoring.
     pub(crate) fn traffic(&self) -> Traffic {
         let sending = self.sending.lock();
         Traffic {
@@ -119,7 +120,7 @@ impl Outbox {
         }
     }
 
-    /// Counts anew.
+    /// Resets the counters of received and sent packets.
     pub(crate) fn reset_traffic(&self) {
         self.received.store(0, Ordering::Relaxed);
         self.sent.store(0, Ordering::Relaxed);
@@ -155,7 +156,8 @@ impl Outbox {
         }
     }
 
-    /// Sends what brings the peer up to date: however much it is, it counts for nothing behind it.
+    /// Sends the packets that synchronize a learner. However large they are, they do not count
+    /// towards the queue's limit for later packets.
     pub(crate) fn send_history(&self, buffer: Bytes) {
         let mut sending = self.sending.lock();
         sending.queue.allow_history(buffer.len());
@@ -228,7 +230,7 @@ impl Outbox {
             }
         }
         let unsent = self.sending.lock().queue.take();
-        // A snapshot source can hold much.
+        // A snapshot source can hold much memory, so it is freed on a blocking thread.
         spawn_blocking(move || drop(unsent));
     }
 
@@ -301,10 +303,10 @@ fn advance(batch: &mut VecDeque<Bytes>, mut written: usize) {
     }
 }
 
-/// What a source has made, and itself if there is more.
+/// The source, if it has more to produce, and the piece that it has just produced.
 type Piece = (Option<Box<dyn SnapshotSource>>, Vec<u8>);
 
-/// One piece of a snapshot. The source is gone when it was the last one; it is dropped here.
+/// Produces the next piece of a snapshot. After the last one, the source is dropped on this thread.
 fn produce(mut source: Box<dyn SnapshotSource>) -> io::Result<Piece> {
     let mut piece = Vec::new();
     match source.next_chunk(&mut piece) {

@@ -1,4 +1,5 @@
-//! The sockets between a leader and its learners: at most one link to a leader and one listener at a time.
+//! The sockets between a leader and its learners: at most one link to a leader and one listener at
+//! a time.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -33,9 +34,9 @@ pub struct PeerConfig {
     pub listen_on_all: bool,
     /// The IP versions to listen on.
     pub ip_stack: IpStack,
-    /// How learners come in, and a leader is spoken to.
+    /// TLS and SASL for the connections from learners and to the leader.
     pub access: PeerAccess,
-    /// The observer master port, and what may wait there.
+    /// The observer master port, and the limit of its queues.
     pub observers: ObserverConfig,
     /// The size limits of a packet, and of the queue for one peer.
     pub limits: LinkLimits,
@@ -45,18 +46,19 @@ pub struct PeerConfig {
     pub connect_limit: Duration,
     /// The thread that sends heartbeats for a busy replica task.
     pub heartbeats: Heartbeats,
-    /// Makes the receiver of a snapshot stream.
+    /// The hash seed of a state that is built from a snapshot stream.
     pub state_seed: u64,
     /// Options of a state built from a stream.
     pub state_options: oxkeeper_state::Options,
 }
 
-/// Where a server serves those who learn from it.
+/// The port on which a server accepts learners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {
     /// The quorum port, of a leader.
     Quorum,
-    /// The observer master port, of a follower: the same number on all, beside their quorum ports.
+    /// The observer master port of a follower. It has the same number on all members, and the same
+    /// host as their quorum port.
     Observers,
 }
 
@@ -75,7 +77,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// No connections.
+    /// Starts without a connection or an open port.
     pub fn new(
         config: PeerConfig,
         runtime: Handle,
@@ -86,7 +88,8 @@ impl Peers {
         Peers { config, runtime, election_log, events, next_link, leader: None, listener: None }
     }
 
-    /// Other members are in force: they may come in at once, and are dialled from the next role on.
+    /// Applies a committed membership. New members may connect at once, and their addresses are
+    /// dialed from the next role on.
     pub fn change_members(&mut self, ensemble: Arc<EnsembleConfig>) {
         if let Some(listener) = &self.listener {
             listener.change_members(ensemble.clone());
@@ -189,7 +192,7 @@ impl Peers {
         }
     }
 
-    /// Where a member's port is; `None`: it is no member.
+    /// Returns the addresses of `port` on `server`, or `None` if that server is not a member.
     fn addresses(&self, server: ServerId, port: Port) -> Option<Vec<HostPort>> {
         let spec = self.config.ensemble.servers.get(&server)?;
         let master_port = self.config.observers.master_port.filter(|_| port == Port::Observers);

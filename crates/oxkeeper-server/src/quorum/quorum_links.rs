@@ -5,11 +5,11 @@
 //! a callback, which must not block; both write without blocking the caller. The end of a link is
 //! reported once, at once, with its reason, unless this side asked for it.
 //!
-//! A partner that vanishes without a word is found out by ticks, not by TCP: connecting is limited by
-//! `connectToLearnerMasterLimit` (or `initLimit`) ticks, a connection's first packet by `initLimit`
-//! ticks; from then on the protocol itself counts (`oxkeeper_zab`: `initLimit` ticks up to UPTODATE,
-//! `syncLimit` ticks without a packet afterwards, on both sides) and closes the link, which shuts the
-//! socket down whatever waits in it.
+//! A peer that disappears silently is detected by ticks, not by TCP. Connecting is limited by
+//! `connectToLearnerMasterLimit` (or `initLimit`), and the first packet by `initLimit`. After that,
+//! `oxkeeper_zab` applies the timeouts on both sides: `initLimit` until UPTODATE, and then
+//! `syncLimit` without a packet. It closes the link, which shuts the socket down even if data is
+//! still queued.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 8, 9, 10.6.
 
@@ -25,18 +25,19 @@ pub use crate::quorum::outbox::SnapshotSource;
 pub use leader_link::{LeaderEvent, LeaderLink, LeaderLinkConfig};
 pub use learner_listener::{LearnerConnection, LearnerEvent, LearnerListener, ListenerConfig};
 
-/// One connection accepted on this server's quorum port, as `oxkeeper_zab::LinkId`. Increasing, never
-/// reused while the server runs.
+/// One connection accepted on this server's quorum port, as `oxkeeper_zab::LinkId`. Increasing,
+/// never reused while the server runs.
 pub type LinkId = u64;
 
-/// A leader that refuses connections may be about to open its port: it is tried for this long. (The
-/// reference tries five times, 100 ms apart.)
+/// How long to retry a leader that refuses connections, since it may be about to open its port.
+/// Apache ZooKeeper tries five times, 100 ms apart.
 pub const REFUSED_FOR: Duration = Duration::from_millis(500);
-/// The same for an Apache ZooKeeper leader. It ends its election 200 ms later than this server, and
-/// then loads classes. If its only follower gave up, there would be no quorum for `initLimit`.
+/// How long to retry an Apache ZooKeeper leader. It ends its election 200 ms later than this
+/// server, and then loads classes. If its only follower gave up, there would be no quorum for
+/// `initLimit`.
 pub const APACHE_REFUSED_FOR: Duration = Duration::from_secs(2);
 
-/// Bounds of what one connection may make this server hold.
+/// The limits on the memory that one connection can make this server use.
 #[derive(Clone, Copy, Debug)]
 pub struct LinkLimits {
     /// Longest string or buffer accepted in a packet or snapshot (`jute.maxbuffer` plus

@@ -29,7 +29,8 @@ pub(super) struct Greeting {
     pub(super) announced: Vec<HostPort>,
 }
 
-/// Connects to a peer and sends our initial message. Resolves names anew; `knocked_from` is where the peer was last.
+/// Connects to a peer, and sends this server's initial message. Names are resolved again each time.
+/// `knocked_from` is the address from which the peer last connected.
 pub(super) async fn call(
     config: &ElectionConfig,
     peer: ServerId,
@@ -44,7 +45,7 @@ pub(super) async fn call(
     let left = config.connect_timeout.saturating_sub(begun.elapsed());
     let host = &addresses[address].host;
     let mut stream = config.access.secure(socket, host, left).await?;
-    // 2 KiB at most: the socket's buffer takes it.
+    // The message has at most 2 KiB, so it fits into the socket's buffer and needs no timeout.
     stream.write_all(introduction).await?;
     config.access.logins.prove(&mut stream, host, left).await?;
     if peer < config.me {
@@ -85,8 +86,8 @@ pub(super) async fn check_at(
     timeout(limit, check).await?
 }
 
-/// Reads the initial message. `None`: the connection was closed and, unless it is of no interest,
-/// reported.
+/// Reads the initial message, and authenticates the peer. After a failure, it logs the reason,
+/// closes the connection and returns `None`.
 pub(super) async fn receive(
     socket: TcpStream,
     from: SocketAddr,

@@ -26,8 +26,9 @@ use crate::net::stream::{Stream, WriteHalf};
 const REPLAY_WAIT: Duration = Duration::from_millis(100);
 /// After a check, a late answer gets as much time again as the check took, within these bounds.
 const GRACE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
-/// A peer may send this much in [`WINDOW`]; then it is read no further until the window ends. Far
-/// above what an election needs, and a bound for what a broken peer can put into the mailbox.
+/// The period of the rate limit. A peer that sends `WINDOW_MESSAGES` or `WINDOW_BYTES` in one
+/// period is not read until it ends. That is far more than an election needs, and bounds what a
+/// broken peer can put into the mailbox.
 const WINDOW: Duration = Duration::from_millis(100);
 const WINDOW_MESSAGES: usize = 256;
 const WINDOW_BYTES: usize = 1 << 20;
@@ -234,8 +235,8 @@ impl Shared {
         }
     }
 
-    /// Returns true once a new connection has been answered or refused, and [`GRACE`] has passed.
-    /// A slow network or a paused peer delays that at least as much as an answer on this connection.
+    /// Returns true once a new connection has been answered or refused, and [`GRACE`] has passed. A
+    /// slow network or a paused peer delays that at least as much as an answer on this connection.
     async fn is_overtaken(&self) -> bool {
         let (config, addresses) = (&self.setup.config, self.addresses.lock().clone());
         let begun = Instant::now();

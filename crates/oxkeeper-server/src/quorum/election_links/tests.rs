@@ -258,7 +258,7 @@ async fn a_stranger_is_heard_and_answered_and_forgotten() {
     assert_eq!(link_event(&mut inbox).await, (9, true));
     links.send(9, vote(4));
     assert_eq!(read_vote(&mut stranger).await, vote(4));
-    // Only members are followed, and strangers may be many.
+    // Contacts are kept only for members, because there can be many unknown servers.
     assert_eq!(links.contact(9), None);
     drop(stranger);
     assert_eq!(link_event(&mut inbox).await, (9, false));
@@ -337,7 +337,8 @@ async fn accepted(port: &TcpListener) -> TcpStream {
     timeout(Duration::from_secs(10), port.accept()).await.unwrap().unwrap().0
 }
 
-/// Starts server 2, and returns it with the port and the connection of server 1, which the test plays.
+/// Starts server 2, and returns it with the port and the connection of server 1, which the test
+/// plays.
 async fn linked() -> (ElectionLinks, Inbox, TcpListener, TcpStream) {
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (one, two) = (port.local_addr().unwrap().port(), free_port());

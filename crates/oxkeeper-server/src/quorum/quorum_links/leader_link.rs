@@ -34,13 +34,14 @@ const MAX_PAUSE: Duration = Duration::from_millis(100);
 /// Where the leader is, and how long to try.
 #[derive(Clone, Debug)]
 pub struct LeaderLinkConfig {
-    /// Quorum addresses of the leader; resolved anew at each attempt, tried at once.
+    /// The quorum addresses of the leader. Each attempt resolves them again, and tries them in
+    /// parallel.
     pub addresses: Vec<HostPort>,
-    /// How it is spoken to.
+    /// TLS and SASL for the connection.
     pub access: PeerAccess,
-    /// Where the leader was met while it was elected: for names that the DNS does not know yet, or not
-    /// any more. It may answer for some time from what it knew before the leader started. No proof of
-    /// who is there, no more than a name is.
+    /// The address of the leader's election connection. It is the fallback for a name that DNS does
+    /// not know, or for which DNS still has an answer from before the leader started. Like a name,
+    /// it does not authenticate the peer.
     pub met_at: Option<IpAddr>,
     /// Limit of connecting as a whole (`initLimit` or `connectToLearnerMasterLimit` ticks).
     pub connect_timeout: Duration,
@@ -52,7 +53,7 @@ pub struct LeaderLinkConfig {
     pub heartbeats: Heartbeats,
 }
 
-/// What happened on the connection to the leader.
+/// An event of the connection to the leader.
 #[derive(Debug)]
 pub enum LeaderEvent<S> {
     /// Connected.
@@ -63,14 +64,14 @@ pub enum LeaderEvent<S> {
     },
     /// Packets, in order. SNAP is the last of its batch; its stream follows.
     Packets(Vec<Packet>),
-    /// The stream behind a SNAP packet, or a large transaction, is arriving.
+    /// The stream after a SNAP packet, or a large transaction, is arriving.
     SnapshotProgress,
     /// The stream was read completely, its signature is right.
     SnapshotReceived(S),
     /// The connection could not be made, or ended. The last event; none follows
     /// [`LeaderLink::close`].
     Closed {
-        /// In plain words.
+        /// The reason, for the log.
         #[cfg_attr(not(test), expect(dead_code, reason = "logged where it is known"))]
         reason: String,
     },
@@ -116,7 +117,7 @@ impl LeaderLink {
         let own = slot.clone();
         let task = runtime.spawn(async move {
             let reason = run(&config, &slot, &new_sink, &events).await;
-            // `close` has aborted this task, unless the end and the close met.
+            // `close` aborts this task, but the connection may have ended at the same moment.
             if !slot.lock().closed_by_owner {
                 // Log alerts match this line of Apache ZooKeeper, and "Disconnected from leader".
                 warn!("Exception when following the leader: {reason}");
@@ -154,7 +155,8 @@ impl Drop for LeaderLink {
     }
 }
 
-/// One attempt: by name, and if that fails or takes long, where the leader was met.
+/// Makes one attempt to connect and authenticate. It dials the leader by name, and also at `met_at`
+/// if that fails or is slow.
 async fn attempt(config: &LeaderLinkConfig, limit: Duration) -> io::Result<Stream> {
     let begun = Instant::now();
     let (address, socket) = names::connect_known(&config.addresses, config.met_at, limit).await?;
@@ -239,7 +241,7 @@ async fn serve<S: SnapshotSink + Send + 'static>(
     Ended::Lost(outbox.failure().unwrap_or(reason))
 }
 
-/// An aborted or ended reader takes the connection with it.
+/// Closes the connection when the reading task ends or is aborted.
 struct CloseOnDrop(Arc<Outbox>);
 
 impl Drop for CloseOnDrop {
@@ -304,7 +306,8 @@ async fn read<S: SnapshotSink + Send + 'static>(
             // As in Apache ZooKeeper, each part of a transaction restarts `syncLimit`.
             events(LeaderEvent::SnapshotProgress);
         } else if is_watched {
-            // Part of a packet has arrived. On a slow link, the whole may outlast the leader timeout.
+            // Part of a packet has arrived. On a slow link, the whole may outlast the leader
+            // timeout.
             events(LeaderEvent::Packets(vec![Packet::bare(PacketKind::Heartbeat, Zxid::ZERO)]));
         }
         let next = if snapshot {

@@ -29,25 +29,26 @@ use crate::quorum::outbox::{Outbox, Traffic};
 use crate::quorum::peers::Port;
 use crate::quorum::sockets;
 
-/// Connections that have not said who they are.
+/// Maximum number of connections that have not identified themselves yet.
 const MAX_UNKNOWN: usize = 64;
 /// Learners that may be connected at once.
 const MAX_LINKS: usize = 1024;
-/// Attempts to open the port at each of its addresses. The first pauses between them are short, since the
-/// listener of the role before may still be closing; they grow up to [`BIND_PAUSE`].
+/// Attempts to open the port at each of its addresses. The first pauses between them are short,
+/// since the listener of the role before may still be closing; they grow up to [`BIND_PAUSE`].
 const BIND_ATTEMPTS: u32 = 14;
 const BIND_PAUSE: Duration = Duration::from_millis(100);
 
-/// What the quorum port needs to know.
+/// The settings of a port for learners.
 #[derive(Clone, Debug)]
 pub struct ListenerConfig {
     /// Which port it is.
     pub port: Port,
-    /// How learners come in.
+    /// TLS and SASL for the connections from learners.
     pub access: PeerAccess,
-    /// Who they may be, at first; see [`LearnerListener::change_members`].
+    /// The initial members, against which learners are authenticated. See
+    /// [`LearnerListener::change_members`].
     pub members: Arc<EnsembleConfig>,
-    /// Where it is.
+    /// The addresses to listen on.
     pub addresses: Vec<HostPort>,
     /// Listen on all addresses of this machine instead (`quorumListenOnAllIPs`).
     pub listen_on_all: bool,
@@ -63,7 +64,7 @@ pub struct ListenerConfig {
     pub next_link: Arc<AtomicU64>,
 }
 
-/// What happened on the quorum port.
+/// An event of a port for learners.
 #[derive(Debug)]
 pub enum LearnerEvent {
     /// The port is open, at one of its addresses at least.
@@ -79,7 +80,7 @@ pub enum LearnerEvent {
     Packets {
         /// From which learner.
         link: LinkId,
-        /// All that one read brought.
+        /// All packets that one read has completed.
         packets: Vec<Packet>,
     },
     /// The socket has taken more of a snapshot.
@@ -88,14 +89,14 @@ pub enum LearnerEvent {
         link: LinkId,
         /// Bytes so far.
         bytes: u64,
-        /// That was all.
+        /// Whether the snapshot has been sent completely.
         ended: bool,
     },
     /// The link ended. The last event of a link; none follows [`LearnerListener::close`].
     Closed {
-        /// Which.
+        /// The link that has ended.
         link: LinkId,
-        /// In plain words.
+        /// The reason, for the log.
         #[cfg_attr(not(test), expect(dead_code, reason = "logged where it is known"))]
         reason: String,
     },
@@ -112,9 +113,9 @@ struct Listening {
 pub struct LearnerConnection {
     /// The other end.
     pub remote: SocketAddr,
-    /// When it said who it is, in ms since 1970.
+    /// When the learner identified itself, in ms since 1970.
     pub since_ms: i64,
-    /// What came and went.
+    /// The statistics of its packets and its queue.
     pub traffic: Traffic,
 }
 
@@ -126,11 +127,11 @@ struct Known {
 
 struct Links {
     known: HashMap<LinkId, Known>,
-    /// Who is behind a link that has not been told yet how its history is brought up to date.
+    /// The server id of each learner that has not been sent its DIFF, TRUNC or SNAP yet.
     unsynced: HashMap<LinkId, ServerId>,
     /// Connections without a first packet.
     unknown: PendingHandshakes,
-    /// Who may come in, if that must be proved.
+    /// The members against which new connections are authenticated, if TLS or SASL checks them.
     members: Arc<EnsembleConfig>,
     /// The listener was shut down: nothing may be added.
     closed: bool,
@@ -162,7 +163,7 @@ impl LearnerListener {
         LearnerListener { listening, task }
     }
 
-    /// Who has become a member may come in; who is none any more stays, if it is here.
+    /// Authenticates new connections against `members`. A removed member keeps its existing link.
     pub fn change_members(&self, members: Arc<EnsembleConfig>) {
         self.listening.links.lock().members = members;
     }
@@ -197,7 +198,7 @@ impl LearnerListener {
         outboxes.iter().for_each(|outbox| outbox.send(packets.clone()));
     }
 
-    /// Streams a snapshot to a learner, with the signature behind it. What is sent later waits.
+    /// Streams a snapshot to a learner, followed by the signature. Later packets wait for its end.
     pub fn send_snapshot(&self, link: LinkId, source: Box<dyn SnapshotSource>) {
         let Some(outbox) = self.outbox(link) else { return };
         let listening = self.listening.clone();
@@ -239,7 +240,7 @@ impl LearnerListener {
         Some(LearnerConnection { remote: *remote, since_ms: *since_ms, traffic })
     }
 
-    /// Counts the packets of all learners anew.
+    /// Resets the packet counters of all learners.
     pub fn reset_traffic(&self) {
         let links = self.listening.links.lock();
         links.known.values().for_each(|known| known.outbox.reset_traffic());
@@ -261,7 +262,7 @@ async fn listen(listening: Arc<Listening>) {
     };
     let (name, retry) = match config.port {
         Port::Quorum => (Purpose::Quorum, retry),
-        // Nobody else can do without it: tried for ever.
+        // Observers depend on this port, so it is retried for ever.
         Port::Observers => {
             let pause = |attempt: u32| BIND_PAUSE * attempt.clamp(1, 50);
             (Purpose::ObserverMaster, RetryPolicy { attempts: 0, pause, told: true })
@@ -308,7 +309,7 @@ async fn serve(listening: Arc<Listening>, link: LinkId, socket: TcpStream, from:
     let reason = read(&listening, link, &mut reader, &outbox, packets).await;
     let reason = outbox.failure().unwrap_or(reason);
     outbox.close(Some(reason.clone()));
-    // Whoever takes it out of the table, here or in `close`, says that the link has ended.
+    // The end of a link is reported once, by the code that removes it: here, or in `close`.
     if listening.links.lock().remove(link).is_some() {
         warn!(link, "Lost the connection to the learner at {from}: {reason}");
         (listening.events)(LearnerEvent::Closed { link, reason });
@@ -383,7 +384,7 @@ struct Introduced {
     packets: Vec<Packet>,
 }
 
-/// Lets a connection in; its very first packet must say who the learner is.
+/// Accepts and authenticates a connection. Its first packet must be FOLLOWERINFO or OBSERVERINFO.
 async fn introduction(
     config: &ListenerConfig,
     members: &EnsembleConfig,
@@ -440,7 +441,8 @@ async fn read(
             let packets = vec![Packet::bare(PacketKind::Ping, oxkeeper_zab::UNSOLICITED)];
             (listening.events)(LearnerEvent::Packets { link, packets });
         } else if is_watched {
-            // Part of a packet has arrived. On a slow link, the whole may outlast the leader timeout.
+            // Part of a packet has arrived. On a slow link, the whole may outlast the leader
+            // timeout.
             let packets = vec![Packet::bare(PacketKind::Heartbeat, oxkeeper_proto::Zxid::ZERO)];
             (listening.events)(LearnerEvent::Packets { link, packets });
         }

@@ -1,4 +1,4 @@
-//! Reading: bytes from a connection, packets and snapshot streams out of them.
+//! Reads a quorum connection, and decodes its packets and snapshot streams.
 
 use std::time::Duration;
 
@@ -12,13 +12,14 @@ use tokio::time::Instant;
 
 use crate::net::stream::ReadHalf;
 
-/// Room made for one read of packets, in bytes.
+/// The buffer capacity that is reserved for one read of packets, in bytes.
 const PACKET_READ: usize = 64 << 10;
-/// Room made for one read of a snapshot stream.
+/// The buffer capacity that is reserved for one read of a snapshot stream, in bytes.
 const SNAPSHOT_READ: usize = 1 << 20;
 /// Least time between two reports of progress of a snapshot.
 const PROGRESS_EVERY: Duration = Duration::from_millis(100);
-/// What a packet or snapshot item may hold besides one string or buffer of full length.
+/// The bytes that a packet or snapshot item may have in addition to a string or buffer of full
+/// length.
 const SLACK: usize = 1 << 20;
 
 /// The incoming side of one connection.
@@ -57,7 +58,7 @@ impl PacketReader {
         }
     }
 
-    /// All packets that have arrived completely; ends behind a packet of the kind `last`.
+    /// Returns all packets that have arrived completely, but stops after one of the kind `last`.
     pub(super) fn batch(&mut self, last: Option<PacketKind>) -> Result<Vec<Packet>, String> {
         self.check_protocol()?;
         let (packets, used) = Packet::decode_all(&self.buf, self.max_len, last)
@@ -88,7 +89,7 @@ impl PacketReader {
         }
     }
 
-    /// Reads the stream behind a SNAP packet into `sink`. `progress` is called now and then.
+    /// Reads the stream after a SNAP packet into `sink`. `progress` is called now and then.
     pub(super) async fn snapshot<S: SnapshotSink + Send + 'static>(
         &mut self,
         sink: S,
