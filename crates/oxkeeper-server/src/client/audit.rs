@@ -1,8 +1,9 @@
 //! The audit log: who changed what, from where, and whether it was done.
 //!
-//! The replica task leaves events in a queue; a thread of its own makes lines of them and writes them, into the
-//! log or a file. It waits for a reader of stdout that stalls. Meanwhile the queue fills; what it has no room for
-//! is lost, counted (`audit_events_lost`), and told of in the audit log itself.
+//! The replica task puts events into a queue. A separate thread formats them, and writes them to
+//! the server's log or to a file. If the reader of stdout stalls, that thread waits and the queue
+//! fills. Events that do not fit are dropped, counted (`audit_events_lost`), and reported in the
+//! audit log itself.
 //!
 //! Source: `docs/spec/operations.md` 7.3.
 
@@ -25,9 +26,9 @@ mod file;
 use entry::{Entry, Style, Verdict};
 use file::{Destination, RotatingFile};
 
-/// Bytes of events that may wait, about.
+/// The approximate limit of the queued events, in bytes.
 const LIMIT: usize = 64 << 20;
-/// What an event takes beside its request.
+/// The bytes that an event takes in addition to its request.
 const OVERHEAD: usize = 512;
 /// How long the end of the process waits for the last lines.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -43,7 +44,7 @@ pub struct AuditOutput {
     pub print: Option<fn(&str)>,
 }
 
-/// The queue before the audit log.
+/// The sending side of the queue to the audit thread.
 #[derive(Debug)]
 pub struct AuditLog {
     jobs: Sender<Job>,
@@ -59,11 +60,11 @@ struct Backlog {
 
 enum Job {
     Event(AuditEvent, usize),
-    /// About this server itself.
+    /// An event of the server itself, such as its start.
     Own(&'static str, Verdict),
     /// Opens the file again, and reports the result.
     Reopen(Sender<io::Result<()>>),
-    /// Everything before it is written.
+    /// Reports back when all earlier jobs are written.
     Finish(Sender<()>),
 }
 
@@ -89,7 +90,7 @@ impl AuditLog {
         Ok(AuditLog { jobs, backlog })
     }
 
-    /// The server serves, or cannot.
+    /// Records the server's start. `done` says whether it has succeeded.
     pub fn started(&self, done: bool) {
         let verdict = if done { Verdict::Success } else { Verdict::Failure };
         self.push(Job::Own("serverStart", verdict));
@@ -112,7 +113,7 @@ impl AuditLog {
     pub fn finish(&self) {
         let (done, finished) = mpsc::channel();
         self.push(Job::Finish(done));
-        // Nobody reads: the process must end all the same.
+        // The process must end even if its output is not being read.
         let _ = finished.recv_timeout(FLUSH_TIMEOUT);
     }
 
@@ -139,13 +140,13 @@ impl Audit for AuditLog {
     }
 }
 
-/// The thread's part.
+/// The state of the audit thread.
 struct Writer {
     destination: Destination,
     style: Style,
     auth: AuthSettings,
     backlog: Arc<Backlog>,
-    /// As whom the server runs.
+    /// The operating system user that the server runs as.
     user: String,
 }
 

@@ -40,7 +40,7 @@ const MAX_RESERVED: usize = 1 << 20;
 const LONG_WRITE: usize = 256 << 10;
 /// See [`Progress::rests`]. The timer rounds this up to its next millisecond.
 const REST: Duration = Duration::from_micros(1);
-/// Room for more requests than this is not kept.
+/// A buffer of requests with a larger capacity is freed after use.
 const MANY_INPUTS: usize = 16;
 /// A client that is being closed gets this long to read what is left for it.
 const CLOSE_GRACE: Duration = Duration::from_secs(2);
@@ -48,7 +48,8 @@ const CLOSE_GRACE: Duration = Duration::from_secs(2);
 const STALL_LIMIT: Duration = Duration::from_secs(2);
 
 thread_local! {
-    /// Where input arrives, whoever sends it; from here it is moved to its connection.
+    /// A read buffer that all connections of a thread share. Input is copied from here to its
+    /// connection.
     static ARRIVAL: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_AT_ONCE].into());
 }
 
@@ -181,7 +182,7 @@ impl<'a> Task<'a> {
             return Box::pin(self.send_backlog()).await;
         }
         match progress.paused {
-            // What was in the way may have been the output that is written now, or the login.
+            // The pause may have been due to the output that was just written, or to the login.
             true if written > 0 || progress.login.is_some() => Ok(()),
             true => self.wait_for_server(progress.resume_us).await,
             false if progress.is_partial => Box::pin(self.wait_for_next_part()).await,
@@ -246,7 +247,7 @@ impl<'a> Task<'a> {
         CloseReason::Oversized(reason)
     }
 
-    /// A token of the client's login.
+    /// Handles one SASL token of the client's login.
     async fn log_in(&mut self, token: Vec<u8>) {
         let (port, peer) = (self.port, self.client.peer);
         let session = self.client.session();
@@ -394,8 +395,9 @@ impl<'a> Task<'a> {
         Ok(())
     }
 
-    /// Writes the answer to a word. Then the connection no longer counts; it stays only until the
-    /// client has read, since unread input at close would reset it and lose the answer.
+    /// Writes the answer to a four-letter command, and unregisters the connection. The socket stays
+    /// open briefly until the client closes it, because closing with unread input would reset the
+    /// connection and lose the answer.
     async fn answer_and_close(&mut self, answer: &[u8]) {
         let half = self.socket.writer.lock().half.take();
         let mut half = half.expect("nobody else takes it");

@@ -1,4 +1,5 @@
-//! Where clients find this server. The address may change while it serves: whoever is connected stays.
+//! The listening sockets of a client port. A reconfig can change their address, which does not
+//! affect established connections.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +16,8 @@ use crate::client::port::ClientPort;
 use crate::net::listen::{self, IpStack, Purpose};
 use crate::net::transport::Acceptor;
 
-/// Attempts to open the new address: the sockets of the old one may have the same port, and close in a moment.
+/// Maximum number of attempts to bind a new address. The old sockets may have the same port, and
+/// take a moment to close.
 const ATTEMPTS: u32 = 50;
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -30,16 +32,16 @@ pub struct ClientListeners {
 }
 
 struct Open {
-    /// Where; none: nowhere.
+    /// The address on which the server listens, if there is one.
     address: Option<HostPort>,
-    /// Not accepting yet.
+    /// The sockets that are bound, but do not accept connections yet.
     waiting: Vec<TcpListener>,
     accepting: Vec<JoinHandle<()>>,
     closed: bool,
 }
 
 impl ClientListeners {
-    /// The sockets are open; nobody is accepted yet.
+    /// Takes over the bound sockets `waiting`. No client is accepted until `accept` is called.
     pub fn new(
         runtime: Handle,
         (port, acceptor): (Arc<ClientPort>, Acceptor),
@@ -59,7 +61,7 @@ impl ClientListeners {
         })
     }
 
-    /// Lets clients in.
+    /// Starts accepting clients.
     pub fn accept(&self) {
         let mut open = self.open.lock();
         let listeners = std::mem::take(&mut open.waiting);
@@ -78,7 +80,7 @@ impl ClientListeners {
         }
     }
 
-    /// New clients come to this address from now on. Returns at once.
+    /// Moves the listeners to `address` in the background.
     pub fn move_to(self: &Arc<Self>, address: HostPort) {
         let this = self.clone();
         self.runtime.spawn_blocking(move || this.reopen(address));
@@ -90,7 +92,7 @@ impl ClientListeners {
         if open.closed || there == Some(address.canonical()) {
             return;
         }
-        // Two sockets cannot share a port: the old ones go first then.
+        // Two sockets cannot share a port, so the old ones must be closed first.
         if there.is_some_and(|there| there.port == address.port) {
             open.close();
             open.address = None;
@@ -120,7 +122,7 @@ impl ClientListeners {
         }
     }
 
-    /// Nobody is accepted from now on.
+    /// Closes the listeners for good.
     pub fn close(&self) {
         let mut open = self.open.lock();
         open.closed = true;

@@ -19,7 +19,8 @@ const BLOCK_BYTES: usize = 64 << 10;
 const BLOCK_OVERHEAD: usize = 128;
 /// Bytes that a queue takes for each of its blocks, including unused capacity.
 const ENTRY_BYTES: usize = 16;
-/// Bytes in which equal replies differ: the length, an xid of up to 64 bits, the zxid and the error.
+/// Bytes in which equal replies differ: the length, an xid of up to 64 bits, the zxid and the
+/// error.
 const HEAD_BYTES: usize = 24;
 /// Shorter frames are stored together, because sharing their bodies would save nothing.
 const MIN_SHARED_FRAME: usize = 512;

@@ -42,26 +42,29 @@ use crate::net::pacing::Closer;
 use crate::net::stream::{Stream, WriteHalf};
 use crate::net::transport::{self, Acceptor, Refusals};
 
-/// `SO_RCVBUF` of a client's socket. Linux would grow it to 6 MiB, and some hundred clients that are
-/// held back would then use up the kernel's TCP memory, which also stalls the links to the peers.
+/// `SO_RCVBUF` of a client's socket. Linux would grow it to 6 MiB, and some hundred clients that
+/// are held back would then use up the kernel's TCP memory, which also stalls the links to the
+/// peers.
 const RECEIVE_BUFFER_BYTES: usize = 128 * 1024;
 
 /// How often the buffers of all connections are shrunk.
 const SHRINK_EVERY: Duration = Duration::from_secs(5);
 /// The number of connections whose buffers are shrunk before other tasks get a turn.
 const SHRINK_AT_ONCE: usize = 256;
-/// Idle connections are looked for on a grid as wide as the time without a session, but not more often
-/// than the first of these and not less often than the second (`docs/spec/client-protocol.md` 2.3).
+/// The minimum and maximum interval between two searches for idle connections. Within these bounds,
+/// the interval is the timeout for connections without a session
+/// (`docs/spec/client-protocol.md` 2.3).
 const GRID: (Duration, Duration) = (Duration::from_millis(100), Duration::from_hours(24));
-/// Answered words whose clients are given time to close; one more is closed at once.
+/// Maximum number of connections that wait for their client to close after a four-letter command.
+/// Further ones are closed at once.
 const MAX_LINGERING: usize = 1024;
 
-/// A client that cannot get in tries again and again; it is told of this often.
+/// Minimum time between two warnings about refused connections, whose clients keep retrying.
 const REFUSALS_TOLD_EVERY_MS: u64 = 10_000;
 
 /// Answers four-letter words. The monitoring folder implements it.
 pub trait FourLetterCommands: Send + Sync + 'static {
-    /// How many bytes behind the word belong to it, if `word` is one.
+    /// Returns the number of argument bytes after `word`, or `None` if it is not a command.
     fn extra(&self, word: [u8; 4]) -> Option<usize>;
     /// The text to send before closing.
     fn answer(&self, word: [u8; 4], extra: &[u8], peer: SocketAddr, port: &ClientPort) -> Vec<u8>;
@@ -79,16 +82,16 @@ pub trait FourLetterCommands: Send + Sync + 'static {
 /// A diagnostic query that is being answered.
 pub type PendingQuery = Pin<Box<dyn Future<Output = Result<Vec<u8>, ErrorCode>> + Send>>;
 
-/// How clients came in since the start.
+/// Counts how clients have connected since the start.
 #[derive(Debug, Default)]
 pub struct Entries {
-    /// TLS handshakes that go on now.
+    /// The TLS handshakes in progress.
     pub shaking_hands: AtomicU64,
-    /// Who failed in a handshake, or has no certificate that is good here.
+    /// The connections whose handshake has failed, or whose certificate was refused.
     pub unproven: AtomicU64,
-    /// In the open, from this machine.
+    /// The plaintext connections from a loopback address.
     pub plain_local: AtomicU64,
-    /// In the open, from elsewhere.
+    /// The plaintext connections from other addresses.
     pub plain_remote: AtomicU64,
 }
 
@@ -96,9 +99,9 @@ pub struct Entries {
 pub struct ClientPort {
     /// State, settings, counters.
     pub shared: Arc<Shared>,
-    /// Where requests go.
+    /// The mailbox of the replica task.
     pub mailbox: Arc<Mailbox<Event>>,
-    /// What monitoring asks for.
+    /// Counters of connections, for monitoring.
     pub entries: Entries,
     /// The output of stalled clients.
     pub parked: Arc<Pool>,
@@ -111,11 +114,11 @@ pub struct ClientPort {
     pub(super) identities: Identities,
     next_id: AtomicU64,
     connections: Mutex<Registry>,
-    /// Answered words whose connections are still open.
+    /// Limits the connections that stay open after the answer to a four-letter command.
     pub(super) lingering: Semaphore,
     /// Limits the connections that send their [`backlog`] at the same time.
     pub(super) backlog_turns: Semaphore,
-    /// Monotonic ms from which a refusal is told again.
+    /// The monotonic time in ms from which the next refusal is logged as a warning.
     refusals_told_ms: AtomicU64,
     /// This port, for the diagnostic queries that hand it to other threads.
     me: Weak<ClientPort>,
@@ -128,7 +131,7 @@ impl std::fmt::Debug for ClientPort {
 }
 
 impl ClientPort {
-    /// No connections yet.
+    /// Creates a port without connections.
     pub fn new(
         shared: Arc<Shared>,
         mailbox: Arc<Mailbox<Event>>,
@@ -174,7 +177,7 @@ impl ClientPort {
         clients
     }
 
-    /// The connections that came in by the port for TLS alone.
+    /// Returns the ids of the connections to `secureClientPort`.
     pub fn secure(&self) -> HashSet<u64> {
         self.connections.lock().secure().clone()
     }
@@ -187,7 +190,8 @@ impl ClientPort {
         })
     }
 
-    /// Keeps what clients ask for from now on, unless somebody else has that done. With `data`, znodes' data too.
+    /// Starts recording the clients' requests, including the data of znodes if `data` is true.
+    /// Returns `None` if another recording is in progress.
     pub fn record(&self, data: bool) -> Option<Recording> {
         self.recorder.start(self.clock.mono_us(), data)
     }
@@ -289,7 +293,8 @@ impl ClientPort {
         tcp: TcpStream,
         acceptor: &Acceptor,
     ) -> CloseReason {
-        // Boxed, as all that happens once: else each task has room for it as long as it lives.
+        // Futures that run only once are boxed. Otherwise each task would hold their memory for as
+        // long as it lives.
         let stream = match Box::pin(self.enter(client, socket, tcp, acceptor)).await {
             Ok(stream) => stream,
             Err(reason) => return reason,
@@ -299,7 +304,8 @@ impl ClientPort {
         Task::new(self, client, socket, read_half).run().await
     }
 
-    /// Lets a connection in, and knows its certificate from then on. The error says why not.
+    /// Runs the TLS handshake, if there is one, and grants the identities of the client's
+    /// certificate. The error says why the connection is refused.
     async fn enter(
         &self,
         client: &Client,
@@ -375,8 +381,9 @@ impl ClientPort {
 
     /// Closes connections that never made a session, or were not heard for their session's timeout.
     ///
-    /// They are looked for on a grid: as in the reference, whose deadlines are rounded up to a multiple
-    /// of the time without a session. So one that says nothing lives once to twice that time.
+    /// The search runs once in each timeout for connections without a session, because Apache
+    /// ZooKeeper rounds its deadlines up to a multiple of that timeout. A silent connection thus
+    /// lives for one to two such timeouts.
     pub async fn reap_idle(self: Arc<Self>) {
         let sessionless_ms = self.limits.read().sessionless_timeout_ms;
         let grid = Duration::from_millis(sessionless_ms).clamp(GRID.0, GRID.1);
@@ -425,8 +432,8 @@ impl ClientPort {
         self.connections.lock().with_idle_limit().filter(is_idle).cloned().collect()
     }
 
-    /// Gives a role the time to begin. When another server is to lead, nobody serves for some milliseconds, and
-    /// there are clients that give up a request once every server has turned them away.
+    /// Waits briefly for this server to begin serving. No server serves for a few milliseconds when
+    /// the leader changes, and some clients give up a request once every server has refused them.
     pub(super) async fn wait_for_service(&self) {
         let end = Instant::now() + ROLE_BEGINS;
         let waits = || self.shared.service() == Service::None && !self.shared.is_shutting_down();
@@ -444,5 +451,5 @@ impl ClientPort {
     }
 }
 
-/// How long a new client waits for a server that serves nobody now.
+/// Maximum time for which a new client waits for this server to begin serving.
 const ROLE_BEGINS: Duration = Duration::from_millis(250);

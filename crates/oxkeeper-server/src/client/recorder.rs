@@ -1,4 +1,4 @@
-//! Keeps what clients ask for, while somebody wants to know.
+//! Records the clients' requests for the AdminServer's command `record`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,12 +7,13 @@ use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_proto::{Decode, Reader, recording};
 use parking_lot::Mutex;
 
-/// Bytes that may wait to be fetched. Who fetches too slowly gets what came before.
+/// Maximum bytes that wait to be fetched. If the reader is slower, the recording ends there.
 const WAITING: usize = 16 << 20;
-/// Bytes of a whole recording.
+/// Maximum size of a whole recording, in bytes.
 const WHOLE: usize = 1 << 30;
 
-/// The recording that goes on, if one does. Without one it costs a look at a flag for each batch of requests.
+/// Holds the recording in progress, if there is one. Otherwise it costs one check of a flag for
+/// each batch of requests.
 #[derive(Debug, Default)]
 pub struct Recorder {
     on: AtomicBool,
@@ -34,7 +35,7 @@ impl Recorder {
         self.on.load(Ordering::Relaxed)
     }
 
-    /// Frames of a connection that has a session, as they came in.
+    /// Records the raw request frames of a connection that has a session.
     pub fn note(&self, connection: u64, now_us: u64, frames: &[u8]) {
         self.note_skipping(0, connection, now_us, frames);
     }
@@ -73,12 +74,12 @@ impl Recorder {
     }
 }
 
-/// Goes on until it is dropped.
+/// A recording in progress. Dropping it ends the recording.
 #[derive(Debug)]
 pub struct Recording(Arc<Recorder>);
 
 impl Recording {
-    /// What has come since the last time; and is there no room for more?
+    /// Returns the bytes that were recorded since the last call, and whether the recording is full.
     pub fn take(&self) -> (Vec<u8>, bool) {
         let mut pages = self.0.pages.lock();
         let pages = pages.as_mut().expect("it lasts as long as this value");

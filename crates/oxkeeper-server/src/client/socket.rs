@@ -33,7 +33,7 @@ impl Drop for CloseOnDrop {
     }
 }
 
-/// What the connection's task and the replica share of a socket.
+/// The part of a socket that the connection's task and the replica task share.
 #[derive(Default)]
 pub struct Socket {
     /// The write half and the output that is on its way.
@@ -54,18 +54,18 @@ impl Socket {
 /// Only its holder writes to the socket, so output leaves in the order in which it was taken.
 #[derive(Default)]
 pub struct Writer {
-    /// Nothing before the start and after the end.
+    /// The write half. It is `None` before the connection is set up, and after it has ended.
     pub half: Option<WriteHalf>,
     /// Parked output, which precedes `output`.
     parked: Option<Box<Queue>>,
-    /// Taken from the client, on its way.
+    /// The output that was taken from the `Client`, and is being written.
     pub output: Vec<u8>,
     /// How many bytes of `output` are in the socket or parked.
     written: usize,
     cutter: Cutter,
     /// Present while the socket takes no output, because it has unsent notifications.
     pub unsent: Option<Unsent>,
-    /// Close once it is written.
+    /// Whether to close the connection once the output is written.
     pub closing: bool,
 }
 
@@ -79,7 +79,7 @@ impl Connection for Socket {
     }
 
     fn write(&self, client: &Client) -> Written {
-        // Locked, the task is writing; it may have taken the output before this was added.
+        // If the lock is held, the task is writing, but it may have missed the newest output.
         let Some(mut writer) = self.writer.try_lock() else { return Written::NotAll };
         // A slow client or a lost connection is for the task to deal with.
         match writer.write(client) {
@@ -89,7 +89,7 @@ impl Connection for Socket {
     }
 
     fn memory(&self) -> usize {
-        // Locked, it is being written.
+        // If the lock is held, a write is in progress, and the buffer is not counted.
         self.writer.try_lock().map_or(0, |writer| writer.output.capacity())
     }
 
@@ -110,8 +110,8 @@ impl Writer {
     /// Writes as much of the client's output as the socket takes, up to a few times
     /// [`MAX_WRITE`]. Returns how many bytes that was.
     pub fn write(&mut self, client: &Client) -> io::Result<usize> {
-        // What an earlier call has left goes first. Whoever left it was heard only once: what has come
-        // since goes in the same call.
+        // The rest from an earlier call goes first. Output that was added since must follow in this
+        // call, because there will be no further wake-up for it.
         let left = self.write_taken(client)?;
         if !self.is_empty() {
             return Ok(left);

@@ -1,10 +1,10 @@
 //! Keeps watch notifications out of the kernel while their client does not read.
 //!
 //! Linux buffers up to 4 MiB for each socket, and cgroup v2 counts that towards the server's memory
-//! limit. In the server, the same notifications are stored once for all watchers. So after each part
-//! of them, the writer asks how much the kernel could not send. If that is more than a little, the
-//! socket counts as full until it is sent. Bytes on the wire do not count, so a long link is not
-//! slowed down.
+//! limit. In the server, the same notifications are stored once for all watchers. So after each
+//! part of them, the writer asks how much the kernel could not send. If that is more than a little,
+//! the socket counts as full until it is sent. Bytes on the wire do not count, so a long link is
+//! not slowed down.
 
 use std::io;
 use std::time::Duration;

@@ -32,7 +32,7 @@ pub struct Hold {
     disk: RealDisk,
     limit: u64,
     pause: Duration,
-    /// What the file says, unless the last write has failed.
+    /// The zxid in the file, unless the last write has failed.
     from: Option<Zxid>,
     attempted: Option<Instant>,
     has_warned: bool,

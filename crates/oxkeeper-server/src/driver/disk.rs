@@ -29,13 +29,13 @@ use crate::base::lifecycle::Lifecycle;
 use crate::base::mailbox::{ForThread, Mailbox};
 use crate::driver::task::Event;
 
-/// What operators may set about the threads.
+/// The settings of the disk's threads.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskSettings {
     /// `fsync.warningthresholdms`.
     pub slow_sync: Duration,
-    /// Shortest pause after each piece of a small periodic snapshot, which leaves the disk and the CPU
-    /// to clients.
+    /// Shortest pause after each piece of a small periodic snapshot, which leaves the disk and the
+    /// CPU to clients.
     pub snapshot_pace: Duration,
     /// `autopurge.snapRetainCount`.
     pub purge_retain: usize,
@@ -50,7 +50,7 @@ pub struct DiskStats {
     pub slow_syncs: AtomicU64,
     /// Time of each sync in ms.
     pub fsynctime: Summary,
-    /// Time of each sync, more exactly.
+    /// The duration of each fsync, in microseconds.
     pub fsync: Histogram,
     /// The longest time for which the log thread could not take new work.
     pub log_thread_hold: LongestHold,
@@ -58,15 +58,15 @@ pub struct DiskStats {
     pub snapshottime: Summary,
     /// Transactions made durable by one sync.
     pub sync_processor_batch_size: Summary,
-    /// Transactions that had gathered when the log thread looked.
+    /// The number of jobs that were queued when the log thread took a batch.
     pub sync_processor_queue_size: Summary,
     /// Transactions that came to the log thread.
     pub sync_processor_request_queued: AtomicU64,
     /// Time from the start to a loaded database, in ms.
     pub dbinittime: Summary,
-    /// Part of it until the snapshot was read, in ms.
+    /// The part of the load time that was spent on the snapshot, in ms.
     pub startup_snap_load_time: Summary,
-    /// Part of it behind the snapshot, in ms.
+    /// The part of the load time that followed the snapshot, in ms.
     pub startup_txns_load_time: Summary,
     /// Transactions replayed.
     pub startup_txns_loaded: Summary,
@@ -87,7 +87,7 @@ impl DiskStats {
         ]
     }
 
-    /// Starts anew (`srst`).
+    /// Resets the statistics, for `srst`.
     pub fn reset(&self) {
         self.summaries().iter().for_each(|(_, summary)| summary.reset());
         self.sync_processor_request_queued.store(0, Ordering::Relaxed);
@@ -126,30 +126,33 @@ impl LoadTimer {
     }
 }
 
-/// Is told the zxid and the name of a snapshot that was asked for; nothing, if the history was replaced meanwhile.
+/// Receives the zxid and the file name of a requested snapshot, or `None` if the history was
+/// replaced meanwhile.
 pub type SnapshotAnswer = Box<dyn FnOnce(Option<(Zxid, String)>) + Send>;
 
 /// Work for the log thread.
 pub enum Job {
-    /// For the store.
+    /// An operation of the store.
     Op(Op<RealDisk>),
-    /// Take a snapshot, and say which it was.
+    /// Take a snapshot, and report its zxid and name.
     Snapshot(SnapshotAnswer),
-    /// The members are these from now on, or are about to be.
+    /// Persist a membership that is committed or proposed.
     Members(Box<Membership>),
-    /// Look at the free space. This is that of the snapshot directory.
+    /// Check the free disk space. The value is that of the snapshot directory.
     PollSpace(Option<Space>),
-    /// Everything before this is done; end.
+    /// End the thread, after all earlier jobs.
     Stop,
 }
 
-// Every transaction is moved through the queue as a job. Larger values are moved by a call of memcpy.
+// Every transaction is moved through the queue as a job. Larger values are moved by a call of
+// memcpy.
 const _: () = assert!(size_of::<Job>() <= 128);
 
-/// To the log thread.
+/// The queue of the log thread.
 pub type JobQueue = Mailbox<Job, ForThread<Job>>;
 
-/// Writes what outlives the process of the members.
+/// Persists a membership change to `voters`, `zoo.cfg` and the dynamic configuration file. Runs on
+/// the log thread.
 pub type NoteMembers = Box<dyn FnMut(&Membership) + Send>;
 
 /// The queue to the log thread. Dropping it tells the thread to end.
@@ -212,12 +215,12 @@ impl DiskThread {
         self.queue.extend(requests.drain(..).map(|request| Job::Op(Op::Request(request))));
     }
 
-    /// Queues the files that name the members.
+    /// Queues the update of the files that list the members.
     pub fn members(&self, members: Membership) {
         self.queue.push(Job::Members(Box::new(members)));
     }
 
-    /// Where else work can be queued.
+    /// Returns the queue, so that other parts of the server can add jobs.
     pub fn queue(&self) -> Arc<JobQueue> {
         self.queue.clone()
     }
@@ -316,7 +319,7 @@ fn watch_directory(
     lifecycle.spawn("recovery", work)
 }
 
-/// Idle time after which the log prepares for what comes.
+/// The idle time after which the log thread preallocates space for the log.
 const IDLE: Duration = Duration::from_millis(2);
 
 struct LogThread {
@@ -327,7 +330,8 @@ struct LogThread {
 
 impl LogThread {
     fn run(mut self) {
-        // A server whose log thread is gone would go on to promise what nobody writes.
+        // A panic must fail the server, which would otherwise go on accepting writes that no thread
+        // persists.
         let lifecycle = self.out.lifecycle.clone();
         if let Some(Err(error)) = lifecycle.fail_on_panic(|| self.work()) {
             lifecycle.fail(error);
@@ -387,7 +391,7 @@ impl LogThread {
     }
 }
 
-/// Where what the store gives back goes.
+/// Passes the store's results on to the replica task, the other threads and the statistics.
 struct Answers {
     mailbox: Arc<Mailbox<Event>>,
     queue: Arc<JobQueue>,
@@ -399,20 +403,20 @@ struct Answers {
     snapshot_begun: Option<Instant>,
     /// Wakes the purge thread.
     purge_due: mpsc::SyncSender<()>,
-    /// Time of syncs that is not yet in the statistics, below 1000.
+    /// The microseconds of fsync time, fewer than 1000, that `fsynctime` does not include yet.
     rest_us: u64,
-    /// Of the present log file, in bytes.
+    /// The size of the current log file, in bytes.
     file_len: u64,
     asked: Arc<Mutex<AskedSnapshots>>,
     lifecycle: Arc<Lifecycle>,
 }
 
-/// Who waits for a snapshot.
+/// The callers that wait for a snapshot.
 #[derive(Default)]
 struct AskedSnapshots {
-    /// For the one under way.
+    /// The callers that wait for the snapshot in progress.
     running: Vec<SnapshotAnswer>,
-    /// For the next: that one may lack what they want to have in it.
+    /// The callers that wait for the next snapshot, because the one in progress may be too old.
     next: Vec<SnapshotAnswer>,
 }
 
@@ -455,7 +459,7 @@ impl Answers {
         }
     }
 
-    /// Tells all who have waited for this snapshot.
+    /// Reports the result to all callers that wait for the snapshot in progress.
     fn answer(&self, snapshot: Option<(Zxid, String)>) {
         let waiting = std::mem::take(&mut self.asked.lock().running);
         waiting.into_iter().for_each(|answer| answer(snapshot.clone()));
@@ -463,7 +467,7 @@ impl Answers {
 
     fn synced(&mut self, synced: Synced) {
         let stats = &self.stats;
-        // What is left of a millisecond counts for the next one: the sum stays true.
+        // Carry the fraction of a millisecond over to the next fsync, so that the sum is exact.
         let took_us = synced.took.as_micros() as u64 + self.rest_us;
         self.rest_us = took_us % 1000;
         stats.fsynctime.record(took_us / 1000);
@@ -484,8 +488,8 @@ impl Answers {
         }
     }
 
-    /// Takes a periodic snapshot on a thread of its own. It is named by the log thread, behind everything
-    /// that it may contain.
+    /// Writes a periodic snapshot on a separate thread. The log thread then gives the file its
+    /// final name, after it has logged every transaction that the snapshot may contain.
     fn take_snapshot(&self, job: SnapshotJob<RealDisk>) {
         let history = job.history();
         let (queue, stats, pacer) = (self.queue.clone(), self.stats.clone(), self.pacer.clone());

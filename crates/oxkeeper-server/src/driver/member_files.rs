@@ -1,11 +1,13 @@
-//! The files that name the members, written anew when these change.
+//! Rewrites the configuration files that list the members, whenever the membership changes.
 //!
-//! With `reconfigEnabled` the members leave zoo.cfg: it points to `zoo.cfg.dynamic.<version>`, one for each
-//! configuration that was in force; `zoo.cfg.dynamic.next` holds one that is only proposed. Apache
-//! ZooKeeper can start from these files. If one cannot be written, the server logs an error and
-//! continues, and learns the members from the other servers at its next start.
+//! With `reconfigEnabled` the members move out of zoo.cfg, which then points to
+//! `zoo.cfg.dynamic.<version>`. There is one such file for each committed configuration, and
+//! `zoo.cfg.dynamic.next` holds a proposed one. Apache ZooKeeper can start from these files. If one
+//! cannot be written, the server logs an error and continues, and learns the members from the other
+//! servers at its next start.
 //!
-//! The log thread writes them, in its turn: what was proposed is in a file before it is acknowledged.
+//! The log thread writes the files in the order of its queue, so a proposed membership is on disk
+//! before it is acknowledged.
 //! Source: `docs/spec/storage-formats.md` 10.2, `docs/spec/operations.md` 1.9.
 
 use std::fs;
@@ -49,8 +51,9 @@ fn told(result: Written) {
 pub(crate) type Written = Result<(), (PathBuf, io::Error)>;
 
 impl MemberFiles {
-    /// `config`: zoo.cfg. `version`: of the configuration in the file that it points to. None: the members still
-    /// stand in zoo.cfg itself, of which a copy is kept first.
+    /// Creates the writer for the zoo.cfg at `config`. `version` is that of the dynamic file to
+    /// which zoo.cfg points. With `None`, zoo.cfg still lists the members itself, and is backed up
+    /// first.
     pub fn new(config: &Path, me: ServerId, version: Option<i64>) -> MemberFiles {
         let files =
             MemberFiles { config: config.to_owned(), me, written: version, secure_client: None };
@@ -66,7 +69,7 @@ impl MemberFiles {
         MemberFiles { secure_client, ..self }
     }
 
-    /// The members are these from now on, or are about to be.
+    /// Writes a committed or proposed membership. A failure is only logged.
     pub fn changed(&mut self, members: &Membership) {
         told(self.write(members));
     }
@@ -121,7 +124,8 @@ impl MemberFiles {
     }
 }
 
-/// One line a server, group and weight, sorted as text, without a line end behind the last.
+/// Returns the text of a dynamic file: one line for each server, group and weight, sorted as text,
+/// without a final newline.
 fn dynamic_text(config: &EnsembleConfig, with_version: bool) -> String {
     let text = config.to_string();
     let kept = |line: &&str| with_version || !line.starts_with("version=");
@@ -159,7 +163,8 @@ mod tests {
     use super::*;
     use crate::config::{IMAGE_CONFIG_HEADER, properties};
 
-    /// What a live server of 3.9.5 made of it (`compat/membership` compares whole runs).
+    /// The input of a rewrite that was recorded from Apache ZooKeeper 3.9.5. `compat/membership`
+    /// compares whole runs.
     const OLD: &str = "tickTime=500\ninitLimit=10\nsyncLimit=5\ndataDir=/zk/s1/data\n\
                        reconfigEnabled=true\nstandaloneEnabled=false\n\
                        server.1=127.0.0.1:22881:23881:participant;127.0.0.1:22811\n\

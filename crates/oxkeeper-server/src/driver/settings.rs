@@ -124,7 +124,7 @@ fn replica_config(config: &ServerConfig, audit: Option<Arc<dyn Audit>>) -> Repli
     }
 }
 
-/// Who is to know the sessions that this server makes; a single server knows them all.
+/// Decides whether new sessions are global or local. A standalone server has only global ones.
 pub fn new_sessions(config: &ServerConfig) -> NewSessions {
     match (config.rules.local_sessions && config.quorum.is_some(), config.rules.upgraded_sessions) {
         (false, _) => NewSessions::Global,
@@ -213,8 +213,9 @@ pub fn store_settings(config: &ServerConfig) -> StoreSettings {
     }
 }
 
-/// A member of an ensemble copies what it has lost from the others, be it an observer of one voter; who
-/// is alone cannot.
+/// Decides what a start does if the end of the log is lost. A member can copy the lost transactions
+/// from another voter, even if it observes an ensemble with only one. A standalone server or a sole
+/// voter cannot.
 fn on_lost_tail(config: &ServerConfig) -> OnLostTail {
     let alone = |quorum: &QuorumConfig| is_alone(quorum.me, quorum.members.last_seen());
     if config.storage.accept_lost_tail {
@@ -255,7 +256,7 @@ pub fn peer_config(
     }
 }
 
-/// Keeps the files in step that tell of the members.
+/// Returns the callback that writes membership changes to `voters` and the configuration files.
 pub fn note_members(config: &ServerConfig) -> NoteMembers {
     let mut files = member_files(config);
     let mut voters = config

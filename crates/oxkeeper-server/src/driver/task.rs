@@ -1,8 +1,8 @@
-//! The replica task: takes all that has arrived, lets the node handle it, does what it asks.
+//! The replica task: passes all queued events to the node, and carries out the node's outputs.
 //!
-//! It runs where connections are read, so a request reaches it without a change of threads. Under load it
-//! first lets all connections be read that have something: batches form by themselves, and no timer is
-//! involved. While it sleeps, the log thread does a little work in its stead ([`StandIn`]).
+//! It runs on the same runtime as the connections, so a request reaches it without a change of
+//! threads. Under load it first yields to all connections that have input, so batches form without
+//! a timer. While it sleeps, the log thread may run small steps inline ([`StandIn`]).
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -31,33 +31,33 @@ use crate::driver::writers::Writers;
 use crate::quorum::election_links::ElectionLinks;
 use crate::quorum::peers::{Peers, Port};
 
-/// Looks at a server, quickly.
+/// A function that inspects the replica on the replica task. It must return quickly.
 pub type Query = Box<dyn FnOnce(&Replica, &IoHandles) + Send>;
 
-/// What reaches the replica task.
+/// A message to the replica task.
 pub enum Event {
-    /// For the node.
+    /// An event that is passed on to the node.
     Node(oxkeeper_node::Event),
     /// A client connection has ended, for this reason.
     Disconnected(Arc<Client>, Disconnect),
     /// A look at the replica and its learners, for operators.
     Query(Query),
-    /// End the thread.
+    /// Ends the replica task.
     Stop,
 }
 
 impl Event {
-    /// From the disk, the election port or a client.
+    /// Wraps an input from the disk, the election port or a client.
     pub fn input(input: Input) -> Event {
         Event::Node(oxkeeper_node::Event::Input(input))
     }
 
-    /// From the quorum port.
+    /// Wraps an event of the quorum port.
     pub fn port(role: RoleId, event: PortEvent) -> Event {
         Event::Node(oxkeeper_node::Event::Port { role, event })
     }
 
-    /// Is it handled in a few microseconds, as a rule?
+    /// Whether this event usually takes only a few microseconds, so that it may run inline.
     fn is_little(&self) -> bool {
         use oxkeeper_node::Event as N;
         match self {
@@ -70,7 +70,7 @@ impl Event {
         }
     }
 
-    /// Is a whole tree put in place, or looked at? Others must not wait for that.
+    /// Whether this event installs or examines a whole tree. Other tasks must not wait for that.
     fn is_long(&self) -> bool {
         use oxkeeper_node::Event as N;
         match self {
@@ -86,15 +86,15 @@ impl Event {
 
 /// Everything the task works with.
 pub struct Driver {
-    /// The server as a value.
+    /// The server's state machine, which does no I/O.
     node: Node,
     /// Time.
     clock: Clock,
-    /// What the node reaches.
+    /// The handles through which the node's outputs are carried out.
     io: IoHandles,
-    /// [`Node::is_lightly_loaded`], for those who stand in.
+    /// A copy of [`Node::is_lightly_loaded`], for threads that may run a step inline.
     lightly_loaded: Arc<AtomicBool>,
-    /// The end has been asked for, and comes at this time at the latest.
+    /// The deadline for stopping, once a stop has been requested.
     ends_by: Option<Instant>,
     /// Whether the server was in read-only mode after the last step.
     read_only: bool,
@@ -102,7 +102,7 @@ pub struct Driver {
     last_step_us: u64,
 }
 
-/// The disk, the peers and the clients, as the node reaches them.
+/// The I/O handles for the disk, the peers and the clients.
 pub struct IoHandles {
     /// The disk's queue.
     pub disk: DiskThread,
@@ -110,7 +110,7 @@ pub struct IoHandles {
     pub election: Option<ElectionLinks>,
     /// Quorum port; ensemble only.
     pub peers: Option<Peers>,
-    /// Who writes to many clients.
+    /// The tasks that write the output when many clients are due at once.
     pub writers: Arc<Writers>,
     /// Moves the client port to the address that the membership gives this server.
     pub move_client_port: Box<dyn Fn(HostPort) + Send>,
@@ -121,7 +121,7 @@ pub struct IoHandles {
 /// After a step of more microseconds than this, the connections run before the next step.
 const LONG_STEP_US: u64 = 500;
 
-/// How long a leader that is to end may take to give leadership away.
+/// Maximum time that a stopping leader spends on transferring leadership.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(1);
 
 /// The driver, behind the lock that lets the replica task and the log thread take turns. It is
@@ -216,7 +216,8 @@ struct InlineRunner {
 }
 
 impl StandIn<Event> for InlineRunner {
-    /// With more proposals under way, larger batches save more than hand-overs cost.
+    /// Allows inline work only under light load. With more proposals in flight, larger batches save
+    /// more than the switch of threads costs.
     fn may(&self, items: &[Event]) -> bool {
         let lightly_loaded = self.lightly_loaded.load(Ordering::Relaxed);
         lightly_loaded && items.len() <= LIGHT_LOAD && items.iter().all(Event::is_little)
@@ -256,7 +257,7 @@ impl Driver {
         node.into_iter().chain(self.ends_by).min()
     }
 
-    /// Handles events and does what follows from them. False: it is to end.
+    /// Handles `events`, and carries out the node's outputs. Returns false if the task must end.
     fn step(&mut self, events: &mut Vec<Event>) -> bool {
         let had_tree = !self.node.replica().has_dropped_tree();
         let now = self.clock.now();
@@ -287,7 +288,7 @@ impl Driver {
         self.node.replica().shared().metrics.state_lock_hold.record(now.mono_us + took_us, took_us);
         self.last_step_us = took_us;
         self.log_read_only_mode();
-        // Nobody stands in for a task that is about to end.
+        // A task that is about to end must run its remaining steps itself, not inline.
         let lightly_loaded = self.node.is_lightly_loaded() && self.ends_by.is_none();
         self.lightly_loaded.store(lightly_loaded, Ordering::Relaxed);
         let in_time = |by: Instant| Instant::now() < by;

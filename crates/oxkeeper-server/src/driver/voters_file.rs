@@ -17,12 +17,13 @@ pub struct VotersFile {
 }
 
 impl VotersFile {
-    /// `written`: what stands there.
+    /// Creates the writer. `written` are the ids that the file has now.
     pub fn new(data_dir: &Path, written: BTreeSet<ServerId>) -> VotersFile {
         VotersFile { path: path(data_dir), written }
     }
 
-    /// Called by the log thread, in its turn: whoever is new stands there before anything is logged with it.
+    /// Rewrites the file if the ids have changed. The log thread calls this in the order of its
+    /// queue, so a new voter is in the file before any transaction of the new membership is logged.
     pub fn changed(&mut self, members: &Membership) {
         let voted = members.voted.ids();
         if *voted == self.written {

@@ -1,8 +1,8 @@
-//! Tasks that write the output of many clients: when thousands watch one znode, or more are answered at once than the
-//! replica task can see to.
+//! Tasks that write the output of many clients, as when thousands watch one znode, or when more
+//! replies are due than the replica task can write itself.
 //!
-//! They write to a few, and let all others go first who have something to do. So a change that concerns ten thousand
-//! clients does not keep the next one's waiting until all of them are told.
+//! Each task writes to a few clients and then yields. A change that ten thousand clients watch
+//! therefore does not delay the next one until all of them are notified.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::task::yield_now;
 /// Clients that are written to in one turn: some hundred microseconds.
 const IN_ONE_TURN: usize = 16;
 
-/// Whose output is to be written, and who does it.
+/// The queue of clients with pending output, which the writer tasks share.
 #[derive(Default)]
 pub struct Writers {
     queue: Mutex<VecDeque<Arc<Client>>>,
@@ -24,7 +24,7 @@ pub struct Writers {
 }
 
 impl Writers {
-    /// Starts so many tasks.
+    /// Starts `tasks` writer tasks on `runtime`.
     pub fn start(runtime: &Handle, tasks: usize) -> Arc<Writers> {
         let writers = Arc::new(Writers::default());
         for _ in 0..tasks {

@@ -22,16 +22,16 @@ pub(super) struct Style {
     pub(super) my_id: Option<ServerId>,
 }
 
-/// What came of an operation.
+/// The result of an audited operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Success,
     Failure,
-    /// It has begun; nobody will be there to tell how it ends.
+    /// The operation has begun, and the server will not be running to record its result.
     Invoked,
 }
 
-/// Names and values, in Apache's order.
+/// The fields of one audit line, in the order that Apache ZooKeeper uses.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     verdict: Verdict,
@@ -47,20 +47,21 @@ impl Entry {
         Entry { verdict, fields }
     }
 
-    /// Of the server itself.
+    /// Creates the entry for an operation of the server itself.
     pub(super) fn own(user: &str, operation: &str, verdict: Verdict) -> Entry {
         let fields = vec![("user", user.to_owned()), ("operation", operation.to_owned())];
         Entry { verdict, fields }
     }
 
-    /// So many events are missing here.
+    /// Creates the entry that reports a number of dropped `events`.
     pub(super) fn lost(user: &str, events: u64) -> Entry {
         let mut entry = Entry::own(user, "auditEventsLost", Verdict::Failure);
         entry.fields.push(("events", events.to_string()));
         entry
     }
 
-    /// `key=value`, with tabs between. Clients choose the values, so none may end a field or a line.
+    /// `key=value`, with tabs between. Clients choose the values, so none may end a field or a
+    /// line.
     fn text(&self) -> String {
         let mut text = String::new();
         for (name, value) in &self.fields {
@@ -90,7 +91,7 @@ impl Entry {
         }
     }
 
-    /// A line among those of the log.
+    /// Formats the entry for the server's log.
     pub(super) fn log_line(&self, style: Style) -> String {
         let source = Source { my_id: style.my_id, level: self.level(), target: LOGGER, line: 0 };
         let line = match style.format {
@@ -106,7 +107,7 @@ impl Entry {
         line + "\n"
     }
 
-    /// A line of a file that has nothing else.
+    /// Formats the entry for a separate audit file.
     pub(super) fn file_line(&self, style: Style) -> String {
         match style.format {
             LogFormat::Pattern => {
@@ -118,7 +119,7 @@ impl Entry {
     }
 }
 
-/// The lines of an event. `server`: as whom this process runs.
+/// Returns the entries for `event`. `server` is the user that this process runs as.
 pub(super) fn of_event(event: AuditEvent, auth: &AuthSettings, server: &str) -> Vec<Entry> {
     match event {
         AuditEvent::EphemeralDeleted { session, path } => {
@@ -168,7 +169,7 @@ fn session_text(session: SessionId) -> String {
     format!("{session:#x}")
 }
 
-/// All identities of a client, without their schemes; none if it has none with a name.
+/// Joins the user names of a client's identities with commas. Returns `None` if none has a name.
 fn users(auth: &AuthSettings, ids: &[Id]) -> Option<String> {
     let names = ids.iter().map(|id| user_name(auth, id));
     let names: Vec<_> = names.filter(|name| !name.trim().is_empty()).collect();

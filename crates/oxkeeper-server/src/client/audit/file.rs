@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 
 use super::entry::{Entry, Style};
 
-/// A file of more bytes gets no more lines. As in the reference's sample configuration.
+/// The size at which the file is rotated, as in Apache ZooKeeper's sample configuration.
 const MAX_BYTES: u64 = 10 << 20;
 /// Older files that are kept: `<name>.1` is the youngest.
 const KEPT: u32 = 10;
 /// How often a write first checks whether another program has rotated the file.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the audit log is written to.
+/// The destination of the audit log: a file, or the process's log.
 pub(super) struct Destination {
     /// Without a file, lines go to the process's log.
     pub(super) file: Option<RotatingFile>,
@@ -25,7 +25,7 @@ pub(super) struct Destination {
 }
 
 impl Destination {
-    /// What a file does not take goes into the log, so that it is not lost.
+    /// Writes `entry`. If the file cannot be written, it goes to the log, so that it is not lost.
     pub(super) fn write(&mut self, entry: &Entry, style: Style) {
         if let Some(file) = &mut self.file {
             match file.write(entry.file_line(style).as_bytes()) {
@@ -46,7 +46,7 @@ impl Destination {
     }
 }
 
-/// A file and its predecessors. For its owner's eyes only.
+/// The audit file, and its rotated predecessors. A new audit log is readable only by its owner.
 pub(super) struct RotatingFile {
     /// The configured path, which may be a symbolic link.
     path: PathBuf,

@@ -4,8 +4,8 @@
 //! In two cases that would do harm, and the task [parks](crate::client::parked) its output:
 //!
 //! - Half of the budget for replies is in use, so other clients would soon wait for this one.
-//! - The client keeps sending. It may read nothing until it has finished, as kazoo does, so the task
-//!   goes on taking its requests.
+//! - The client keeps sending. It may read nothing until it has finished, as kazoo does, so the
+//!   task goes on taking its requests.
 //!
 //! A connection is closed only for output that cannot be parked, or that keeps others from parking.
 
@@ -20,7 +20,8 @@ use crate::client::close_reason::CloseReason;
 use crate::client::liveness;
 use crate::client::parked::Full;
 
-/// Nothing is parked until the socket has stayed full for this long. Fast readers thus cause no copy.
+/// Nothing is parked until the socket has stayed full for this long. Fast readers thus cause no
+/// copy.
 const PARK_AFTER: Duration = Duration::from_millis(10);
 /// Bytes that are parked before other tasks run.
 const PARK_STEP: usize = 1 << 20;
@@ -41,8 +42,8 @@ struct Blocked {
 }
 
 impl Task<'_> {
-    /// Writes the output that a full socket or a long write has left. Once the server wants to close
-    /// the connection, the client gets [`CLOSE_GRACE`].
+    /// Writes the output that a full socket or a long write has left. Once the server wants to
+    /// close the connection, the client gets [`CLOSE_GRACE`].
     pub(super) async fn write_slowly(&mut self) -> Result<(), CloseReason> {
         let now = Instant::now();
         let since = match self.client.is_in_long_reply() {
@@ -78,7 +79,8 @@ impl Task<'_> {
         }
     }
 
-    /// Whether so much input waits that the client could not send more, and no more can be buffered.
+    /// Whether so much input waits that the client could not send more, and no more can be
+    /// buffered.
     fn must_take_input(&mut self) -> bool {
         if !self.input_is_full() {
             return false;
@@ -89,8 +91,9 @@ impl Task<'_> {
         self.more_input.is_none() || MAX_WAITING_INPUT <= self.input.len()
     }
 
-    /// Whether the output must be parked for the sake of other clients. A reply that is sent in parts
-    /// would only be followed by its next part, and unread notifications have their own limit.
+    /// Whether the output must be parked for the sake of other clients. A reply that is sent in
+    /// parts would only be followed by its next part, and unread notifications have their own
+    /// limit.
     fn must_leave_budget(&self) -> bool {
         self.port.shared.output_budget.is_half_used()
             && self.client.has_large_output()

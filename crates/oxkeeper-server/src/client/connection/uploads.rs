@@ -19,7 +19,8 @@ impl Task<'_> {
             && Level::Short <= guard.status().memory.level
     }
 
-    /// Waits for a slot or a wake-up. The client's pings are behind its request, so it counts as alive.
+    /// Waits for a slot or a wake-up. The client's pings are behind its request, so it counts as
+    /// alive.
     pub(super) async fn wait_for_upload_slot(&mut self) {
         self.input.shrink_to_fit();
         let mut slot = pin!(self.port.upload_slots.take(self.client.peer.ip()));

@@ -2,8 +2,8 @@
 //!
 //! Under heavy writes one snapshot follows the other, so together they may take only about a fifth
 //! of the time. A small snapshot achieves that with long pauses. A large one would then take half a
-//! minute and collect many pre-images. It pauses only briefly, and the next automatic snapshot waits
-//! for the time that was saved.
+//! minute and collect many pre-images. It pauses only briefly, and the next automatic snapshot
+//! waits for the time that was saved.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -101,7 +101,8 @@ impl Pauses {
         Pauses { min_pause, pieces: 0, saved: Duration::ZERO }
     }
 
-    /// The pause after a piece that took `took`. `has_writes`: the log has grown since the last one.
+    /// The pause after a piece that took `took`. `has_writes`: the log has grown since the last
+    /// one.
     fn after_piece(&mut self, took: Duration, has_writes: bool) -> Duration {
         let yielded = if has_writes { took * LONG_PAUSE_FACTOR } else { Duration::ZERO };
         let long = yielded.min(MAX_PAUSE).max(self.min_pause);

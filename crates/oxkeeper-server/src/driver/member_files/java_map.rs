@@ -1,12 +1,13 @@
-//! The order in which a `java.util.Properties` of Java 9 or later is walked: that of a `ConcurrentHashMap`
-//! made for 8 entries. Files written by Apache's servers have it, so that ours are equal to them.
+//! Reproduces the iteration order of `java.util.Properties` in Java 9 and later, which is that of a
+//! `ConcurrentHashMap` created for 8 entries. Apache ZooKeeper writes its files in this order, so
+//! Oxkeeper needs it to write identical ones.
 
-/// Buckets at first, and entries from which on there are twice as many.
+/// The initial number of buckets. It doubles when the entries reach three quarters of it.
 const BUCKETS: usize = 16;
 
 type Entry<'a> = (u32, &'a str, &'a str);
 
-/// Key and value of each entry; the last value of a repeated key counts, at the place of the first.
+/// Returns `pairs` in Java's order. A repeated key keeps its first position and its last value.
 pub fn entries<'a>(
     pairs: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> impl Iterator<Item = (&'a str, &'a str)> {
@@ -37,8 +38,8 @@ fn spread(key: &str) -> u32 {
     (hash ^ (hash >> 16)) & 0x7fff_ffff
 }
 
-/// Each bucket becomes two. The entries at its end that stay together keep their order; those before them
-/// are put in front, one by one.
+/// Splits each bucket in two, as Java does. The final run of entries that go to the same new bucket
+/// keeps its order. The entries before it are prepended one by one.
 fn doubled(old: Vec<Vec<Entry<'_>>>) -> Vec<Vec<Entry<'_>>> {
     let size = old.len();
     let mut new = vec![Vec::new(); 2 * size];
@@ -60,7 +61,8 @@ fn doubled(old: Vec<Vec<Entry<'_>>>) -> Vec<Vec<Entry<'_>>> {
 mod tests {
     use super::*;
 
-    // Both orders are what Java 17 printed for the entries of a `Properties` that got these keys in turn.
+    // Both orders are what Java 17 printed for the entries of a `Properties` that got these keys in
+    // turn.
 
     #[test]
     fn entries_come_as_java_lists_them() {
