@@ -57,7 +57,8 @@ pub use process::{Sidecar, main};
 pub use quorum::election_links::ElectionError;
 pub use server::{Addresses, Handle, Options, Server, StartError};
 
-/// `user:password` as `DigestAuthenticationProvider.superDigest` and ACLs have it: with the password's hash.
+/// Turns `user:password` into `user:hash`, the form that ACLs and
+/// `DigestAuthenticationProvider.superDigest` use.
 pub fn digest(user_and_password: &str) -> String {
     oxkeeper_state::auth::digest_identity(Default::default(), user_and_password.as_bytes())
         .id

@@ -7,16 +7,16 @@ use std::time::Instant;
 use oxkeeper_replica::Summary;
 use parking_lot::Mutex;
 
-/// What the AdminServer counts.
+/// The counters of the AdminServer, and the state of its rate limits.
 #[derive(Debug, Default)]
 pub struct AdminStats {
-    /// Requests in the open on a port that speaks TLS as well.
+    /// The number of plaintext requests on a port that also accepts TLS.
     pub insecure: AtomicU64,
     pub snapshot_errors: AtomicU64,
     pub snapshots_limited: AtomicU64,
     pub restore_errors: AtomicU64,
     pub restores_limited: AtomicU64,
-    /// In ms.
+    /// The duration of each restore, in ms.
     pub restore_time: Summary,
     pub last_snapshot: Mutex<Option<Instant>>,
     pub last_restore: Mutex<Option<Instant>>,

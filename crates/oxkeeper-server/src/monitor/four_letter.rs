@@ -1,7 +1,8 @@
 //! Four-letter words: the text that a client port answers to `ruok`, `srvr`, `mntr` and the like.
 //!
-//! Pure formatting. The driver shows the server through [`ServerView`], whose methods gather just what
-//! one word needs. Source: `docs/spec/operations.md` 2, `docs/spec/client-protocol.md` 2.2.
+//! Pure formatting. The driver shows the server through [`ServerView`], whose methods gather just
+//! what one word needs.
+//! Source: `docs/spec/operations.md` 2, `docs/spec/client-protocol.md` 2.2.
 
 mod format;
 mod keeper;
@@ -20,10 +21,10 @@ pub(crate) use view::{Environment, MemoryLimit};
 
 use crate::config::Whitelist;
 
-/// What `gtmk` tells until `stmk` says otherwise.
+/// The trace mask that `gtmk` reports until `stmk` changes it.
 pub const DEFAULT_TRACE_MASK: i64 = 306;
 
-/// Answer to nearly every word while the server cannot serve.
+/// The answer to nearly every command while the server is not serving.
 pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
 macro_rules! words {
@@ -73,7 +74,7 @@ words! {
     Mntr = b"mntr",
     /// Ensemble identity and the condition of the data, as JSON; see [`report`].
     Oxst = b"oxst",
-    /// Is the process alive?
+    /// Whether the process is alive.
     Ruok = b"ruok",
     /// Resets statistics of the server.
     Srst = b"srst",
@@ -81,7 +82,7 @@ words! {
     Srvr = b"srvr",
     /// Summary and connections.
     Stat = b"stat",
-    /// Sets the trace mask, eight bytes behind the word.
+    /// Sets the trace mask to the eight bytes that follow the command.
     Stmk = b"stmk",
     /// Watches by session.
     Wchc = b"wchc",
@@ -89,7 +90,8 @@ words! {
     Wchp = b"wchp",
     /// Watches, summed up.
     Wchs = b"wchs",
-    /// The interrupt of a telnet client: if it is allowed, the connection is closed without a reply.
+    /// The interrupt of a telnet client: if it is allowed, the connection is closed without a
+    /// reply.
     TelnetClose = b"\xff\xf4\xff\xfd",
 }
 
@@ -99,9 +101,10 @@ impl AsRef<str> for Word {
     }
 }
 
-/// The reply to `word`; `None`: close without a byte. After a reply the connection is closed too.
+/// Returns the reply to the command `word`, or `None` if nothing is to be sent. The connection is
+/// closed in both cases.
 ///
-/// `mask` is what [`Word::Stmk`] has behind it, if eight bytes came along.
+/// `mask` is the argument of [`Word::Stmk`], if its eight bytes have arrived.
 pub fn answer(
     word: Word,
     mask: Option<i64>,
@@ -155,7 +158,7 @@ fn answer_serving(word: Word, view: &dyn ServerView) -> String {
         Word::Hash => view
             .digests()
             .iter()
-            // Signed, as the reference's.
+            // Apache ZooKeeper prints digests as signed numbers.
             .map(|(zxid, digest)| format!("{:x}: {}\n", zxid.0, *digest as i64))
             .collect(),
         Word::Isro => match view.summary().mode {

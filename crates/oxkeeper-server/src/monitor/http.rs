@@ -1,8 +1,8 @@
 //! Health and metrics over HTTP.
 //!
-//! Both ports are served by a thread of their own, which waits for nobody: `/livez` is answered while
-//! the database loads, while the replica is stuck, while every other thread is busy. What must ask
-//! somebody (readiness, metrics) does so on another thread, with a limit of time.
+//! A dedicated thread serves both ports, and waits for no other thread. `/livez` is therefore
+//! answered even while the database loads, the replica is stuck or all other threads are busy.
+//! Requests that need the replica (readiness, metrics) run on another thread, with a timeout.
 //! Source: `docs/spec/operations.md` 4.2, 4.3, 9.5.
 
 use std::future::Future;
@@ -42,11 +42,11 @@ mod tests;
 const READY_LIMIT: Duration = Duration::from_millis(800);
 /// A scrape fails when gathering metrics has made no progress during a whole period of this length.
 const METRICS_LIMIT: Duration = Duration::from_secs(5);
-/// Five of these make the window of the quantiles.
+/// How often the windows of the quantiles advance. A window spans five such periods.
 const ROTATION: Duration = Duration::from_secs(120);
 /// Connections that may wait to be accepted.
 const BACKLOG: i32 = 128;
-/// Of the answer to a scrape.
+/// The content type of the answer to a Prometheus scrape.
 const EXPOSITION: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Why an endpoint was not opened.
@@ -73,7 +73,7 @@ impl HttpError {
     }
 }
 
-/// What the endpoints show.
+/// The shared state of the HTTP endpoints.
 #[derive(Clone)]
 pub struct Http {
     shown: Arc<Shown>,
@@ -82,25 +82,25 @@ pub struct Http {
 /// The addresses that the endpoints are bound to.
 #[derive(Clone, Debug, Default)]
 pub struct HttpAddresses {
-    /// Of the AdminServer and the health checks.
+    /// The addresses of the AdminServer and the health checks.
     pub admin: Vec<SocketAddr>,
-    /// Of the metrics.
+    /// The addresses of the Prometheus metrics.
     pub metrics: Vec<SocketAddr>,
 }
 
 struct Shown {
     running: OnceLock<Running>,
-    /// Of the AdminServer's commands.
+    /// The URL path of the AdminServer's commands.
     url: String,
-    /// Does its port speak TLS and plain HTTP?
+    /// Whether the AdminServer's port accepts both HTTPS and HTTP.
     either: bool,
     stats: Arc<AdminStats>,
-    /// Commands that look at the server now.
+    /// Limits the number of commands that inspect the server at the same time.
     looking: Arc<Semaphore>,
     stopping: AtomicBool,
     /// `exportJvmInfo`.
     process: bool,
-    /// One question to the replica at a time: a stuck one costs one thread.
+    /// Allows one readiness query at a time, so that a stuck replica blocks only one thread.
     asking: Arc<Semaphore>,
     gathering: Arc<Semaphore>,
     /// Incremented before and after the metrics are formatted, so it is odd in between.
@@ -189,18 +189,19 @@ impl Http {
         Ok((http, bound))
     }
 
-    /// The database is loaded, and the replica runs. At most once.
+    /// Connects the endpoints to the server, once its database is loaded and its replica runs.
+    /// Panics if it is called twice.
     pub fn show(&self, inspector: Arc<Inspector>, port: Arc<ClientPort>, disk: Arc<JobQueue>) {
         let running = Running { inspector, port, disk };
         assert!(self.shown.running.set(running).is_ok(), "one server is shown");
     }
 
-    /// What the AdminServer counts.
+    /// Returns the counters of the AdminServer.
     pub fn stats(&self) -> Arc<AdminStats> {
         self.shown.stats.clone()
     }
 
-    /// From now on the server is not ready.
+    /// Makes the readiness check fail from now on.
     pub fn stopping(&self) {
         self.shown.stopping.store(true, Ordering::Release);
     }

@@ -50,7 +50,7 @@ pub enum MetricValue {
     Basic(Distribution),
     /// A summary with further quantiles.
     Advanced(Distribution),
-    /// Of ours: times much shorter than a millisecond, in microseconds.
+    /// A histogram in microseconds, for times far below a millisecond. Only Oxkeeper has these.
     Times(Box<Times>),
 }
 
@@ -70,7 +70,7 @@ impl Metric {
         Metric::new(name, MetricValue::Counter(value))
     }
 
-    /// The same, of a namespace or server.
+    /// Labels the metric with a namespace or a server id.
     pub fn of(mut self, label: impl fmt::Display) -> Metric {
         self.label = Some(label.to_string());
         self
@@ -116,7 +116,8 @@ pub fn real(value: f64) -> String {
     if short.ends_with('.') { format!("{short}0") } else { short.to_owned() }
 }
 
-/// Tells names and numbers, as the default provider or that of Prometheus shows them.
+/// Calls `tell` with the name and value of each sample, in the format of the default metrics
+/// provider or, with `prometheus`, of the Prometheus provider.
 pub fn samples(metrics: &[Metric], prometheus: bool, mut tell: impl FnMut(&str, Number)) {
     let mut shown = BTreeSet::new();
     for metric in metrics {
@@ -168,7 +169,7 @@ impl Metric {
         }
     }
 
-    /// Every number is a double.
+    /// Reports the samples in the format of the Prometheus provider, where each value is a double.
     fn doubles(&self, tell: &mut impl FnMut(&str, Number)) {
         let name = self.name;
         let labels = |quantile: Option<&str>| {

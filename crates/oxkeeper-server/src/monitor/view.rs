@@ -80,7 +80,7 @@ pub struct Inspector {
     lifecycle: Arc<Lifecycle>,
     backup: Option<Monitor>,
     directories: Directories,
-    /// Told and set by operators; there is nothing here that it would trace.
+    /// The value of `gtmk` and `stmk`. It has no effect on this server.
     trace_mask: AtomicI64,
     /// Held while `dump`, `wchc` or `wchp` is answered. One at a time bounds the memory and the
     /// processor time that these commands take from clients.
@@ -98,7 +98,7 @@ pub struct Inspector {
     restarts: Restarts,
 }
 
-/// What only the replica knows.
+/// The facts that must be fetched from the replica task.
 #[derive(Default)]
 struct Role {
     /// The replica has answered.
@@ -116,12 +116,13 @@ struct Role {
     elections: u64,
     refused_newer_histories: u64,
     expiry_start_ms: Option<u64>,
-    /// Acknowledged transactions are gone: no vote until a leader has brought this member up to date.
+    /// Whether acknowledged transactions are missing from the log. The member then has no vote
+    /// until a leader has synchronized it.
     lost_tail: bool,
     identity: Identity,
     /// This member leads or follows a quorum.
     in_quorum: bool,
-    /// Who belongs to the ensemble.
+    /// The members of the ensemble.
     members: Option<Arc<EnsembleConfig>>,
     leader: Option<ServerId>,
     epoch: Option<u32>,
@@ -135,7 +136,8 @@ struct Role {
     observers: Vec<Observer>,
     /// Buffers that wait for each learner.
     queues: Vec<(ServerId, usize)>,
-    /// Bytes in the fullest queue of proposals, and in that to a learner; how many each may hold.
+    /// The bytes in the fullest queue of proposals, and its limit. `learner_queue` has the same for
+    /// the fullest queue to a learner.
     proposal_queue: (usize, usize),
     learner_queue: (usize, usize),
     /// Proposals that each follower of this leader has still to acknowledge.
@@ -145,7 +147,7 @@ struct Role {
 }
 
 impl Inspector {
-    /// For a server with this configuration.
+    /// Creates the inspector of a server with this configuration.
     pub fn new(
         mut config: ServerConfig,
         mailbox: Arc<Mailbox<Event>>,
@@ -233,7 +235,8 @@ impl Inspector {
         }
     }
 
-    /// The role in which clients are served, or why they are not; `None`: the replica is busy. Blocks.
+    /// The role in which clients are served, or why they are not; `None`: the replica is busy.
+    /// Blocks.
     pub fn readiness(
         &self,
         port: &ClientPort,
@@ -269,7 +272,8 @@ impl Inspector {
         load(&self.quota_pages)
     }
 
-    /// Lets `look` see the server as it is now. Blocks; a replica that does not answer is not serving.
+    /// Lets `look` see the server as it is now. Blocks; a replica that does not answer is not
+    /// serving.
     pub fn show<T>(
         &self,
         port: &ClientPort,
@@ -291,7 +295,8 @@ impl Inspector {
         self.show(port, REPLICA_TIMEOUT, look_at)
     }
 
-    /// How the last restore went. Blocks; nothing is known of a busy replica.
+    /// Returns the outcome of the last restore, or `None` if the replica is too busy to answer.
+    /// Blocks.
     pub fn restored(&self) -> Option<Restored> {
         self.ask(REPLICA_TIMEOUT, |replica, _| replica.restored())
     }
@@ -331,7 +336,7 @@ impl Inspector {
 impl FourLetterCommands for Inspector {
     fn extra(&self, word: [u8; 4]) -> Option<usize> {
         match Word::from_bytes(word) {
-            // A refusal waits for nothing.
+            // Wait for the argument only if the command is allowed, so that a refusal is immediate.
             Some(Word::Stmk) if self.current_config().words.allows(Word::Stmk) => Some(8),
             Some(_) => Some(0),
             None => four_letter::keeper_refusal(word).map(|_| 0),
@@ -349,7 +354,7 @@ impl FourLetterCommands for Inspector {
         if allowed {
             connection_line!("Processing {} command from /{peer}", word.name());
         }
-        // What has nothing to do with the role is answered even if the replica is stuck.
+        // Commands that do not depend on the role are answered even if the replica is stuck.
         let asks = allowed && !matches!(word, Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk);
         let answer = |role| {
             let view = self.view(port, role);
@@ -365,7 +370,7 @@ impl FourLetterCommands for Inspector {
             }),
             false => answer(Role::default()),
         };
-        // The reference sends, and counts, a text in pieces.
+        // Apache ZooKeeper sends a long answer in pieces, and counts each as a packet.
         let pieces = text.len().div_ceil(PIECE) as u64;
         port.shared.stats.sent.fetch_add(pieces, Ordering::Relaxed);
         text.into_bytes()
@@ -519,7 +524,7 @@ impl View<'_> {
         }
     }
 
-    /// The members in force; as the files had them if the replica is busy.
+    /// Returns the current members, or those from the server's start if the replica is busy.
     fn members(&self) -> Option<Arc<EnsembleConfig>> {
         let at_start = self.inspector.config.quorum.as_ref();
         let at_start = || at_start.map(|quorum| quorum.members.committed().clone());
@@ -561,7 +566,7 @@ impl ServerView for View<'_> {
             outstanding: shared.outstanding() as u64,
             zxid: state.last_zxid(),
             mode,
-            // The reference keeps the root under two names.
+            // Apache ZooKeeper counts the root twice, because it stores it under two names.
             node_count: state.tree.len() as u64 + 1,
             proposal_sizes: (mode == Mode::Leader).then_some(self.role.proposal_sizes),
             peer_state: self.role.peer_state.clone(),
@@ -704,7 +709,7 @@ impl ServerView for View<'_> {
 
     fn reset_server_statistics(&self) {
         self.port.shared.stats.reset();
-        // Whoever scrapes counters relies on their going on.
+        // Prometheus relies on counters that never fall, so they are not reset then.
         if !self.prometheus() {
             // The recent counts must see the last values, and then the fall to 0.
             let sample =
@@ -730,8 +735,8 @@ fn op_name(op: i32) -> &'static str {
 /// Deepest directory below a data directory that is counted.
 const MAX_DEPTH: u32 = 8;
 
-/// Bytes of all files in a directory and below that the reference would have, too: it has no log before
-/// there is a transaction for it.
+/// Returns the total size of the files in and below `directory`. Files that Apache ZooKeeper would
+/// not have are left out, such as a log that is preallocated before its first transaction.
 fn files_size(directory: &Path, depth: u32) -> u64 {
     let Ok(entries) = std::fs::read_dir(directory) else { return 0 };
     let size = |entry: std::fs::DirEntry| {
@@ -752,12 +757,12 @@ fn files_size(directory: &Path, depth: u32) -> u64 {
 pub(crate) struct Descriptors {
     /// Open ones.
     pub open: u64,
-    /// So many it may have.
+    /// The maximum number of open descriptors.
     pub limit: u64,
 }
 
 impl Descriptors {
-    /// As they are now.
+    /// Reads the current values.
     pub fn look() -> Descriptors {
         use rustix::process::{Resource, getrlimit};
         let open = std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);

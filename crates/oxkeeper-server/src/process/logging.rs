@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `line` | one line: `<date> [myid:<n>] - <level> [<thread>:<component>@<line>] - <message>`, or JSON |
 //! | [`level`] | how much is logged: `log4j.properties`, `logback.xml`, properties, `RUST_LOG` |
-//! | [`output`] | stdout behind a bounded queue: a reader that stalls holds up nobody |
+//! | [`output`] | stdout behind a bounded queue: a stalled reader does not block the server |
 //! | `renamed` | the targets of release 0.1.0 in `RUST_LOG` |
 //!
 //! Source: `docs/spec/operations.md` 7.1, 7.2.
@@ -79,7 +79,7 @@ pub(crate) fn print(text: &str) {
     output::stdout().push(text.as_bytes());
 }
 
-/// As [`print`], for who must lose nothing and may wait until somebody reads.
+/// Like [`print`], for text that must not be lost. It blocks while the queue is full.
 pub(crate) fn print_patiently(text: &str) {
     output::stdout().push_patiently(text.as_bytes());
 }

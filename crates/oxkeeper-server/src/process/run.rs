@@ -74,8 +74,8 @@ fn run(
                 let reloader = Reloader::new(&server, &resources, loaded);
                 resources.runtime().spawn(reload::serve(socket, invocation.clone(), reloader));
             }
-            // Ready means that the data is loaded and the ports are open. Waiting for a quorum would
-            // block `systemctl start` on the first server of an ensemble.
+            // Ready means that the data is loaded and the ports are open. Waiting for a quorum
+            // would block `systemctl start` on the first server of an ensemble.
             let ready = || system::notify_systemd(NotifyState::Ready);
             let code = signals.wait(dump(server.port.clone()), ready);
             system::notify_systemd(NotifyState::Stopping);

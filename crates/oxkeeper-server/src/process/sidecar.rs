@@ -7,7 +7,8 @@ use super::signals::Signals;
 use super::{logging, termination};
 use crate::config::LogFormat;
 
-/// A process that runs next to a server, such as `oxkeeper backup run`. Dropping it flushes the log.
+/// A process that runs next to a server, such as `oxkeeper backup run`. Dropping it flushes the
+/// log.
 pub struct Sidecar {
     signals: Signals,
 }

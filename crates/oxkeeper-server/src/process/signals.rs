@@ -17,14 +17,14 @@ use super::{logging, termination};
 /// How long a shutdown may take before the process simply ends; operators are promised 5 s.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(4);
 
-/// What QUIT prints.
+/// Returns the description of the server's state that SIGQUIT prints.
 pub(crate) type Dump = Arc<dyn Fn() -> String + Send + Sync>;
 
-/// What a signal finds.
+/// The phase of the process, which decides how a signal is handled.
 enum Phase {
-    /// Nothing was promised to anybody yet: a signal ends the process at once.
+    /// Nothing has been acknowledged yet, so a signal ends the process at once.
     Starting,
-    /// The main thread shuts down with this exit code when told.
+    /// A signal sends its exit code through this channel to the main thread, which shuts down.
     Running(mpsc::Sender<i32>, Dump),
     Stopping,
 }
@@ -110,7 +110,7 @@ fn end(phase: &Mutex<Phase>, name: &str, code: i32) {
                 std::process::exit(code);
             }
         }
-        // Once is enough; an impatient second signal does not end the flushing of the log.
+        // A second signal is ignored, so that it cannot interrupt the flushing of the log.
         Phase::Stopping => {}
     }
 }

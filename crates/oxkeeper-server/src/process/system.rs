@@ -9,8 +9,9 @@ use sd_notify::NotifyState;
 /// The initial size of the kernel's table of descriptors, which takes 8 bytes for each.
 const DESCRIPTORS: u64 = 1 << 16;
 
-/// Raises the limit of open files, which is often 1024, and has the kernel's table of them grow now. Once a process has
-/// threads, each doubling of that table stops the `accept` that causes it for an RCU grace period: 10 to 30 ms.
+/// Raises the limit of open files, which is often 1024, and has the kernel's table of them grow
+/// now. Once a process has threads, each doubling of that table stops the `accept` that causes it
+/// for an RCU grace period: 10 to 30 ms.
 pub fn provide_descriptors() -> io::Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;

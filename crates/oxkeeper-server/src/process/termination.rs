@@ -35,7 +35,7 @@ pub(crate) fn watch_panics() {
         let name = thread.name().unwrap_or("?").to_owned();
         // Log alerts match "Severe unrecoverable error", which is Apache ZooKeeper's wording.
         let text = format!("Severe unrecoverable error, from thread : {name}: {info}");
-        // Somebody may read stderr only.
+        // The previous hook prints to stderr, which may be all that the user reads.
         before(info);
         tracing::error!("{text}. This is a bug in Oxkeeper. Keep this log for a bug report");
         PANIC.with_borrow_mut(|last| *last = Some(text));

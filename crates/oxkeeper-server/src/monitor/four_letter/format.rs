@@ -1,4 +1,4 @@
-//! The texts, line by line as the reference writes them.
+//! Formats the answers to four-letter commands, line by line as Apache ZooKeeper does.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -55,7 +55,7 @@ pub(super) fn summary(summary: &Summary, connections: Option<&[Connection]>) -> 
     out
 }
 
-/// An address as Java prints it; an IPv4 client of a socket for both families is an IPv4 client.
+/// Formats an address as Java does. An IPv4 client of a dual-stack socket is shown as IPv4.
 fn address(address: SocketAddr) -> String {
     format!("/{}", SocketAddr::new(address.ip().to_canonical(), address.port()))
 }
@@ -100,11 +100,11 @@ fn connection_line(out: &mut String, connection: &Connection, full: bool) {
     out.push_str(")\n");
 }
 
-/// The working directory and `path`, with nothing resolved: what the reference shows.
+/// Joins `path` to the working directory without normalizing it, as Apache ZooKeeper shows it.
 pub(crate) fn absolute(path: PathBuf) -> PathBuf {
     match std::env::current_dir() {
         Ok(here) => here.join(path),
-        // It is gone.
+        // The working directory may have been deleted.
         Err(_) => path,
     }
 }
@@ -200,7 +200,8 @@ pub(super) fn dump(dump: &Dump) -> String {
     out
 }
 
-/// A path as one line of a listing. A client may watch any text, and an empty line ends the listing.
+/// A path as one line of a listing. A client may watch any text, and an empty line ends the
+/// listing.
 fn listed(path: &str) -> Cow<'_, str> {
     if path.trim().is_empty() { format!("{path:?}").into() } else { escape::field(path) }
 }

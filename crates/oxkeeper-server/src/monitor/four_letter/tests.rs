@@ -227,7 +227,7 @@ fn conf_tells_absolute_directories() {
     sample.config.data.log_dir = "log".into();
     let here = std::env::current_dir().unwrap();
     let text = ask(b"conf", &sample);
-    // As the reference: the working directory in front, nothing resolved.
+    // As in Apache ZooKeeper, the working directory is prepended and the path is not normalized.
     for line in [
         format!("dataDir={}/./data/version-2\n", here.display()),
         format!("dataLogDir={}/log/version-2\n", here.display()),
@@ -320,7 +320,7 @@ fn small_words_end_as_the_reference_ends_them() {
     assert_eq!(answer(Word::Stmk, Some(5), &all, &sample).as_deref(), Some("5"));
     assert_eq!(ask(b"gtmk", &sample), "5");
     assert_eq!(answer(Word::TelnetClose, None, &all, &sample), None);
-    // As the reference does.
+    // Apache ZooKeeper refuses it with the same text.
     let refused = answer(Word::TelnetClose, None, &Whitelist::default(), &sample).unwrap();
     assert!(refused.starts_with("telnet close is not executed"), "{refused}");
 }

@@ -1,4 +1,4 @@
-//! What the four-letter words need to see of a server.
+//! The facts about a server that the four-letter commands and the AdminServer show.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::monitor::metrics::Metric;
 use crate::quorum::quorum_links::LearnerConnection;
 use oxkeeper_host::control_group::{self, GroupMemory};
 
-/// Is there a leader, and what part has this server? Members only.
+/// A member's current leader and Zab phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
     /// This server.
     pub me: ServerId,
-    /// Whom it follows; itself, if it leads.
+    /// The leader that this server follows, or its own id if it leads.
     pub leader: Option<ServerId>,
     /// `election`, `discovery`, `synchronization` or `broadcast`.
     pub phase: &'static str,
@@ -50,7 +50,7 @@ pub struct Observer {
 /// A running server, as operators see it. Methods may block, so they are not called on a thread
 /// that serves clients. They hold each lock only for a short time.
 pub trait ServerView {
-    /// Are clients served (a leader is known, the tree is loaded)?
+    /// Whether the server serves clients, which needs a known leader and a loaded tree.
     fn serving(&self) -> bool;
     /// For `srvr`, `stat`, `mntr`, `isro`.
     fn summary(&self) -> Summary;
@@ -60,7 +60,7 @@ pub trait ServerView {
     fn conf(&self) -> Conf<'_>;
     /// Metrics in the order to print, without the `zk_` of their names; for `mntr`.
     fn metrics(&self) -> Vec<Metric>;
-    /// Is the Prometheus provider configured? It changes the forms that `mntr` shows.
+    /// Whether the Prometheus provider is configured, which changes the format of `mntr`.
     fn prometheus(&self) -> bool {
         false
     }
@@ -76,7 +76,7 @@ pub trait ServerView {
     fn details(&self) -> Details {
         Details::default()
     }
-    /// For `leader` and `zabstate`.
+    /// Returns the leader and the Zab phase, for `leader` and `zabstate`. Only members have them.
     fn place(&self) -> Option<Place> {
         None
     }
@@ -147,7 +147,7 @@ impl Mode {
 /// The server in a few lines.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Summary {
-    /// What it says it is.
+    /// The version that the server reports.
     pub version: &'static str,
     /// Smallest latency since the last reset, in ms; 0 before the first request.
     pub latency_min_ms: u64,
@@ -173,7 +173,7 @@ pub struct Summary {
     pub proposal_sizes: Option<Lengths>,
     /// Members only: `<state> - <phase>[ - <diff|snap|trunc>]`, for `zk_peer_state`.
     pub peer_state: Option<String>,
-    /// Observers only: who serves this one, for `zk_observer_master_id`.
+    /// On an observer, the server that it learns from, for `zk_observer_master_id`.
     pub observer_master: Option<ServerId>,
 }
 
@@ -182,9 +182,10 @@ pub struct Summary {
 pub struct Connection {
     /// The client.
     pub remote: SocketAddr,
-    /// Did it come in by the port for TLS alone?
+    /// Whether the client has connected to `secureClientPort`.
     pub secure: bool,
-    /// What is awaited: 1 input, 4 room for output, 5 both; 0 for one that serves a word.
+    /// The NIO interest set that Apache ZooKeeper shows: 1 for reading, 4 for writing, 5 for both,
+    /// and 0 during a four-letter command. This server reports 1 with a session, and 0 without.
     pub interest: u8,
     /// Requests not yet answered.
     pub queued: u64,
@@ -192,7 +193,7 @@ pub struct Connection {
     pub received: u64,
     /// Packets sent.
     pub sent: u64,
-    /// What is known once a session is there.
+    /// The connection's session, once it has one.
     pub session: Option<ConnectionSession>,
 }
 
@@ -213,16 +214,16 @@ pub struct ConnectionSession {
     pub last_zxid: Zxid,
     /// When the last reply was made, in ms of a monotonic clock.
     pub last_response_ms: u64,
-    /// From requests to their replies.
+    /// The times between requests and their replies.
     pub latency: Latency,
 }
 
 /// Bytes in the files below a directory.
 #[derive(Clone, Copy, Debug)]
 pub struct DirectorySizes {
-    /// Of snapshots.
+    /// The size of the snapshot directory.
     pub data: u64,
-    /// Of logs.
+    /// The size of the transaction log directory.
     pub log: u64,
 }
 
@@ -231,16 +232,16 @@ pub struct DirectorySizes {
 pub struct Conf<'a> {
     /// The configuration of the start, with the changes that reloads have applied.
     pub config: &'a ServerConfig,
-    /// Of its directories.
+    /// The sizes of the data directories.
     pub sizes: DirectorySizes,
-    /// Members only.
+    /// The members of the ensemble, or `None` on a standalone server.
     pub member: Option<Arc<EnsembleConfig>>,
 }
 
 /// Sessions, ephemeral nodes, connections.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Dump {
-    /// Sessions that only this server knows, by time of expiry, if it makes any.
+    /// The local sessions by time of expiry, if local sessions are enabled.
     pub local: Option<Vec<Bucket<SessionId>>>,
     /// Sessions.
     pub sessions: Sessions,
@@ -259,12 +260,12 @@ pub enum Sessions {
     Known(Vec<(SessionId, i32)>),
 }
 
-/// What expires at one time.
+/// A group of sessions or connections that expire at the same time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bucket<T> {
-    /// In ms since 1970.
+    /// The time of expiry, in ms since 1970.
     pub expires_ms: i64,
-    /// What expires.
+    /// The sessions or connections.
     pub entries: Vec<T>,
 }
 
@@ -279,12 +280,13 @@ pub struct WatchSummary {
     pub total: usize,
 }
 
-/// The process's surroundings, key and value.
+/// The keys and values that `envi` shows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Environment(pub Vec<(&'static str, String)>);
 
 impl Environment {
-    /// Looks at this process. Keys are the reference's; what belongs to a Java machine is `<NA>`.
+    /// Gathers the values of this process under Apache ZooKeeper's keys. Those that only a JVM has
+    /// are `<NA>`.
     pub fn gather(compat: &Compat) -> Environment {
         let system = rustix::system::uname();
         let text = |value: &std::ffi::CStr| value.to_string_lossy().into_owned();
@@ -324,13 +326,14 @@ impl Environment {
     }
 }
 
-/// Memory in bytes, as far as known. The reference tells of its heap, which is all it may use.
+/// The memory figures of `envi`, in bytes, as far as they are known. Apache ZooKeeper reports its
+/// Java heap here, which is all the memory that it may use.
 struct Memory {
-    /// Not used by anybody yet.
+    /// The memory that is still available to this process.
     free: Option<u64>,
-    /// What this process can have at most.
+    /// The maximum that this process may use.
     max: Option<u64>,
-    /// What the machine has.
+    /// The total memory of the machine.
     total: Option<u64>,
 }
 
@@ -357,7 +360,7 @@ pub(crate) struct MemoryLimit {
 }
 
 impl MemoryLimit {
-    /// As it is now.
+    /// Reads the current limit.
     pub fn look() -> MemoryLimit {
         MemoryLimit { bytes: Memory::look().max }
     }

@@ -1,7 +1,8 @@
-//! The AdminServer: what an operator can ask for over HTTP, as the reference's answers it.
+//! The AdminServer: HTTP commands for operators, with the same answers as in Apache ZooKeeper.
 //!
-//! Each command tells its fields, then `command` and `error`. What gives away or changes data asks who is there:
-//! `Authorization: digest user:password`, and that user needs all rights on the znode `/`.
+//! An answer has the command's own fields, followed by `command` and `error`. Commands that expose
+//! or change data need authentication, such as `Authorization: digest user:password`, by a user
+//! with all permissions on the znode `/`.
 //! Source: `docs/spec/operations.md` 3.
 
 mod access;
@@ -47,14 +48,14 @@ use super::{Http, METRICS_LIMIT, READY_LIMIT, Running};
 use crate::base::percent::decode;
 use crate::monitor::four_letter::{NOT_SERVING, ServerView};
 
-/// Who asks.
+/// The client of an HTTP request.
 #[derive(Clone, Debug)]
 pub(super) struct Caller {
-    /// From where.
+    /// Its IP address.
     pub address: IpAddr,
-    /// What was shown in the TLS handshake.
+    /// The certificate chain that it presented in the TLS handshake.
     pub certificates: Vec<CertificateDer<'static>>,
-    /// Over TLS?
+    /// Whether the connection uses TLS.
     pub secure: bool,
 }
 
@@ -62,7 +63,7 @@ fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Is it too early for another one?
+/// Returns true if less than `interval` has passed since `last`. Otherwise sets `last` to now.
 fn is_limited(last: &Mutex<Option<Instant>>, interval: Duration) -> bool {
     let mut last = last.lock();
     if last.is_some_and(|at| at.elapsed() < interval) {
@@ -72,7 +73,7 @@ fn is_limited(last: &Mutex<Option<Instant>>, interval: Duration) -> bool {
     false
 }
 
-/// Tells the fields of a command that only looks.
+/// Returns the fields of the answer to a command that needs only the `ServerView`.
 type Show = fn(&dyn ServerView, &Query) -> Fields;
 
 /// How a command is carried out.
@@ -86,13 +87,13 @@ enum Work {
     Rows(fn(&dyn ServerView, &Query) -> Render),
     /// With GET, by an asynchronous function.
     Ask(Ask),
-    /// With GET, for who has all rights.
+    /// With GET, for a caller with all permissions on `/`.
     Snapshot,
     Record,
-    /// With POST, for who has all rights.
+    /// With POST, for a caller with all permissions on `/`.
     Restore,
     ShedConnections,
-    /// With POST, for who may change the members.
+    /// With POST, for a caller that may change the members.
     TransferLeader,
 }
 
@@ -116,9 +117,9 @@ enum Access {
 }
 
 struct Command {
-    /// The first is its name.
+    /// The command's name, followed by its aliases.
     names: &'static [&'static str],
-    /// Does it need a server that serves?
+    /// Whether the command is available only while the server is serving.
     serving: bool,
     work: Work,
 }
@@ -146,7 +147,8 @@ impl Command {
         }
     }
 
-    /// Runs an asynchronous command for an authorized caller. Returns `None` if it is not available.
+    /// Runs an asynchronous command for an authorized caller. Returns `None` if it is not
+    /// available.
     async fn ask(&'static self, ask: Ask, server: Server, query: Query) -> Option<Answer> {
         if self.serving && server.port.shared.service() == Service::None {
             let Server { port, inspector, .. } = server.clone();
@@ -227,7 +229,7 @@ commands! {
     "zabstate" false Look(show::zab_state),
 }
 
-/// An answer before it is text.
+/// An answer that is not serialized yet.
 #[derive(Serialize)]
 struct Answer {
     #[serde(skip)]
@@ -280,10 +282,10 @@ impl Answer {
         answer
     }
 
-    /// `command`, as the reference names it there.
+    /// Adds the fields `command` and `error`, as Apache ZooKeeper does to each answer.
     fn named(mut self, command: &str) -> Answer {
         let name = command.to_owned();
-        // An error that a command itself has told keeps its place.
+        // An `error` field that the command has set keeps its value and position.
         self.fields.insert("command".to_owned(), name.into());
         self.fields.entry("error").or_insert(serde_json::Value::Null);
         self
@@ -373,7 +375,7 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         let error = format!("The command {name} needs the HTTP method {needed}");
         return Answer::error(StatusCode::METHOD_NOT_ALLOWED, error).named(name);
     }
-    // It is loading its database.
+    // `running` is not set while the server loads its database.
     let Some(running) = http.shown.running.get().cloned() else {
         return error_of(name, NOT_SERVING);
     };
@@ -405,7 +407,8 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
     }
 }
 
-/// The reference's tools look at the text, not at the status.
+/// Returns an error with the HTTP status 200. Apache ZooKeeper's tools read the field `error`, and
+/// not the status.
 fn error_of(name: &str, error: &str) -> Answer {
     let mut answer = Answer::ok(Fields::new());
     answer.fields.insert("command".to_owned(), name.into());
@@ -413,7 +416,8 @@ fn error_of(name: &str, error: &str) -> Answer {
     answer
 }
 
-/// `None`: the server does not serve.
+/// Runs `command` on a blocking thread. Returns `None` if the server is not serving, or does not
+/// answer in time.
 async fn look(
     http: &Http,
     running: Running,

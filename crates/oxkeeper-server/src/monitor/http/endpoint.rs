@@ -12,16 +12,16 @@ use super::admin::Caller;
 use crate::net::descriptors::FileLimit;
 use crate::net::transport::{Acceptor, Refusals};
 
-/// Connections at once. One more, and the oldest is closed: silent connections must not keep a health
-/// check out.
+/// Maximum number of open connections. A further one closes the oldest, so that silent connections
+/// cannot lock out a health check.
 pub(super) const MAX_CONNECTIONS: usize = 512;
 /// Idle limit of the metrics ports, which have no setting for it.
 pub(super) const METRICS_IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// Bytes of a request's head, and of answers that wait to be sent.
 const BUFFER: usize = 16 * 1024;
 
-/// Serves `routes` for ever. A connection is closed if it takes longer than `idle_limit` to send the
-/// head of its next request. Zero means no limit.
+/// Serves `routes` for ever. A connection is closed if it takes longer than `idle_limit` to send
+/// the head of its next request. Zero means no limit.
 pub(super) async fn serve(
     listener: TcpListener,
     acceptor: Acceptor,

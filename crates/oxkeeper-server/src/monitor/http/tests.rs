@@ -99,7 +99,7 @@ fn silent_and_garbled_connections_keep_nobody_out() {
         .collect();
     let begun = Instant::now();
     assert_eq!(ask(21015, "GET", "/livez").0, 200);
-    // Amid so many a SYN may be lost, which is sent again after a second.
+    // With this many connections a SYN may be dropped. TCP repeats it after a second.
     assert!(begun.elapsed() < Duration::from_secs(5));
 }
 

@@ -12,7 +12,7 @@ use crate::base::percent::decode;
 pub struct Family {
     /// Its name.
     pub name: String,
-    /// What it means.
+    /// Its HELP text.
     pub help: String,
     /// `gauge`, `counter`, `summary` or `histogram`.
     pub kind: &'static str,
@@ -20,18 +20,18 @@ pub struct Family {
     pub samples: Vec<Sample>,
 }
 
-/// A line.
+/// One line of a scrape: a series and its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
     /// Name, with `_count` and the like.
     pub name: String,
-    /// In braces.
+    /// The names and values of its labels.
     pub labels: Vec<(&'static str, String)>,
     /// Value.
     pub value: f64,
 }
 
-/// What there is for one scrape.
+/// The metrics of one scrape.
 #[derive(Clone, Debug, Default)]
 pub struct Scrape {
     /// All families, each once.
@@ -39,19 +39,19 @@ pub struct Scrape {
 }
 
 impl Family {
-    /// Without numbers yet.
+    /// Creates a family without samples.
     pub fn new(name: impl Into<String>, help: impl Into<String>, kind: &'static str) -> Family {
         Family { name: name.into(), help: help.into(), kind, samples: Vec::new() }
     }
 
-    /// One more line; `suffix` stands behind the name.
+    /// Adds a sample, whose name is that of the family followed by `suffix`.
     pub fn with(mut self, suffix: &str, labels: Vec<(&'static str, String)>, value: f64) -> Family {
         self.samples.push(Sample { name: format!("{}{suffix}", self.name), labels, value });
         self
     }
 }
 
-/// Families that have a place even if nobody has used them yet.
+/// The names and types of the labelled families that are listed even while they have no sample.
 const LABELLED: [(&str, &str); 10] = [
     ("ack_latency", "summary"),
     ("quota_count_limit_per_namespace", "gauge"),
@@ -88,7 +88,7 @@ impl Scrape {
         Scrape { families: groups.iter().map(family).chain(unused).collect() }
     }
 
-    /// Names counters as later releases do.
+    /// Appends `_total` to the names of counters, as Apache ZooKeeper 3.10 does.
     pub fn end_counters_in_total(&mut self) {
         let lacks_it =
             |family: &Family| family.kind == "counter" && !family.name.ends_with("_total");

@@ -15,7 +15,7 @@ use crate::monitor::backup::{backup_health_metrics, backup_metrics};
 use crate::monitor::four_letter::{Mode, ServerView, Summary};
 use crate::monitor::metrics::{Metric, MetricValue, still};
 
-/// Summaries that the reference shows with further quantiles.
+/// Whether Apache ZooKeeper shows the summary `name` with higher quantiles as well as the median.
 fn is_advanced(name: &str) -> bool {
     name.ends_with("latency") || name.ends_with("_ms")
 }
@@ -55,7 +55,7 @@ impl View<'_> {
         let size = |size: &AtomicI64| size.load(Ordering::Relaxed);
         let entries = &self.port.entries;
         let entered = |count: &AtomicU64| count.load(Ordering::Relaxed) as i64;
-        // The reference counts them only where clients can come over TLS.
+        // Apache ZooKeeper counts plaintext connections only if clients can also use TLS.
         let in_the_open = |count| match self.inspector.certificates.is_empty() {
             true => 0,
             false => entered(count),
@@ -98,13 +98,14 @@ impl View<'_> {
         }
         let certificates = security::metrics(&self.inspector.certificates);
         metrics.extend(certificates.iter().map(|(name, value)| Metric::integer(name, *value)));
-        // Tokens of the connection throttle run out all at once, not by chance.
+        // The connection throttle refuses only when its tokens are used up, and never at random.
         metrics.push(Metric::new("connection_drop_probability", MetricValue::Real(0.0)));
     }
 
     /// Memory by part, and the queues that have a bound.
     fn memory(&self, metrics: &mut Vec<Metric>) {
-        // Clients are locked while they are served, and want the state then: never one within the other.
+        // A client is served with its lock held, and then takes the state's lock. To avoid a
+        // deadlock, never hold both here.
         let clients = self.port.clients();
         let client_memory: usize = clients.iter().map(|client| client.memory()).sum();
         let shared = &self.port.shared;
@@ -145,7 +146,7 @@ impl View<'_> {
         if summary.mode == Mode::Follower && (serves_observers || self.prometheus()) {
             push("synced_observers", self.role.learners.observers as i64);
         }
-        // A role shows itself from its start to its end.
+        // The leader's metrics exist only while it serves in that role.
         let serving = self.role.service == Service::Full;
         let Some(Lengths { last, min, max }) = summary.proposal_sizes.filter(|_| serving) else {
             return;
@@ -171,7 +172,7 @@ impl View<'_> {
         }
     }
 
-    /// What is only ever counted.
+    /// Adds the counters.
     fn counters(&self, metrics: &mut Vec<Metric>) {
         let shared = &self.port.shared;
         let disk = &self.inspector.disk;
@@ -196,7 +197,7 @@ impl View<'_> {
             push(name, value);
         }
         push("op_count_total", operations);
-        // Without an answer it is better not to say than to let a counter fall.
+        // If the replica has not answered, omit its counters, so that they do not seem to fall.
         if self.role.known {
             push("diff_count", self.role.diffs);
             push("looking_count", self.role.elections);
@@ -291,7 +292,7 @@ impl View<'_> {
     }
 }
 
-/// A number that is looked at when somebody asks.
+/// Presents a value that is measured on demand as a summary with one sample.
 fn once(value: u64) -> Distribution {
     let quantiles = [Some(value); 5];
     Distribution { count: 1, sum: value, min: value, max: value, quantiles }

@@ -17,8 +17,8 @@ const ROOT: &str = "zookeeper.root.logger";
 /// Substitutions followed in one value: enough for any file, too few for a cycle to matter.
 const MAX_SUBSTITUTIONS: usize = 16;
 
-/// What passes: `RUST_LOG` if it is set and readable, else the level that properties and the log
-/// files in `directory` ask for.
+/// Returns the log filter: `RUST_LOG` if it is set and valid, or else the level from `properties`
+/// and the log4j or logback file in `directory`.
 pub(super) fn filter(
     rust_log: Option<&str>,
     directory: Option<&Path>,
@@ -40,8 +40,8 @@ pub(super) fn at(level: &str) -> EnvFilter {
     EnvFilter::try_new(directives).unwrap_or_else(|_| EnvFilter::new("info"))
 }
 
-/// The level that properties and files ask for. A property wins over the file's value of the same
-/// name; a file that is missing or odd asks for nothing; INFO if nobody asks.
+/// Returns the level that the properties and the logging files configure, or else INFO. A property
+/// overrides a file's value of the same name. A missing or malformed file sets nothing.
 fn configured(directory: Option<&Path>, properties: &[(String, String)]) -> LevelFilter {
     let mut values = Values::default();
     let read =
@@ -113,7 +113,7 @@ impl Values {
         }
     }
 
-    /// The less talkative one of root level and threshold.
+    /// Returns the root logger's level or the console's threshold, whichever is less verbose.
     fn level(&self) -> LevelFilter {
         let root = [LOGBACK_ROOT, "log4j.rootLogger", "log4j.rootCategory", ROOT];
         let root = root.iter().find_map(|name| self.level_of(name));
@@ -128,8 +128,8 @@ impl Values {
         }
     }
 
-    /// The level that stands first in a value; a root logger may name its appenders behind it, or
-    /// only them.
+    /// Parses the level at the start of the value `name`. A root logger's value may list appenders
+    /// after the level, or have only appenders.
     fn level_of(&self, name: &str) -> Option<LevelFilter> {
         let value = self.substituted(self.0.get(name)?);
         let word = value.split(',').next().unwrap_or_default().trim().to_ascii_uppercase();

@@ -171,7 +171,7 @@ mod tests {
         String::from_utf8(bytes).unwrap()
     }
 
-    /// The id is the process's, so one test has all of it.
+    /// The server id is global to the process, so all checks that depend on it are in this test.
     #[test]
     fn the_pattern_is_the_one_of_zookeeper() {
         let text = logged(LogFormat::Pattern, || {

@@ -1,11 +1,11 @@
 //! Stdout behind a bounded queue.
 //!
-//! Whoever logs only puts the line into memory; one thread writes. If the reader of stdout stalls, up
-//! to [`LIMIT`] bytes wait for it, later lines are dropped, and their number is told in a line of its
-//! own once it reads again: no thread of the server ever waits for it.
+//! A thread that logs only queues the line, and a dedicated thread writes it. If the reader of
+//! stdout stalls, up to [`LIMIT`] bytes are queued and later lines are dropped, so that the server
+//! does not wait. A separate line reports their number when the reader resumes.
 //!
-//! An ERROR waits until it is written, [`PATIENCE`] at most: what follows it is, often, the end of the
-//! process, whichever way that ends. While the reader is known to stall nobody waits at all.
+//! A thread that logs an ERROR waits up to [`PATIENCE`] for it to be written, because the process
+//! often ends right afterwards. It does not wait if the reader is known to be stalled.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -21,14 +21,14 @@ use tracing_subscriber::fmt::MakeWriter;
 const LIMIT: usize = 4 << 20;
 /// How long an ERROR may wait to be written.
 const PATIENCE: Duration = Duration::from_millis(250);
-/// Pause before a write that would block is tried again (a stdout that somebody made non-blocking).
+/// The pause before a write is retried, if another process has made stdout non-blocking.
 const RETRY: Duration = Duration::from_millis(10);
 
 /// The queue before stdout.
 pub(super) fn stdout() -> &'static Output {
     static STDOUT: OnceLock<Output> = OnceLock::new();
     STDOUT.get_or_init(|| {
-        // Not the standard library's handle: its lock and buffer could be held at exit.
+        // Avoid the standard library's handle, whose lock and buffer could be held at exit.
         let file = io::stdout().as_fd().try_clone_to_owned().map(File::from);
         match file {
             Ok(file) => Output::start(file, LIMIT),
@@ -52,14 +52,14 @@ struct Inner {
 #[derive(Default)]
 struct Queue {
     lines: Vec<Vec<u8>>,
-    /// Bytes in `lines` and in the thread's hands.
+    /// The bytes in `lines`, plus those that the thread is writing.
     bytes: usize,
     /// Lines dropped since the last one that was written.
     dropped: u64,
-    /// Lines ever queued, and those of them that are out of our hands.
+    /// The number of lines ever queued. `done` counts those whose write has ended.
     queued: u64,
     done: u64,
-    /// Somebody has waited in vain, and nothing was written since.
+    /// Whether a flush has timed out, and nothing was written since.
     stalled: bool,
 }
 
@@ -89,7 +89,7 @@ impl Output {
         self.put(queue, text);
     }
 
-    /// As [`Self::push`], but waits for room, however long that takes.
+    /// Like [`Self::push`], but waits without a timeout until the queue has capacity.
     pub(super) fn push_patiently(&self, text: &[u8]) {
         let mut queue = self.0.queue.lock();
         while 0 < queue.bytes && self.0.limit < queue.bytes + text.len() {
@@ -124,7 +124,7 @@ impl Inner {
     fn write(&self, mut sink: impl Write) {
         loop {
             let (text, lines, dropped) = self.take();
-            // Nobody reads any more: the lines are lost, the server goes on.
+            // If the reader is gone, the lines are lost and the server keeps running.
             let _ = write_all(&mut sink, &text);
             if dropped > 0 {
                 let text = format!(

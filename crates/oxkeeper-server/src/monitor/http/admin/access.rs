@@ -1,4 +1,4 @@
-//! Who may ask for data, or change something.
+//! Authenticates and authorizes the callers of commands that expose or change data.
 //!
 //! Source: `docs/spec/operations.md` 3.4.
 
@@ -18,8 +18,10 @@ use super::{Answer, Caller, Http, Request, Running};
 use crate::config::Enabled;
 use crate::driver::task::Event;
 
-/// Has the caller all rights on `/`? Else, what to answer. A right that everybody has counts if the command was asked
-/// for: this port may be open for the sake of health checks alone. `skipACL` is such a right.
+/// Checks that the caller has all permissions on `/`. The error is the answer to send.
+///
+/// A `world` ACL and `skipACL` count only if the command was explicitly enabled, because this port
+/// may have been opened just for health checks.
 pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> Result<(), Answer> {
     let ids = identities(running, request)?;
     let shared = &running.port.shared;
@@ -36,7 +38,7 @@ pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> R
         own.chain([Acl { perms: perms::ALL, id: Id::new("world", "nobody") }]).collect::<Vec<_>>()
     });
     let acl = own.as_deref().or(acl);
-    // Each of them, as entries of different users may add up to all.
+    // Check each permission separately, because they may come from different entries of the ACL.
     let rights = (0..5).map(|bit| 1 << bit).filter(|right| perms::ALL & right != 0);
     let may = |right| permits_node(&auth, acl, right, &ids);
     match rights.into_iter().all(may) {
@@ -82,7 +84,7 @@ fn with_acl_checks(running: &Running) -> AuthSettings {
     AuthSettings { skip_acl: false, ..running.port.shared.settings.auth.clone() }
 }
 
-/// Who the caller is, by the header `Authorization: <scheme>[ <proof>]`.
+/// Authenticates the caller by the header `Authorization: <scheme>[ <credentials>]`.
 fn identities(running: &Running, request: &Request) -> Result<Vec<Id>, Answer> {
     let refused = |error: &str| Answer::error(StatusCode::UNAUTHORIZED, error);
     let Some(proof) = request.headers.get(AUTHORIZATION) else {
@@ -106,8 +108,9 @@ fn identities(running: &Running, request: &Request) -> Result<Vec<Id>, Answer> {
 }
 
 impl Caller {
-    /// The address as an identity. A trusted proxy appends whom it has heard; what stands before that anybody may
-    /// have written (ZOOKEEPER-5042).
+    /// Returns the caller's `ip` identity. Behind a trusted proxy, it comes from the last address
+    /// in `X-Forwarded-For`, which the proxy has appended. A client can forge the earlier ones
+    /// (ZOOKEEPER-5042).
     fn seen_from(&self, headers: &HeaderMap, running: &Running) -> Id {
         let admin = running.inspector.config().admin.as_ref();
         let behind_proxy = admin.is_some_and(|admin| admin.trusts_proxies);
@@ -119,8 +122,8 @@ impl Caller {
     }
 }
 
-/// `POST /commands/transfer_leader[?to=ID]`: another member is to lead. Only the leader can do it, and tries once it
-/// has answered.
+/// `POST /commands/transfer_leader[?to=ID]`: transfers leadership to another member. Only the
+/// leader accepts it, and the answer does not wait for the transfer.
 pub(super) async fn transfer_leader(
     http: &Http,
     running: &Running,

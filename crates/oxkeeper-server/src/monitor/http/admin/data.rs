@@ -31,11 +31,11 @@ const PIECE: usize = 256 * 1024;
 const EXACT_LIMIT: Duration = Duration::from_secs(10);
 /// Maximum number of snapshots that are begun for one backup.
 const SNAPSHOT_ATTEMPTS: u32 = 5;
-/// How long clients' requests are kept, unless the query says.
+/// The duration of a recording if the request does not give one.
 const RECORDED: Duration = Duration::from_secs(10);
-/// How often they are sent on.
+/// How often the recorded requests are sent to the caller.
 const RECORDED_EVERY: Duration = Duration::from_millis(100);
-/// Of the request to shed connections.
+/// Maximum size of the request body of `shed_connections`, in bytes.
 const SMALL: usize = 64 * 1024;
 
 /// `GET /commands/snapshot[?streaming=false]`: takes a snapshot that is exact at one zxid, and
@@ -52,7 +52,7 @@ pub(super) async fn snapshot(http: &Http, running: &Running, request: Request) -
     if !running.inspector.config().storage.last_zxid_section {
         return Some(Answer::status(StatusCode::INTERNAL_SERVER_ERROR));
     }
-    // The reference takes the same number for microseconds here.
+    // For snapshots, Apache ZooKeeper reads the interval as microseconds instead of milliseconds.
     if is_limited(&stats.last_snapshot, admin.interval / 1000) {
         count(&stats.snapshots_limited);
         return Some(Answer::status(StatusCode::TOO_MANY_REQUESTS));
@@ -119,11 +119,11 @@ fn sent(zxid: Zxid, file: Option<File>, len: u64) -> Answer {
     answer
 }
 
-/// Pieces, made as fast as they are taken.
+/// A streamed response body, whose chunks are produced only as fast as the client reads them.
 struct Pieces(mpsc::Receiver<io::Result<Bytes>>);
 
 impl Pieces {
-    /// Of a file, read on a thread that may block.
+    /// Streams `file`, which is read on a blocking thread.
     fn of(mut file: File) -> Pieces {
         let (pieces, taken) = mpsc::channel(2);
         tokio::task::spawn_blocking(move || {
@@ -157,7 +157,8 @@ impl hyper::body::Body for Pieces {
     }
 }
 
-/// `GET /commands/record[?seconds=10][&data=true]`: sends what clients ask for meanwhile, as it comes.
+/// `GET /commands/record[?seconds=10][&data=true]`: streams the requests of this server's clients
+/// as they arrive.
 pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
     let admin = running.inspector.config().admin.as_ref()?;
     if let Err(answer) = access::check(running, &request, admin.record) {
@@ -191,7 +192,7 @@ pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
             tokio::time::sleep(RECORDED_EVERY.min(time)).await;
             let (piece, full) = recording.take();
             ended = full || end <= Instant::now();
-            // Who asked may have gone.
+            // The caller may have disconnected.
             if pieces.send(Ok(piece.into())).await.is_err() {
                 break;
             }
@@ -202,8 +203,9 @@ pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
     Some(answer)
 }
 
-/// `POST /commands/shed_connections` with `{"percentage": 0-100}` (ZOOKEEPER-5015): so many clients, drawn by lot,
-/// are to connect again, to whichever server they come.
+/// `POST /commands/shed_connections` with `{"percentage": 0-100}` (ZOOKEEPER-5015): closes about
+/// that share of the client connections, chosen at random, so that their clients reconnect to any
+/// server.
 pub(super) async fn shed_connections(
     _: &Http,
     running: &Running,

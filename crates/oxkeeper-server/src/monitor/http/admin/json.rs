@@ -1,4 +1,4 @@
-//! JSON as the reference's library writes it: blanks around colons, arrays on one line.
+//! Writes JSON in the layout of Apache ZooKeeper: spaces around colons, and arrays on one line.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -32,7 +32,7 @@ impl<T, F: Fn(&T) -> Value> Serialize for Rows<T, F> {
     }
 }
 
-/// A metric's number. There is no number for NaN.
+/// Converts a metric's value to JSON. NaN becomes a string, because JSON has no number for it.
 pub(super) fn number(value: Number) -> Value {
     match value {
         Number::Integer(value) => value.into(),
@@ -45,7 +45,7 @@ pub(super) fn number(value: Number) -> Value {
 #[derive(Default)]
 struct Pretty {
     depth: usize,
-    /// Has the innermost object anything in it?
+    /// Whether the innermost object has a field.
     filled: bool,
 }
 

@@ -36,7 +36,7 @@ type Cursor = u128;
 pub(super) struct Listed {
     rows: Vec<Row>,
     next: Option<String>,
-    /// Of watches: whether the list has their kinds, and includes child watches.
+    /// In a list of watches, whether it shows their kinds and includes child watches.
     #[serde(skip_serializing_if = "Option::is_none")]
     has_kinds: Option<bool>,
 }

@@ -1,4 +1,4 @@
-//! What each command of the AdminServer tells, field by field as the reference does.
+//! Builds the answers to the AdminServer's commands, with the same fields as in Apache ZooKeeper.
 //!
 //! Source: `docs/spec/operations.md` 3.3, 3.6.
 
@@ -146,7 +146,7 @@ pub(super) fn set_trace_mask(view: &dyn ServerView, query: &Query) -> Fields {
 
 pub(super) fn digests(view: &dyn ServerView, _: &Query) -> Fields {
     let digest = |(zxid, digest): (oxkeeper_proto::Zxid, u64)| {
-        // Signed, as the reference's.
+        // Apache ZooKeeper prints digests as signed numbers.
         json!({
             "zxid": zxid.0,
             "digest_version": oxkeeper_proto::txn::DIGEST_VERSION,
@@ -226,7 +226,7 @@ pub(super) fn observers(view: &dyn ServerView, _: &Query) -> Fields {
     fields(json!({ "synced_observers": observers.len(), "observers": observers }))
 }
 
-/// -1 stands for none yet.
+/// Formats the last, smallest and largest size. Each is -1 until there is a value.
 fn sizes(lengths: Lengths) -> Value {
     json!({
         "last_buffer_size": lengths.last,
@@ -351,7 +351,7 @@ pub(super) fn watch_summary(view: &dyn ServerView, _: &Query) -> Fields {
     }))
 }
 
-/// Several addresses, as the reference's class for them shows itself.
+/// Formats a server's addresses as Apache ZooKeeper serializes its class `MultipleAddresses`.
 fn addresses(all: &[PeerAddress], port: fn(&PeerAddress) -> u16) -> Value {
     let address = |one: &PeerAddress| HostPort { host: one.host.clone(), port: port(one) };
     let shown: Vec<_> = all.iter().map(|one| address(one).to_string()).collect();
