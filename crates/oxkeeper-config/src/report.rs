@@ -3,7 +3,7 @@
 //! `oxkeeper status` and `oxkeeper recover` need it most when a member does not serve, and cannot
 //! expect a whitelist to have been prepared, so it is always answered. Anyone who reaches the
 //! client port may read it. It therefore holds no address, path, znode name or digest.
-//! The format is in `docs/diagnostics.md`, "The oxst command".
+//! The format is in `docs/spec/diagnostics.md`, "The oxst command".
 
 use oxkeeper_proto::{ServerId, Zxid};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

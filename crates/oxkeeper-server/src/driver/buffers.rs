@@ -1,6 +1,6 @@
 //! Sizes the buffers that the load can fill, so that they fit into the server's memory limit.
 //!
-//! `docs/sizing.md` lists the results. With 2 GiB or more, all buffers have their full size.
+//! `docs/spec/resources.md` lists the results. With 2 GiB or more, all buffers have full size.
 
 use oxkeeper_host::memory::MEMORY;
 use oxkeeper_replica::FlowLimits;
