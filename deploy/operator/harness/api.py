@@ -66,8 +66,10 @@ class Api:
 
     def text(self, method: str, path: str, body: object = None, content_type: str = "application/json") -> str:
         """Returns the body of the response, or raises `ApiError`."""
+        # A ControllerRevision keeps its data byte for byte, and cannot be adopted if that has spaces.
+        content = None if body is None else json.dumps(body, separators=(",", ":"))
         with contextlib.closing(self.connect()) as connection:
-            connection.request(method, path, None if body is None else json.dumps(body), {"Content-Type": content_type})
+            connection.request(method, path, content, {"Content-Type": content_type})
             response = connection.getresponse()
             text = response.read().decode(errors="replace")
         if response.status >= 400:
