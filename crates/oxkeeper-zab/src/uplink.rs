@@ -21,8 +21,6 @@ use window::Window;
 
 /// The session id that marks a REVALIDATE as a receipt. No client gets this id.
 const RECEIPT_SESSION: SessionId = 0;
-/// Between two receipts, this many bytes of small requests may overtake the waiting ones.
-const MAX_OVERTAKING_BYTES: usize = 16 << 10;
 /// This many bytes of requests may wait even if the queue limit is lower, as it is in tests.
 const MIN_CAPACITY_BYTES: usize = 32 << 20;
 
@@ -95,7 +93,7 @@ impl Uplink {
         if packet.kind != PacketKind::Request as i32 && self.may_overtake(&packet) {
             out.push(Output::to_leader(packet));
         } else if self.window.is_full(core)
-            && self.overtaking_bytes + wire_bytes(&packet) <= MAX_OVERTAKING_BYTES
+            && self.overtaking_bytes + wire_bytes(&packet) <= window::overtaking_bytes(core)
             && self.may_overtake(&packet)
         {
             self.overtaking_bytes += wire_bytes(&packet);

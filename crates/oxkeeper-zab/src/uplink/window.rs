@@ -27,6 +27,11 @@ fn receipt_bytes(core: &Core) -> usize {
     min_bytes(core) / 2
 }
 
+/// Between two receipts, this many bytes of small requests may overtake the waiting ones.
+pub fn overtaking_bytes(core: &Core) -> usize {
+    min_bytes(core) / 4
+}
+
 /// An unanswered request for a receipt.
 #[derive(Clone, Debug, Hash)]
 struct Awaited {
