@@ -169,7 +169,8 @@ impl World<'_> {
         for Refusal { connection, xid, zxid } in REFUSALS.take() {
             let Some(connection) = connection else {
                 self.summary.count_event("forwarded write refused by the guard");
-                checks.refused_at.extend(zxid);
+                // An ensemble of emptied servers uses the same zxids for other writes.
+                checks.refused_at.extend(zxid.filter(|_| !self.servers[server].foreign));
                 continue;
             };
             self.summary.count_event("write refused by the guard");

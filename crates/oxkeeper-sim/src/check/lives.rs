@@ -215,7 +215,9 @@ impl Lives {
         let convert = |ms: u64| (now_ms + ms).saturating_sub(former_ms + SLACK_MS);
         for (session, life) in lives {
             let Some(earlier) = earlier.get(session) else { continue };
-            life.known_ms = life.known_ms.min(convert(earlier.known_ms)).max(life.told_ms);
+            // A later heartbeat does not revive a session whose expiry was only waiting its turn.
+            let known_ms = if earlier.overdue { 0 } else { convert(earlier.known_ms) };
+            life.known_ms = life.known_ms.min(known_ms).max(life.told_ms);
             // The former leader may have extended the timeout up to its return.
             life.locked_out_ms = life.locked_out_ms.max(now_ms).max(convert(earlier.perhaps_ms));
             life.inherited_ms = life.inherited_ms.min(convert(earlier.inherited_ms));
