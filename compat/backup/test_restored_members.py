@@ -72,6 +72,18 @@ def test_members_agree_although_some_could_not_read_a_later_log(backup, tmp_path
     assert stats == [stats[0]] * 3
 
 
+def test_a_restore_names_a_member_that_still_runs(backup, tmp_path):
+    original = backup.standalone(tmp_path / "original")
+    backup.wait_for(0)
+    original.kill()
+    with Site(tmp_path, **backup.settings(interval=ENSEMBLE_INTERVAL)) as site:
+        site[0].start()
+        harness.until(lambda: "LOOKING" in (site[0].directory / "server.log").read_text(), LIMIT_S, "an election")
+        site[2].write_config()
+        errors = backup.run("restore", "--config", site[2].config, "--to", site[2].data).ok().errors
+        assert "still running on server 1" in errors and "oxkeeper recover" in errors
+
+
 def test_a_member_that_is_restored_alone_leaves_the_others_their_writes(backup, tmp_path):
     original = backup.standalone(tmp_path / "original")
     write(original, "/old")

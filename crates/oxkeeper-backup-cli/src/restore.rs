@@ -288,12 +288,23 @@ fn refuse_running_ensemble(
     let is_checked = target.is_configured && !args.bootstrap && args.epoch.is_none();
     let ensemble = backup.settings.as_ref().and_then(|settings| settings.ensemble.as_ref());
     let Some(ensemble) = ensemble.filter(|_| is_checked) else { return Ok(()) };
-    let _activity = Activity::start("Looking for running members");
+    let activity = Activity::start("Looking for running members");
     let running = peers::running(ensemble)?;
-    if running.is_empty() || !ensemble.is_quorum(|id| running.contains(&id)) {
+    drop(activity);
+    if running.is_empty() {
         return Ok(());
     }
+    let is_quorum = ensemble.is_quorum(|id| running.contains(&id));
     let running = oxkeeper_admin::text::server_list(&running);
+    if !is_quorum {
+        // These members may also be empty, or have just been restored.
+        errln!(
+            "warning: a minority is still running on {running}. A member that has kept its data \
+             may have writes that the backup lacks. In that case, do not start this restored \
+             member: leave its dataDir empty, and run `oxkeeper recover` on the survivor"
+        );
+        return Ok(());
+    }
     Err(Failure::new(format!(
         "the ensemble is still running on {running}, so nothing was restored"
     ))
