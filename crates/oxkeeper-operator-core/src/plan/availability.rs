@@ -64,6 +64,9 @@ pub fn check(view: &View<'_>, backup: Option<&BackupStatus>) -> Check {
     } else if empty == members {
         let message = format!("No member has data.{restorable} {}", offer_restore(id));
         Check::fail("AllDataLost", message)
+    } else if view.seen.running_tasks().any(|task| task.spec.restore.is_some()) {
+        // The pods that do not answer, or that have data, are being restored and are no survivors.
+        Check::fail("NoQuorum", format!("A restore task is running. {}", view.main_problem()))
     } else if possible_votes(view) < view.quorum() {
         let message = format!(
             "{empty} of {members} members have no data. {}{restorable} Do not delete any other \

@@ -270,13 +270,21 @@ fn recover(view: &View<'_>, task: &Task, spec: &Recover) -> Next {
 fn restore(view: &View<'_>, task: &Task, spec: &Restore) -> Next {
     if view.record.guarding_id() != Some(&spec.ensemble_id) {
         return if is_pending(task) || view.record.ensemble_id.is_none() {
-            let text = "restore.ensembleId is not the ensembleId in the cluster's status. That \
-                        ensemble may have been replaced already.";
-            Next::Refuse(text.to_owned())
+            let cause = match view.record.search {
+                Some(_) => "Use the one that begins with \"unknown-\", and not one of the backup.",
+                None => "That ensemble may have been replaced already.",
+            };
+            Next::Refuse(format!(
+                "restore.ensembleId is not the ensembleId in the cluster's status. {cause}"
+            ))
         } else {
-            Next::Succeed(
-                "A new ensemble has formed. Restart the clients: their sessions are gone.".into(),
-            )
+            let origin = match spec.empty {
+                true => "without data".to_owned(),
+                false => format!("from timeline {}", spec.point.timeline),
+            };
+            Next::Succeed(format!(
+                "A new ensemble has formed {origin}. Restart the clients: their sessions are gone."
+            ))
         };
     }
     if !is_pending(task) && view.leader.is_none() {

@@ -149,3 +149,15 @@ fn a_volume_that_is_ahead_of_the_leader_is_kept() {
     let plan = plan(&simulation.world.goal, &seen, simulation.world.now);
     assert!(plan.action.is_none() && plan.progress.message.contains("\"0x7000\""));
 }
+
+#[test]
+fn a_pod_that_is_being_restored_is_not_offered_as_a_survivor() {
+    let mut simulation = rebuilt(Source::Git, &[]);
+    simulation.wait();
+    simulation.world.create_task(simulation.world.restore_task());
+    for _ in 0..200 {
+        simulation.tick(false);
+        assert_ne!(simulation.reason("Available"), "MajorityLost");
+    }
+    assert_eq!(simulation.phases(), [Phase::Succeeded]);
+}
