@@ -12,7 +12,7 @@ from deploy.operator.harness.manual import MANUAL, ROOT, blocks
 def test_the_api_server_accepts_every_resource(namespace):
     kinds, refusals = set(), []
     for page in sorted(MANUAL.glob("*.md")):
-        text = page.read_text().replace("REGISTRY", "registry.invalid")
+        text = page.read_text().replace("REGISTRY", "registry.invalid").replace("TIMELINE", "1")
         for example in yaml.safe_load_all("---\n".join(blocks(text, "yaml"))):
             # An example that has only a spec is a change to a cluster.
             resource = Cluster(namespace).manifest(**example["spec"]) if list(example) == ["spec"] else example

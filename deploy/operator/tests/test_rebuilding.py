@@ -74,7 +74,7 @@ def assert_waits(cluster):
 def restore_backup(cluster):
     cluster.wait_condition("Available", "False", "AllDataLost", "The backup has timeline 1 ")
     assert_waits(cluster)
-    run_documented(cluster, "restore", ENSEMBLE_ID=cluster.status()["ensembleId"])
+    run_documented(cluster, "restore", ENSEMBLE_ID=cluster.status()["ensembleId"], TIMELINE="1")
 
 
 def report(cluster, journal, began, saved):
