@@ -10,7 +10,7 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use super::{Learner, Step, SyncKind, unexpected};
 use crate::core::Core;
 use crate::error::Misbehaved;
-use crate::{DiskRequest, Output, Proposal};
+use crate::{DiskRequest, HistoryRelation, Output, Proposal};
 
 impl Learner {
     pub(super) fn on_first(
@@ -57,7 +57,7 @@ impl Learner {
     pub fn on_snapshot_received(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.heard(core);
         if let Step::Receiving { epoch, zxid } = self.step {
-            if !core.is_in_memory() || core.identities.is_abandoned() {
+            if !core.is_in_memory() || self.lineage(core) == HistoryRelation::Foreign {
                 core.replacing(self.lineage(core), out);
             }
             core.install_snapshot(zxid, out);
@@ -329,10 +329,10 @@ impl Learner {
     pub(super) fn save_current(&mut self, core: &mut Core, epoch: Epoch, out: &mut Vec<Output>) {
         assert!(core.current <= epoch, "no leader of an older epoch is followed");
         if core.is_in_memory() {
-            if core.members.is_voter(core.config.me) || core.identities.is_abandoned() {
+            let is_foreign = self.lineage(core) == HistoryRelation::Foreign;
+            if core.members.is_voter(core.config.me) || is_foreign {
                 // This observer must write a snapshot after all. Either a pending reconfig makes it
-                // a voter, or its abandoned history must be replaced before the new ensemble id is
-                // saved.
+                // a voter, or its files must be set aside before the leader's identity is saved.
                 self.step = Step::SavingHistory { epoch, snapshot: true };
                 return core.keep_on_disk(epoch, out);
             }

@@ -579,6 +579,20 @@ fn a_member_that_has_missed_the_recovery_keeps_its_history() {
     assert_eq!(snapshots_sent(&world), before + 1);
 }
 
+/// It has files from a requested snapshot, or from a time with `syncEnabled=true`.
+#[test]
+fn an_observer_in_memory_that_has_missed_the_recovery_keeps_its_files() {
+    let settings = Settings { observers: 1, in_memory: true, ..Settings::default() };
+    let mut world = serving(&settings, &[1, 2, 3, 4]);
+    let history = lose(&mut world, &[2, 3]);
+    recover(&mut world, 1);
+    [1, 2, 3].into_iter().for_each(|id| world.start(id));
+    assert_all_serve(&mut world, &history);
+    world.start(4);
+    assert_all_serve(&mut world, &history);
+    assert_eq!(world.server(4).disk.replaced.last(), Some(&HistoryRelation::Foreign));
+}
+
 #[test]
 fn an_observer_master_sends_a_snapshot_to_an_observer_with_an_unrelated_history() {
     let mut world = serving(&Settings { observers: 1, masters: true, ..Settings::default() }, &[]);
