@@ -1,5 +1,7 @@
 //! A slow minority or a stalled client does not delay the writes of a healthy client.
 
+use std::collections::BTreeSet;
+
 use crate::check::grey::contact::{Contact, View};
 use crate::clients::session::Purpose;
 use crate::grey::plan::Activity;
@@ -15,6 +17,8 @@ const WRITE_WITHIN: u64 = 1_500_000;
 pub(super) struct HealthyWrites {
     /// For each server, when it was last not a healthy member under a healthy leader.
     unhealthy_at: Vec<u64>,
+    /// The members that are slow, or whose link has been full ever since they were.
+    lagging: BTreeSet<usize>,
     /// When the leaders last completed half a queue of proposals.
     flooded_at: u64,
     /// The bytes that they have proposed since.
@@ -70,8 +74,15 @@ impl World<'_> {
             && self.has_working_leader(view)
             && self.is_quorum(|server| view.members[server] == Contact::Healthy);
         for (server, contact) in view.members.iter().enumerate() {
-            if !works || *contact != Contact::Healthy || self.is_blocked(node, server, Kind::Client)
-            {
+            let link = self.servers[server].process.as_ref().and_then(|it| it.port.leader());
+            let link = link.and_then(|link| self.conns.get(&link));
+            let lagging = &mut self.checks.grey.writes.lagging;
+            if *contact != Contact::Healthy {
+                lagging.insert(server);
+            } else if link.is_none_or(|link| link.pipes[0].outbox.is_empty()) {
+                lagging.remove(&server);
+            }
+            if !works || lagging.contains(&server) || self.is_blocked(node, server, Kind::Client) {
                 self.checks.grey.writes.unhealthy_at[server] = self.now;
             }
         }
