@@ -78,7 +78,7 @@ def test_a_restore_names_a_member_that_still_runs(backup, tmp_path):
     original.kill()
     with Site(tmp_path, **backup.settings(interval=ENSEMBLE_INTERVAL)) as site:
         site[0].start()
-        harness.until(lambda: "LOOKING" in (site[0].directory / "server.log").read_text(), LIMIT_S, "an election")
+        harness.until(lambda: "Cannot open channel" in site[0].log.read_text(), LIMIT_S, "an election")
         site[2].write_config()
         errors = backup.run("restore", "--config", site[2].config, "--to", site[2].data).ok().errors
         assert "still running on server 1" in errors and "oxkeeper recover" in errors
