@@ -582,9 +582,10 @@ fn a_member_that_has_missed_the_recovery_keeps_its_history() {
 /// It has files from a requested snapshot, or from a time with `syncEnabled=true`.
 #[test]
 fn an_observer_in_memory_that_has_missed_the_recovery_keeps_its_files() {
-    let settings = Settings { observers: 1, in_memory: true, ..Settings::default() };
+    let settings = Settings { observers: 1, ..Settings::default() };
     let mut world = serving(&settings, &[1, 2, 3, 4]);
     let history = lose(&mut world, &[2, 3]);
+    world.servers.get_mut(&4).unwrap().config.observers.in_memory = true;
     recover(&mut world, 1);
     [1, 2, 3].into_iter().for_each(|id| world.start(id));
     assert_all_serve(&mut world, &history);
