@@ -172,3 +172,9 @@ fn a_server_that_leads_after_a_refused_truncation_publishes_snapshots() {
     let failure = run_seed(66_011_600, &without_grey_faults(), false).err();
     assert_eq!(failure.map(|it| it.violation.to_string()), None);
 }
+
+#[test]
+fn an_observer_master_reports_a_session_whose_creation_is_not_committed_yet() {
+    let failure = run_seed(91_013_767, &Wishes::default(), false).err();
+    assert_eq!(failure.map(|it| it.violation.to_string()), None);
+}

@@ -47,8 +47,12 @@ impl Replica {
             }
         } else {
             let state = self.shared.state.read();
-            let is_known = |(session, _): &(SessionId, i32)| state.session(*session).is_some();
-            self.touches.extend(decode_touches(report).filter(is_known));
+            for (session, timeout_ms) in decode_touches(report) {
+                // The leader times a new session from its proposal, which may wait for a slow disk.
+                if self.touches.accepts_unknown() || state.session(session).is_some() {
+                    self.touches.insert(session, timeout_ms);
+                }
+            }
         }
     }
 }

@@ -11,6 +11,9 @@ use crate::client::Client;
 
 /// The size of one entry of a PING reply: a session id and its timeout.
 const TOUCH_BYTES: usize = 12;
+/// A report with this many entries takes no further unknown session, so that a faulty observer
+/// cannot fill its master's memory.
+const MAX_UNKNOWN: usize = 65_536;
 
 #[derive(Debug, Default)]
 pub(super) struct Touches {
@@ -31,6 +34,11 @@ impl Touches {
 
     pub fn insert(&mut self, session: SessionId, timeout_ms: i32) {
         self.unconnected.insert(session, timeout_ms);
+    }
+
+    /// Whether the next report has capacity for a session that this server has not applied.
+    pub fn accepts_unknown(&self) -> bool {
+        self.unconnected.len() < MAX_UNKNOWN
     }
 
     /// Whether the client has sent anything since the last report. Reports overlap by one
