@@ -99,6 +99,8 @@ pub struct Lives {
     followed_ms: BTreeMap<usize, u64>,
     /// Sessions whose end was proposed, or may be waiting to be proposed.
     pub ending: BTreeSet<i64>,
+    /// The ends that an operator has asked of a server, which may begin to lead in the same step.
+    early_ends: BTreeSet<(usize, i64)>,
     /// The session whose expiry was proposed last.
     pub last_expiry: Option<i64>,
     /// The sessions of which a leader may have heard since the rule about dead clients last looked.
@@ -137,6 +139,9 @@ impl Lives {
         self.leaders.insert(server, lives);
         self.probes.remove(&server);
         self.followed_ms.remove(&server);
+        for (_, session) in Vec::from_iter(self.early_ends.extract_if(.., |it| it.0 == server)) {
+            self.may_end(server, session);
+        }
     }
 
     /// The timeouts of the sessions that a new leader has inherited start within these times.
@@ -461,6 +466,8 @@ impl Lives {
         if let Some(life) = self.leaders.get_mut(&server).and_then(|it| it.get_mut(&session)) {
             life.overdue = true;
             self.ending.insert(session);
+        } else {
+            self.early_ends.insert((server, session));
         }
     }
 
