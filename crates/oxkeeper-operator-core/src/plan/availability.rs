@@ -64,8 +64,10 @@ pub fn check(view: &View<'_>, backup: Option<&BackupStatus>) -> Check {
     } else if empty == members {
         let message = format!("No member has data.{restorable} {}", offer_restore(id));
         Check::fail("AllDataLost", message)
-    } else if view.seen.running_tasks().any(|task| task.spec.restore.is_some()) {
-        // The pods that do not answer, or that have data, are being restored and are no survivors.
+    } else if view.seen.running_tasks().any(|task| task.spec.restore.is_some())
+        && count(|pod| pod.ensemble_id().is_some()) == 0
+    {
+        // A pod that does not answer, or has data without an id, is being restored.
         Check::fail("NoQuorum", format!("A restore task is running. {}", view.main_problem()))
     } else if possible_votes(view) < view.quorum() {
         let message = format!(
