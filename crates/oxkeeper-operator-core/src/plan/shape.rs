@@ -29,9 +29,11 @@ fn next_mode<M: Mode>(view: &View<'_>, wanted: M, of: fn(&Template) -> M, may_ra
     }
     // Pods may be created from the current template at any moment, so it counts like one of them.
     let current = set.map(|set| &set.shape.template);
+    // A pod that cannot communicate with the leader is no part of the quorum, whatever its state.
     let is_left_behind = |pod: &Pod| {
-        is_inactive(pod)
-            && current.is_some_and(|it| of(it).step().abs_diff(of(&pod.template).step()) > 1)
+        let is_far = |other: &Template| of(other).step().abs_diff(of(&pod.template).step()) > 1;
+        (is_inactive(pod) && current.is_some_and(is_far))
+            || view.leader.is_some_and(|leader| is_far(&leader.template))
     };
     let templates =
         pods.iter().filter(|pod| !is_left_behind(pod)).map(|pod| &pod.template).chain(current);

@@ -4,7 +4,7 @@ mod conventions;
 
 use super::Simulation;
 use super::servers::{CRASHES, ISOLATED, NEVER_READY};
-use crate::api::{Phase, RestorePoint, TlsMode};
+use crate::api::{Phase, QuorumSasl, RestorePoint, TlsMode};
 use crate::model::{Action, Check, Observation, Seconds};
 use crate::plan::{EXPIRES_SOON, plan};
 
@@ -252,4 +252,16 @@ fn a_volume_that_may_have_the_only_good_copy_is_not_replaced() {
             is_replaced
         );
     }
+}
+
+#[test]
+fn a_silent_pod_with_an_outdated_mode_does_not_lower_that_of_the_quorum() {
+    let mut simulation = Simulation::new(0, 3);
+    simulation.world.goal.sasl = QuorumSasl::Required;
+    simulation.converge();
+    let mut seen = simulation.world.observe();
+    let pod = seen.pods.iter_mut().find(|pod| !pod.is_leading()).unwrap();
+    (pod.template.sasl, pod.answer) = (QuorumSasl::Disabled, Err("no answer".to_owned()));
+    let shape = plan(&simulation.world.goal, &seen, simulation.world.now).objects.unwrap();
+    assert_eq!(shape.template.sasl, QuorumSasl::Required);
 }

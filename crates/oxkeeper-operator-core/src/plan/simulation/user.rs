@@ -198,6 +198,11 @@ impl World {
         if let Some(claim) = self.claims.get_mut(&0) {
             claim.data = claim.data.or(copy);
         }
+        // A copy from before the ensemble grew makes its server the only voter.
+        let is_alone = self.has_copy(0) && !(1..self.voters()).any(|it| self.has_copy(it));
+        if is_alone && self.data(0).is_some_and(|data| data.voters == 1) {
+            self.ensemble.as_mut().unwrap().data.voters = 1;
+        }
     }
 
     pub fn replace_volume_task(&self, ordinal: Ordinal) -> Option<TaskSpec> {
