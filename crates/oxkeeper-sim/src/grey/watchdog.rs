@@ -32,10 +32,24 @@ impl World<'_> {
         }
     }
 
+    fn transfers(&self, server: usize) -> bool {
+        self.conns.values().any(|conn| conn.nodes.contains(&server) && conn.has_backlog())
+    }
+
+    /// Whether another server is about to lead, and still sends its data to the rest of its quorum.
+    fn waits_for_other_transfer(&self, server: usize) -> bool {
+        (0..self.servers.len()).filter(|other| *other != server).any(|other| {
+            let seen = self.servers[other].process.as_ref().map(|process| &process.seen);
+            seen.is_some_and(|seen| seen.state == ServerState::Leading && !seen.serving)
+                && self.transfers(other)
+        })
+    }
+
     fn waits_for_init_limit(&mut self, server: usize) -> bool {
+        let is_progressing = self.transfers(server) || self.waits_for_other_transfer(server);
         let me = &mut self.servers[server];
         let Some(process) = me.process.as_mut().filter(|it| !it.seen.serving) else { return false };
-        if self.conns.values().any(|conn| conn.nodes.contains(&server) && conn.has_backlog()) {
+        if is_progressing {
             process.transferred_at = self.now;
         }
         let since = process.changed_at.max(process.transferred_at).max(me.frozen_until);
