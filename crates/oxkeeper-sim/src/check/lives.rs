@@ -155,6 +155,8 @@ impl Lives {
     /// Notes after a leader's step when a quorum last followed it. If none has answered for about
     /// half of a session's timeout, and its client was alive before, the timeout may start again.
     pub fn quorum_followed(&mut self, server: usize, now_ms: u64, at_ms: u64, tick_ms: u64) {
+        // A leader that is a quorum by itself is no quorum while its process is paused.
+        let at_ms = at_ms.min(now_ms);
         let known_ms = self.followed_ms.entry(server).or_insert(at_ms);
         let since_ms = std::mem::replace(known_ms, at_ms.max(now_ms.min(*known_ms)));
         let gap_ms = now_ms.saturating_sub(since_ms);
