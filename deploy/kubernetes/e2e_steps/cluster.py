@@ -2,6 +2,8 @@
 
 import json
 
+from deploy.harness.objects import is_ready
+
 from . import kubectl, writer
 from .kubectl import typed
 from .run import say
@@ -17,18 +19,13 @@ def _taints(node):
     ]
 
 
-def _ready(node):
-    conditions = node["status"].get("conditions", [])
-    return any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
-
-
 def schedulable():
     """Names of the nodes that take pods, in the order of `kubectl get nodes`."""
     nodes = kubectl.get(["nodes"])["items"]
     return [
         node["metadata"]["name"]
         for node in nodes
-        if not node["spec"].get("unschedulable") and not _taints(node) and _ready(node)
+        if not node["spec"].get("unschedulable") and not _taints(node) and is_ready(node)
     ]
 
 

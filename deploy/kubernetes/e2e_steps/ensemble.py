@@ -32,8 +32,8 @@ class Ensemble:
 
     def show(self, events):
         """The watch as its reader sees it."""
-        self.run.show_typed(self.watch.words[:-1])
-        self.run.show("\n".join(f"{event.pod:<8}{event.shown}" for event in events), 80)
+        self.run.show_typed(["get", "pods", "-w", "-l", self.label])
+        self.run.show("\n".join(f"{event.kind:<10}{event.pod:<8}{event.state}" for event in events), 80)
 
     def serving(self):
         latest = dict(self.watch.latest)
@@ -169,16 +169,14 @@ class Ensemble:
             self.run.wait(f"{one} not Ready", 40, left, self.now)
         before = after = None
         if writer:
-            writer.catch_up()
-            before = writer.last()
+            before = writer.catch_up()
         words = ["exec", one, "--", "zkCli.sh", "-timeout", "5000", "create", "/no-quorum", "x"]
         answer = self.run.type(*words, limit=60)
         refused = not answer.ok and "Created" not in answer.text()
         self.run.check("a create without a quorum fails", refused, answer.text() or answer.code)
         self.pause(30)
         if writer:
-            writer.catch_up()
-            after = writer.last()
+            after = writer.catch_up()
             # The last replies of the quorum may have been on their way.
             self.run.check("the writer is acknowledged nothing", after <= before + 1, f"{before}, {after}")
         event = self.watch.latest.get(one)

@@ -1,20 +1,24 @@
 """The command line, and the frame around the steps."""
 
 import argparse
+import contextlib
 import pathlib
 import shlex
 import signal
 import subprocess
 import sys
 
-from . import cluster, emptied, production
+from deploy.harness.api import Api
+from deploy.harness.namespace import Namespace
+from deploy.harness.watch import Watch
+
+from . import cluster, emptied, kubectl, production
 from . import run as running
 from .drains import Drains
 from .ensemble import Ensemble
-from .run import OutOfTime, Run, Step, Unmet, say
+from .run import CLUSTER_ERRORS, OutOfTime, Run, Step, say
 from .scaling import Scaling
 from .tutorial import Tutorial
-from .watch import Watch
 from .writer import Writer
 
 HERE = pathlib.Path(__file__).resolve().parent.parent
@@ -75,58 +79,47 @@ def load(command, archive):
 class Beside:
     """The writer beside the steps: started by one of them, counted after each that follows."""
 
-    def __init__(self, run, service):
+    def __init__(self, run, namespace, service):
         self.run = run
+        self.namespace = namespace
         self.service = service
         self.writer = None
-        self.before = -1
+        self.first = 0
 
     def start(self, ensemble):
-        container = ensemble.container()
         node = cluster.node_for_writer(ensemble.items())
-        self.writer = writer = Writer(self.service)
-        policy = container.get("imagePullPolicy", "IfNotPresent")
-        writer.start(container["image"], policy, cluster.host_of(node), self.run)
-        self.run.check("100 writes acknowledged", True, f"{len(writer.acks)}, on {node}")
+        self.writer = Writer(
+            self.namespace,
+            f"{self.service}:2181",
+            rate=100,
+            session_timeout="10s",
+            image=ensemble.container()["image"],
+            pod_spec={"nodeSelector": {"kubernetes.io/hostname": cluster.host_of(node)}},
+        ).start()
+        self.run.check("writes are acknowledged", True, f"{self.writer.acknowledged}, on {node}")
 
     def begin(self):
         if self.writer:
-            self.before = self.writer.last()
+            self.first = self.writer.acknowledged
 
-    def end(self, step, result):
-        if not (self.writer and self.writer.acks and step.writer):
-            return
-        try:
-            self.writer.goes_on(self.run)
-            result.writes = self.writer.written_since(self.before, self.run)
-        except (Unmet, RuntimeError) as error:
-            self.run.check("the writer goes on", False, f"{error} {self.writer.last_words()}")
-            return
-        writes = result.writes
-        seen = f"{writes.acknowledged} acknowledged, {writes.lost} lost, longest gap {writes.gap_ms} ms"
-        self.run.check(
-            "every acknowledged write is there", writes.acknowledged > 0 and writes.lost == 0, seen
-        )
+    def end(self, step):
+        if self.writer and step.writer:
+            self.check(self.first)
 
     def final(self):
-        """The last look, while the ensemble is still there."""
-        self.writer.goes_on(self.run)
-        everything = self.writer.written_since(-1, self.run)
-        seen = f"{everything.acknowledged} acknowledged, {everything.lost} lost, longest gap {everything.gap_ms} ms"
-        self.run.check(
-            "every acknowledged write of the run is there",
-            everything.acknowledged > 0 and everything.lost == 0,
-            seen,
-        )
+        """Checks all writes of the run, while the ensemble still exists."""
+        self.check(0)
         restarts = self.writer.restarts()
         self.run.check("the writer itself was not restarted", restarts == 0, restarts)
-        say("\n".join(f"  | {line}" for line in self.writer.others[-10:]))
-        self.run.current.writes = everything
-        self.close()
 
-    def close(self):
-        if self.writer:
-            self.writer.close()
+    def check(self, first):
+        try:
+            writes = self.run.current.writes = self.writer.written_since(first)
+        except CLUSTER_ERRORS as error:
+            self.run.check("the writer goes on", False, error)
+            self.run.type("logs", self.writer.pod, "--tail=5")
+            return
+        self.run.check("every acknowledged write is there", writes.acknowledged > 0 and writes.lost == 0, writes)
 
 
 def tutorial_rows(ensemble, options, cleanup, beside):
@@ -180,16 +173,17 @@ def main(words=None):
         return 2
     except Interrupted:
         return 130
-    return carry_out(subject, cleanup, options)
+    with contextlib.closing(Api()) as api:
+        return carry_out(Namespace(api, existing=kubectl.NAMESPACE), subject, cleanup, options)
 
 
-def carry_out(subject, cleanup, options):
+def carry_out(namespace, subject, cleanup, options):
     """The steps, the cleaning up, and the tables."""
     run = Run(LIMIT)
     plan = subject.plan
-    watch = Watch(plan.label)
+    watch = Watch(namespace, plan.label)
     ensemble = Ensemble(run, watch, plan.name, plan.replicas, plan.label)
-    beside = Beside(run, plan.service)
+    beside = Beside(run, namespace, plan.service)
     rows = subject.rows(ensemble, options, cleanup, beside)
     interrupted = False
     try:
@@ -202,7 +196,7 @@ def carry_out(subject, cleanup, options):
             ensemble.begin(step)
 
         def after(step, result):
-            beside.end(step, result)
+            beside.end(step)
             if result.failed:
                 ensemble.explain()
 
@@ -214,7 +208,6 @@ def carry_out(subject, cleanup, options):
         say("\nInterrupted.")
     finally:
         on_signals(lambda *_: say("Cleaning up still; it ends by itself."))
-        beside.close()
         clean = cleanup.everything()
         watch.close()
     return conclude(run, options, subject, clean, interrupted)

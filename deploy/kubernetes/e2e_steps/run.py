@@ -1,13 +1,18 @@
 """The run: its steps, its time, what was required and seen, and the table at the end."""
 
+import subprocess
 import time
 from dataclasses import dataclass, field
+
+from deploy.harness.api import ApiError
 
 from . import kubectl
 
 # Of a command's output: lines, and characters of each.
 SHOWN = 40
 WIDTH = 240
+# These errors come from the cluster. They fail a step, and the run continues.
+CLUSTER_ERRORS = (RuntimeError, AssertionError, ApiError, OSError, subprocess.TimeoutExpired)
 
 
 class Unmet(Exception):
@@ -133,7 +138,7 @@ class Run:
                 step.action()
             except Unmet:
                 unmet = True
-            except (RuntimeError, KeyError, IndexError, ValueError, TypeError, AttributeError) as error:
+            except (*CLUSTER_ERRORS, KeyError, IndexError, ValueError, TypeError, AttributeError) as error:
                 self.check("the step can be carried out", False, f"{type(error).__name__}: {error}")
                 unmet = True
             except BaseException as error:
@@ -186,7 +191,7 @@ def table(results):
 def writes_table(results):
     lines = [f"{'step':<5}{'acknowledged':>13}{'lost':>6}{'longest gap':>14}"]
     lines += [
-        f"{result.step.name:<5}{result.writes.acknowledged:>13}{result.writes.lost:>6}{result.writes.gap_ms:>11} ms"
+        f"{result.step.name:<5}{result.writes.acknowledged:>13}{result.writes.lost:>6}{result.writes.longest_gap_ms:>11} ms"
         for result in results
         if result.writes
     ]
@@ -212,7 +217,7 @@ def markdown(results, facts):
         lines += ["", "Writes through the client Service meanwhile:", ""]
         lines += ["| Step | Acknowledged | Lost | Longest gap, ms |", "|---|---|---|---|"]
         lines += [
-            f"| {result.step.name} | {result.writes.acknowledged} | {result.writes.lost} | {result.writes.gap_ms} |"
+            f"| {result.step.name} | {result.writes.acknowledged} | {result.writes.lost} | {result.writes.longest_gap_ms} |"
             for result in results
             if result.writes
         ]

@@ -2,7 +2,9 @@
 
 import unittest
 
-from .watch import LINE, Event, contains_in_order, ordered_start, rolling, states
+from deploy.harness.watch import Event
+
+from .watch import contains_in_order, ordered_start, rolling, states
 
 PODS = ["zk-0", "zk-1", "zk-2"]
 
@@ -14,7 +16,8 @@ def events(*lines):
         words = line.split()
         now = float(words.pop()[1:]) if words[-1].startswith("@") else now + 1
         pod, ready, status, restarts, *kind = words
-        result.append(Event(now, kind[0] if kind else "MODIFIED", pod, ready, status, int(restarts)))
+        serving = (ready, status) == ("1/1", "Running")
+        result.append(Event(now, kind[0] if kind else "MODIFIED", pod, ready, status, int(restarts), serving))
     return result
 
 
@@ -43,16 +46,11 @@ def broken(checks):
 
 
 class Judges(unittest.TestCase):
-    def test_a_line_is_read_with_and_without_the_age_of_a_restart(self):
-        for line, wanted in (
-            ("ADDED      zk-0   0/1   Pending   0     3s", ("ADDED", "zk-0", "0/1", "Pending", "0")),
-            (
-                "MODIFIED   zk-0   1/1   Running   1 (15s ago)   2m",
-                ("MODIFIED", "zk-0", "1/1", "Running", "1"),
-            ),
-        ):
-            self.assertEqual(LINE.match(line).groups(), wanted)
-        self.assertIsNone(LINE.match("EVENT      NAME   READY   STATUS    RESTARTS   AGE"))
+    def test_a_row_is_read_with_and_without_the_age_of_a_restart(self):
+        pod = {"metadata": {}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+        for kind, restarts, serving in (("ADDED", "1", True), ("DELETED", "1 (15s ago)", False)):
+            event = Event.from_row(kind, {"cells": ["zk-0", "1/1", "Running", restarts, "2m"], "object": pod})
+            self.assertEqual((event.pod, event.state, event.serving), ("zk-0", "1/1 Running 1", serving))
 
     def test_an_ordered_start_is_accepted(self):
         found = events(*start("zk-0", 0), *start("zk-1", 23), *start("zk-2", 46))

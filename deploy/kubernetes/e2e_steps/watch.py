@@ -1,91 +1,6 @@
-"""`kubectl get pods -w`, recorded from the beginning, and what its order of events says."""
+"""Judges the order of the events in a watch of pods."""
 
-import re
-import threading
-import time
-from dataclasses import dataclass
-
-from .kubectl import Background
-
-LINE = re.compile(r"^(ADDED|MODIFIED|DELETED)\s+(\S+)\s+(\d+/\d+)\s+(\S+)\s+(\d+)(?: \([^)]*\))?\s+\S+")
-
-
-@dataclass
-class Event:
-    """One line of the watch: when it came, and the columns that do not age."""
-
-    at: float
-    kind: str
-    pod: str
-    ready: str
-    status: str
-    restarts: int
-
-    @property
-    def state(self):
-        return f"{self.ready} {self.status} {self.restarts}"
-
-    @property
-    def shown(self):
-        """Its columns, as printed."""
-        status = self.status if self.kind != "DELETED" else f"{self.status} (deleted)"
-        return f"{self.ready:<8}{status:<28}{self.restarts}"
-
-    @property
-    def serving(self):
-        ready, of = self.ready.split("/")
-        return self.kind != "DELETED" and self.status == "Running" and ready == of
-
-
-class Watch:
-    """The watch over a label; started again if the API server ends it."""
-
-    def __init__(self, label):
-        self.words = ["get", "pods", "-w", "-l", label, "--output-watch-events"]
-        self.events = []
-        self.latest = {}
-        self.closing = threading.Event()
-        self.thread = threading.Thread(target=self._follow, daemon=True)
-        self.thread.start()
-
-    def _follow(self):
-        while not self.closing.is_set():
-            watch = Background(self.words)
-            taken = 0
-            while not (watch.ended() and not watch.reader.is_alive() and taken == len(watch.lines)):
-                if self.closing.is_set():
-                    watch.interrupt()
-                    return
-                for at, line in watch.lines[taken:]:
-                    taken += 1
-                    self._take(at, line)
-                time.sleep(0.05)
-            self.closing.wait(1)
-
-    def _take(self, at, line):
-        match = LINE.match(line)
-        if not match:
-            return
-        kind, pod, ready, status, restarts = match.groups()
-        event = Event(at, kind, pod, ready, status, int(restarts))
-        before = self.latest.get(pod)
-        if before and kind == "ADDED" and before.state == event.state:
-            return  # the list at the start of another watch
-        if kind == "DELETED":
-            self.latest.pop(pod, None)
-        else:
-            self.latest[pod] = event
-        self.events.append(event)
-
-    def mark(self):
-        return len(self.events)
-
-    def since(self, mark):
-        return self.events[mark:]
-
-    def close(self):
-        self.closing.set()
-        self.thread.join(10)
+from deploy.harness.watch import most_down
 
 
 def states(events, pod):
@@ -159,9 +74,6 @@ def rolling(events, pods):
         checks.append(
             (f"{before} is Ready before {after} goes", holds, "in this order" if holds else "not so")
         )
-    missing, most = set(), 0
-    for event in events:
-        (missing.discard if event.serving else missing.add)(event.pod)
-        most = max(most, len(missing))
+    most = most_down(events)
     checks.append(("never more than one pod not Ready", most <= 1, f"{most} at most"))
     return checks

@@ -3,14 +3,15 @@
 The fixtures in `tests/conftest.py` create these objects, and `../README.md` explains how to run the tests.
 """
 
-from .api import Api, ApiError, Json
+from deploy.harness.api import Api, ApiError, Json
+from deploy.harness.journal import Journal, Writes
+from deploy.harness.namespace import Namespace
+from deploy.harness.objects import API_VERSION, image, is_ready, merged, tool_pod
+from deploy.harness.waiting import figures, holds, say, wait
+
 from .cluster import Cluster, Task
-from .journal import Journal, Writes
-from .namespace import Namespace
-from .objects import API_VERSION, image, is_ready, merged, tool_pod
 from .operator import Operator
 from .outages import Outages
-from .waiting import figures, holds, say, wait
 
 __all__ = [
     "API_VERSION",

@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Iterator
 from urllib.parse import urlencode, urlsplit
 
-from .namespace import Namespace
+from deploy.harness.namespace import Namespace
 
 LIMIT_S = 70
 

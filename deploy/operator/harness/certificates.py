@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import trustme
 
-from .namespace import Namespace
+from deploy.harness.namespace import Namespace
 
 CA = trustme.CA()
 

@@ -6,11 +6,12 @@ import re
 import secrets
 from concurrent.futures import ThreadPoolExecutor
 
+from deploy.harness.api import Json
+from deploy.harness.namespace import Namespace
+from deploy.harness.objects import API_VERSION, image, is_ready, merged
+from deploy.harness.waiting import LIMIT_S, say, wait
+
 from . import four_letter
-from .api import Json
-from .namespace import Namespace
-from .objects import API_VERSION, image, is_ready, merged
-from .waiting import LIMIT_S, say, wait
 
 KIND = "OxkeeperCluster"
 

@@ -4,8 +4,8 @@ import contextlib
 import json
 from collections.abc import Iterator
 
-from .api import ApiError
-from .namespace import Namespace
+from deploy.harness.api import ApiError
+from deploy.harness.namespace import Namespace
 
 LOG_LINES = 30
 

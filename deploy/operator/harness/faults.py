@@ -4,10 +4,11 @@ import contextlib
 from collections.abc import Iterator
 from http import HTTPStatus
 
-from .api import ApiError
+from deploy.harness.api import ApiError
+from deploy.harness.objects import tool_pod
+from deploy.harness.waiting import wait
+
 from .cluster import Cluster
-from .objects import tool_pod
-from .waiting import wait
 
 
 @contextlib.contextmanager

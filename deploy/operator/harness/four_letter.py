@@ -7,7 +7,7 @@ import secrets
 from collections.abc import Iterator
 from typing import BinaryIO
 
-from .namespace import Namespace
+from deploy.harness.namespace import Namespace
 
 LIMIT_S = 10
 # The first byte of a complete binary WebSocket frame, and the flag in the second that clients must set (RFC 6455).

@@ -3,7 +3,8 @@
 import yaml
 from lupa.lua51 import LuaRuntime
 
-from .api import Json
+from deploy.harness.api import Json
+
 from .operator import CHART
 
 

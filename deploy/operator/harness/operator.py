@@ -3,10 +3,10 @@
 import json
 from pathlib import Path
 
-from .api import Json, run
-from .namespace import Namespace
-from .objects import image, is_ready, merged
-from .waiting import say, wait
+from deploy.harness.api import Json, run
+from deploy.harness.namespace import Namespace
+from deploy.harness.objects import image, is_ready, merged
+from deploy.harness.waiting import say, wait
 
 CHART = Path(__file__).resolve().parents[2] / "helm" / "oxkeeper-operator"
 

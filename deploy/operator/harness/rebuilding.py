@@ -2,9 +2,10 @@
 
 import secrets
 
-from .api import ApiError, Json
+from deploy.harness.api import ApiError, Json
+from deploy.harness.namespace import MERGE_PATCH, Namespace
+
 from .cluster import Cluster
-from .namespace import MERGE_PATCH, Namespace
 
 CLAIM = "PersistentVolumeClaim"
 #: The kinds in the order in which Velero restores them, after the claims.

@@ -5,10 +5,10 @@ import shutil
 
 import pytest
 
+from deploy.harness.waiting import FIGURES_PREFIX
 from deploy.operator.harness import Api, Cluster, Journal, Namespace, Operator
 from deploy.operator.harness.diagnostics import describe
 from deploy.operator.harness.operator import install_crds
-from deploy.operator.harness.waiting import FIGURES_PREFIX
 
 TEST_LIMIT_S = 1800
 NAMESPACE = pytest.StashKey[Namespace]()

@@ -9,8 +9,8 @@ from collections import Counter
 
 import pytest
 
+from deploy.harness.api import run
 from deploy.operator.harness import Cluster, Journal, figures, image, say, wait
-from deploy.operator.harness.api import run
 
 MINUTES = float(os.environ.get("OXKEEPER_FAULT_MINUTES", "60"))
 #: The label and the taint of the nodes that this test may drain and stop.

@@ -1,5 +1,6 @@
 """Waits for conditions, and prints progress and measurements."""
 
+import contextlib
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -14,7 +15,9 @@ FIGURES_PREFIX = "figures: "
 
 def say(text: str) -> None:
     """Prints a line of progress with the time in UTC, which the pods' logs also use."""
-    print(time.strftime("%H:%M:%S", time.gmtime()), text, flush=True)
+    # A reader that has gone away must not keep a run from cleaning up.
+    with contextlib.suppress(OSError):
+        print(time.strftime("%H:%M:%S", time.gmtime()), text, flush=True)
 
 
 def figures(**measured: object) -> None:

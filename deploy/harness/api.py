@@ -15,6 +15,7 @@ from .waiting import POLL_S, wait
 
 Json = dict[str, Any]
 
+JSON_TYPE = "application/json"
 REQUEST_LIMIT_S = 90
 COMMAND_LIMIT_S = 240
 
@@ -64,22 +65,24 @@ class Api:
         connection.sock.connect(str(self._socket))
         return connection
 
-    def text(self, method: str, path: str, body: object = None, content_type: str = "application/json") -> str:
+    def text(
+        self, method: str, path: str, body: object = None, content_type: str = JSON_TYPE, accept: str = "*/*"
+    ) -> str:
         """Returns the body of the response, or raises `ApiError`."""
         # A ControllerRevision keeps its data byte for byte, and cannot be adopted if that has spaces.
         content = None if body is None else json.dumps(body, separators=(",", ":"))
         with contextlib.closing(self.connect()) as connection:
-            connection.request(method, path, content, {"Content-Type": content_type})
+            connection.request(method, path, content, {"Content-Type": content_type, "Accept": accept})
             response = connection.getresponse()
             text = response.read().decode(errors="replace")
         if response.status >= 400:
             raise ApiError(response.status, text)
         return text
 
-    def request(self, method: str, path: str, body: object = None, content_type: str = "application/json") -> Json:
+    def request(self, method: str, path: str, body: object = None, content_type: str = JSON_TYPE) -> Json:
         return json.loads(self.text(method, path, body, content_type))
 
-    def follow(self, path: Callable[[], str], take: Callable[[str], None]) -> Callable[[], None]:
+    def follow(self, path: Callable[[], str], take: Callable[[str], None], accept: str = "*/*") -> Callable[[], None]:
         """Passes each line of a watch or a log to `take` in a thread, and returns a function that stops it.
 
         If the stream ends, it is opened again at `path()`.
@@ -88,7 +91,7 @@ class Api:
 
         def read() -> None:
             with contextlib.closing(self.connect()) as connection:
-                connection.request("GET", path())
+                connection.request("GET", path(), headers={"Accept": accept})
                 response = connection.getresponse()
                 while response.status == 200 and (line := response.readline()).endswith(b"\n") and not stopped.is_set():
                     take(line.decode(errors="replace").rstrip())

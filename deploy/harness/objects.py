@@ -27,18 +27,20 @@ def image(variable: str = "OXKEEPER_IMAGE") -> Json:
 
 
 def is_ready(pod: Json | None) -> bool:
-    """Whether the pod exists, is ready, and is not being deleted."""
+    """Whether the pod or node exists, is ready, and is not being deleted."""
     if not pod or "deletionTimestamp" in pod["metadata"]:
         return False
     return any(one["type"] == "Ready" and one["status"] == "True" for one in pod["status"].get("conditions", []))
 
 
-def tool_pod(name: str, command: list[str], volumes: dict[str, Json] | None = None, spec: Json | None = None) -> Json:
+def tool_pod(
+    name: str, command: list[str], volumes: dict[str, Json] | None = None, spec: Json | None = None, image: str = ""
+) -> Json:
     """A restricted client pod that runs `command` once in the server's image. Each volume is mounted at /NAME."""
     volumes = volumes or {}
     container = {
         "name": "tool",
-        "image": os.environ["OXKEEPER_IMAGE"],
+        "image": image or os.environ["OXKEEPER_IMAGE"],
         "imagePullPolicy": "IfNotPresent",
         "command": command,
         "volumeMounts": [{"name": volume, "mountPath": f"/{volume}"} for volume in volumes],

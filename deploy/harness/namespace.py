@@ -1,4 +1,4 @@
-"""A temporary namespace, and the objects in it."""
+"""A namespace, and the objects in it."""
 
 import secrets
 import subprocess
@@ -28,13 +28,17 @@ MERGE_PATCH = "application/merge-patch+json"
 
 
 class Namespace:
-    """Creates a namespace with a random name. Methods take kinds as manifests spell them, such as `StatefulSet`."""
+    """Creates a namespace with a random name, unless `existing` names one.
 
-    def __init__(self, api: Api, prefix: str = "oxkeeper-test") -> None:
+    Methods take kinds as manifests spell them, such as `StatefulSet`.
+    """
+
+    def __init__(self, api: Api, prefix: str = "oxkeeper-test", *, existing: str = "") -> None:
         self.api = api
-        self.name = f"{prefix}-{secrets.token_hex(3)}"
+        self.name = existing or f"{prefix}-{secrets.token_hex(3)}"
         self._path = f"/api/v1/namespaces/{self.name}"
-        self.create()
+        if not existing:
+            self.create()
 
     def create(self) -> None:
         """Creates the namespace, which must not exist."""

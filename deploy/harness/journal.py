@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass
 from .api import Json
 from .namespace import Namespace
 from .objects import tool_pod
-from .waiting import figures, wait
+from .waiting import LIMIT_S, figures, wait
 
 
 @dataclass
@@ -26,8 +26,12 @@ class Journal:
     """A writing client. As a context manager, it starts on entry and finishes on exit.
 
     `secret` is mounted at /secret for `flags` such as `--jaas`. `tls_secret` has ca.crt, tls.crt and tls.key.
-    `pod_spec` is merged into the pod's spec, for example to choose a node.
+    `pod_spec` is merged into the pod's spec, for example to choose a node. `image` replaces `OXKEEPER_IMAGE`.
     """
+
+    WAIT_LIMIT_S = LIMIT_S
+    #: The limit of the first connection, and of a check.
+    COMMAND_LIMIT_S = 180
 
     def __init__(
         self,
@@ -40,6 +44,7 @@ class Journal:
         secret: str = "",
         flags: Sequence[str] = (),
         pod_spec: Json | None = None,
+        image: str = "",
     ) -> None:
         self.namespace = namespace
         self.pod = f"journal-{secrets.token_hex(3)}"
@@ -54,7 +59,7 @@ class Journal:
         mounts = {"tls": tls_secret, "secret": secret}
         volumes = {mount: {"secret": {"secretName": name}} for mount, name in mounts.items() if name}
         command = [*self._command("write"), f"--rate={rate}", *self._access]
-        self._manifest = tool_pod(self.pod, command, volumes, pod_spec)
+        self._manifest = tool_pod(self.pod, command, volumes, pod_spec, image)
 
     def __enter__(self) -> "Journal":
         return self.start()
@@ -65,8 +70,7 @@ class Journal:
 
     def start(self) -> "Journal":
         """Creates the pod, and waits for its first writes."""
-        wait("the namespace admits pods", lambda: self.namespace.find("ServiceAccount", "default"))
-        self.namespace.apply(self._manifest)
+        self._create_pod()
         # A log that is followed continues across rotations. The timestamps identify lines that are read twice.
         log = f"{self.namespace.path('Pod', self.pod)}/log?follow=true&timestamps=true"
         self._stop_following = self.namespace.api.follow(lambda: log, self._take)
@@ -88,18 +92,21 @@ class Journal:
             assert phase != "Failed", f"the journal has stopped:\n{self.namespace.logs(self.pod, tailLines=5)}"
             return self.acknowledged >= target
 
-        wait("writes are acknowledged", has_written)
+        wait("writes are acknowledged", has_written, self.WAIT_LIMIT_S)
+
+    def longest_gap_ms(self, first: int = 0) -> int:
+        """The longest wait for an acknowledgement, among the writes from number `first` on."""
+        times = [time for number, time in sorted(self.acks.copy().items()) if number >= first - 1]
+        return max(later - earlier for earlier, later in itertools.pairwise(times))
 
     def check(self, member: str = "") -> Writes:
         """Counts the lost writes. After `stop`, name the pod of a member in which to run the check."""
-        times = [time for _, time in sorted(self.acks.copy().items())]
         lines = "".join(f"ack {number} 0\n" for number in range(self.acknowledged))
         command = [*self._command("check"), "--output=json", *([] if member else self._access)]
         done = self.namespace.exec(member or self.pod, *command, stdin=lines, check=False)
         assert '"lost"' in done.stdout, f"the journal could not be checked: {done.stdout}{done.stderr}"
         verdict = json.loads(done.stdout)
-        gap = max(later - earlier for earlier, later in itertools.pairwise(times))
-        return Writes(verdict["acknowledged"], verdict["lost"], gap, len(self._expiries))
+        return Writes(verdict["acknowledged"], verdict["lost"], self.longest_gap_ms(), len(self._expiries))
 
     def stop(self) -> None:
         """Stops writing without a check."""
@@ -117,8 +124,12 @@ class Journal:
         self.stop()
         return writes
 
+    def _create_pod(self) -> None:
+        wait("the namespace admits pods", lambda: self.namespace.find("ServiceAccount", "default"))
+        self.namespace.apply(self._manifest)
+
     def _command(self, name: str) -> list[str]:
-        return ["oxkeeper", "journal", name, f"--path={self.path}", "--limit=180s"]
+        return ["oxkeeper", "journal", name, f"--path={self.path}", f"--limit={self.COMMAND_LIMIT_S}s"]
 
     def _take(self, line: str) -> None:
         match line.split():
