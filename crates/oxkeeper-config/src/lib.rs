@@ -21,9 +21,6 @@
 //!
 //! This crate is internal, but `oxkeeper-server` re-exports all of it, so its API must not break.
 
-// A test in `tests/usage.rs` sets this, to make the compiler list the fields that the server uses.
-#![cfg_attr(report_uses, deprecated)]
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

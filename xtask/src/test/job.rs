@@ -40,11 +40,6 @@ impl Job {
         Job { stage, name: name.into(), command, limit: DEFAULT_LIMIT, is_rust_test: false }
     }
 
-    /// The name in the summary.
-    pub fn name(&self) -> &str {
-        &self.name
-    }
-
     /// One Rust test. It gets a process group, so that its servers end with it at the time limit.
     pub fn rust_test(stage: Stage, name: String, mut command: Command, limit: Duration) -> Job {
         command.process_group(0);

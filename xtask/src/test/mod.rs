@@ -110,7 +110,7 @@ fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Ou
         Job::new(Stage::Sim, format!("seeds {seeds}"), sim),
         Job::new(Stage::Explore, "short run", explore),
     ]);
-    let last = thread::scope(|scope| -> Outcome<Vec<Job>> {
+    thread::scope(|scope| {
         scope.spawn(|| {
             // Cargo locks the target directory, so its commands take turns on this thread.
             rust::doctests().run(report);
@@ -122,13 +122,9 @@ fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Ou
             jobs = rust::tests(binaries, suites.left_out, whole)?;
         }
         jobs.extend(suites.jobs()?);
-        // The test that runs Cargo comes last, because background jobs hold Cargo's lock.
-        let (last, jobs) = jobs.into_iter().partition(|job| job.name() == rust::CARGO_TEST);
         job::run_all(jobs, workers, report);
-        Ok(last)
-    })?;
-    job::run_all(last, 1, report);
-    Ok(())
+        Ok(())
+    })
 }
 
 fn run_second_tier(suites: &Suites<'_>, workers: usize) {

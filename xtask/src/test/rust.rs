@@ -21,9 +21,6 @@ const SHORT_ZAB_SEEDS: &str = "300";
 const SECURITY: &str = "oxkeeper-security";
 /// The package that only the stage `operator` builds, because its dependencies take minutes.
 const OPERATOR: &str = "oxkeeper-operator";
-/// The test that runs Cargo itself, and so needs the lock of the target directory.
-pub const CARGO_TEST: &str =
-    "oxkeeper-config tests::usage::the_server_reads_every_field_of_the_configuration";
 /// The arguments of the build with Kerberos.
 const KERBEROS_TARGETS: [&str; 6] =
     ["--features", "oxkeeper/gssapi", "--bin", "oxkeeper", "--test", "it"];

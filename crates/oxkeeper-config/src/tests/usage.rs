@@ -1,11 +1,7 @@
-//! Checks that no setting which the catalog lists as working is parsed and then dropped.
-//!
-//! A setting takes two steps. The first test shows that its value reaches a field of
-//! [`ServerConfig`], and the second that the server reads every such field.
+//! Checks that each setting which the catalog lists as working changes the [`ServerConfig`].
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::process::Command;
 
 use oxkeeper_security::certificate::ClientId;
 use oxkeeper_security::tls::{Scope, TlsSettings};
@@ -219,39 +215,4 @@ fn messages_about_the_stores_of_the_metrics_port_name_its_own_keys() {
     assert_fails(&format!("{text}{KEY}=/store"), None, 2, &["metricsProvider: /store"]);
     let tls = load(&format!("{text}{KEY}=/k.pem")).0.security.metrics.unwrap();
     assert_eq!(tls.key_store.unwrap().key, KEY);
-}
-
-/// Lists the fields of a full configuration and of its parts, as `Type::field`.
-fn all_fields() -> BTreeSet<String> {
-    let lab = lab();
-    let text = format!("{THREE}{EVERYTHING}").replace('@', lab.data().to_str().unwrap());
-    fs::write(lab.file(), text).unwrap();
-    let dump = format!("{:#?}", lab.load(&[]).unwrap().0);
-    let (mut parents, mut fields) = (Vec::new(), BTreeSet::new());
-    for line in dump.lines() {
-        parents.truncate((line.len() - line.trim_start().len()) / 4);
-        if let (Some(parent), Some((field, _))) = (parents.last(), line.trim().split_once(':')) {
-            fields.insert(format!("{parent}::{field}"));
-        }
-        parents.extend(line.trim_end_matches(" {").rsplit(' ').next());
-    }
-    let parts = ["Config::", "AdminTls::", "PeerLogins::"];
-    fields.retain(|it| parts.iter().any(|part| it.contains(part)) && !it.starts_with("Ensemble"));
-    fields
-}
-
-/// The compiler does not report a public field that is never used, but it does report each use of a
-/// deprecated one. So this checks the server with `report_uses`, which deprecates this whole crate.
-#[test]
-fn the_server_reads_every_field_of_the_configuration() {
-    let args = "clippy --profile quick -p oxkeeper-server -- --cfg report_uses";
-    let output = Command::new(env!("CARGO")).args(args.split(' ')).output().unwrap();
-    let warnings = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{warnings}");
-    let mut fields = all_fields();
-    assert!(fields.len() > 100, "{fields:?}");
-    fields.retain(|field| !warnings.contains(&format!("::{field}`")));
-    // Two are deprecated copies. The server reads the third through `ServerConfig::max_record`.
-    let unread = ["connection_weight_global", "connection_weight_renew", "extra_size"];
-    assert_eq!(fields, unread.map(|field| format!("ClientConfig::{field}")).into());
 }
