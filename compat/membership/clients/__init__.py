@@ -1,1 +1,0 @@
-"""Other projects' tests of reconfiguration and read-only mode."""

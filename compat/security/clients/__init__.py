@@ -1,1 +1,0 @@
-"""Other projects' tests of TLS and SASL."""
