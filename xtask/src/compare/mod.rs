@@ -7,7 +7,6 @@
 mod against;
 mod bench;
 mod crowds;
-mod curve;
 mod etcd;
 mod headline;
 mod load;
@@ -82,11 +81,8 @@ pub struct CompareArgs {
     /// Clients and servers speak TLS; rows load and single
     #[arg(long)]
     tls: bool,
-    /// Measure 1 to 1024 clients that wait for each answer, instead of the rows
-    #[arg(long, conflicts_with_all = ["rows", "tls"])]
-    curve: bool,
     /// Compare with an earlier commit of this repository, or with an executable file, in pairs of short runs
-    #[arg(long, value_name = "COMMIT", conflicts_with_all = ["rows", "tls", "curve"])]
+    #[arg(long, value_name = "COMMIT", conflicts_with_all = ["rows", "tls"])]
     against: Option<String>,
     /// Pairs of runs for each load
     #[arg(long, default_value_t = 10, requires = "against")]
@@ -167,9 +163,6 @@ pub fn run(args: &CompareArgs) -> Outcome {
         install::run()?;
     }
     let effort = args.effort()?;
-    if args.curve {
-        return curve::run(&effort, !args.quick && !args.no_write);
-    }
     let writes_pages = !args.no_write && !args.quick;
     let mut all = Samples::default();
     let mut failed = Vec::new();
