@@ -18,9 +18,9 @@ from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 
-from compat.availability.bench.plot import line_charts
 from compat.availability.servers import APACHE, LIMIT_S, production
 from compat.support import harness
+from compat.support.charts import line_charts
 from compat.support.measure import bench
 from compat.support.report import progress, table, title
 
