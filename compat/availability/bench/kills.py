@@ -1,24 +1,23 @@
-"""Kills the leader under pipelined writes, and counts disconnects, wrong writes and the gaps in acknowledgements.
+"""Kills the leader under pipelined writes, and counts disconnects and wrong writes.
 
 Half of the kills are early: each hits a new ensemble in its first seconds. The others all hit one ensemble.
 Each member has its own writers, which resume their session on the same member at once after a disconnect.
 They rest while the killed server restarts. At the end, every member's tree is compared with the acknowledged writes.
+`cargo xtask compare --rows failover` measures how long the writes pause.
 """
 
 import argparse
 import contextlib
 import operator
 import random
-import statistics
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from compat.availability.bench.failover import Failovers, audit_cells, disconnects
+from compat.availability.bench.failover import audit_cells, disconnects
 from compat.availability.bench.steady import LOAD
-from compat.availability.probes import Span, machine_probes, pauses
 from compat.availability.servers import LIMIT_S, leader_of, production
 from compat.support import harness
 from compat.support.measure import bench
@@ -36,8 +35,8 @@ EARLY_S = 3
 class Results:
     """The results of all ensembles of one kind."""
 
-    failovers: Failovers = field(default_factory=Failovers)
-    gaps: list[Span] = field(default_factory=list)
+    survivors: int = 0
+    disconnects: int = 0
     writers: list[Writer] = field(default_factory=list)
     defects: Defects = field(default_factory=Defects)
 
@@ -70,24 +69,18 @@ def kill_leaders(
     for server in group[args.voters :]:
         server.role = "observer"
     group.start(LIMIT_S)
-    failovers = results.failovers
     with Writers.pinned(group.servers * args.writers, args.depth) as writers:
         for delay_s in delays_s:
             leader = leader_of(group)
             survivors = writers.without(leader)
             time.sleep(delay_s)
             with saturated(group.followers()) if args.busy else contextlib.nullcontext():
-                earlier, since = disconnects(survivors), time.monotonic()
+                earlier = disconnects(survivors)
                 leader.kill()
-                exit_ms = 1000 * (time.monotonic() - since)
                 writers.wait_for_progress(survivors)
-                failovers.add(survivors, since, earlier)
-            results.gaps.append(Span(since, since + failovers.gaps_ms[-1] / 1000))
-            progress(
-                f"{kind}, kill {len(results.gaps)} ({directory.name}, after {delay_s:.2f} s): "
-                f"{failovers.gaps_ms[-1]:.0f} ms, {failovers.disconnects} disconnects; "
-                f"the process was gone within {exit_ms:.0f} ms"
-            )
+                results.survivors += len(survivors)
+                results.disconnects += disconnects(survivors) - earlier
+            progress(f"{kind}, {directory.name}, kill after {delay_s:.2f} s: {results.disconnects} disconnects so far")
             writers.pause()
             leader.start().wait_serving(LIMIT_S)
             writers.resume()
@@ -104,18 +97,12 @@ def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[
     results = Results()
     early = args.rounds // 2 if args.early is None else min(args.early, args.rounds)
     directory.mkdir(parents=True, exist_ok=True)
-    with machine_probes(directory) as machine:
-        for number in range(1, early + 1):
-            # The square puts half of the kills into the first quarter of the time.
-            kill_leaders(args, kind, directory / f"early-{number}", [EARLY_S * random.random() ** 2], results)
-        if delays_s := [random.uniform(0.02, 0.1) for _ in range(args.rounds - early)]:
-            kill_leaders(args, kind, directory / "later", [EARLY_S, *delays_s[1:]], results)
-    for pause in pauses(results.gaps):
-        progress(f"{kind}: {machine.describe(pause)}")
-    cells = results.failovers.cells()
-    if gaps_ms := results.failovers.gaps_ms[:early]:
-        cells[f"gap in the {early} early kills, median"] = f"{statistics.median(gaps_ms):,.0f} ms"
-        cells[f"gap in the {early} early kills, longest"] = f"{max(gaps_ms):,.0f} ms"
+    for number in range(1, early + 1):
+        # The square puts half of the kills into the first quarter of the time.
+        kill_leaders(args, kind, directory / f"early-{number}", [EARLY_S * random.random() ** 2], results)
+    if delays_s := [random.uniform(0.02, 0.1) for _ in range(args.rounds - early)]:
+        kill_leaders(args, kind, directory / "later", [EARLY_S, *delays_s[1:]], results)
+    cells = {"disconnects at surviving members": f"{results.disconnects} of {results.survivors}"}
     return cells | audit_cells(results.writers, results.defects), results.defects
 
 

@@ -7,21 +7,51 @@ over ten seconds with Apache ZooKeeper.
 
 import argparse
 import random
+import statistics
 import time
 from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from compat.availability import links
-from compat.availability.bench.failover import Failovers, audit_cells, disconnects
+from compat.availability.bench.failover import audit_cells, disconnects
 from compat.availability.checks import StaleReadCheck
 from compat.availability.servers import LIMIT_S, leader_of, production
-from compat.support.oracle import Defects
+from compat.support.oracle import Defects, longest_gap_s
 from compat.support.report import progress, table_by_kind
-from compat.support.writers import Writers
+from compat.support.writers import Writer, Writers
 
 FAULTS = {"stop": "stopped", "cut": "cut off"}
 #: The time in which a leader that is cut off can give a stale answer before its links are restored.
 STALE_ANSWER_S = 0.05
+
+
+@dataclass
+class Failovers:
+    """The effects of several faults of one sort on the clients of the surviving members."""
+
+    clients: int = 0
+    disconnects: int = 0
+    #: For each fault, the longest time in which no client had a write acknowledged.
+    gaps_ms: list[float] = field(default_factory=list)
+    #: For each fault, the longest time in which one client had none.
+    client_gaps_ms: list[float] = field(default_factory=list)
+
+    def add(self, survivors: Sequence[Writer], since: float, earlier_disconnects: int) -> None:
+        self.clients += len(survivors)
+        self.disconnects += disconnects(survivors) - earlier_disconnects
+        self.gaps_ms.append(1000 * longest_gap_s([writer.ledger for writer in survivors], since))
+        self.client_gaps_ms.append(1000 * max(longest_gap_s([writer.ledger], since) for writer in survivors))
+
+    def cells(self) -> dict[str, object]:
+        return {
+            "disconnects at surviving members": f"{self.disconnects} of {self.clients}",
+            "gap in acknowledged writes, median": f"{statistics.median(self.gaps_ms):,.0f} ms",
+            "gap in acknowledged writes, longest": f"{max(self.gaps_ms):,.0f} ms",
+            "gap of the slowest client, median": f"{statistics.median(self.client_gaps_ms):,.0f} ms",
+            "gap of the slowest client, longest": f"{max(self.client_gaps_ms):,.0f} ms",
+        }
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
