@@ -2,5 +2,5 @@
 
 
 def pytest_addoption(parser):
-    parser.addoption("--update", action="store_true", help="regenerate the renderings and prometheusrule.yaml")
+    parser.addoption("--update", action="store_true", help="regenerate the renderings and the kustomize files")
     parser.addoption("--server-dry-run", action="store_true", help="ask the API server that KUBECONFIG names")

@@ -1,7 +1,7 @@
 """What is published for Kubernetes holds together: names, selectors, ports, flags, pod security, rules, renderings.
 
     python -m pytest deploy/tests                    `kubectl` and `helm` on PATH, or named by $HELM
-    python -m pytest deploy/tests --update           regenerates the renderings and prometheusrule.yaml
+    python -m pytest deploy/tests --update           regenerates the renderings and the kustomize files
     python -m pytest deploy/tests --server-dry-run   lets the API server that KUBECONFIG names judge every set as well
 
 Source: docs/spec/kubernetes.md 1, 2, 6, 7, 8, 10, 11, docs/spec/operations.md 4.

@@ -1,7 +1,6 @@
-# Who may talk to the servers, and with whom they may talk. Only a network plugin that enforces policies heeds this.
-#
-# Kubelet's probes (8080) come from the pod's own node. Most plugins always let the node's traffic in; with one that does
-# not, add an ipBlock of the node addresses to the rule of 7000 and 8080, else no member becomes ready.
+# Do not edit: `python -m pytest deploy/tests --update` generates this file from deploy/helm/oxkeeper.
+# Kubelet's probes come from the pod's own node, whose traffic most network plugins always let in; with one that does not,
+# add an ipBlock of the node addresses to the rule for the ports 7000 and 8080.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -27,7 +26,6 @@ spec:
     # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
     - port: 2181
       protocol: TCP
-  # Clients are pods of this namespace with this label. For those of another one, add its namespaceSelector.
   - from:
     - podSelector:
         matchLabels:
@@ -35,7 +33,6 @@ spec:
     ports:
     - port: 2181
       protocol: TCP
-  # Monitoring: kubectl label namespace <where Prometheus runs> zookeeper-monitoring=true
   - from:
     - namespaceSelector:
         matchLabels:

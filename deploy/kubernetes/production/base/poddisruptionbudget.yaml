@@ -1,4 +1,4 @@
-# One at a time, with five members too: one for maintenance, one for an accident.
+# Do not edit: `python -m pytest deploy/tests --update` generates this file from deploy/helm/oxkeeper.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -7,7 +7,6 @@ metadata:
     app: zk
 spec:
   maxUnavailable: 1
-  # The default, stated: a member that runs without being ready may hold data that a recovery needs.
   unhealthyPodEvictionPolicy: IfHealthyBudget
   selector:
     matchLabels:

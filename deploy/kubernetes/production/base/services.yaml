@@ -1,3 +1,4 @@
+# Do not edit: `python -m pytest deploy/tests --update` generates this file from deploy/helm/oxkeeper.
 # The names of the servers, for each other.
 apiVersion: v1
 kind: Service

@@ -1,3 +1,4 @@
+# Do not edit: `python -m pytest deploy/tests --update` generates this file from deploy/helm/oxkeeper.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -6,12 +7,10 @@ metadata:
     app: zk
 spec:
   serviceName: zk-hs
-  # Never change this number alone: --servers below names the members (production.md,
-  # "Changing the number of members").
+  # Never change this number alone: --servers below names the members.
   replicas: 3
   # All at once: a member is ready when there is a quorum, so the first alone would wait for ever.
   podManagementPolicy: Parallel
-  # A member must stay ready for so long, in seconds, before the next one is replaced.
   minReadySeconds: 10
   updateStrategy:
     type: RollingUpdate
@@ -88,36 +87,29 @@ spec:
         - name: admin
           containerPort: 8080
         resources:
+          limits:
+            memory: 1Gi
           requests:
             cpu: 500m
             memory: 1Gi
-          # That of memory is the request, so that the node has it. None for cpu: a throttled server misses its ticks.
-          limits:
-            memory: 1Gi
-        # Up to 5 minutes until the process answers. It does so before the database is loaded.
+        # Until the process answers; it does so before the database is loaded.
         startupProbe:
-          httpGet:
-            port: admin
-            path: /livez
+          httpGet: {port: admin, path: /livez}
+          failureThreshold: 60
           periodSeconds: 5
           timeoutSeconds: 3
-          failureThreshold: 60
         # Never the quorum: its loss would restart all members, and keep them from recovering.
         livenessProbe:
-          httpGet:
-            port: admin
-            path: /livez
+          httpGet: {port: admin, path: /livez}
+          failureThreshold: 6
           periodSeconds: 10
           timeoutSeconds: 5
-          failureThreshold: 6
         # In a quorum and synchronized: what clients need, and what a drain and an update must wait for.
         readinessProbe:
-          httpGet:
-            port: admin
-            path: /readyz
+          httpGet: {port: admin, path: /readyz}
+          failureThreshold: 2
           periodSeconds: 5
           timeoutSeconds: 3
-          failureThreshold: 2
         lifecycle:
           preStop:
             # The time that Services need to leave this member out.
@@ -147,7 +139,6 @@ spec:
         emptyDir:
           sizeLimit: 16Mi
   volumeClaimTemplates:
-  # Snapshots, epochs, myid.
   - metadata:
       name: datadir
     spec:
@@ -155,7 +146,6 @@ spec:
       resources:
         requests:
           storage: 20Gi
-  # The transaction log, on its own: each write waits for it, and a snapshot must not be in its way.
   - metadata:
       name: logdir
     spec:
