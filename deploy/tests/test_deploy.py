@@ -96,7 +96,7 @@ def text(name):
 
 
 def objects(name):
-    return [one for one in yaml.safe_load_all(text(name)) if one]
+    return [one for one in yaml.load_all(text(name), yaml.CSafeLoader) if one]
 
 
 def of_kind(name, kind):

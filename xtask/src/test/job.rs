@@ -46,6 +46,14 @@ impl Job {
         Job { limit, is_rust_test: true, ..Job::new(stage, name, command) }
     }
 
+    pub fn stage(&self) -> Stage {
+        self.stage
+    }
+
+    pub fn is_rust_test(&self) -> bool {
+        self.is_rust_test
+    }
+
     /// Replaces the default time limit.
     pub fn with_limit(self, limit: Duration) -> Job {
         Job { limit, ..self }

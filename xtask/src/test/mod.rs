@@ -12,6 +12,7 @@ mod api;
 mod checks;
 mod job;
 mod lists;
+mod progress;
 mod released;
 mod report;
 mod rust;
@@ -35,6 +36,9 @@ use crate::{image, install, manual};
 /// failure belongs to the change under test. `cargo xtask sim --fresh` tries new ones.
 const SHORT_SIM_SEEDS: &str = "0..50";
 const WHOLE_SIM_SEEDS: &str = "0..1000";
+const FIRST_TIER_TIME: &str =
+    "On two cores, the first tier takes about 20 minutes, or half of that if it is already built.";
+const BUILD_TIME: &str = "The build is running. The first one takes about 10 minutes on two cores.";
 
 #[derive(Args)]
 pub struct TestArgs {
@@ -63,6 +67,9 @@ pub fn run(args: &TestArgs) -> Outcome {
     let logs = target_dir().join("test-logs");
     fs::create_dir_all(&logs)?;
     eprintln!("The output of each job goes to a file in {}.", logs.display());
+    if !selection.whole {
+        eprintln!("{FIRST_TIER_TIME}");
+    }
     let report = Report::new(selection, logs);
     let suites = Suites { args, report: &report, left_out: &left_out };
     let cores = thread::available_parallelism().map_or(1, usize::from);
@@ -97,7 +104,7 @@ fn install_and_build(report: &Report) -> Vec<TestBinary> {
             checks::deny(report);
             report.step(Stage::Manual, "site and links", manual::run);
         });
-        rust::build(report)
+        progress::during(report, || BUILD_TIME.to_owned(), || rust::build(report))
     })
 }
 
@@ -122,7 +129,7 @@ fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Ou
             jobs = rust::tests(binaries, suites.left_out, whole)?;
         }
         jobs.extend(suites.jobs()?);
-        job::run_all(jobs, workers, report);
+        progress::run_all(jobs, workers, report);
         Ok(())
     })
 }

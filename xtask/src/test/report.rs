@@ -89,11 +89,15 @@ impl Report {
                 Ok(()) => "passed".to_owned(),
                 Err(failure) => format!("FAILED ({failure})"),
             };
-            let (now, took) = (self.start.elapsed().as_secs(), record.took.as_secs_f64());
-            let stage = record.stage.name();
-            eprintln!("[{now:>4} s] {stage}: {}: {result} in {took:.1} s", record.name);
+            let (stage, took) = (record.stage.name(), record.took.as_secs_f64());
+            self.show(&format!("{stage}: {}: {result} in {took:.1} s", record.name));
         }
         lock(&self.records).push(record);
+    }
+
+    /// Prints a line of progress, with the time since the start.
+    pub fn show(&self, line: &str) {
+        eprintln!("[{:>4} s] {line}", self.start.elapsed().as_secs());
     }
 
     /// Prints the stages, the skips and the failures. With `strict`, a skip that is not in

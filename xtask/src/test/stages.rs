@@ -19,7 +19,7 @@ pub enum Stage {
     Clippy,
     /// rustdoc, with warnings denied (second tier)
     Doc,
-    /// Check that the fuzz targets compile
+    /// Check that the fuzz targets compile (second tier)
     Fuzz,
     /// Build the server, the simulator, the explorer and the Rust tests
     Build,
@@ -102,7 +102,7 @@ impl Stage {
     }
 
     fn is_second_tier(self) -> bool {
-        self == Stage::Doc || Stage::Kerberos <= self
+        matches!(self, Stage::Doc | Stage::Fuzz) || Stage::Kerberos <= self
     }
 
     /// Whether this stage cannot run without the stage `other`.
