@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from deploy.operator.harness import Cluster, Journal, Operator, figures, holds, image, wait
+from deploy.operator.harness import Cluster, Journal, Operator, figures, holds, image, say, wait
 
 
 @contextlib.contextmanager
@@ -22,6 +22,9 @@ def connecting(namespace, client):
 
     def count(line):
         event = json.loads(line)
+        if event["type"] == "ERROR":
+            # This is no slice. The watch is opened again, and then reports the present slices.
+            return say(f"the watch has ended: {line}")
         endpoints = [] if event["type"] == "DELETED" else event["object"].get("endpoints") or []
         counts.append(sum(one["conditions"]["ready"] for one in endpoints))
 

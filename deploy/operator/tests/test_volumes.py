@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from deploy.operator.harness import Outages, holds, tool_pod, wait
+from deploy.operator.harness import Journal, Outages, holds, tool_pod, wait
 from deploy.operator.harness.faults import held_down
 
 EXPANDABLE = "OXKEEPER_EXPANDABLE_STORAGE_CLASS"
@@ -53,15 +53,27 @@ def test_refused_expansion_is_reported_and_replacement_completes_it(cluster, jou
     assert capacities(cluster, "datadir") == ["2Gi"] * 3
 
 
+def unpurged_small_log(guard):
+    server = {"purgeInterval": 0, "config": {"preAllocSize": "1024", "oxkeeper.guard": guard}}
+    return pytest.param(guard, marks=pytest.mark.spec(storage={"log": volume(EXPANDABLE, size="16Mi")}, server=server))
+
+
 @pytest.mark.needs(EXPANDABLE)
-@pytest.mark.spec(storage={"log": volume(EXPANDABLE, size="16Mi")}, server={"config": {"preAllocSize": "1024"}})
-def test_expansion_repairs_full_volumes(cluster, journal):
+@pytest.mark.parametrize("guard", [unpurged_small_log("enforce"), unpurged_small_log("off")])
+def test_expansion_repairs_full_volumes(cluster, journal, guard):
+    if guard == "enforce":
+        # A journal ends at the first refusal.
+        journal.finish()
     # At 4 MB per second, this also fills the 1 GiB to which many drivers round up.
     load = ["--workload=write", "--connections=1", "--znodes=1", "--size=500000", "--rate=8", "--duration=10m"]
     cluster.namespace.apply(tool_pod("filler", ["oxkeeper", "bench", "--connect=zk-cs:2181", *load]))
-    cluster.wait_health("Unavailable")
-    cluster.wait_condition("AllMembersReady", "False", text="No space left on device")
-    cluster.wait_condition("VolumesReady", "False", "VolumeFull")
+    if guard == "off":
+        cluster.wait_health("Unavailable")
+        cluster.wait_condition("AllMembersReady", "False", text="No space left on device")
+        cluster.wait_condition("VolumesReady", "False", "VolumeFull")
+    else:
+        cluster.wait_condition("NoProblems", "False", text="disk-full")
+        holds("all members keep serving", lambda: cluster.condition("AllMembersReady")["status"] == "True")
     cluster.namespace.delete("Pod", "filler")
     wait("the load has ended", lambda: not cluster.namespace.find("Pod", "filler"))
 
@@ -69,6 +81,8 @@ def test_expansion_repairs_full_volumes(cluster, journal):
     cluster.patch(storage={"log": {"size": "2Gi"}})
     cluster.wait_healthy()
     assert cluster.claim_uids() == claims
+    assert journal.check("zk-0").lost == 0
+    Journal(cluster.namespace).start().finish()
 
 
 def test_replace_volume_task_runs_only_once(cluster, journal):
