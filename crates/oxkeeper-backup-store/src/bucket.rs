@@ -57,10 +57,11 @@ impl Bucket {
 
     pub async fn write(
         &self,
-        path: &Path,
+        path: &str,
         payload: PutPayload,
         WriteMode { checks_first, is_conditional }: WriteMode,
     ) -> Result<(), RequestError> {
+        let path = &parse(path)?;
         let mut pauses = BUSY_PAUSES.into_iter();
         loop {
             if checks_first {
@@ -137,7 +138,8 @@ impl Bucket {
         self.checksum_client.get_or_init(|| self.clients.with_checksums()).as_deref()
     }
 
-    pub async fn read(&self, path: &Path) -> Result<Vec<u8>, RequestError> {
+    pub async fn read(&self, path: &str) -> Result<Vec<u8>, RequestError> {
+        let path = &parse(path)?;
         let failed = |error: Error| match is_missing_object(&error) {
             true => RequestError::NotFound,
             false => self.explain(&error, false),
@@ -161,7 +163,8 @@ impl Bucket {
 
     /// Lists a folder, and asks the store to begin after the name `after`. The result has earlier
     /// names too if the store cannot do that.
-    pub async fn list(&self, folder: &Path, after: Option<&str>) -> Result<Listing, RequestError> {
+    pub async fn list(&self, folder: &str, after: Option<&str>) -> Result<Listing, RequestError> {
+        let folder = &parse(folder)?;
         let prefix = (!folder.as_ref().is_empty()).then(|| format!("{folder}/"));
         let prefix = prefix.as_deref();
         let after = after.filter(|after| self.clients.lists_from_offset && !after.is_empty());
@@ -202,7 +205,8 @@ impl Bucket {
         Ok(listing)
     }
 
-    pub async fn delete(&self, paths: &[Path]) -> Result<(), RequestError> {
+    pub async fn delete(&self, paths: &[String]) -> Result<(), RequestError> {
+        let paths = paths.iter().map(|path| parse(path)).collect::<Result<Vec<_>, _>>()?;
         let at_once = if self.cloud == Cloud::Azure { AZURE_BATCH } else { PARALLEL_DELETES };
         for paths in paths.chunks(at_once) {
             let paths: Vec<_> = paths.iter().cloned().map(Ok).collect();
@@ -243,4 +247,8 @@ fn is_about_kms(error: &Error) -> bool {
 fn is_missing_object(error: &Error) -> bool {
     matches!(error, Error::NotFound { .. })
         && !Answer::of(error).is_some_and(|answer| answer.is_missing_bucket())
+}
+
+fn parse(path: &str) -> Result<Path, RequestError> {
+    Path::parse(path).map_err(|error| RequestError::Failed(explain::root_cause(&error, &[])))
 }

@@ -30,7 +30,7 @@ fn innermost(error: &(dyn Error + 'static)) -> String {
 
 impl Answer {
     /// Returns `None` if the request had no answer.
-    pub fn of(error: &object_store::Error) -> Option<Answer> {
+    pub fn of(error: &(dyn Error + 'static)) -> Option<Answer> {
         let text = error.to_string();
         let (_, rest) = text.split_once(BEFORE_STATUS)?;
         let code = rest.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>"));
@@ -117,7 +117,7 @@ pub(crate) fn root_cause(error: &(dyn Error + 'static), secrets: &[String]) -> S
 
 /// The cause of a failed request to an object store, and a hint.
 pub(crate) fn of_bucket(
-    error: &object_store::Error,
+    error: &(dyn Error + 'static),
     is_conditional: bool,
     secrets: &[String],
 ) -> String {

@@ -15,26 +15,39 @@
 //! | `credentials` | reads credentials from a file or the environment |
 //! | `explain` | turns a failed request into one line without secrets |
 //! | `encryption` | encrypts and decrypts objects with age |
+//! | `features` | refuses cloud stores and keys in a build without their Cargo features |
 //! | `service` | runs the uploader, pruning and verification as a [`Service`] |
 //! | `site` | tells a data directory from its copy, and a mounted folder from its mount point |
 //!
 //! This crate is internal to Oxkeeper, and its API may change in any release.
 
+#![cfg_attr(
+    not(feature = "cloud-stores"),
+    allow(dead_code, reason = "only buckets need credentials and HTTP answers")
+)]
+
+#[cfg(feature = "cloud-stores")]
 mod bucket;
+#[cfg(feature = "cloud-stores")]
 mod cloud;
 mod credentials;
+#[cfg_attr(not(feature = "encryption"), path = "no_encryption.rs")]
 mod encryption;
 mod explain;
+mod features;
 mod folder;
 mod read_only;
 mod remote;
 mod request;
 mod service;
 mod site;
+#[cfg(feature = "cloud-stores")]
 mod sovereign;
 #[cfg(test)]
+#[cfg(all(feature = "cloud-stores", feature = "encryption"))]
 mod tests;
 
+pub use features::check_features;
 pub use folder::is_backup_folder;
 pub use read_only::{Opener, ReadOnly};
 pub use remote::{Remote, open, open_or_create};

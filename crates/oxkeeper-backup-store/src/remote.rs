@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use object_store::path::Path;
 use oxkeeper_backup::store::{Listing, Pending};
 use oxkeeper_backup::{Store, StoreError};
 use oxkeeper_config::{BackupLocation, BackupStoreConfig};
@@ -15,13 +14,14 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tracing::instrument::WithSubscriber;
 
+use crate::OpenError;
+#[cfg(feature = "cloud-stores")]
 use crate::bucket::Bucket;
 use crate::credentials::Variables;
 use crate::encryption::Keys;
 use crate::folder::Folder;
 use crate::folder::threads::FILE_THREADS;
-use crate::request::{RequestError, WriteMode};
-use crate::{OpenError, cloud};
+use crate::request::{RequestError, WriteMode, object_path};
 
 /// How long closing a store waits for file operations, which may hang on a network file system.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -53,9 +53,11 @@ impl Remote {
     pub(crate) fn new(
         config: &BackupStoreConfig,
         create: bool,
+        #[cfg_attr(not(feature = "cloud-stores"), expect(unused_variables))]
         environment: &Variables,
     ) -> Result<Remote, OpenError> {
         let location = config.check().map_err(OpenError::Invalid)?;
+        crate::check_features(config)?;
         let keys = Keys::load(config)?;
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
@@ -72,24 +74,28 @@ impl Remote {
         let handle = runtime.handle().clone();
         // From here on, an error drops the runtime without waiting for a blocked file operation.
         let executor = Executor(Some(runtime));
-        let mut description = config.url.clone();
-        let (objects, prefix) = match location {
+        let (objects, prefix, description) = match location {
             BackupLocation::Folder(top) => {
                 let opening = handle.spawn(Folder::open(top, create));
                 let opened = pollster::block_on(tokio::task::coop::unconstrained(opening));
                 let folder =
                     opened.map_err(|error| OpenError::Unavailable(error.to_string()))??;
-                (Objects::Folder(folder), String::new())
+                (Objects::Folder(folder), String::new(), config.url.clone())
             }
+            #[cfg(feature = "cloud-stores")]
             BackupLocation::Bucket { cloud, bucket, prefix } => {
                 let variables = Variables::load(cloud, config, environment)?;
-                let clients = cloud::open((cloud, &bucket), config, &variables, environment)?;
-                if let Some(endpoint) = cloud::endpoint(config, &variables) {
-                    description = format!("{description} at {endpoint}");
-                }
+                let clients =
+                    crate::cloud::open((cloud, &bucket), config, &variables, environment)?;
+                let description = match crate::cloud::endpoint(config, &variables) {
+                    Some(endpoint) => format!("{} at {endpoint}", config.url),
+                    None => config.url.clone(),
+                };
                 let bucket = Bucket::new(cloud, clients, variables.secrets());
-                (Objects::Bucket(Box::new(bucket)), prefix)
+                (Objects::Bucket(Box::new(bucket)), prefix, description)
             }
+            #[cfg(not(feature = "cloud-stores"))]
+            BackupLocation::Bucket { .. } => unreachable!("check_features refuses buckets"),
         };
         let (url, conditional_put) = (config.url.clone(), config.conditional_put);
         let backend = Backend { objects, prefix, url, description, conditional_put };
@@ -232,6 +238,7 @@ enum Write {
 
 enum Objects {
     Folder(Folder),
+    #[cfg(feature = "cloud-stores")]
     Bucket(Box<Bucket>),
 }
 
@@ -247,12 +254,12 @@ struct Backend {
 }
 
 impl Backend {
-    fn path(&self, name: &str) -> Result<Path, StoreError> {
+    fn path(&self, name: &str) -> Result<String, StoreError> {
         let whole = match self.prefix.as_str() {
             "" => name.to_owned(),
             prefix => format!("{prefix}/{name}"),
         };
-        Path::parse(whole).map_err(|_| self.failed("use", name, "it is not a valid object name"))
+        object_path(&whole).ok_or_else(|| self.failed("use", name, "it is not a valid object name"))
     }
 
     fn failed(&self, verb: &str, name: &str, cause: &str) -> StoreError {
@@ -283,7 +290,8 @@ impl Backend {
         let is_conditional = write != Write::Replace && self.conditional_put;
         let mode = WriteMode { checks_first: write == Write::Create, is_conditional };
         let written = match &self.objects {
-            Objects::Folder(folder) => folder.write(path.into(), bytes, mode).await,
+            Objects::Folder(folder) => folder.write(path, bytes, mode).await,
+            #[cfg(feature = "cloud-stores")]
             Objects::Bucket(bucket) => bucket.write(&path, bytes.into(), mode).await,
         };
         let verb = if is_conditional { "create" } else { "write" };
@@ -293,7 +301,8 @@ impl Backend {
     async fn read(self: Arc<Self>, name: String) -> Result<Vec<u8>, StoreError> {
         let path = self.path(&name)?;
         let bytes = match &self.objects {
-            Objects::Folder(folder) => folder.read(path.into()).await,
+            Objects::Folder(folder) => folder.read(path).await,
+            #[cfg(feature = "cloud-stores")]
             Objects::Bucket(bucket) => bucket.read(&path).await,
         };
         bytes.map_err(|error| self.explain("read", &name, error))
@@ -306,7 +315,8 @@ impl Backend {
     ) -> Result<Listing, StoreError> {
         let path = self.path(&name)?;
         let listed = match &self.objects {
-            Objects::Folder(folder) => folder.list(path.into()).await,
+            Objects::Folder(folder) => folder.list(path).await,
+            #[cfg(feature = "cloud-stores")]
             Objects::Bucket(bucket) => bucket.list(&path, after.as_deref()).await,
         };
         let mut listing = listed.map_err(|error| self.explain("list", &name, error))?;
@@ -321,13 +331,14 @@ impl Backend {
         let failed = |error| self.explain("delete objects in", "", error);
         match &self.objects {
             Objects::Folder(folder) => {
-                let deletions = stream::iter(paths).map(|path| folder.delete(path.into()));
+                let deletions = stream::iter(paths).map(|path| folder.delete(path));
                 let mut results = deletions.buffered(FILE_THREADS);
                 while let Some(result) = results.next().await {
                     result.map_err(failed)?;
                 }
                 Ok(())
             }
+            #[cfg(feature = "cloud-stores")]
             Objects::Bucket(bucket) => bucket.delete(&paths).await.map_err(failed),
         }
     }

@@ -1,4 +1,4 @@
-//! The modes, failures and limits that requests to folders and to buckets have in common.
+//! The paths, modes, failures and limits that requests to folders and to buckets have in common.
 
 use std::time::Duration;
 
@@ -17,6 +17,17 @@ pub(crate) const TOO_LARGE: &str =
 /// Returns the time that a request may take for `bytes`, on top of [`BASE_TIMEOUT`].
 pub(crate) fn transfer_time(bytes: u64) -> Duration {
     Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
+}
+
+/// Returns `name` without a slash at either end, or `None` if a part of it is empty, is `.` or
+/// `..`, or has a control character. Buckets have the same rule, and no path can leave a folder.
+pub(crate) fn object_path(name: &str) -> Option<String> {
+    let name = name.strip_prefix('/').unwrap_or(name);
+    let path = name.strip_suffix('/').unwrap_or(name);
+    let is_valid = |part: &str| {
+        !matches!(part, "" | "." | "..") && !part.contains(|c: char| c.is_ascii_control())
+    };
+    (name.is_empty() || path.split('/').all(is_valid)).then(|| path.to_owned())
 }
 
 /// How a write avoids replacing an object. With neither field set, it replaces the object.

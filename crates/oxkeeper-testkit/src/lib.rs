@@ -39,6 +39,12 @@
 //!
 //! The servers log through `tracing`. Install a subscriber to see their logs.
 //!
+//! # Cargo features
+//!
+//! `cloud-stores` allows backups to S3, GCS and Azure, and `encryption` allows encrypted backups.
+//! Both are on by default, and `default-features = false` shortens the build. A server refuses to
+//! start with a setting that needs a missing feature.
+//!
 //! # Settings
 //!
 //! [`TestServer::start_with`] and [`TestEnsemble::start_with`] take `zoo.cfg` settings as pairs of

@@ -204,3 +204,12 @@ fn a_writer_sweeps_only_old_temporary_files_of_the_backup() {
     drop(writer);
     assert!(kept.iter().all(|path| path.exists()));
 }
+
+#[test]
+fn folders_and_buckets_accept_the_same_names() {
+    for name in ["", "/", "//", "/a/b/", "//a", "a//b", "a//", ".", "a/../b", "..a", "a\n", "é %2F"]
+    {
+        let in_bucket = object_store::path::Path::parse(name).ok().map(String::from);
+        assert_eq!(crate::request::object_path(name), in_bucket, "{name:?}");
+    }
+}

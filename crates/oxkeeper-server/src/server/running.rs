@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use oxkeeper_backup_store::Service;
+use oxkeeper_backup_store::{Service, check_features};
 use oxkeeper_node::{LoadSettings, LoadedState, Started, StoreSettings, load_at_start};
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_replica::{Audit, Input, Shared};
@@ -19,7 +19,7 @@ use crate::base::mailbox::Mailbox;
 use crate::client::listeners::ClientListeners;
 use crate::client::parked::Pool;
 use crate::client::port::ClientPort;
-use crate::config::ServerConfig;
+use crate::config::{LoadError, ServerConfig};
 use crate::driver::backup::{self, Hold};
 use crate::driver::buffers::BufferLimits;
 use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer};
@@ -132,6 +132,10 @@ impl Prepared {
         store: &StoreSettings,
         after_load: fn(),
     ) -> Result<Prepared, StartError> {
+        if let Some(backup) = &config.backup {
+            check_features(&backup.store)
+                .map_err(|error| LoadError::Security(error.to_string()))?;
+        }
         config.data.prepare()?;
         let disk = RealDisk::open(&config.data.data_dir, &config.data.log_dir, config.data.create)?;
         let transports = Transports::open(&config.security)?;

@@ -5,6 +5,7 @@
 mod api;
 #[cfg(target_os = "linux")]
 mod embedded;
+mod features;
 
 use std::time::Duration;
 
