@@ -19,7 +19,8 @@ const CRATES: [&str; 9] =
 const RUSTDOC_FLAGS: &str = "-Zunstable-options --output-format=json --document-private-items \
                              --document-hidden-items --cap-lints=allow";
 
-/// One job for each crate, which fails on a change that would need a new major version.
+/// One job for each crate, which fails on a change that would need a new major version, and
+/// one for the testkit without its default features.
 pub fn jobs() -> Outcome<Vec<Job>> {
     let checker = install::cargo_semver_checks()?;
     let directory = target_dir().join("api");
@@ -35,7 +36,15 @@ pub fn jobs() -> Outcome<Vec<Job>> {
         check.arg("--current-rustdoc").arg(current.join(file(name)));
         Job::new(Stage::Api, format!("oxkeeper-{name}"), check)
     };
-    Ok(CRATES.map(job).into())
+    Ok(CRATES.map(job).into_iter().chain([lean_testkit()]).collect())
+}
+
+/// Builds and tests the testkit as a project does that turns off its default features.
+fn lean_testkit() -> Job {
+    let mut test = rust::cargo_in_profile("test");
+    test.args(["--locked", "-p", "oxkeeper-testkit", "--no-default-features"]);
+    test.args(["--test", "it", "features::"]);
+    Job::new(Stage::Api, "the testkit without features", test)
 }
 
 /// Writes the JSON descriptions of a workspace's crates into `out`. It reuses the dependencies of
