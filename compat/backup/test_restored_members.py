@@ -19,8 +19,8 @@ def ensemble_id(site):
 
 def test_both_runbooks_begin_a_new_ensemble_in_the_home_of_the_servers_user(backup, tmp_path):
     [rename] = blocks("operations.md", "Replacing a member's data")
-    [copy] = blocks("backup-by-hand.md", "Copying the data files")
-    [from_copy] = blocks("backup-by-hand.md", "Restoring the data files")
+    [copy] = blocks("backup.md", "Copying the data files")
+    [from_copy] = blocks("backup.md", "Restoring the data files")
     [from_backup] = (block for block in blocks("backup.md", "Restoring an ensemble") if "--to" in block)
     files = str(tmp_path / "copy")
     with Site(tmp_path, **backup.settings(interval=ENSEMBLE_INTERVAL)) as site:

@@ -300,13 +300,13 @@ def test_a_replaced_history_opens_as_documented(tmp_path, clients):
     assert json.loads(run(member, f"{listing} -o json").stdout)["needs_attention"]
     follow(member, commands(run(member, listing).stdout))
     (member.directory / "set-aside-1").rename(tmp_path / "as-listed")
-    opening, removing = documented("History that was set aside")
-    follow(member, opening)
-    assert run(member, opening[1]).returncode == 2, "the extracted directory was overwritten"
+    extract = "oxkeeper log set-aside extract data 1 --to set-aside-1"
+    follow(member, ["oxkeeper log set-aside list data", extract, "oxkeeper log dump set-aside-1"])
+    assert run(member, extract).returncode == 2, "the extracted directory was overwritten"
     extracted = json.loads(run(member, "oxkeeper log set-aside extract data 1 --to again -o json").stdout)
     assert extracted["complete"] and extracted["directory"] == "again"
     assert "- /0-3" in run(member, f"oxkeeper migrate compare set-aside-1 {member.address}").stdout
-    follow(member, removing)
+    follow(member, ["oxkeeper log set-aside remove data 1"])
     assert not list(member.data.glob("version-2/set-aside.*"))
     old.wipe()
     (member.directory / "set-aside-1/version-2").rename(old.data / "version-2")

@@ -229,7 +229,7 @@ def test_a_disk_is_full(site):
 
 
 def test_a_copy_of_the_data_files_is_taken_and_restored(site, tmp_path):
-    (take,), (restore,) = (blocks("backup-by-hand.md", f"{verb} the data files") for verb in ("Copying", "Restoring"))
+    (take,), (restore,) = (blocks("backup.md", f"{verb} the data files") for verb in ("Copying", "Restoring"))
     backup = str(tmp_path / "backup")
     separate_logs(site[0])
     shell(site, site[0], take, BACKUP=backup)

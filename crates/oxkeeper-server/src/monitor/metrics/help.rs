@@ -215,7 +215,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("guard_refused_watches_total", Counter, "requests", "Number of requests for watches, further identities or huge replies that the guard has refused.").own(),
         entry("guard_refused_sessions_total", Counter, "sessions", "Number of new sessions that the guard has refused.").own(),
     ] },
-    Section { title: "Signs of trouble", note: "`oxkeeper status` reads the same facts from [`oxst`](diagnostics.md#the-evidence).", entries: &[
+    Section { title: "Signs of trouble", note: "`oxkeeper status` reads the same facts from [`oxst`](spec/diagnostics.md#the-evidence).", entries: &[
         entry("memory_used_bytes", Gauge, "bytes", "Memory that counts against memory_limit_bytes, in bytes. It includes other processes in the control group, but not the page cache.").own(),
         entry("memory_limit_bytes", Gauge, "bytes", "Current memory limit of the control group in bytes, or the memory of the machine if that is lower.").own(),
         entry("unplanned_elections_total", Counter, "elections", "Number of new epochs that this voter entered after it had lost its leader or its quorum without notice.").own(),
