@@ -1,20 +1,20 @@
 """docs/metrics.md describes the metrics that running servers export."""
 
 import re
-from pathlib import Path
 
 from compat.admin.servers import ask, ensemble
 from compat.support import rawclient as wire
+from compat.support.manual import DOCS
 from compat.support.sessions import connect
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "metrics.md"
+PAGES = (DOCS / "metrics.md", DOCS / "spec/zero-metrics.md")
 ROW = re.compile(r"^\| `(\w+)` \| (gauge|counter|summary|histogram) \| [^|]+ \| ([^|]*) \| (.+) \|$", re.M)
 
 
 def documented():
     """Name -> (type, label names, quantiles, HELP text)."""
     found = {}
-    for name, kind, labels, text in ROW.findall(PAGE.read_text()):
+    for name, kind, labels, text in ROW.findall("".join(page.read_text() for page in PAGES)):
         names = {label.split("`")[1] for label in labels.split("; ") if label}
         found[name] = (kind, names, set(re.findall(r"0\.\d+", labels)), text.removesuffix(" *Oxkeeper only.*"))
     return found

@@ -300,6 +300,9 @@ def test_every_script_name_is_still_offered():
     assert scripts and not [name for name in scripts if not mentions(help_of(), name)]
 
 
+ZERO_METRICS = "docs/spec/zero-metrics.md"
+
+
 def metrics_in(text):
     """The type, the unit and the names of the labels of each metric."""
     found = [row for row in rows(text) if len(row) == 5]
@@ -307,9 +310,9 @@ def metrics_in(text):
 
 
 def test_every_metric_is_documented_with_the_same_type_unit_and_labels():
-    before = metrics_in(page("docs/metrics.md"))
-    # A test of the server keeps this page equal to the metrics in the code.
-    today = metrics_in((history.ROOT / "docs/metrics.md").read_text())
+    before = metrics_in(page("docs/metrics.md") + history.show(ZERO_METRICS))
+    # A test of the server keeps these pages equal to the metrics in the code.
+    today = metrics_in("".join((history.ROOT / file).read_text() for file in ("docs/metrics.md", ZERO_METRICS)))
     assert before and before == {name: today.get(name) for name in before}
 
 
@@ -335,7 +338,7 @@ def exported(kind, tmp_path):
 
 
 def test_every_metric_that_the_earlier_release_exports_is_still_exported(previous, tmp_path, summary):
-    documented = metrics_in(page("docs/metrics.md"))
+    documented = metrics_in(page("docs/metrics.md") + history.show(ZERO_METRICS))
     before, today = exported(PREVIOUS, tmp_path / "earlier"), exported("oxkeeper", tmp_path / "today")
     expected = {name for name in before() if name.removeprefix("zk_") in documented}
     assert len(expected) > len(documented) // 2

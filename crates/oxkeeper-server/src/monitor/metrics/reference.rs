@@ -1,4 +1,4 @@
-//! Generates `docs/metrics.md` from the tables that also give the HELP lines.
+//! Generates `docs/metrics.md` and `docs/spec/zero-metrics.md` from the tables of the HELP lines.
 
 use super::catalog::{Entry, Kind};
 use super::help::MEASURED;
@@ -9,7 +9,8 @@ const INTRODUCTION: &str = include_str!("introduction.md.in");
 
 const ALWAYS_ZERO: &str = "Apache ZooKeeper has these metrics, but what they measure does not \
     exist in Oxkeeper or is not measured. They are exported so that existing dashboards find them. \
-    The quantiles of these summaries are `NaN` in Prometheus. Do not alert on them.";
+    The quantiles of these summaries are `NaN` in Prometheus. Do not alert on them. \
+    [The specification](spec/zero-metrics.md) describes each, with the reason and any replacement.";
 
 const ONLY_IN_A_JVM: &str = "Only the Prometheus endpoint has these metrics. Unlike Apache \
     ZooKeeper's, they have no labels.";
@@ -20,11 +21,18 @@ pub fn reference() -> String {
     for measured in MEASURED {
         page += &section(measured.title, measured.note, measured.entries);
     }
+    for (title, note, entries) in always_zero() {
+        let names: Vec<_> = entries.iter().map(|entry| format!("`{}`", entry.name)).collect();
+        page += &format!("\n## {title}\n\n{note}\n\n{}.\n", names.join(",\n"));
+    }
+    page
+}
+
+/// Returns the title, the note and the metrics of each section whose metrics are always 0.
+fn always_zero() -> [(&'static str, &'static str, Vec<Entry>); 2] {
     let mut zero = [STILL, ADDED_BY_VIEW].concat();
     zero.sort_by_key(|entry| entry.name);
-    page += &section("Always zero", ALWAYS_ZERO, &zero);
-    page += &section("Always zero: JVM", ONLY_IN_A_JVM, NO_JAVA);
-    page
+    [("Always zero", ALWAYS_ZERO, zero), ("Always zero: JVM", ONLY_IN_A_JVM, NO_JAVA.to_vec())]
 }
 
 fn section(title: &str, note: &str, entries: &[Entry]) -> String {
@@ -51,17 +59,29 @@ fn row(entry: &Entry) -> String {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_manual_has_the_current_metrics_reference() {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md");
+    fn assert_is_current(page: &str, text: &str) {
+        let file = format!("{}/../../{page}", env!("CARGO_MANIFEST_DIR"));
         if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(file, reference()).unwrap();
+            std::fs::write(&file, text).unwrap();
         }
         assert!(
-            std::fs::read_to_string(file).unwrap_or_default() == reference(),
-            "docs/metrics.md is stale. Regenerate it with \
+            std::fs::read_to_string(file).unwrap_or_default() == text,
+            "{page} is stale. Regenerate it with \
              `UPDATE=1 cargo test -p oxkeeper-server --lib metrics::reference`"
         );
+    }
+
+    #[test]
+    fn the_manual_has_the_current_metrics_reference() {
+        assert_is_current("docs/metrics.md", &reference());
+    }
+
+    #[test]
+    fn the_specification_describes_the_metrics_that_are_always_zero() {
+        let heading = "# Metrics that are always zero\n\nThis page is generated with the \
+            [metrics reference](../metrics.md#always-zero), which only names these metrics.\n";
+        let tables = always_zero().map(|(title, _, entries)| section(title, "", &entries));
+        assert_is_current("docs/spec/zero-metrics.md", &(heading.to_owned() + &tables.concat()));
     }
 
     #[test]
