@@ -1,59 +1,47 @@
-//! A distributed lock. Run it in several terminals to see the processes take turns:
+//! A distributed lock and a leader election. Run it in several terminals to see the processes take
+//! turns:
 //!
-//!     cargo run --example lock
-//!
-//! Each client creates an ephemeral sequential znode. The one with the lowest number holds the
-//! lock, and each of the others watches its predecessor.
+//!     cargo run -p oxkeeper-client --example lock -- 127.0.0.1:2181
 
+use std::error::Error;
 use std::time::Duration;
 
-use oxkeeper_client::{
-    ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Event, EventKind, Settings,
-};
-
-const LOCKS: &str = "/locks";
-
-/// Waits for the lock, and returns the path of this client's znode. Deleting that znode, or ending
-/// the session, releases the lock.
-async fn lock(client: &Client) -> Result<String, Error> {
-    let mut events = client.events();
-    let name = format!("{LOCKS}/lock-");
-    let mode = CreateMode::EphemeralSequential;
-    let own = client.create(&name, None, &Acl::open_unsafe(), mode).await?;
-    loop {
-        let mut names = client.get_children(LOCKS, false).await?;
-        names.sort_unstable();
-        let paths = names.iter().map(|name| format!("{LOCKS}/{name}"));
-        let Some(before) = paths.take_while(|path| *path != own).last() else { return Ok(own) };
-        // The predecessor may have been deleted since the children were listed.
-        while client.exists(&before, true).await?.is_some() {
-            match events.recv().await {
-                Some(Event::Changed { kind: EventKind::NodeDeleted, path, .. })
-                    if path == before =>
-                {
-                    break;
-                }
-                Some(Event::State(state)) if state.is_final() => {
-                    return Err(Error::Refused(ErrorCode::SessionExpired));
-                }
-                _ => {}
-            }
-        }
-    }
-}
+use oxkeeper_client::{Client, Election, Lock, LockGuard, Settings};
 
 #[tokio::main]
-async fn main() -> Result<(), Error> {
-    let settings = Settings::new("127.0.0.1:2181").expect("host:port,host:port");
-    let client = Client::connect(settings).await?;
-    match client.create(LOCKS, None, &Acl::open_unsafe(), CreateMode::Persistent).await {
-        Ok(_) | Err(Error::Refused(ErrorCode::NodeExists)) => {}
-        Err(error) => return Err(error),
-    }
-    let held = lock(&client).await?;
-    println!("{held} holds the lock");
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    client.delete(&held, ANY_VERSION).await?;
+async fn main() -> Result<(), Box<dyn Error>> {
+    let servers = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:2181".to_owned());
+    let client = Client::connect(Settings::new(&servers)?).await?;
+    let result = take_turns(&client).await;
     client.close().await;
-    Ok(())
+    result
+}
+
+/// Works once as the holder of a lock, and once as a leader.
+pub async fn take_turns(client: &Client) -> Result<(), Box<dyn Error>> {
+    let guard = Lock::new(client, "/example/lock").acquire().await?;
+    work_under(guard).await?;
+
+    let id = format!("process {}", std::process::id());
+    let leadership = Election::new(client, "/example/leader").campaign(id).await?;
+    work_under(leadership).await
+}
+
+/// Cancels the work as soon as another client might get the lock.
+async fn work_under(guard: LockGuard) -> Result<(), Box<dyn Error>> {
+    println!("Holding {}.", guard.path());
+    tokio::select! {
+        // The lock is checked first, each time before the work continues.
+        biased;
+        state = guard.interrupted() => return Err(format!("the lock is {state:?}").into()),
+        () = work(guard.token()) => {}
+    }
+    Ok(guard.release().await?)
+}
+
+/// Real work sends `token` with each write, and the storage refuses a token below the highest that
+/// it has seen. That also stops a process which was paused just before a write.
+async fn work(token: i64) {
+    println!("Working with the fencing token {token}.");
+    tokio::time::sleep(Duration::from_secs(1)).await;
 }

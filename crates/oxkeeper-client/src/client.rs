@@ -1,13 +1,16 @@
 //! The handle of a session, and the requests that it can send.
 
 pub mod keeper;
+mod lease;
 mod multi;
+mod recipes;
 mod reply;
 mod session;
 mod watches;
 
 use std::borrow::Cow;
 use std::fmt;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -18,9 +21,12 @@ use oxkeeper_proto::client::{
 use oxkeeper_proto::jute::put_int;
 use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::{Acl, Decode, Encode, ErrorCode, OpCode, Reader, Stat};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use self::lease::Lease;
 pub use self::multi::{Found, Operation, Outcome, Read};
+pub use self::recipes::{Election, Lock, LockError, LockGuard, LockState, Naming};
 pub use self::reply::Reply;
 use self::session::{Call, Effect, Request, SessionTask};
 pub use self::watches::WatchKind;
@@ -175,6 +181,11 @@ struct Shared {
     session: Mutex<Option<Session>>,
     /// Why the session has ended.
     end: OnceLock<Error>,
+    lease: Mutex<Lease>,
+    /// The number of contenders for locks. It only selects the rate of pings, and orders no memory.
+    contenders: AtomicUsize,
+    /// The runtime of the session's task.
+    runtime: Handle,
 }
 
 /// What a thread leaves behind that panics is still whole: no update here has a middle.
@@ -265,6 +276,9 @@ impl Client {
             events: Mutex::default(),
             session: Mutex::new(settings.resume),
             end: OnceLock::new(),
+            lease: Mutex::default(),
+            contenders: AtomicUsize::new(0),
+            runtime: Handle::current(),
         });
         let (calls, receiver) = mpsc::unbounded_channel();
         let (sender, state) = watch::channel(State::Connecting);
@@ -327,6 +341,12 @@ impl Client {
     /// until a new session has connected for the first time.
     pub fn session(&self) -> Option<Session> {
         *lock(&self.shared.session)
+    }
+
+    /// Returns the session timeout that the servers have granted, or `None` before the first
+    /// connection. If connections were granted different timeouts, this is the shortest.
+    pub fn session_timeout(&self) -> Option<Duration> {
+        lock(&self.shared.lease).timeout
     }
 
     /// Adds credentials to the session, now and on every later connection. For the scheme `digest`,

@@ -31,13 +31,14 @@
 //! |---|---|
 //! | Open a session, and read and write znodes | [`Client`], [`Settings`] |
 //! | Follow watches and the state of the session | [`Event`], [`State`] |
+//! | Take a distributed lock, or elect a leader | [`Lock`], [`Election`] |
 //! | Use ClickHouse Keeper's extensions, such as a list with data | [`keeper`] |
 //! | Use TLS, SASL or a password | [`Access`] |
 //! | Send four-letter commands such as `srvr` | [`words`] |
 //! | Exchange raw frames, in a benchmark or a protocol test | [`Wire`] |
 //!
-//! The package's `examples` directory has a distributed lock, and a reader that follows the changes
-//! of a znode.
+//! The package's `examples` directory shows the lock and the election, and has a reader that
+//! follows the changes of a znode.
 //!
 //! # Sessions
 //!
@@ -48,6 +49,7 @@
 //! Only the servers expire a session, and the client learns of it only when it reaches a server
 //! again. **While the state is [`State::Connecting`], the session may already have expired**, and
 //! another client may hold a lock that this one held. Pause any work that depends on such a lock.
+//! A [`LockGuard`] reports this as [`LockState::Suspended`].
 //!
 //! A client whose session has ended never opens another one. Create a new [`Client`].
 //!
@@ -128,8 +130,8 @@ pub mod words;
 
 pub use access::{Access, AccessError, Auth, TlsFailure};
 pub use client::{
-    ANY_VERSION, Client, CreateMode, Found, Operation, Outcome, Read, Reply, Settings, WatchKind,
-    keeper,
+    ANY_VERSION, Client, CreateMode, Election, Found, Lock, LockError, LockGuard, LockState,
+    Naming, Operation, Outcome, Read, Reply, Settings, WatchKind, keeper,
 };
 pub use connect_string::{ConnectString, ConnectStringError, DEFAULT_PORT};
 pub use error::Error;

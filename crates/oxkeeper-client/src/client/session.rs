@@ -9,6 +9,7 @@ use std::future::{pending, poll_fn};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use oxkeeper_proto::client::{
@@ -38,6 +39,11 @@ const SPREAD: Duration = Duration::from_millis(200);
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
 /// Pause between two looks for a server with a quorum; doubled up to the second figure.
 const LOOK: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(60));
+/// How often in each session timeout the task checks its timers, and a lock renews its lease.
+pub(super) const TICKS_PER_TIMEOUT: u32 = 12;
+/// A lock's holder leaves a server after this many ticks with the same oldest pending request. The
+/// rest of its lease is then long enough to reach another server.
+const STALLED_TICKS: u32 = 4;
 
 /// What a handle asks of the task.
 pub(super) enum Call {
@@ -80,6 +86,8 @@ pub(super) enum Effect {
     WatchEach(Arc<[KeeperRead<'static>]>),
     /// The reply has the connection's feature flags.
     Detect,
+    /// The holder of a lock needs the reply before its lease ends.
+    RenewLease,
 }
 
 /// A request on its way.
@@ -137,6 +145,8 @@ pub(super) struct SessionTask {
     /// A session that only servers without a quorum know ends with their state: then a new one is asked for.
     had_quorum: bool,
     pause: Duration,
+    /// The number of ticks at which a request was pending, since the last reply to one.
+    stalled_ticks: u32,
 }
 
 impl SessionTask {
@@ -167,6 +177,7 @@ impl SessionTask {
             xid: 0,
             last_zxid: 0,
             pause: Duration::ZERO,
+            stalled_ticks: 0,
         }
     }
 
@@ -226,7 +237,7 @@ impl SessionTask {
             read_only: self.settings.read_only,
         };
         let pause = std::mem::take(&mut self.pause);
-        let (at, wire, opened) = {
+        let (at, began, wire, opened) = {
             let (settings, servers) = (&self.settings, &self.servers);
             let round = async {
                 sleep(pause).await;
@@ -242,6 +253,8 @@ impl SessionTask {
                 }
             }
         };
+        let granted = Duration::from_millis(opened.timeout_ms as u64);
+        lock(&self.shared.lease).connected(began, granted, opened.read_only);
         let next = (at + 1) % self.servers.len();
         self.servers.rotate_left(next);
         Ok((wire, opened))
@@ -255,6 +268,7 @@ impl SessionTask {
         tokio::pin!(pause);
         loop {
             tokio::select! {
+                biased;
                 () = &mut pause => return Left::Lost(error.to_string()),
                 call = self.calls.recv() => match while_apart(call, &mut self.closing) {
                     Ok(call) => call.fail(&error),
@@ -283,6 +297,7 @@ impl SessionTask {
         *lock(&self.shared.session) = Some(opened.session);
         self.had_quorum |= !opened.read_only;
         self.xid = 0;
+        self.stalled_ticks = 0;
         self.detection = Detection::NotAsked;
         lock(&self.shared.watches).renew(self.last_zxid, wire);
         self.turn(if opened.read_only { State::ConnectedReadOnly } else { State::Connected });
@@ -295,8 +310,10 @@ impl SessionTask {
     }
 
     async fn exchange(&mut self, wire: &mut Wire, opened: Opened) -> Result<Infallible, Left> {
-        let third = Duration::from_millis(opened.timeout_ms as u64) / 3;
-        let mut clock = interval((third / 4).max(Duration::from_millis(1)));
+        let granted = Duration::from_millis(opened.timeout_ms as u64);
+        let third = granted / 3;
+        let shortest = lock(&self.shared.lease).timeout.unwrap_or(granted);
+        let mut clock = interval((shortest / TICKS_PER_TIMEOUT).max(Duration::from_millis(1)));
         clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut heard, mut pinged) = (Instant::now(), Instant::now());
         let (access, servers) = (self.settings.access.clone(), self.servers.clone());
@@ -329,8 +346,10 @@ impl SessionTask {
                     if self.closing.as_ref().is_some_and(|(_, since)| since.elapsed() > CLOSE_LIMIT) {
                         return Err(closed());
                     }
-                    if pinged.elapsed() >= third {
+                    self.check_renewal()?;
+                    if pinged.elapsed() >= third || self.shared.contenders.load(Ordering::Relaxed) > 0 {
                         pinged = Instant::now();
+                        lock(&self.shared.lease).ping_sent(pinged);
                         wire.put(XID_PING, OpCode::Ping, &Nothing);
                     }
                 }
@@ -341,6 +360,16 @@ impl SessionTask {
                 }
             }
         }
+    }
+
+    /// Gives up a connection on which a lock cannot renew its lease. It is called at each tick.
+    fn check_renewal(&mut self) -> Result<(), Left> {
+        self.stalled_ticks = if self.sent.is_empty() { 0 } else { self.stalled_ticks + 1 };
+        let renews = |sent: &Sent| matches!(sent.effect, Effect::RenewLease);
+        if self.stalled_ticks >= STALLED_TICKS && self.sent.iter().any(renews) {
+            return Err(Left::Lost("the server did not confirm a lock in time".to_owned()));
+        }
+        Ok(())
     }
 
     fn next_xid(&mut self) -> i32 {
@@ -382,7 +411,8 @@ impl SessionTask {
             let (header, body) = reply(frame)?;
             match header.xid {
                 XID_NOTIFICATION => self.notified(header.zxid, body)?,
-                XID_PING | XID_SET_WATCHES => {}
+                XID_PING => lock(&self.shared.lease).ping_answered(Instant::now()),
+                XID_SET_WATCHES => {}
                 XID_AUTH => self.claimed(header.err)?,
                 _ => self.answered(header, body)?,
             }
@@ -434,6 +464,7 @@ impl SessionTask {
             self.sent.push_front(Sent { xid, effect, answer });
             return Err(unexpected(header.xid));
         }
+        self.stalled_ticks = 0;
         self.last_zxid = self.last_zxid.max(header.zxid);
         let result = match header.err {
             0 => Ok(body.to_vec()),
@@ -497,12 +528,12 @@ fn while_apart(
     }
 }
 
-/// The first server that gives a session, by its place.
+/// Returns the index of the first server that grants a session, and the start of that attempt.
 async fn round(
     settings: &Settings,
     servers: &[HostPort],
     hello: Hello,
-) -> Result<(usize, Wire, Opened), Left> {
+) -> Result<(usize, Instant, Wire, Opened), Left> {
     settings.access.refresh();
     let mut reasons = Vec::new();
     for (at, server) in servers.iter().enumerate() {
@@ -515,8 +546,9 @@ async fn round(
         };
         let share = settings.session_timeout / (servers.len() * targets.len()) as u32;
         for target in &targets {
+            let began = Instant::now();
             let why = match timeout(share, Wire::open(&settings.access, target, hello)).await {
-                Ok(Ok((wire, opened))) => return Ok((at, wire, opened)),
+                Ok(Ok((wire, opened))) => return Ok((at, began, wire, opened)),
                 Ok(Err(OpenError::Expired)) => {
                     let error = Error::Refused(ErrorCode::SessionExpired);
                     return Err(Left::Ended(State::Expired, error));
@@ -550,6 +582,6 @@ async fn with_quorum(access: &Access, servers: &[HostPort]) -> usize {
     }
 }
 
-fn random() -> u64 {
+pub(super) fn random() -> u64 {
     RandomState::new().hash_one(0)
 }

@@ -6,11 +6,17 @@
 #[allow(dead_code, unused_macros)]
 #[path = "../../examples/greeting.rs"]
 mod greeting;
+#[allow(dead_code)]
+#[path = "../../examples/lock.rs"]
+mod lock_example;
 
 mod authority;
 mod keeper;
 mod keeper_detection;
+mod lock_faults;
+mod locks;
 mod mock;
+mod proxy;
 mod required_authentication;
 
 use std::fs;

@@ -16,6 +16,8 @@ pub struct Mock {
     stream: TcpStream,
     /// The xid of the last request.
     xid: i32,
+    /// Whether the next connection is read-only.
+    pub is_read_only: bool,
 }
 
 impl Mock {
@@ -24,9 +26,9 @@ impl Mock {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let connect = format!("{}/app", listener.local_addr().unwrap());
         let client = Client::open(Settings::new(&connect).unwrap(), |_| ());
-        let stream = accept(&listener).await;
+        let stream = accept(&listener, false).await;
         client.connected().await.unwrap();
-        (Mock { listener, stream, xid: 0 }, client)
+        (Mock { listener, stream, xid: 0, is_read_only: false }, client)
     }
 
     pub async fn close(&mut self) {
@@ -41,19 +43,24 @@ impl Mock {
 
     /// Accepts the client's next connection, and keeps the current one open until then.
     pub async fn accept_next(&mut self) {
-        self.stream = accept(&self.listener).await;
+        self.stream = accept(&self.listener, self.is_read_only).await;
     }
 
     /// Asserts that the next request other than a ping is `op` on `path`.
     pub async fn expect(&mut self, op: OpCode, path: &str) {
+        assert_eq!(self.next_path(op).await, path);
+    }
+
+    /// Asserts that the next request other than a ping is `op`, and returns its path.
+    pub async fn next_path(&mut self, op: OpCode) -> String {
         loop {
             let frame = read_frame(&mut self.stream).await;
             let mut reader = Reader::new(&frame);
             let header = RequestHeader::decode(&mut reader).unwrap();
             if header.xid != XID_PING {
                 self.xid = header.xid;
-                assert_eq!((header.op, &*reader.string().unwrap()), (op.code(), path));
-                return;
+                assert_eq!(header.op, op.code());
+                return reader.string().unwrap().into_owned();
             }
         }
     }
@@ -84,11 +91,15 @@ impl Mock {
     }
 }
 
-async fn accept(listener: &TcpListener) -> TcpStream {
+async fn accept(listener: &TcpListener, is_read_only: bool) -> TcpStream {
     let (mut stream, _) = timeout(LIMIT, listener.accept()).await.unwrap().unwrap();
     read_frame(&mut stream).await;
-    let response =
-        ConnectResponse { timeout_ms: 60_000, session: 1, password: [0; 16], read_only: None };
+    let response = ConnectResponse {
+        timeout_ms: 60_000,
+        session: 1,
+        password: [0; 16],
+        read_only: is_read_only.then_some(true),
+    };
     write_frame(&mut stream, &response.to_bytes()).await;
     stream
 }

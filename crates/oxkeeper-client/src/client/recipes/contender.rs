@@ -1,0 +1,298 @@
+//! The task of one contender: it joins the queue, waits, confirms the lock, and leaves.
+//!
+//! The task owns the znode. The application's future and guard only hold a channel to it, so the
+//! task cleans up wherever they are dropped.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use oxkeeper_proto::client::PathRequest;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+use super::guard::{Confirmation, Znode};
+use super::retry::{PAUSE, if_exists, is_transient, repeat, writable};
+use super::{Lock, LockError, LockGuard, names};
+use crate::ErrorCode::{NoAuth, NoNode, NodeExists, SessionExpired};
+use crate::client::lock;
+use crate::client::session::{Effect, TICKS_PER_TIMEOUT};
+use crate::{ANY_VERSION, CreateMode, Error, Event, EventKind, OpCode, Reply};
+
+/// Interval at which a predecessor is read if its ACL forbids a watch.
+const POLL: Duration = Duration::from_millis(500);
+
+/// Starts a contender, and returns its guard once it is the first in the queue. The guard is
+/// suspended until the first confirmation. Without `waits`, returns `None` if another is ahead.
+pub(super) async fn reach_front(lock: &Lock, waits: bool) -> Result<Option<LockGuard>, LockError> {
+    let client = lock.client.clone();
+    writable(&client).await?;
+    let (stop, stopped) = oneshot::channel();
+    let (grant, granted) = oneshot::channel();
+    let (confirm, confirmations) = watch::channel(None);
+    let run = Contender::new(lock.clone()).run(waits, grant, confirm, stopped);
+    // The task must live as long as the session, which the caller's runtime may not.
+    let task = client.shared.runtime.spawn(run);
+    match granted.await {
+        Ok(znode) => Ok(Some(LockGuard { client, znode, confirmations, stop: Some(stop), task })),
+        Err(_) => task.await.map_err(|_| client.ended())?.map(|()| None),
+    }
+}
+
+struct Contender {
+    lock: Lock,
+    events: mpsc::UnboundedReceiver<Event>,
+    /// The unique start of this contender's name.
+    prefix: String,
+    /// The path of the znode, once it is known.
+    path: Option<String>,
+    /// The number of creates without a reply. Each may have made a znode.
+    unanswered_creates: usize,
+}
+
+impl Contender {
+    fn new(lock: Lock) -> Contender {
+        lock.client.shared.contenders.fetch_add(1, Ordering::Relaxed);
+        let prefix = lock.naming.unique_prefix(lock.client.session().map_or(0, |it| it.id));
+        Contender { events: lock.client.events(), lock, prefix, path: None, unanswered_creates: 0 }
+    }
+
+    async fn run(
+        mut self,
+        waits: bool,
+        grant: oneshot::Sender<Znode>,
+        confirm: watch::Sender<Option<Confirmation>>,
+        mut stopped: oneshot::Receiver<Reply<()>>,
+    ) -> Result<(), LockError> {
+        let front = tokio::select! {
+            biased;
+            _ = &mut stopped => Ok(None),
+            front = self.queue(waits) => front,
+        };
+        let Ok(Some(znode)) = front else { return front.and(self.leave().await) };
+        let _ = grant.send(znode.clone());
+        let (held, delete) = tokio::select! {
+            biased;
+            delete = &mut stopped => (Ok(()), delete),
+            held = self.hold(&znode, confirm) => {
+                // If the znode still exists, it stays until the application has stopped its work.
+                self.events.close();
+                (held, stopped.await)
+            }
+        };
+        if let Ok(delete) = delete
+            && if_exists(delete.await).is_ok()
+        {
+            self.path = None;
+        }
+        self.leave().await.and(unless_expired(held))
+    }
+
+    /// Returns this contender's znode once no other is ahead of it.
+    async fn queue(&mut self, waits: bool) -> Result<Option<Znode>, LockError> {
+        loop {
+            // After a reconnection, a member of Apache ZooKeeper may not have applied the create.
+            if self.unanswered_creates > 0 {
+                self.lock.sync().await?;
+            }
+            let queue = names::queue(self.lock.children().await?);
+            let Some(place) = queue.iter().position(|name| name.starts_with(&self.prefix)) else {
+                self.create().await?;
+                continue;
+            };
+            let path = self.lock.child(&queue[place]);
+            self.path = Some(path.clone());
+            if !names::is_ordered(&queue[place]) {
+                return Err(LockError::SequenceExhausted);
+            }
+            if let Some(ahead) = queue[..place].last() {
+                if !waits {
+                    return Ok(None);
+                }
+                self.wait_for_deletion(&path, &self.lock.child(ahead)).await?;
+            } else if let Some(czxid) = self.watch(&path).await? {
+                return Ok(Some(Znode { path, czxid }));
+            }
+        }
+    }
+
+    /// Tries once to create the znode. The next list of the children shows the result.
+    async fn create(&mut self) -> Result<(), Error> {
+        let Lock { client, data, acl, .. } = &self.lock;
+        let path = self.lock.child(&self.prefix);
+        self.unanswered_creates += 1;
+        let created = client.create(&path, Some(data), acl, CreateMode::EphemeralSequential).await;
+        if created.as_ref().is_err_and(is_transient) {
+            sleep(PAUSE).await;
+            return Ok(());
+        }
+        if matches!(created, Ok(_) | Err(Error::Refused(_))) {
+            self.unanswered_creates -= 1;
+        }
+        self.path = if_exists(created)?;
+        match &self.path {
+            None => self.create_parents().await,
+            // The contender would not find such a znode, and would create one after the other.
+            Some(path) if names::sequence(path).is_none() => {
+                Err(Error::BadReply(format!("{path} has no 32-bit sequence number")))
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Creates the lock's path. It starts at the bottom, because the ACLs of existing ancestors
+    /// may forbid even the attempt.
+    async fn create_parents(&self) -> Result<(), Error> {
+        let Lock { client, path, acl, .. } = &self.lock;
+        let mut missing = vec![path.as_str()];
+        while let Some(&path) = missing.last() {
+            let create = || client.create(path, Some(b""), acl, CreateMode::Persistent);
+            let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+            match repeat(client, create).await {
+                Ok(_) | Err(Error::Refused(NodeExists)) => missing.truncate(missing.len() - 1),
+                Err(Error::Refused(NoNode)) if !parent.is_empty() => missing.push(parent),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until this contender's znode or its predecessor's is gone.
+    async fn wait_for_deletion(&mut self, own: &str, ahead: &str) -> Result<(), Error> {
+        while self.watch(own).await?.is_some() {
+            let limit = match self.watch(ahead).await {
+                Ok(None) => break,
+                // The application can remove the watch, and a new ACL can suppress its event.
+                Ok(Some(_)) => self.session_timeout(),
+                Err(Error::Refused(NoAuth)) => POLL,
+                Err(error) => return Err(error),
+            };
+            self.wait_for_event(&[own, ahead], limit).await;
+        }
+        Ok(())
+    }
+
+    /// Watches a znode and returns its `czxid`, if it exists. Unlike `exists`, `get_data` leaves no
+    /// watch on a missing znode, where it would never fire.
+    async fn watch(&self, path: &str) -> Result<Option<i64>, Error> {
+        let client = &self.lock.client;
+        let found = if_exists(repeat(client, || client.get_data(path, true)).await)?;
+        Ok(found.map(|(_, stat)| stat.czxid))
+    }
+
+    /// Confirms the lock again and again, and returns when it is lost.
+    async fn hold(
+        &mut self,
+        znode: &Znode,
+        confirm: watch::Sender<Option<Confirmation>>,
+    ) -> Result<(), Error> {
+        let mut events = std::mem::replace(&mut self.events, self.lock.client.events());
+        // The deletion counts at once, even while a sync is pending.
+        let deleted = async {
+            while let Some(event) = events.recv().await {
+                if let Event::Changed { kind: EventKind::NodeDeleted, path, .. } = event
+                    && path == znode.path
+                {
+                    break;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = deleted => Ok(()),
+            result = self.keep_confirming(znode, &confirm) => result,
+        }
+    }
+
+    /// Renews the lease with a sync, and publishes it if the znode still exists after that sync.
+    async fn keep_confirming(
+        &mut self,
+        znode: &Znode,
+        confirm: &watch::Sender<Option<Confirmation>>,
+    ) -> Result<(), Error> {
+        let client = self.lock.client.clone();
+        loop {
+            writable(&client).await?;
+            let sent = Instant::now();
+            let (connection, until) = {
+                let lease = lock(&client.shared.lease);
+                (lease.connection, lease.end_after_sync(sent))
+            };
+            let root = PathRequest { path: client.path("/") };
+            let sync = client.ask(OpCode::Sync, &root, Effect::RenewLease, Ok);
+            let read = client.get_data(&znode.path, true);
+            let exists = match (sync.await, if_exists(read.await)) {
+                (Ok(_), Ok(found)) => found.is_some_and(|(_, stat)| stat.czxid == znode.czxid),
+                // Another client has changed the ACL, which does not free the lock.
+                (Ok(_), Err(Error::Refused(NoAuth))) => true,
+                (Err(error), _) | (_, Err(error)) if !is_transient(&error) => return Err(error),
+                _ => {
+                    sleep(PAUSE).await;
+                    continue;
+                }
+            };
+            if !exists {
+                return Ok(());
+            }
+            if let Some(until) = until
+                && lock(&client.shared.lease).connection == connection
+            {
+                confirm.send_replace(Some(Confirmation { connection, until }));
+            }
+            let interval = self.session_timeout() / TICKS_PER_TIMEOUT;
+            self.wait_for_event(&[&znode.path], interval.saturating_sub(sent.elapsed())).await;
+        }
+    }
+
+    /// Waits for a change of one of `paths` or of the session's state, for at most `limit`.
+    async fn wait_for_event(&mut self, paths: &[&str], limit: Duration) {
+        let relevant = async {
+            while let Some(Event::Changed { path, .. }) = self.events.recv().await
+                && !paths.contains(&path.as_str())
+            {}
+        };
+        let _ = timeout(limit, relevant).await;
+    }
+
+    /// Deletes every znode that this contender may have created.
+    async fn leave(&mut self) -> Result<(), LockError> {
+        self.events.close();
+        let delete_all = async {
+            if let Some(path) = &self.path {
+                self.delete(path).await?;
+            }
+            if self.unanswered_creates > 0 {
+                self.lock.sync().await?;
+                for name in self.lock.children().await? {
+                    if name.starts_with(&self.prefix) {
+                        self.delete(&self.lock.child(&name)).await?;
+                    }
+                }
+            }
+            Ok(())
+        };
+        unless_expired(delete_all.await)
+    }
+
+    async fn delete(&self, path: &str) -> Result<(), Error> {
+        let client = &self.lock.client;
+        if_exists(repeat(client, || client.delete(path, ANY_VERSION)).await).map(drop)
+    }
+
+    fn session_timeout(&self) -> Duration {
+        self.lock.client.session_timeout().expect("a contender starts after the first connection")
+    }
+}
+
+impl Drop for Contender {
+    fn drop(&mut self) {
+        self.lock.client.shared.contenders.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Counts the end of the session as a success, because the servers then delete the znode.
+fn unless_expired(result: Result<(), Error>) -> Result<(), LockError> {
+    match result {
+        Err(Error::Refused(SessionExpired)) => Ok(()),
+        result => Ok(result?),
+    }
+}
