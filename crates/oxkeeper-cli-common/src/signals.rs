@@ -7,7 +7,7 @@ use signal_hook::iterator::Signals;
 /// Calls `handler` on a new thread for each Ctrl-C, SIGTERM and SIGHUP, instead of ending the
 /// process. Under `nohup`, SIGHUP stays ignored.
 pub fn handle(handler: impl FnMut(i32) + Send + 'static) {
-    let hangup = (is_hangup_ignored() == Some(false)).then_some(SIGHUP);
+    let hangup = (is_ignored(SIGHUP) == Some(false)).then_some(SIGHUP);
     // Without the handler, a signal ends the process at once, as SIGKILL does.
     if let Ok(mut signals) = Signals::new([SIGINT, SIGTERM].into_iter().chain(hangup)) {
         std::thread::spawn(move || signals.forever().for_each(handler));
@@ -19,9 +19,9 @@ pub fn remove_scratch_first() {
     handle(|signal| scratch::remove_all_before(|| std::process::exit(128 + signal)));
 }
 
-/// Whether the process ignores SIGHUP, or `None` on a system without `/proc`.
-fn is_hangup_ignored() -> Option<bool> {
+/// Whether the process ignores `signal`, or `None` on a system without `/proc`.
+pub fn is_ignored(signal: i32) -> Option<bool> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-    Some(u64::from_str_radix(mask.trim(), 16).ok()? & (1 << (SIGHUP - 1)) != 0)
+    Some(u64::from_str_radix(mask.trim(), 16).ok()? & (1 << (signal - 1)) != 0)
 }

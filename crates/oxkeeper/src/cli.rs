@@ -18,9 +18,9 @@ use oxkeeper_cli_common::{Failure, Verdict, errln, help, output, terminal};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{
-    backup, bundle, certs, check, console, context, digest, ensemble, errors, events, init, locks,
-    log, members, migrate, recover, reload, server_cmd, sessions, settings, shell, sizes, snapshot,
-    status, test_server, top, version,
+    backup, bundle, certs, check, console, context, digest, ensemble, errors, events, init, lock,
+    locks, log, members, migrate, recover, reload, server_cmd, sessions, settings, shell, sizes,
+    snapshot, status, test_server, top, version,
 };
 
 /// Help is wrapped to the terminal, but at no more than this many columns.
@@ -65,6 +65,7 @@ enum Command {
     Ensemble(ensemble::EnsembleArgs),
     TestServer(test_server::TestServerArgs),
     Shell(shell::ShellArgs),
+    Lock(lock::LockArgs),
     Bench(load::BenchArgs),
     Members(members::MembersArgs),
     Status(status::StatusArgs),
@@ -138,6 +139,10 @@ pub fn main() -> ExitCode {
     let mut args = std::env::args_os();
     let Some(program) = args.next() else { return ExitCode::FAILURE };
     let args: Vec<_> = args.collect();
+    // The watchdog is not a subcommand, because completions and suggestions would offer it.
+    if args.first().is_some_and(|word| word == lock::watchdog::NAME) {
+        return exit(lock::watchdog::run(&Parser::parse_from(args)));
+    }
     let code = links::run(&program, &args).unwrap_or_else(|| match parse(program, args) {
         Ok(cli) => run(cli.command),
         Err(message) => print_clap_message(&message),
@@ -188,6 +193,7 @@ fn run(command: Command) -> ExitCode {
     let result = match command {
         Command::Server(args) => return server_cmd::run(args),
         Command::Shell(args) => return shell::run(args),
+        Command::Lock(args) => return exit(lock::run(&args)),
         Command::Ensemble(args) => ensemble::run(&args),
         Command::TestServer(args) => test_server::run(&args),
         Command::Bench(args) => load::run(args),

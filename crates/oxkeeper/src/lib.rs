@@ -8,6 +8,7 @@
 //! | `oxkeeper-testkit` | `test-server` |
 //! | `oxkeeper-admin` | `status`, `top`, `events`, `sessions`, `watches`, `locks`, `sizes` |
 //! | `oxkeeper-admin` | `members`, `check`, `migrate`, `recover` |
+//! | `oxkeeper-client` | `lock` |
 //! | `oxkeeper-console` | `console` |
 //! | `oxkeeper-data-files` | `log`, `snapshot` |
 //! | `oxkeeper-shell` | `shell` |
@@ -36,6 +37,7 @@ mod errors;
 mod events;
 mod init;
 mod listing;
+mod lock;
 mod locks;
 mod log;
 mod members;

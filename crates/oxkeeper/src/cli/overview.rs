@@ -6,7 +6,7 @@ use oxkeeper_scripts::links::SCRIPTS;
 /// The headings of the help, each with its commands in the order in which they are listed.
 pub const GROUPS: &[(&str, &[&str])] = &[
     ("Run servers", &["server", "reload", "ensemble", "test-server"]),
-    ("Work with znodes", &["shell", "context"]),
+    ("Work with znodes", &["shell", "lock", "context"]),
     (
         "Monitor and troubleshoot",
         &[

@@ -17,6 +17,8 @@ const WITHOUT_JSON: &[&str] = &[
     "context add",
     "context use",
     "context remove",
+    // Its output is that of the command that it runs.
+    "lock",
     // It prints a shell script.
     "completions",
     // It prints only JSON.

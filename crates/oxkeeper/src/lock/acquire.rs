@@ -1,0 +1,110 @@
+//! Connects and waits for the lock.
+
+use std::io::{IsTerminal, stderr};
+use std::time::{Duration, Instant};
+
+use oxkeeper_cli_common::{Failure, errln};
+use oxkeeper_client::{
+    Client, Error, ErrorCode, Lock, LockError, LockGuard, Naming, Settings, State,
+};
+use oxkeeper_files::escape;
+use tokio::time::{sleep, timeout};
+
+use super::hold::Timing;
+use super::{LockArgs, Recipe, TIMED_OUT};
+
+/// How long the first connection is retried after all servers have failed, to outlast an election.
+const CONNECT_RETRY: Duration = Duration::from_secs(2);
+/// After this time, a user at a terminal is told why nothing happens.
+const NOTICE_DELAY: Duration = Duration::from_secs(2);
+const CHECK_SERVERS: &str = "Check the connection flags, and the servers with `oxkeeper status`.";
+
+/// Waits for the lock as long as `--timeout` allows. Replaces `client` if its session expires.
+pub async fn within_timeout(
+    args: &LockArgs,
+    settings: &Settings,
+    client: &mut Client,
+) -> Result<LockGuard, Failure> {
+    let waits = args.timeout != Some(Duration::ZERO);
+    let limit = if waits { args.timeout.unwrap_or(Duration::MAX) } else { args.session_timeout };
+    let notice = async {
+        sleep(NOTICE_DELAY).await;
+        if stderr().is_terminal() {
+            errln!("Waiting for the lock {}.", escape::lines(&args.path));
+        }
+        std::future::pending().await
+    };
+    let result = tokio::select! {
+        result = timeout(limit, acquire(args, settings, client, waits)) => result,
+        never = notice => never,
+    };
+    let path = &args.path;
+    let guard = match result {
+        Ok(guard) => guard?,
+        Err(_) if waits && client.state() == State::Connected => None,
+        Err(_) => {
+            let what = format!("cannot take the lock {path}: no server answered in time");
+            return Err(Failure::new(what).hint(CHECK_SERVERS));
+        }
+    };
+    guard.ok_or_else(|| {
+        let problem = if waits { "was not acquired in time" } else { "is taken" };
+        Failure { code: TIMED_OUT, ..Failure::new(format!("the lock {path} {problem}")) }
+            .hint("`oxkeeper locks PATH` shows the holder and the waiters.")
+    })
+}
+
+async fn acquire(
+    args: &LockArgs,
+    settings: &Settings,
+    client: &mut Client,
+    waits: bool,
+) -> Result<Option<LockGuard>, Failure> {
+    if let Err(error) = client.ready().await {
+        let connected = timeout(CONNECT_RETRY, client.connected()).await.unwrap_or(Err(error));
+        connected.map_err(|error| failure(&args.path, &error.into()))?;
+    }
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let owner = format!("oxkeeper lock on {host}, process {}", std::process::id());
+    let naming = match args.naming {
+        Recipe::CuratorMutex => Naming::CuratorMutex,
+        Recipe::CuratorLatch => Naming::CuratorLatch,
+        Recipe::Kazoo => Naming::Kazoo,
+    };
+    loop {
+        let lock = Lock::new(client, &args.path).with_data(owner.as_str()).with_naming(naming);
+        match if waits { lock.acquire().await.map(Some) } else { lock.try_acquire().await } {
+            Ok(Some(guard)) if !wait_for_long_lease(client, &guard).await => {}
+            Err(LockError::Request(Error::Refused(ErrorCode::SessionExpired))) => {
+                *client = Client::open(settings.clone(), |_| ());
+            }
+            result => return result.map_err(|error| failure(&args.path, &error)),
+        }
+    }
+}
+
+/// Waits until the lease is so long that the command would not be stopped right after its start.
+/// Returns `false` if the lock is lost first.
+async fn wait_for_long_lease(client: &Client, guard: &LockGuard) -> bool {
+    while guard.resumed().await {
+        let timing = Timing::of(client);
+        if guard.valid_until().is_some_and(|until| until > Instant::now() + timing.first_lease) {
+            return true;
+        }
+        sleep(timing.poll).await;
+    }
+    false
+}
+
+fn failure(path: &str, error: &LockError) -> Failure {
+    let failure = Failure::new(format!("cannot take the lock {path}: {error}"));
+    let LockError::Request(error) = error else { return failure };
+    match error {
+        Error::ConnectionLoss(_) => failure.hint(CHECK_SERVERS),
+        Error::Refused(ErrorCode::NoAuth) => failure.hint(
+            "The lock needs the permissions READ, CREATE and DELETE on its path. Check --auth.",
+        ),
+        Error::Refused(ErrorCode::NoNode) => failure.hint("Create the chroot first."),
+        _ => failure.hint(format!("`oxkeeper errors {}` explains this error.", error.code())),
+    }
+}
