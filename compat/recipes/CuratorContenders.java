@@ -1,17 +1,25 @@
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.leader.LeaderLatch;
+import org.apache.curator.framework.recipes.leader.LeaderSelector;
+import org.apache.curator.framework.recipes.leader.LeaderSelectorListener;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
+import org.apache.curator.framework.recipes.locks.StandardLockInternalsDriver;
 import org.apache.curator.framework.state.ConnectionState;
 import org.apache.curator.retry.RetryForever;
 import org.apache.zookeeper.ZooKeeper;
 
 /**
- * Curator clients that compete with InterProcessMutex or LeaderLatch until standard input ends.
+ * Curator clients that compete with InterProcessMutex, LeaderLatch or LeaderSelector until standard input ends.
  *
  * <p>The argument is a plan as contenders.py writes it. events.py describes the output.
  */
@@ -58,6 +66,14 @@ public final class CuratorContenders {
                 emit("curator", "paused", late);
             }
             previous = current;
+        }
+    }
+
+    /** Sorts by the sequence number alone, so that kazoo's contenders get their right places. */
+    private static final class SharedDriver extends StandardLockInternalsDriver {
+        @Override
+        public String fixForSorting(String name, String lockName) {
+            return name.substring(name.length() - 10);
         }
     }
 
@@ -117,11 +133,43 @@ public final class CuratorContenders {
                         emit(name, "replaced", winner + " by " + current + ", leads: " + latch.hasLeadership());
                     }
                 }
+            } else if (recipe.equals("LeaderSelector")) {
+                select();
             } else {
-                InterProcessMutex mutex = new InterProcessMutex(client, path);
+                InterProcessMutex mutex = name.startsWith("shared-all")
+                    ? new InterProcessMutex(client, path, new SharedDriver())
+                    : new InterProcessMutex(client, path);
                 mutex.acquire();
                 hold(mutex::isOwnedByCurrentThread);
                 mutex.release();
+            }
+        }
+
+        /** Runs one attempt of a LeaderSelector, and throws the exception that has ended it. */
+        private void select() throws Exception {
+            LeaderSelectorListener listener = new LeaderSelectorListener() {
+                @Override
+                public void takeLeadership(CuratorFramework ignored) throws InterruptedException {
+                    hold(() -> true);
+                }
+
+                @Override
+                public void stateChanged(CuratorFramework ignored, ConnectionState state) {
+                    // The contender's own listener ends the hold.
+                }
+            };
+            CompletableFuture<Future<?>> attempt = new CompletableFuture<>();
+            ThreadPoolExecutor executor = new ThreadPoolExecutor(1, 1, 0, TimeUnit.SECONDS, new SynchronousQueue<>()) {
+                @Override
+                protected void afterExecute(Runnable task, Throwable ignored) {
+                    attempt.complete((Future<?>) task);
+                }
+            };
+            try (LeaderSelector selector = new LeaderSelector(client, path, executor, listener)) {
+                selector.start();
+                attempt.get().get();
+            } finally {
+                executor.shutdown();
             }
         }
 

@@ -1,10 +1,15 @@
-"""Runs Curator's InterProcessMutex and LeaderLatch and kazoo's Lock and Election under a seeded schedule of faults.
+"""Runs the locks and elections of Oxkeeper, Curator and kazoo, and `oxkeeper lock`, under a seeded schedule of faults.
+
+Some locks have the clients of one recipe, and on others Oxkeeper's compete with those of Curator, kazoo or both.
 
 The clients have 4 s sessions, and the five voters and the observer have tickTime=2000 and syncLimit=5. A client holds a
 lock from its acquisition until it releases it or is notified of SUSPENDED. A session counts as expired when its client
 reports LOST. The seed fixes the kinds and durations of the faults, but not the timing of the processes.
 
-Oxkeeper is $OXKEEPER_BIN, or else target/release/oxkeeper. The exit code is 1 after an overlap, an orphan or a blocked
+Oxkeeper is $OXKEEPER_BIN, or else target/release/oxkeeper. Build it together with the Rust clients:
+`cargo build --release -p oxkeeper -p oxkeeper-bench`.
+
+The exit code is 1 after an overlap, an orphan, a fencing token that has not grown, or a blocked
 lock. Three things that no server can prevent are counted separately and do not fail the run: an overlap that a pause of
 the client's process explains, an overlap after a LeaderLatch has deleted its own znode, and a znode that Curator
 forgets with a NullPointerException. On a busy machine, use `nice -n -10`.

@@ -6,12 +6,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from compat.availability.servers import LIMIT_S, leader_of
+from compat.availability.servers import LIMIT_S, connect, leader_of
 from compat.recipes import contenders
-from compat.recipes.events import Event, Overlap, overlaps
+from compat.recipes.events import Event, Overlap, backward_tokens, overlaps
 from compat.recipes.faults import RECOVERY_S, Fault, FaultyEnsemble
 from compat.recipes.orphans import CONFIRM_S, Orphan, Orphans
 from compat.support import rawclient
+from compat.support.rawclient import ops
 
 #: Without faults, each lock must get a new holder in this time. kazoo's Lock can sleep for over a minute in a retry.
 PROGRESS_LIMIT_S = 120
@@ -33,7 +34,8 @@ class Outcome:
     @property
     def has_violations(self) -> bool:
         has_orphans = any(not it.is_from_curator(self.events) for it in self.orphans)
-        return bool(has_orphans or self.blocked or any(it.is_from_server for it in self.overlaps))
+        has_overlaps = any(it.is_from_server for it in self.overlaps)
+        return bool(has_orphans or has_overlaps or self.blocked or backward_tokens(self.events))
 
 
 def _blocked_locks(events: Callable[[], list[Event]], since: float) -> list[str]:
@@ -61,7 +63,12 @@ def run(kind: str, directory: Path, faults: Sequence[Fault], seed: int) -> Outco
     applied = []
     with ensemble.member_links, ensemble.client_links:
         ensemble.group.start(2 * LIMIT_S)
-        with contenders.running(directory, [f"127.0.0.1:{port}" for port in ensemble.ports], seed) as events:
+        with connect(leader_of(ensemble.group)) as client:
+            # Curator would create containers, which can disappear under kazoo.
+            client.call_all([ops.create(f"/{lock}") for lock in contenders.SHARED_LOCKS])
+            client.close()
+        addresses = [f"127.0.0.1:{port}" for port in ensemble.ports]
+        with contenders.running(directory, addresses, seed, contenders.LOCKS) as events:
             assert not _blocked_locks(events, 0), "some locks are not acquired even without faults"
             orphans = Orphans(events)
             for number, fault in enumerate(faults, 1):

@@ -2,9 +2,12 @@
 
 Each line has a monotonic time in seconds, a client's name, a kind and a detail:
 
-    connected, acquired          The detail is the session id and the server's port.
+    connected, acquired          The detail is the session id and the server's port, where they are known.
+                                 For Oxkeeper's recipes, that of `acquired` ends with `token` and the fencing token.
     released, suspended, lost    Each of them ends a hold. `released` is written before the recipe is asked to release.
     replaced                     During the hold that has just ended, the LeaderLatch replaced its own znode.
+    disconnected, cancelled      A Rust client has lost its connection, or has dropped an attempt. No hold ends.
+    signalled, exited            `oxkeeper lock` was sent the signal, or has exited with the code, in the detail.
     error                        The recipe has raised the exception in the detail.
     paused                       The name is a library, whose process did not run for the seconds in the detail.
 """
@@ -26,6 +29,10 @@ class Event(NamedTuple):
     @property
     def lock(self) -> str:
         return self.name.partition(".")[0]
+
+    @property
+    def library(self) -> str:
+        return self.name.split(".")[-2:][0].partition("-")[0]
 
 
 @dataclass
@@ -80,12 +87,38 @@ def holds(events: Sequence[Event]) -> list[Hold]:
 
 def connected_sessions(events: Sequence[Event]) -> dict[str, Event]:
     """The last `connected` event of each client that is still connected, by its session id."""
-    last = {event.name: event for event in events if event.kind in ("connected", "suspended", "lost")}
+    # A Rust client's guard can be suspended while its connection stays.
+    changes = (it for it in events if (it.library, it.kind) != ("oxkeeper", "suspended"))
+    last = {it.name: it for it in changes if it.kind in ("connected", "disconnected", "suspended", "lost")}
     return {event.detail.split()[0]: event for event in last.values() if event.kind == "connected"}
 
 
-def _paused_s(events: Sequence[Event], client: str, start: float, end: float) -> float:
-    pauses = (event for event in events if event.kind == "paused" and client.startswith(event.name))
+def backward_tokens(events: Sequence[Event]) -> list[tuple[Event, Event]]:
+    """The pairs of acquisitions of one lock whose fencing token has not grown.
+
+    A token may repeat only if its holder resumes after a suspension, and nobody has held the lock in between.
+    """
+    found = []
+    last_token: dict[str, Event] = {}
+    resumable: dict[str, Event] = {}
+    for event in events:
+        earlier = last_token.get(event.lock)
+        if event.kind == "released" and earlier and earlier.name == event.name:
+            resumable.pop(event.lock, None)
+        elif event.kind == "acquired":
+            if "token" in event.detail:
+                if earlier:
+                    growth = int(event.detail.split()[-1]) - int(earlier.detail.split()[-1])
+                    has_resumed = resumable.get(event.lock) is earlier and earlier.name == event.name
+                    if growth < 0 or (growth == 0 and not has_resumed):
+                        found.append((earlier, event))
+                last_token[event.lock] = event
+            resumable[event.lock] = event
+    return found
+
+
+def _paused_s(events: Sequence[Event], library: str, start: float, end: float) -> float:
+    pauses = (event for event in events if event.kind == "paused" and event.name == library)
     return sum(max(0, min(end, it.time) - max(start, it.time - float(it.detail))) for it in pauses)
 
 
@@ -100,7 +133,7 @@ def overlaps(events: Sequence[Event]) -> list[Overlap]:
                 first = earlier.acquired
                 second = found[first].second if first in found else hold.acquired
                 end = min(earlier.end, hold.end, events[-1].time)
-                paused_s = _paused_s(events, first.name, second.time - SHORT_SESSION_S, end)
+                paused_s = _paused_s(events, first.library, second.time - SHORT_SESSION_S, end)
                 found[first] = Overlap(first, second, end - second.time, paused_s, earlier.was_replaced)
         current.append(hold)
     return list(found.values())

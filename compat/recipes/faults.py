@@ -19,7 +19,7 @@ DURATIONS_S = ((2, 5), (7, 11), (12, 18))
 #: The duration of an fsync while creates are broken. Java's client needs up to a second to reconnect.
 SLOW_FSYNC_S = 0.9
 #: The opcode of create or create2, and a path under a lock. Each attempt to acquire has a path of its own.
-CREATE = re.compile(rb"\0\0\0[\x01\x0f]\0\0\0./(curator|kazoo)-[\w-]+/[\w-]+", re.DOTALL)
+CREATE = re.compile(rb"\0\0\0[\x01\x0f]\0\0\0./(curator|kazoo|shared)-[\w-]+/[\w-]+", re.DOTALL)
 #: Each kind of fault is an action and its victims. A minority is the leader and one follower. After `partition` they
 #: still reach each other, and after `isolate` they do not. `mute` cuts outgoing traffic, and `deafen` incoming traffic.
 KINDS = (

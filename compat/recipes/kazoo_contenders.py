@@ -25,13 +25,13 @@ def emit(name: str, kind: str, detail: object = "") -> None:
     os.write(sys.stdout.fileno(), f"{time.monotonic()} {name} {kind} {detail}\n".encode())
 
 
-def report_pauses() -> None:
+def report_pauses(library: str) -> None:
     previous = time.monotonic()
     while True:
         time.sleep(TICK_S)
         current = time.monotonic()
         if (late := current - previous - TICK_S) > PAUSE_S:
-            emit("kazoo", "paused", late)
+            emit(library, "paused", late)
         previous = current
 
 
@@ -39,7 +39,8 @@ class Contender:
     """One client with a session of its own."""
 
     def __init__(self, line: str) -> None:
-        self.name, self.recipe, self.path, hosts, session_ms, hold_ms, seed = line.split()
+        self.name, self.recipe, self.path, hosts, session_ms, hold_ms, seed, naming = line.split()
+        self.patterns = ["-lock-"] if naming == "curator-mutex" else []
         self.hold_s, self.random = int(hold_ms) / 1000, random.Random(seed)
         self.is_connected = self.is_holding = False
         self.state = threading.Condition()
@@ -54,10 +55,14 @@ class Contender:
         self.client.start_async().wait()
         while True:
             try:
+                lock = self.client.Lock(self.path, self.name, extra_lock_patterns=self.patterns)
                 if self.recipe == "Election":
-                    self.client.Election(self.path, self.name).run(self.hold)
+                    election = self.client.Election(self.path, self.name)
+                    if self.patterns:
+                        election.lock = lock
+                    election.run(self.hold)
                 else:
-                    with self.client.Lock(self.path, self.name):
+                    with lock:
                         self.hold()
             except KazooException as error:
                 emit(self.name, "error", repr(error))
@@ -97,7 +102,7 @@ def main() -> None:
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")
     for line in Path(sys.argv[1]).read_text().splitlines():
         threading.Thread(target=Contender(line).run, daemon=True).start()
-    threading.Thread(target=report_pauses, daemon=True).start()
+    threading.Thread(target=report_pauses, args=("kazoo",), daemon=True).start()
     sys.stdin.read()
 
 

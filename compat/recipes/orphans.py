@@ -1,7 +1,8 @@
 """Finds znodes that belong to a live session, but that its recipe does not know.
 
 Each client competes again as soon as it has released. An orphan therefore shows as a session that keeps two znodes
-under one lock although it is connected and the ensemble has no fault.
+under one lock although it is connected and the ensemble has no fault. `oxkeeper lock` does not report its sessions,
+so any session that no other client has reported counts as one of its own, and as connected.
 """
 
 import itertools
@@ -72,10 +73,14 @@ class Orphans:
             began = time.monotonic()
             earlier = {znode.path for lock in LOCKS for znode in queue(client, lock)}
             time.sleep(CONFIRM_S)
-            sessions = connected_sessions(self.events())
+            events = self.events()
+            sessions = connected_sessions(events)
+            reported = {it.detail.split()[0] for it in events if it.kind == "connected"}
             for lock in LOCKS:
                 waiting, by_session = queue(client, lock), defaultdict(list)
                 for znode in waiting:
+                    if znode.session not in reported:
+                        sessions[znode.session] = Event(0, f"{lock}.command-lock.unknown", "connected")
                     if znode.path in earlier and znode.session in sessions and sessions[znode.session].time < began:
                         by_session[znode.session].append(znode)
                 for session, znodes in by_session.items():
