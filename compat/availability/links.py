@@ -154,7 +154,9 @@ def _relay(routes: Sequence[Route], delay_s: float, control: Connection, parents
             if ready in sources:
                 sources[ready].receive(now + delay_s, faults)
             elif ready in listeners:
-                callers[listeners[ready].listener.accept()[0]] = (listeners[ready], now + CONNECT_LIMIT_S)
+                # With one caller in each round, a busy proxy would only reach those that have given up already.
+                while select.select([ready], [], [], 0)[0]:
+                    callers[listeners[ready].listener.accept()[0]] = (listeners[ready], now + CONNECT_LIMIT_S)
         for caller, (route, deadline) in list(callers.items()):
             if opened := _connect(route, caller):
                 flows += opened
