@@ -145,24 +145,35 @@ def test_nohup_reaches_the_command(start):
     assert start("kill -HUP 0; sleep .2", before=["nohup"]).wait(30) == 0
 
 
-def test_the_command_reads_the_terminal_and_gets_each_ctrl_c_once(start):
-    program = (
-        "from signal import *; pthread_sigmask(SIG_BLOCK, [SIGINT]); print(open('/dev/tty').readline().upper());"
-        "sigwait([SIGINT]); exit(8 if sigtimedwait([SIGINT], 1) else 7)"
-    )
+@pytest.mark.parametrize(
+    ("ending", "code"),
+    [
+        ("sigwait([SIGINT]); exit(8 if sigtimedwait([SIGINT], 1) else 7)", 7),
+        ("signal(SIGINT, SIG_DFL); pthread_sigmask(SIG_UNBLOCK, [SIGINT]); pause()", -signal.SIGINT),
+    ],
+    ids=["handled", "fatal"],
+)
+def test_the_command_reads_the_terminal_and_gets_each_ctrl_c_once(start, ending, code):
+    program = "from signal import *; pthread_sigmask(SIG_BLOCK, [SIGINT]); print(open('/dev/tty').readline().upper())"
     near, far = os.openpty()
     options = {"before": ["setsid", "--ctty"], "start_new_session": False, "stdin": far, "stdout": far}
-    process = start(f'exec {sys.executable} -c "{program}"', **options)
+    process = start(f'exec {sys.executable} -c "{program}; {ending}"', **options)
     os.close(far)
     with open(near, "r+b", buffering=0) as terminal:
         terminal.write(b"hello\n")
         while b"HELLO" not in terminal.readline():
             assert select.select([terminal], [], [], 30)[0]
         terminal.write(b"\x03")
-        assert process.wait(30) == 7
+        assert process.wait(30) == code
 
 
-def test_processes_that_are_left_behind_end_before_the_release(start, zk, path):
+def test_a_process_that_is_left_behind_may_finish_its_output(lock):
+    result = lock("--session-timeout", "10m", "--", "sh", "-c", "(sleep .3; echo late) &").ok()
+    assert result.text == "late\n"
+    assert result.warnings == ["warning: the server's maxSessionTimeout limits the session timeout to 1m"]
+
+
+def test_timing_processes_that_are_left_behind_end_before_the_release(start, zk, path):
     process = start(STUBBORN.replace("exec sleep 100", "exit 3"))
     _, *pids = pids_of(process)
     with rival(zk, path):
@@ -266,6 +277,23 @@ def test_timing_the_command_survives_a_restart_of_its_only_server(start, server)
     time.sleep(2)
     server.start()
     assert process.wait(60) == 0
+
+
+def test_timing_the_release_and_a_wait_with_a_timeout_outlast_an_outage(start, server):
+    holder = start("echo $$; cat")
+    pids_of(holder)
+    server.kill()
+    holder.stdin.close()
+    waiter = start("true", "--timeout", "60s")
+    time.sleep(5)
+    assert (holder.poll(), waiter.poll()) == (None, None)
+    server.start()
+    assert (holder.wait(30), waiter.wait(30)) == (0, 0)
+
+
+def test_timing_a_stopped_command_can_handle_its_sigterm(start):
+    process = start("trap 'echo TERM; exit' TERM; kill -STOP 0; sleep 100", *SHORT)
+    assert process.stdout.readline() == "TERM\n"
 
 
 def test_timing_a_waiter_whose_session_expires_joins_again(start, zk, path):

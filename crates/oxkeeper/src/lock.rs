@@ -19,6 +19,8 @@ use clap::{Args, ValueEnum};
 use oxkeeper_cli_common::{Failure, ServersArgs, errln, single_threaded_runtime};
 use oxkeeper_client::{Client, Settings};
 use oxkeeper_host::units::parse_timeout;
+use signal_hook::consts::SIGINT;
+use signal_hook::low_level::emulate_default_handler;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -29,13 +31,13 @@ const TIMED_OUT: u8 = 124;
 /// The exit code if the command was stopped to keep the lock exclusive.
 const STOPPED: u8 = 125;
 /// Maximum time to wait for a server at the end. After it, the session is left to expire.
-const RELEASE_LIMIT: Duration = Duration::from_secs(3);
+const CLOSE_LIMIT: Duration = Duration::from_secs(3);
 
 const AFTER_HELP: &str = "\
 The command gets the fencing token in OXKEEPER_LOCK_TOKEN, and the path of its znode in \
 OXKEEPER_LOCK_ZNODE. It keeps the standard streams and the terminal. SIGHUP, SIGINT, SIGQUIT, SIGTERM, \
-SIGUSR1 and SIGUSR2 are passed on to it. When it exits, the processes that it has left behind are \
-stopped, and then the lock is released.
+SIGUSR1 and SIGUSR2 are passed on to it. When it exits, the processes that it has left behind get a \
+tenth of the session timeout to finish. Then they are stopped, and the lock is released.
 
 The command keeps running through a short disconnect. If the lock cannot be confirmed for about half \
 of the session timeout, the command and all its descendants get SIGTERM. SIGKILL follows a tenth of \
@@ -66,12 +68,13 @@ pub struct LockArgs {
     /// The command and its arguments
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
-    /// The longest wait for the lock; with 0, give up if it is taken [default: no limit]
+    /// The longest wait for a server and the lock; with 0, give up if the lock is taken
+    /// [default: no limit once a server has answered]
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     timeout: Option<Duration>,
-    /// The session timeout to request, after which a dead holder's lock is freed
-    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = parse_session_timeout)]
-    session_timeout: Duration,
+    /// The session timeout to request, after which a dead holder's lock is freed [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = parse_session_timeout)]
+    session_timeout: Option<Duration>,
     /// Name the znode as this recipe does, so that its clients respect the lock
     #[arg(long, default_value = "curator-mutex", value_name = "RECIPE")]
     naming: Recipe,
@@ -103,21 +106,32 @@ fn parse_session_timeout(text: &str) -> Result<Duration, String> {
 pub fn run(args: &LockArgs) -> Result<ExitCode, Failure> {
     let settings = Settings {
         connect: args.servers.connect()?,
-        session_timeout: args.session_timeout,
+        session_timeout: args.session_timeout.unwrap_or(Duration::from_secs(30)),
         read_only: false,
         access: args.servers.access()?,
         resume: None,
     };
     let (sender, signals) = mpsc::unbounded_channel();
-    processes::supervise(move |caught| _ = sender.send(caught)).map_err(cannot_supervise)?;
+    let (notice, ctrl_c) = mpsc::channel(1);
+    let handler = move |caught: Caught| {
+        if caught.is_from_keyboard && caught.number == SIGINT {
+            let _ = notice.try_send(());
+        }
+        let _ = sender.send(caught);
+    };
+    processes::supervise(handler).map_err(cannot_supervise)?;
     let runtime = single_threaded_runtime()?;
     let code = runtime.block_on(async {
         let mut client = Client::open(settings.clone(), |_| ());
         let code = run_locked(args, &settings, &mut client, signals).await;
-        let _ = timeout(RELEASE_LIMIT, client.close()).await;
+        let _ = timeout(CLOSE_LIMIT, client.close()).await;
         code
     });
     runtime.shutdown_background();
+    // A shell continues its script after Ctrl-C, unless its child has died of that signal.
+    if !ctrl_c.is_empty() && code.as_ref().ok() == Some(&processes::code_of_signal(SIGINT)) {
+        let _ = emulate_default_handler(SIGINT);
+    }
     code.map(ExitCode::from)
 }
 
@@ -133,11 +147,14 @@ async fn run_locked(
         guard = acquire::within_timeout(args, settings, client) => guard?,
     };
     let code = hold::run(&args.command, settings, client, &guard, &mut signals).await;
-    let left = guard.valid_until().map(|until| until.saturating_duration_since(Instant::now()));
-    if let Some(left) = left
-        && timeout(left.min(RELEASE_LIMIT), guard.release()).await.is_err()
-    {
-        errln!("warning: the lock may stay taken until its session expires");
+    let Some(until) = guard.valid_until() else { return code };
+    let left = until.saturating_duration_since(Instant::now());
+    let limit = if code.is_ok() { left } else { left.min(CLOSE_LIMIT) };
+    tokio::select! {
+        _ = interruption(&mut signals) => {}
+        released = timeout(limit, guard.release()) => if released.is_err() {
+            errln!("warning: the lock may stay taken until its session expires");
+        },
     }
     code
 }

@@ -8,6 +8,7 @@ use oxkeeper_client::{
     Client, Error, ErrorCode, Lock, LockError, LockGuard, Naming, Settings, State,
 };
 use oxkeeper_files::escape;
+use oxkeeper_host::units::exact_duration;
 use tokio::time::{sleep, timeout};
 
 use super::hold::Timing;
@@ -15,6 +16,9 @@ use super::{LockArgs, Recipe, TIMED_OUT};
 
 /// How long the first connection is retried after all servers have failed, to outlast an election.
 const CONNECT_RETRY: Duration = Duration::from_secs(2);
+/// After each of these waits for the first connection, the servers are tried in a new random order.
+/// A silent server would otherwise take its whole share of the session timeout.
+const RESHUFFLE_MS: [u64; 4] = [500, 500, 1000, 1000];
 /// After this time, a user at a terminal is told why nothing happens.
 const NOTICE_DELAY: Duration = Duration::from_secs(2);
 const CHECK_SERVERS: &str = "Check the connection flags, and the servers with `oxkeeper status`.";
@@ -26,7 +30,8 @@ pub async fn within_timeout(
     client: &mut Client,
 ) -> Result<LockGuard, Failure> {
     let waits = args.timeout != Some(Duration::ZERO);
-    let limit = if waits { args.timeout.unwrap_or(Duration::MAX) } else { args.session_timeout };
+    let limit =
+        if waits { args.timeout.unwrap_or(Duration::MAX) } else { settings.session_timeout };
     let notice = async {
         sleep(NOTICE_DELAY).await;
         if stderr().is_terminal() {
@@ -60,9 +65,12 @@ async fn acquire(
     client: &mut Client,
     waits: bool,
 ) -> Result<Option<LockGuard>, Failure> {
-    if let Err(error) = client.ready().await {
-        let connected = timeout(CONNECT_RETRY, client.connected()).await.unwrap_or(Err(error));
-        connected.map_err(|error| failure(&args.path, &error.into()))?;
+    connect(args, settings, client).await.map_err(|error| failure(&args.path, &error.into()))?;
+    if let (Some(asked), Some(granted)) = (args.session_timeout, client.session_timeout())
+        && granted.as_millis() < asked.as_millis()
+    {
+        let granted = exact_duration(granted.as_millis() as u64);
+        errln!("warning: the server's maxSessionTimeout limits the session timeout to {granted}");
     }
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let owner = format!("oxkeeper lock on {host}, process {}", std::process::id());
@@ -79,6 +87,25 @@ async fn acquire(
                 *client = Client::open(settings.clone(), |_| ());
             }
             result => return result.map_err(|error| failure(&args.path, &error)),
+        }
+    }
+}
+
+/// Waits for the first connection. Without a time in `--timeout`, a wrong address fails soon.
+async fn connect(args: &LockArgs, settings: &Settings, client: &mut Client) -> Result<(), Error> {
+    for limit in RESHUFFLE_MS.map(Duration::from_millis) {
+        if settings.connect.servers.len() == 1 || timeout(limit, client.ready()).await.is_ok() {
+            break;
+        }
+        *client = Client::open(settings.clone(), |_| ());
+    }
+    let Err(error) = client.ready().await else { return Ok(()) };
+    match timeout(CONNECT_RETRY, client.connected()).await {
+        Ok(result) => result,
+        Err(_) if args.timeout.is_none_or(|limit| limit.is_zero()) => Err(error),
+        Err(_) => {
+            errln!("warning: still trying to connect: {}", escape::lines(&error.to_string()));
+            client.connected().await
         }
     }
 }

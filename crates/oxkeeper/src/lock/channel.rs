@@ -37,6 +37,13 @@ pub struct Deadline {
     pub grace: Duration,
 }
 
+impl Deadline {
+    /// Returns the time of SIGTERM.
+    pub fn terminate_at(self) -> Duration {
+        self.kill_at.saturating_sub(self.grace)
+    }
+}
+
 /// Reads the monotonic clock. Unlike an `Instant`, the result can be sent to another process.
 pub fn now() -> Duration {
     clock_gettime(ClockId::Monotonic).try_into().expect("the monotonic clock is not negative")

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::channel::{self, Deadline, Message};
-use super::processes::{self, Caught, KILL_INTERVAL};
+use super::processes::{self, Caught};
 use super::{ban, cannot_supervise, stopped, watchdog};
 
 /// The times that follow from the negotiated session timeout.
@@ -86,11 +86,12 @@ pub async fn run(
             () = sleep(poll.min(left - margin)) => {}
         }
     };
+    let ended = Instant::now();
     // A watchdog that has exited in order has left nothing to kill.
     while processes::reap(watchdog).has_children
         && processes::signal_descendants(Signal::KILL, &unrelated)
     {
-        sleep(KILL_INTERVAL).await;
+        sleep(processes::kill_pause(ended.elapsed())).await;
     }
     result
 }

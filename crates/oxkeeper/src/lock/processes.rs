@@ -18,8 +18,6 @@ use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SI
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
-/// The interval at which SIGKILL is repeated, for processes that were forked in the meantime.
-pub const KILL_INTERVAL: Duration = Duration::from_millis(10);
 const PASSED_ON: [i32; 6] = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
 /// Linux's `si_code` of a signal that no process has sent.
 const SI_KERNEL: i32 = 0x80;
@@ -114,6 +112,12 @@ pub fn signal_descendants(signal: Signal, except: &[Pid]) -> bool {
         let _ = kill_process(*pid, signal);
     }
     !found.is_empty()
+}
+
+/// Returns the pause before SIGKILL is repeated, for processes that were forked in the meantime. It
+/// grows with the time since the first attempt, because another user's process may stay for long.
+pub fn kill_pause(elapsed: Duration) -> Duration {
+    (elapsed / 10).clamp(Duration::from_millis(5), Duration::from_secs(1))
 }
 
 /// Returns the process group of `pid`, unless that group is outside this PID namespace.

@@ -12,11 +12,11 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Parser;
-use oxkeeper_cli_common::Failure;
+use oxkeeper_cli_common::{Failure, errln};
 use rustix::process::{Pid, Signal, getpid, kill_process, set_parent_process_death_signal, setsid};
 
 use super::channel::{self, Deadline, Message, now};
-use super::processes::{self, Caught, KILL_INTERVAL};
+use super::processes::{self, Caught};
 use super::{cannot_supervise, stopped};
 
 /// The first argument, by which the program knows that it is the watchdog.
@@ -61,7 +61,7 @@ pub fn run(args: &WatchdogArgs) -> Result<ExitCode, Failure> {
         return Err(stopped(ABANDONED));
     };
     let inputs = listen().map_err(cannot_supervise)?;
-    if now() + deadline.grace >= deadline.kill_at {
+    if now() >= deadline.terminate_at() {
         return Err(stopped(UNCONFIRMED));
     }
     let child = command(&[format!("--child-of={}", std::process::id())], &args.command)
@@ -75,7 +75,12 @@ pub fn run(args: &WatchdogArgs) -> Result<ExitCode, Failure> {
     let _ = setsid();
     let mut watchdog = Watchdog { child, group, deadline, inputs, code: None, is_abandoned: false };
     let result = watchdog.wait();
+    // A process may still be writing the command's output, as after `> >(gzip)` in bash.
+    let has_leftovers = result.is_ok() && !watchdog.wait_for_descendants();
     watchdog.stop_all();
+    if has_leftovers {
+        errln!("warning: the command left processes behind, which were stopped");
+    }
     result.map(ExitCode::from)
 }
 
@@ -122,7 +127,7 @@ impl Watchdog {
     fn wait(&mut self) -> Result<u8, Failure> {
         loop {
             self.reap();
-            let left = self.deadline.kill_at.saturating_sub(now() + self.deadline.grace);
+            let left = self.deadline.terminate_at().saturating_sub(now());
             match self.code {
                 Some(code) => return Ok(code),
                 None if self.is_abandoned => return Err(stopped(ABANDONED)),
@@ -132,17 +137,33 @@ impl Watchdog {
         }
     }
 
+    /// Gives the remaining descendants one grace period to finish. Returns whether they did.
+    fn wait_for_descendants(&mut self) -> bool {
+        let end = now() + self.deadline.grace;
+        while self.reap() {
+            let left = end.min(self.deadline.terminate_at()).saturating_sub(now());
+            if left.is_zero() || self.is_abandoned {
+                return false;
+            }
+            self.handle_input(left);
+        }
+        true
+    }
+
     /// Sends SIGTERM and later SIGKILL to all descendants, and waits until they are gone.
     fn stop_all(&mut self) {
         let end_of_grace = now() + self.deadline.grace;
-        if self.reap() {
+        if self.reap() && now() < self.deadline.kill_at {
             processes::signal_descendants(Signal::TERM, &[]);
+            // A process that Ctrl-Z has stopped could not handle SIGTERM otherwise.
+            processes::signal_descendants(Signal::CONT, &[]);
         }
         while self.reap() {
-            let left = end_of_grace.min(self.deadline.kill_at).saturating_sub(now());
+            let kill_at = end_of_grace.min(self.deadline.kill_at);
+            let mut left = kill_at.saturating_sub(now());
             if left.is_zero() {
                 processes::signal_descendants(Signal::KILL, &[]);
-                thread::sleep(KILL_INTERVAL);
+                left = processes::kill_pause(now() - kill_at);
             }
             self.handle_input(left);
         }
