@@ -3,9 +3,12 @@
 //! The leader expires a session one timeout after it last heard of it. A reply to a ping does not
 //! show that the leader has heard anything, because a follower answers pings itself, even while it
 //! is cut off. A follower reports its sessions to the leader every half tick, which is at most a
-//! quarter of the timeout. A sync takes the same link as those reports. So a successful sync shows
-//! that the leader knows of each ping that was answered a quarter of the timeout before the sync
+//! quarter of the timeout. A write takes the same link as those reports. So a successful write shows
+//! that the leader knows of each ping that was answered a quarter of the timeout before the write
 //! was sent. A handshake always goes to the leader, and counts at once.
+//!
+//! A write also shows that the leader still had a quorum, so any later leader restarts the timeout.
+//! A sync would not, because a leader of Apache ZooKeeper answers it even after it was replaced.
 //!
 //! The timeout counts from the time at which the ping or handshake was sent, so a delayed reply
 //! never extends the lease.
@@ -53,9 +56,9 @@ impl Lease {
         }
     }
 
-    /// Returns the earliest expiry of the session, provided that a sync succeeds which is sent at
+    /// Returns the earliest expiry of the session, provided that a write succeeds which is sent at
     /// `now` or later on the current connection.
-    pub(super) fn end_after_sync(&self, now: Instant) -> Option<Instant> {
+    pub(super) fn end_after_write(&self, now: Instant) -> Option<Instant> {
         let (handshake, timeout) = (self.handshake?, self.timeout?);
         let reported = self.answered.iter().rfind(|(_, answered)| *answered + timeout / 4 <= now);
         Some(reported.map_or(handshake, |(sent, _)| *sent) + timeout)
@@ -76,9 +79,9 @@ mod tests {
         lease.ping_sent(at(1));
         lease.ping_sent(at(2));
         lease.ping_answered(at(5));
-        assert_eq!(lease.end_after_sync(at(7)), Some(at(12)));
-        assert_eq!(lease.end_after_sync(at(8)), Some(at(13)));
-        assert_eq!(lease.end_after_sync(at(60)), Some(at(13)));
+        assert_eq!(lease.end_after_write(at(7)), Some(at(12)));
+        assert_eq!(lease.end_after_write(at(8)), Some(at(13)));
+        assert_eq!(lease.end_after_write(at(60)), Some(at(13)));
     }
 
     #[test]
@@ -86,8 +89,8 @@ mod tests {
         let (now, mut lease) = (Instant::now(), Lease::default());
         lease.connected(now, SECOND * 4, false);
         lease.connected(now, SECOND * 40, false);
-        assert_eq!(lease.end_after_sync(now), Some(now + SECOND * 4));
+        assert_eq!(lease.end_after_write(now), Some(now + SECOND * 4));
         lease.connected(now, SECOND * 4, true);
-        assert_eq!(lease.end_after_sync(now), None);
+        assert_eq!(lease.end_after_write(now), None);
     }
 }

@@ -62,9 +62,9 @@ pub enum LockError {
 ///
 /// # Effects on the session
 ///
-/// A session with a contender pings twelve times in each session timeout, and a holder sends a sync
-/// and a read as often. If that sync is pending and the server answers no request for about a third
-/// of the timeout, the client moves to the next server.
+/// A session with a contender pings twelve times in each session timeout, and a holder sends a read
+/// and a write that changes nothing as often. If that write is pending and the server answers no
+/// request for about a third of the timeout, the client moves to the next server.
 ///
 /// A contender watches its own znode and its predecessor's. These watches end with those znodes,
 /// and their events also appear in [`Client::events`].

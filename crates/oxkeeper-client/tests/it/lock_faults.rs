@@ -174,9 +174,11 @@ async fn a_read_only_server_confirms_and_grants_nothing() {
     mock.answer(ErrorCode::Ok, &own.to_bytes()).await;
     list(&mut mock, &[&own]).await;
     let znode = [None::<&[u8]>.to_bytes(), Stat::default().to_bytes()].concat();
-    for (op, path) in [(OpCode::GetData, &*own), (OpCode::Sync, "/app"), (OpCode::GetData, &own)] {
-        mock.expect(op, path).await;
-        mock.answer(ErrorCode::Ok, &znode).await;
+    let end_of_multi = vec![255, 255, 255, 255, 1, 255, 255, 255, 255];
+    let read = (OpCode::GetData, &znode);
+    for (op, body) in [read, (OpCode::Multi, &end_of_multi), read] {
+        mock.next_path(op).await;
+        mock.answer(ErrorCode::Ok, body).await;
     }
     let guard = holder.await.unwrap().unwrap();
     let before = guard.valid_until();

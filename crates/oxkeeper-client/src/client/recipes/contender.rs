@@ -6,7 +6,6 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use oxkeeper_proto::client::PathRequest;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
@@ -14,9 +13,9 @@ use super::guard::{Confirmation, Znode};
 use super::retry::{PAUSE, if_exists, is_transient, repeat, writable};
 use super::{Lock, LockError, LockGuard, names};
 use crate::ErrorCode::{NoAuth, NoNode, NodeExists, SessionExpired};
-use crate::client::lock;
 use crate::client::session::{Effect, TICKS_PER_TIMEOUT};
-use crate::{ANY_VERSION, CreateMode, Error, Event, EventKind, OpCode, Reply};
+use crate::client::{lock, multi};
+use crate::{ANY_VERSION, CreateMode, Error, Event, EventKind, OpCode, Operation, Reply};
 
 /// Interval at which a predecessor is read if its ACL forbids a watch.
 const POLL: Duration = Duration::from_millis(500);
@@ -186,7 +185,7 @@ impl Contender {
         confirm: watch::Sender<Option<Confirmation>>,
     ) -> Result<(), Error> {
         let mut events = std::mem::replace(&mut self.events, self.lock.client.events());
-        // The deletion counts at once, even while a sync is pending.
+        // The deletion counts at once, even while a check is pending.
         let deleted = async {
             while let Some(event) = events.recv().await {
                 if let Event::Changed { kind: EventKind::NodeDeleted, path, .. } = event
@@ -203,7 +202,7 @@ impl Contender {
         }
     }
 
-    /// Renews the lease with a sync, and publishes it if the znode still exists after that sync.
+    /// Renews the lease with a write, and publishes it if the znode still exists afterward.
     async fn keep_confirming(
         &mut self,
         znode: &Znode,
@@ -215,12 +214,11 @@ impl Contender {
             let sent = Instant::now();
             let (connection, until) = {
                 let lease = lock(&client.shared.lease);
-                (lease.connection, lease.end_after_sync(sent))
+                (lease.connection, lease.end_after_write(sent))
             };
-            let root = PathRequest { path: client.path("/") };
-            let sync = client.ask(OpCode::Sync, &root, Effect::RenewLease, Ok);
+            let write = self.check(&znode.path);
             let read = client.get_data(&znode.path, true);
-            let exists = match (sync.await, if_exists(read.await)) {
+            let exists = match (write.await, if_exists(read.await)) {
                 (Ok(_), Ok(found)) => found.is_some_and(|(_, stat)| stat.czxid == znode.czxid),
                 // Another client has changed the ACL, which does not free the lock.
                 (Ok(_), Err(Error::Refused(NoAuth))) => true,
@@ -241,6 +239,20 @@ impl Contender {
             let interval = self.session_timeout() / TICKS_PER_TIMEOUT;
             self.wait_for_event(&[&znode.path], interval.saturating_sub(sent.elapsed())).await;
         }
+    }
+
+    /// Sends a write that changes nothing. It succeeds once a quorum has logged it, even if `path`
+    /// is missing or unreadable.
+    fn check(&self, path: &str) -> Reply<()> {
+        let (client, shared) = (&self.lock.client, self.lock.client.shared.clone());
+        let check = [Operation::Check { path, version: ANY_VERSION }];
+        let read = move |body: Vec<u8>| match multi::outcomes(&body, &shared) {
+            Ok(_) | Err(Error::Multi { code: NoNode | NoAuth, .. }) => Ok(()),
+            Err(Error::Multi { code, .. }) => Err(Error::Refused(code)),
+            Err(error) => Err(error),
+        };
+        let body = multi::Operations(&check, &client.shared);
+        client.ask(OpCode::Multi, &body, Effect::RenewLease, read)
     }
 
     /// Waits for a change of one of `paths` or of the session's state, for at most `limit`.
