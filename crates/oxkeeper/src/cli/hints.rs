@@ -73,6 +73,9 @@ fn for_command(root: &Command, word: &str, rest: &[OsString]) -> Vec<String> {
 /// Returns the hint for a word that `command` does not expect, which is often a flag's value.
 fn for_argument(command: &Command, word: &str) -> Option<String> {
     let name = help::full_name(command);
+    if name == "oxkeeper lock" && !word.starts_with("--") {
+        return Some(format!("write `{name} [--timeout TIME] PATH -- COMMAND`"));
+    }
     if matches!(word, "ls" | "list" | "show" | "status") {
         let listing =
             ["list", "show", "keys"].into_iter().find_map(|it| command.find_subcommand(it));

@@ -211,6 +211,7 @@ fn a_wrong_guess_gets_the_right_command() {
         ("zoo.cfg", "oxkeeper server zoo.cfg"),
         ("status zk1:2181", "oxkeeper status --connect zk1:2181"),
         ("members zk1", "oxkeeper members --connect zk1"),
+        ("lock /a echo", "oxkeeper lock [--timeout TIME] PATH -- COMMAND"),
         ("members list", "oxkeeper members show"),
         ("watches /app", "oxkeeper watches --path /app"),
         ("backup list s3://b/zk", "oxkeeper backup list --store s3://b/zk"),
