@@ -14,6 +14,7 @@ import pytest
 from kazoo.security import make_digest_acl, make_digest_acl_credential
 
 from compat.availability import links
+from compat.availability.servers import APACHE, start_led_by_last
 from compat.support import commands, harness
 
 #: Prints the ids of the watchdog, of itself, and of an orphan in another session. The last two ignore SIGTERM.
@@ -239,6 +240,23 @@ def test_timing_a_follower_that_is_cut_off_cannot_keep_the_command_alive(kind, t
             assert not any(map(is_alive, pids))
 
 
+@pytest.mark.limit(300)
+def test_timing_a_replaced_apache_leader_cannot_keep_the_command_alive(tmp_path, start, clients, path):
+    """Such a leader still answers syncs (ZOOKEEPER-1675)."""
+    if reason := harness.unavailable(APACHE):
+        pytest.skip(reason)
+    group = harness.Ensemble(["oxkeeper", "oxkeeper", APACHE], tmp_path, {"syncLimit": 120})
+    with links.between(group) as proxies:
+        *followers, leader = start_led_by_last(group)
+        _, *pids = pids_of(start(STUBBORN, *SHORT, hosts=leader.address))
+        proxies.cut_off(leader)
+        for follower in followers:
+            follower.kill()
+            follower.start()
+        with rival(clients.open(followers[0]), path):
+            assert not any(map(is_alive, pids))
+
+
 @pytest.mark.parametrize("fault", ["kill", "pause"])
 def test_timing_the_command_survives_the_loss_of_its_leader(fault, kind, tmp_path, start):
     group = harness.Ensemble([kind] * 3, tmp_path).start(90)
@@ -257,14 +275,15 @@ def test_timing_the_command_survives_the_loss_of_its_leader(fault, kind, tmp_pat
 def test_timing_the_command_is_dead_before_an_operator_has_closed_its_session(tmp_path, start, clients, path, run):
     settings = {"DigestAuthenticationProvider.superDigest": make_digest_acl_credential("super", "secret")}
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, settings).start(90)
-    zk, process = clients.open(group), start(STUBBORN, hosts=group.hosts)
+    silent = links.Route(target=0)
+    zk, process = clients.open(group), start(STUBBORN, hosts=f"{group.hosts},127.0.0.1:{silent.port}")
     pids = pids_of(process)
     zk.sync(path)
     session = zk.exists(f"{path}/{zk.get_children(path)[0]}").ephemeralOwner
-    with ThreadPoolExecutor() as pool:
+    with silent.listener, ThreadPoolExecutor() as pool:
         words = ["--close", hex(session), "-c", group.hosts, "--auth", "digest:super:secret"]
         closing = pool.submit(run, "sessions", *words)
-        assert rival(zk, path).acquire(timeout=25)
+        assert rival(zk, path).acquire(timeout=45)
         assert not any(map(is_alive, pids))
         closing.result().ok()
     assert process.wait(30) == 125

@@ -3,6 +3,7 @@
 //! Source: `docs/spec/controls.md`.
 
 mod close;
+mod lock_commands;
 mod rebalance;
 
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 pub use oxkeeper_replica::control::{Answer, Control, Found, Sessions};
 pub use oxkeeper_replica::rate_limits::{Rate, RateLimit, Target};
 
+pub use self::lock_commands::LOCK_COMMAND_MARK;
 pub use self::rebalance::Rebalanced;
 use crate::ensemble::{Inspector, OwnCommand, QueryError, Server};
 use crate::{Error, join_all};

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use serde::{Serialize, Serializer};
 
 pub use self::ended::{Ended, EndedSession};
+pub(crate) use self::ephemerals::ephemerals_of;
 pub use self::ephemerals::open_sessions;
 pub use self::pages::lists_in_pages;
 pub use self::selection::{Detail, Positions, Selection};

@@ -5,7 +5,6 @@
 //! other one still ends the command in time.
 
 mod acquire;
-mod ban;
 mod channel;
 mod hold;
 mod processes;
@@ -41,8 +40,7 @@ tenth of the session timeout to finish. Then they are stopped, and the lock is r
 
 The command keeps running through a short disconnect. If the lock cannot be confirmed for about half \
 of the session timeout, the command and all its descendants get SIGTERM. SIGKILL follows a tenth of \
-the timeout later, before the session can expire. If the znode is deleted or the session is closed, \
-they get SIGKILL at once.
+the timeout later, before the session can expire. If the znode is deleted, they get SIGKILL at once.
 
 Exit codes (otherwise that of the command):
   1      No server was reached, or a server refused a request
@@ -146,7 +144,7 @@ async fn run_locked(
         code = interruption(&mut signals) => return Ok(code),
         guard = acquire::within_timeout(args, settings, client) => guard?,
     };
-    let code = hold::run(&args.command, settings, client, &guard, &mut signals).await;
+    let code = hold::run(&args.command, client, &guard, &mut signals).await;
     let Some(until) = guard.valid_until() else { return code };
     let left = until.saturating_duration_since(Instant::now());
     let limit = if code.is_ok() { left } else { left.min(CLOSE_LIMIT) };

@@ -1,6 +1,6 @@
 //! Closes sessions in the rounds that [`Closing`] describes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use oxkeeper_proto::SessionId;
@@ -37,10 +37,18 @@ impl Controls {
     /// Closes `sessions`. Returns those that have not ended in time, which stay banned.
     pub async fn close_sessions(&self, sessions: &[Found], is_forced: bool) -> Vec<SessionId> {
         let mut closing = Closing::new(sessions.iter().map(|it| it.session), is_forced);
+        // `oxkeeper lock` has one znode, which it may create until the ban takes effect.
+        let small = sessions.iter().filter(|it| !is_forced && it.ephemerals <= 1);
+        let mut unexamined = BTreeSet::from_iter(small.map(|it| it.session));
+        let mut left_to_expire = BTreeSet::new();
         let began = Instant::now();
         loop {
             for part in closing.remaining().chunks(MAX_SESSIONS) {
-                let due = closing.advance(&self.send(&Control::Ban(part.to_vec())).await.answers);
+                let mut due =
+                    closing.advance(&self.send(&Control::Ban(part.to_vec())).await.answers);
+                let new = due.iter().copied().filter(|id| unexamined.remove(id)).collect();
+                left_to_expire.extend(self.lock_commands(new).await);
+                due.retain(|id| !left_to_expire.contains(id));
                 if !due.is_empty() {
                     self.send(&Control::End(due)).await;
                 }

@@ -34,6 +34,19 @@ pub async fn open_sessions(
     Some(owners.sessions.into_keys().collect())
 }
 
+/// Returns the ephemeral znodes of `sessions` with their owners, or `None` if no member lists them.
+pub(crate) async fn ephemerals_of(
+    inspector: &Inspector,
+    servers: &[Server],
+    sessions: &BTreeSet<SessionId>,
+) -> Option<Vec<(SessionId, String)>> {
+    let sessions = Some(sessions.clone());
+    let wanted = Selection { sessions, ephemerals: Detail::List, ..Selection::default() };
+    let owners = ask(inspector, servers, &wanted, &mut Problems::default()).await?.sessions;
+    let paths = |(id, owner): (_, Owner)| owner.paths.into_iter().map(move |path| (id, path));
+    Some(owners.into_iter().flat_map(paths).collect())
+}
+
 /// Asks one member after the other until one answers. `dump` is the last resort.
 pub(super) async fn ask<'a>(
     inspector: &Inspector,

@@ -268,7 +268,6 @@ impl SessionTask {
         tokio::pin!(pause);
         loop {
             tokio::select! {
-                biased;
                 () = &mut pause => return Left::Lost(error.to_string()),
                 call = self.calls.recv() => match while_apart(call, &mut self.closing) {
                     Ok(call) => call.fail(&error),

@@ -3,6 +3,7 @@
 use std::io::{IsTerminal, stderr};
 use std::time::{Duration, Instant};
 
+use oxkeeper_admin::controls::LOCK_COMMAND_MARK;
 use oxkeeper_cli_common::{Failure, errln};
 use oxkeeper_client::{
     Client, Error, ErrorCode, Lock, LockError, LockGuard, Naming, Settings, State,
@@ -55,7 +56,7 @@ pub async fn within_timeout(
     guard.ok_or_else(|| {
         let problem = if waits { "was not acquired in time" } else { "is taken" };
         Failure { code: TIMED_OUT, ..Failure::new(format!("the lock {path} {problem}")) }
-            .hint("`oxkeeper locks PATH` shows the holder and the waiters.")
+            .hint(format!("`oxkeeper locks {path}` shows the holder and the waiters."))
     })
 }
 
@@ -73,7 +74,7 @@ async fn acquire(
         errln!("warning: the server's maxSessionTimeout limits the session timeout to {granted}");
     }
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let owner = format!("oxkeeper lock on {host}, process {}", std::process::id());
+    let owner = format!("{LOCK_COMMAND_MARK}{host}, process {}", std::process::id());
     let naming = match args.naming {
         Recipe::CuratorMutex => Naming::CuratorMutex,
         Recipe::CuratorLatch => Naming::CuratorLatch,

@@ -1,18 +1,17 @@
 //! Starts the watchdog, and passes deadlines and signals to it while the command runs.
 
 use std::ffi::OsString;
-use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use oxkeeper_cli_common::Failure;
-use oxkeeper_client::{Client, LockGuard, Settings};
+use oxkeeper_client::{Client, LockGuard};
 use rustix::process::{Pid, Signal};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::channel::{self, Deadline, Message};
 use super::processes::{self, Caught};
-use super::{ban, cannot_supervise, stopped, watchdog};
+use super::{cannot_supervise, stopped, watchdog};
 
 /// The times that follow from the negotiated session timeout.
 pub struct Timing {
@@ -42,7 +41,6 @@ impl Timing {
 /// Runs the command. Returns only when none of its processes is left.
 pub async fn run(
     command: &[OsString],
-    settings: &Settings,
     client: &Client,
     guard: &LockGuard,
     signals: &mut mpsc::UnboundedReceiver<Caught>,
@@ -57,7 +55,6 @@ pub async fn run(
         .spawn()
         .map(|child| Pid::from_child(&child))
         .map_err(cannot_supervise)?;
-    let mut banned = pin!(ban::detect(client, settings));
     let result = loop {
         if let Some(status) = processes::reap(watchdog).status {
             let code = status.exit_status().map(|code| code as u8);
@@ -81,7 +78,6 @@ pub async fn run(
             Some(caught) = signals.recv() => if !caught.is_about_child() {
                 sender.send(Message::Signal(caught));
             },
-            () = &mut banned => break Err(stopped("the servers refuse to resume its session")),
             _ = lost_or_resumed => {}
             () = sleep(poll.min(left - margin)) => {}
         }
