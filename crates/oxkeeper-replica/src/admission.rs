@@ -13,12 +13,10 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicUsize};
-
-use parking_lot::Mutex;
 
 use crate::client::Connection;
 use crate::limits::FlowLimits;
+use crate::sync::{AtomicBool, AtomicUsize, Mutex};
 
 /// One reservation's bytes in each pool. Pass it to [`Admission::release`] exactly once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -25,6 +25,7 @@ mod reads;
 mod refusals;
 mod replies;
 mod request;
+mod session_slot;
 pub mod statistics;
 mod stream;
 mod turn;
@@ -36,7 +37,7 @@ mod wide_xids;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use oxkeeper_proto::client::{ConnectResponse, Id, ReplyHeader};
 use oxkeeper_proto::ids::session_password;
@@ -56,6 +57,7 @@ use queue::RequestQueue;
 use reads::Unfinished;
 use request::Batch;
 use request::long::LongRequest;
+use session_slot::SessionSlot;
 use statistics::ClientStats;
 use turn::Turn;
 use usage::Meter;
@@ -173,11 +175,9 @@ pub struct Client {
     pub id: WatcherId,
     /// The client's address.
     pub peer: SocketAddr,
-    heard_ms: AtomicU64,
-    session: AtomicI64,
+    session: SessionSlot,
     /// The session that the leader was asked to revalidate for this connection, or 0.
     pub(crate) revalidates: AtomicI64,
-    timeout_ms: AtomicI32,
     inner: Mutex<Inner>,
     connection: Arc<dyn Connection>,
 }
@@ -221,10 +221,8 @@ impl Client {
         Client {
             id,
             peer,
-            heard_ms: AtomicU64::new(now_ms),
-            session: AtomicI64::new(0),
+            session: SessionSlot::new(now_ms),
             revalidates: AtomicI64::new(0),
-            timeout_ms: AtomicI32::new(0),
             inner: Mutex::new(Inner {
                 phase: ConnectionPhase::New,
                 awaits_barrier: false,
@@ -255,26 +253,23 @@ impl Client {
 
     /// The session, or 0 before one is established.
     pub fn session(&self) -> SessionId {
-        self.session.load(Ordering::Relaxed)
+        self.session.id()
     }
 
     /// The negotiated timeout in ms.
     pub fn timeout_ms(&self) -> i32 {
-        self.timeout_ms.load(Ordering::Relaxed)
+        self.session.timeout_ms()
     }
 
     /// When the client was last heard, in monotonic ms.
     pub fn heard_ms(&self) -> u64 {
-        self.heard_ms.load(Ordering::Relaxed)
+        self.session.heard_ms()
     }
 
     /// Records a heartbeat of the session. The driver calls this when it has evidence that the
     /// client is alive, but back-pressure or a slow link keeps its pings from being parsed.
     pub fn keep_alive(&self, now_ms: u64) {
-        // Before a session exists, activity must not extend the deadline for the handshake.
-        if self.session() != 0 {
-            self.heard_ms.fetch_max(now_ms, Ordering::Relaxed);
-        }
+        self.session.keep_alive(now_ms);
     }
 
     /// Whether the next request waits for the server's capacity, or has just been granted it. The
@@ -555,10 +550,7 @@ impl Client {
         }
         assert_eq!(inner.phase, ConnectionPhase::Connecting, "a handshake is answered once");
         shared.watches.lock().register(self.id, inner.ids.clone());
-        self.session.store(session, Ordering::Relaxed);
-        // The client could not ping while it waited for this answer.
-        self.heard_ms.fetch_max(now_ms, Ordering::Relaxed);
-        self.timeout_ms.store(timeout_ms, Ordering::Relaxed);
+        self.session.establish(session, timeout_ms, now_ms);
         let read_only = inner.read_only_byte.map(|_| read_only);
         let password = session_password(session);
         let response = ConnectResponse { timeout_ms, session, password, read_only };

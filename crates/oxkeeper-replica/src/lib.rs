@@ -56,6 +56,7 @@ pub mod replica;
 pub mod session;
 pub mod shared;
 pub mod summary;
+mod sync;
 pub mod usage;
 
 pub use audit::{Audit, AuditEvent};

@@ -8,15 +8,15 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use oxkeeper_state::watch::WatcherId;
-use parking_lot::Mutex;
 
 use super::Connection;
 use super::input_budget::InputBudget;
 use super::long_reads::LongReadQueue;
 use crate::Map;
+use crate::sync::{AtomicUsize, Mutex};
 
 /// Output smaller than this many bytes does not count towards the budget. Ordinary requests thus
 /// avoid the budget's counter, which all threads share.

@@ -270,7 +270,7 @@ impl Batch<'_> {
             .clamp(settings.min_session_timeout_ms, settings.max_session_timeout_ms);
         inner.read_only_byte = request.read_only;
         inner.phase = ConnectionPhase::Connecting;
-        self.client.heard_ms.store(self.now_ms(), Ordering::Relaxed);
+        self.client.session.record_request(self.now_ms());
         self.inputs.push(Input::Connect {
             client: self.client.clone(),
             session: request.session,
@@ -295,7 +295,7 @@ impl Batch<'_> {
             self.sample(inner, chosen, op, body);
         }
         if op.class() != OpClass::Auth {
-            self.client.heard_ms.store(self.now_ms(), Ordering::Relaxed);
+            self.client.session.record_request(self.now_ms());
             inner.stats.last_op = header.op;
             inner.stats.last_cxid = header.xid;
         }

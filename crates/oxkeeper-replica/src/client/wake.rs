@@ -10,7 +10,7 @@
 //!
 //! The check for a paused task must come after the output was taken. A task that pauses after that
 //! check has seen all earlier changes, so it waits for a future one and no wake-up is lost.
-//! `tests/loom.rs` tries the interleavings.
+//! `tests/loom/wake.rs` tries the interleavings.
 
 /// The result of writing a connection's output from outside its task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

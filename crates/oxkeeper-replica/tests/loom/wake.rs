@@ -1,7 +1,6 @@
 //! Uses `loom` to check that no interleaving of threads loses a connection's wake-up. The
 //! connection's task, the replica's thread and the client are minimal models, but they use the same
 //! [`Wake`] as the server.
-#![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
 use loom::sync::{Arc, Condvar, Mutex, MutexGuard};
 use loom::thread;
