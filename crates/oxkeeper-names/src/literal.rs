@@ -1,11 +1,9 @@
 //! Addresses written in numbers; an IPv6 one may carry a zone, the interface on which it holds
 //! (RFC 4007 11): `fe80::1%eth0`, `fe80::1%2`.
 
+use std::ffi::CString;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
-
-use rustix::net::netdevice::{index_to_name, name_to_index};
-use socket2::{Domain, Socket, Type};
 
 /// `host` as an address, if it is one. The error names a zone that is no interface of this machine.
 pub(super) fn parse(host: &str, port: u16) -> Option<io::Result<SocketAddr>> {
@@ -29,16 +27,24 @@ fn with_zone(host: &str) -> Option<(Ipv6Addr, &str)> {
 }
 
 /// The index of an interface that is named, or given by its index.
+#[allow(unsafe_code)]
 fn scope_id(zone: &str) -> io::Result<u32> {
-    let missing = |_| {
+    let found = match zone.parse::<u32>() {
+        Ok(0) => Some(0),
+        Ok(index) => {
+            let mut name = [0; libc::IF_NAMESIZE];
+            // SAFETY: The function writes at most `IF_NAMESIZE` bytes to the buffer.
+            let name = unsafe { libc::if_indextoname(index, name.as_mut_ptr()) };
+            (!name.is_null()).then_some(index)
+        }
+        Err(_) => CString::new(zone).ok().and_then(|name| {
+            // SAFETY: The name ends with a zero byte, and outlives the call.
+            let index = unsafe { libc::if_nametoindex(name.as_ptr()) };
+            (index != 0).then_some(index)
+        }),
+    };
+    found.ok_or_else(|| {
         let text = format!("this machine has no network interface \"{zone}\"");
         io::Error::new(io::ErrorKind::NotFound, text)
-    };
-    let any = Socket::new(Domain::IPV4, Type::DGRAM, None)
-        .or_else(|_| Socket::new(Domain::IPV6, Type::DGRAM, None))?;
-    match zone.parse::<u32>() {
-        Ok(0) => Ok(0),
-        Ok(index) => index_to_name(&any, index).map(|_| index).map_err(missing),
-        Err(_) => name_to_index(&any, zone).map_err(missing),
-    }
+    })
 }
