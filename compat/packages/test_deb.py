@@ -40,7 +40,7 @@ def test_a_write_survives_a_restart_a_reboot_an_upgrade_and_a_purge(installed):
     assert machine.do(GET) == "world\n"
 
     before = unit(machine, "MainPID")
-    assert "was not restarted" in machine.do("dpkg --install oxkeeper_*.deb")
+    assert "was not restarted" in machine.do("dpkg --install oxkeeper_*_amd64.deb")
     assert unit(machine, "MainPID") == before
 
     machine.do("apt-get purge -y oxkeeper")

@@ -29,7 +29,7 @@ def test_the_checksums_match_and_cover_every_artifact(release):
 def test_lintian_finds_no_error(release):
     if not shutil.which("lintian"):
         pytest.skip("lintian is not installed")
-    command = ["lintian", "--allow-root", "--fail-on", "error", only(release, "*.deb")]
+    command = ["lintian", "--allow-root", "--fail-on", "error", *release.glob("*.deb")]
     ended = subprocess.run(command, capture_output=True, text=True, timeout=280)
     assert ended.returncode == 0, ended.stdout + ended.stderr
 

@@ -51,7 +51,7 @@ def installed(host):
 
 def test_the_files_have_their_owners_modes_and_roles(installed):
     machine = installed()
-    assert machine.do("rpm --checksig oxkeeper-*.rpm").endswith("digests OK\n")
+    assert machine.do("rpm --checksig oxkeeper-*.x86_64.rpm").endswith("digests OK\n")
     assert machine.do("rpm --verify oxkeeper\nsystemd-analyze verify --man=no oxkeeper.service 2>&1") == ""
     modes = machine.do(f"stat -c %U:%G:%a /etc/oxkeeper {CONFIG} /var/lib/oxkeeper /usr/bin/oxkeeper").split()
     assert modes == ["oxkeeper:oxkeeper:750", "oxkeeper:oxkeeper:640", "oxkeeper:oxkeeper:750", "root:root:755"]
@@ -101,7 +101,7 @@ def test_a_downgrade_and_an_upgrade_keep_the_process_and_the_configuration(insta
         return unit(machine, "MainPID"), unit(machine, "UnitFileState"), config
 
     before = state()
-    machine.do("rpm --reinstall oxkeeper-*.rpm")
+    machine.do("rpm --reinstall oxkeeper-*.x86_64.rpm")
     assert state() == before
     install_from_spec(machine, "oxkeeper", OTHER_RELEASE)
     assert state() == before

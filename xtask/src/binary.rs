@@ -5,9 +5,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use clap::ValueEnum;
 
+use crate::cross::{self, Sysroot};
 use crate::tools::{self, Failure, Outcome, command, output, root, target_dir};
 
 /// Separates flags in `CARGO_ENCODED_RUSTFLAGS`.
@@ -49,9 +51,9 @@ impl Kind {
 /// A platform for which packages can be built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Target {
-    #[value(name = "x86_64-unknown-linux-gnu")]
+    #[value(alias = "x86_64-unknown-linux-gnu")]
     Amd64,
-    #[value(name = "aarch64-unknown-linux-gnu")]
+    #[value(alias = "aarch64-unknown-linux-gnu")]
     Arm64,
 }
 
@@ -114,21 +116,37 @@ pub fn path_flags() -> Outcome<Vec<String>> {
     Ok(flags.into())
 }
 
-/// Builds the executable with these flags of `rustc` for all crates, and returns its path.
-pub fn compile(kind: Kind, target: Target, profile: &str, flags: &[String]) -> Outcome<PathBuf> {
-    let (directory, triple, program) = (directory(), target.triple(), kind.program());
-    let mut cargo = tools::cargo(&["rustc", "--locked", "-p", program, "--bin", program]);
+/// A Cargo subcommand that compiles for `target`, with these flags of `rustc` for all crates.
+pub fn cargo(
+    subcommand: &str,
+    target: Target,
+    profile: &str,
+    flags: &[String],
+) -> Outcome<Command> {
+    cross::install_standard_library(target)?;
+    let triple = target.triple();
+    let mut cargo = tools::cargo(&[subcommand, "--locked"]);
     cargo
-        .args(["--features", kind.features(), "--target", &triple, "--profile", profile])
+        .args(["--target", &triple, "--profile", profile])
         .arg("--target-dir")
-        .arg(&directory)
+        .arg(directory())
         .env_remove("RUSTFLAGS")
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join(UNIT));
     if target != Target::host()? {
         let variable = format!("CARGO_TARGET_{}_LINKER", triple.to_uppercase().replace('-', "_"));
         cargo.env(variable, target.tool("gcc"));
     }
-    if kind.is_static() {
+    Ok(cargo)
+}
+
+/// Builds the executable with these flags of `rustc` for all crates, and returns its path.
+pub fn compile(kind: Kind, target: Target, profile: &str, flags: &[String]) -> Outcome<PathBuf> {
+    let (directory, triple, program) = (directory(), target.triple(), kind.program());
+    let mut cargo = cargo("rustc", target, profile, flags)?;
+    cargo.args(["-p", program, "--bin", program, "--features", kind.features()]);
+    if let Some(sysroot) = Sysroot::of(kind, target)? {
+        sysroot.configure_cargo(&mut cargo);
+    } else if kind.is_static() {
         // `cargo rustc` passes this flag to the last crate only.
         cargo.args(["--", "-Ctarget-feature=+crt-static"]);
     }

@@ -2,6 +2,7 @@
 
 mod binary;
 mod compare;
+mod cross;
 mod dist;
 mod earlier;
 mod fuzz;

@@ -8,6 +8,7 @@ use flate2::Compression;
 use super::layout::{DOCUMENTS, Layout};
 use super::payload::Payload;
 use super::{maintainer, template};
+use crate::cross::Sysroot;
 use crate::tools::{self, Outcome, VERSION, command, output};
 use crate::tree::{Node, Tree};
 
@@ -67,6 +68,9 @@ fn add_control_files(tree: &mut Tree, payload: &Payload, maintainer: &str) -> Ou
     fs::create_dir(directory.path().join("DEBIAN"))?;
     fs::write(directory.path().join("debian/control"), "")?;
     let mut shlibdeps = command("dpkg-shlibdeps", &["-O"]);
+    if let Some(sysroot) = Sysroot::of(payload.kind, payload.target)? {
+        sysroot.configure_shlibdeps(&mut shlibdeps);
+    }
     shlibdeps.arg(directory.path().join("usr/bin/oxkeeper"));
     let libraries = output(shlibdeps.current_dir(directory.path()))?;
     let libraries = (libraries.trim().strip_prefix("shlibs:Depends="))

@@ -6,6 +6,7 @@
 mod chart;
 mod deb;
 mod layout;
+mod multiarch;
 mod payload;
 mod pgo;
 mod prerequisites;
@@ -29,6 +30,9 @@ use crate::tools::{self, Outcome, VERSION, command, output, root, target_dir};
 
 /// The file with the checksums, in the format of `sha256sum`.
 const CHECKSUMS: &str = "SHA256SUMS";
+
+/// The builds of a release, for each processor.
+const KINDS: [Kind; 3] = [Kind::Static, Kind::Kerberos, Kind::Operator];
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Artifact {
@@ -77,7 +81,7 @@ impl Artifact {
 
 #[derive(Args)]
 pub struct DistArgs {
-    /// Build only these artifacts [default: all that are possible for the target]
+    /// Build only these artifacts [default: all]
     artifacts: Vec<Artifact>,
     /// Cargo's profile for the executables
     #[arg(long, default_value = "dist")]
@@ -85,9 +89,10 @@ pub struct DistArgs {
     /// Use profile-guided optimization, as releases do. It builds each server twice
     #[arg(long, conflicts_with = "target")]
     pgo: bool,
-    /// The platform to build for. A cross build has no Kerberos, and so no deb [default: this machine's]
-    #[arg(long)]
-    target: Option<Target>,
+    /// The processors to build for, such as `amd64,arm64`. If the output directory then has an
+    /// image for both, they are also joined under one image index [default: this machine's]
+    #[arg(long, value_delimiter = ',')]
+    target: Vec<Target>,
     /// Package this static executable instead of building one
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
@@ -119,27 +124,52 @@ pub fn packages() -> PathBuf {
 
 /// Builds the selected artifacts, and writes the checksums of the output directory.
 pub fn run(args: &DistArgs) -> Outcome {
-    let host = Target::host()?;
-    let target = args.target.unwrap_or(host);
-    let possible = |artifact: &Artifact| target == host || artifact.kind() != Some(Kind::Kerberos);
-    let artifacts: Vec<Artifact> = match args.artifacts.as_slice() {
-        [] => Artifact::value_variants().iter().copied().filter(possible).collect(),
-        named if named.iter().all(possible) => named.to_vec(),
-        _ => return Err("build the deb and the Kerberos image on the target platform".into()),
-    };
+    let targets = if args.target.is_empty() { &[Target::host()?][..] } else { &args.target };
+    let artifacts =
+        if args.artifacts.is_empty() { Artifact::value_variants() } else { &args.artifacts };
+    if targets.len() > 1 && KINDS.iter().any(|kind| args.given(*kind).is_some()) {
+        return Err("an executable is for one processor; package each target in its own run".into());
+    }
     if artifacts.contains(&Artifact::Rpm) && !cfg!(feature = "rpm") {
         return rerun_with_rpm_feature();
     }
-    prerequisites::install(&artifacts, args, target)?;
+    for target in targets {
+        prerequisites::install(artifacts, args, *target)?;
+    }
     let out = std::path::absolute(args.out.clone().unwrap_or_else(packages))?;
     fs::create_dir_all(&out)?;
 
-    for kind in [Kind::Static, Kind::Kerberos, Kind::Operator] {
+    for target in targets {
+        write_for_target(args, artifacts, *target, &out)?;
+    }
+    for artifact in artifacts {
+        match artifact {
+            Artifact::Image => multiarch::write(&out, Kind::Static)?,
+            Artifact::KerberosImage => multiarch::write(&out, Kind::Kerberos)?,
+            Artifact::OperatorImage => multiarch::write(&out, Kind::Operator)?,
+            Artifact::Chart => write_chart(&out, Kind::Static)?,
+            Artifact::OperatorChart => write_chart(&out, Kind::Operator)?,
+            _ => {}
+        }
+    }
+    write(&out, CHECKSUMS, checksums(&out)?.as_bytes())?;
+    println!("The files are in {}.", out.display());
+    Ok(())
+}
+
+/// Writes those of the artifacts that depend on the processor.
+fn write_for_target(
+    args: &DistArgs,
+    artifacts: &[Artifact],
+    target: Target,
+    out: &Path,
+) -> Outcome {
+    for kind in KINDS {
         let mut wanted = artifacts.iter().filter(|one| one.kind() == Some(kind)).peekable();
         if wanted.peek().is_none() {
             continue;
         }
-        let payload = prepare(args, kind, target, &out)?;
+        let payload = prepare(args, kind, target, out)?;
         for artifact in wanted {
             let (name, bytes) = match artifact {
                 Artifact::Tarball => tarball::build(&payload, Compression::best())?,
@@ -150,29 +180,27 @@ pub fn run(args: &DistArgs) -> Outcome {
                 Artifact::OperatorTarball => tarball::operator(&payload)?,
                 _ => {
                     let archive = image::released(&payload.unstripped, kind, target)?;
-                    let name = format!("{}.image.tar.gz", stem(kind, target));
+                    let name = image_name(kind, target.machine());
                     (name, tools::gzip(&archive, Compression::default())?)
                 }
             };
-            write(&out, &name, &bytes)?;
+            write(out, &name, &bytes)?;
         }
     }
-    for (kind, notices, chart) in [
-        (Kind::Static, Artifact::Notices, Artifact::Chart),
-        (Kind::Operator, Artifact::OperatorNotices, Artifact::OperatorChart),
-    ] {
+    for (kind, notices) in
+        [(Kind::Static, Artifact::Notices), (Kind::Operator, Artifact::OperatorNotices)]
+    {
         let is_built = artifacts.iter().any(|artifact| artifact.kind() == Some(kind));
         if artifacts.contains(&notices) && !is_built {
-            write_notices(&out, &stem(kind, target), &Notices::collect(kind, target)?)?;
-        }
-        if artifacts.contains(&chart) {
-            let (name, bytes) = chart::build(kind.program())?;
-            write(&out, &name, &bytes)?;
+            write_notices(out, &stem(kind, target.machine()), &Notices::collect(kind, target)?)?;
         }
     }
-    write(&out, CHECKSUMS, checksums(&out)?.as_bytes())?;
-    println!("The files are in {}.", out.display());
     Ok(())
+}
+
+fn write_chart(out: &Path, kind: Kind) -> Outcome {
+    let (name, bytes) = chart::build(kind.program())?;
+    write(out, &name, &bytes)
 }
 
 /// Compiles xtask with the library that writes the rpm, and runs the same command line with it.
@@ -198,7 +226,7 @@ fn prepare(args: &DistArgs, kind: Kind, target: Target, out: &Path) -> Outcome<P
         None => binary::build(kind, target, &args.profile)?,
     };
     binary::check(&executable, kind, target)?;
-    let stem = stem(kind, target);
+    let stem = stem(kind, target.machine());
     let symbols = format!("{stem}.debug");
     let options = ["--only-keep-debug", "--compress-debug-sections=zlib"];
     write(out, &symbols, &binary::objcopy(&executable, target, &options)?)?;
@@ -208,8 +236,12 @@ fn prepare(args: &DistArgs, kind: Kind, target: Target, out: &Path) -> Outcome<P
 }
 
 /// The beginning of the names of the files that belong to one build of the executable.
-fn stem(kind: Kind, target: Target) -> String {
-    format!("{}-{VERSION}{}-linux-{}", kind.program(), kind.suffix(), target.machine())
+fn stem(kind: Kind, machine: &str) -> String {
+    format!("{}-{VERSION}{}-linux-{machine}", kind.program(), kind.suffix())
+}
+
+fn image_name(kind: Kind, machine: &str) -> String {
+    format!("{}.image.tar.gz", stem(kind, machine))
 }
 
 fn write_notices(out: &Path, stem: &str, notices: &Notices) -> Outcome {

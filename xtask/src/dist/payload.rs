@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::binary::{self, Kind, Target};
+use crate::cross;
 use crate::notices::Notices;
-use crate::tools::{self, Failure, Outcome, VERSION, command, files_below, output, read, root};
+use crate::tools::{self, Failure, Outcome, VERSION, files_below, output, read, root};
 
 /// The scripts of Apache ZooKeeper's distribution that the executable replaces when it is called
 /// through a link with their name.
@@ -39,6 +40,7 @@ pub type Files = Vec<(String, Vec<u8>)>;
 
 /// One build of the executable, ready to be packaged.
 pub struct Payload {
+    pub kind: Kind,
     pub target: Target,
     /// The time stamp of all files, in seconds since 1970.
     pub time: u64,
@@ -62,6 +64,7 @@ impl Payload {
         let mut options = vec!["--strip-all", "--remove-section=.comment"];
         options.extend(link.as_deref());
         let payload = Payload {
+            kind,
             target,
             time: tools::source_time()?,
             unstripped: file.to_owned(),
@@ -78,12 +81,9 @@ impl Payload {
 
     /// A command that runs the executable, in an emulator if it is for another processor.
     fn oxkeeper(&self, args: &[&str]) -> Outcome<Command> {
-        if self.target == Target::host()? {
-            return Ok(command(&self.unstripped, args));
-        }
-        let mut emulator = command(format!("qemu-{}", self.target.machine()), &[]);
-        emulator.arg(&self.unstripped).args(args);
-        Ok(emulator)
+        let mut command = cross::runner(&self.unstripped, self.kind, self.target)?;
+        command.args(args);
+        Ok(command)
     }
 
     /// The man pages, generated from the command line's definition.

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use super::{Artifact, DistArgs};
-use crate::binary::{self, Kind, Target};
+use crate::binary::{Kind, Target};
+use crate::cross;
 use crate::install::as_root;
 use crate::tools::{self, Failure, Outcome, command, on_path, root, target_dir};
 
@@ -22,24 +23,16 @@ fn environment() -> PathBuf {
 pub fn install(artifacts: &[Artifact], args: &DistArgs, target: Target) -> Outcome {
     let builds =
         |kind| args.given(kind).is_none() && artifacts.iter().any(|one| one.kind() == Some(kind));
-    let is_cross = target != Target::host()?;
-    let compiler = format!("gcc-{}-linux-gnu", target.machine().replace('_', "-"));
-    let c_library = format!("libc6-dev-{}-cross", target.architecture());
     let mut packages = vec!["binutils", "libc6-dev"];
     for (needed, more) in [
         (builds(Kind::Kerberos), &["libkrb5-dev", "libclang-dev"][..]),
         (artifacts.contains(&Artifact::Deb), &["dpkg-dev", "libgssapi-krb5-2"]),
         (artifacts.contains(&Artifact::Wheel), &["python3-venv"]),
-        (is_cross, &[&compiler, &c_library, "qemu-user"]),
     ] {
         packages.extend(more.iter().filter(|_| needed));
     }
     debian_packages(&packages)?;
-
-    let standard_library = binary::sysroot()?.join("lib/rustlib").join(target.triple());
-    if (builds(Kind::Static) || builds(Kind::Operator)) && !standard_library.exists() {
-        tools::run(&mut command("rustup", &["target", "add", &target.triple()]))?;
-    }
+    cross::install_tools(target)?;
     if artifacts.contains(&Artifact::Wheel) {
         if !environment().join("bin/pip").exists() {
             tools::run(command("/usr/bin/python3", &["-m", "venv"]).arg(environment()))?;

@@ -35,7 +35,7 @@ pub fn build(payload: &Payload, compression: Compression) -> Outcome<(String, Ve
             tree.add_file(&format!("{top}/{folder}{name}"), content)?;
         }
     }
-    let name = format!("{}.tar.gz", stem(Kind::Static, payload.target));
+    let name = format!("{}.tar.gz", stem(Kind::Static, payload.target.machine()));
     Ok((name, tools::gzip(&tree.tar(payload.time)?, compression)?))
 }
 
@@ -49,6 +49,6 @@ pub fn operator(payload: &Payload) -> Outcome<(String, Vec<u8>)> {
     for (name, content) in payload.legal()? {
         tree.add_file(&format!("{top}/{name}"), content)?;
     }
-    let name = format!("{}.tar.gz", stem(Kind::Operator, payload.target));
+    let name = format!("{}.tar.gz", stem(Kind::Operator, payload.target.machine()));
     Ok((name, tools::gzip(&tree.tar(payload.time)?, Compression::best())?))
 }

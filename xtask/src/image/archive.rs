@@ -8,6 +8,11 @@ use super::contents::Contents;
 use crate::tools::{Outcome, sha256};
 use crate::tree::{Node, Tree};
 
+/// The media type of a list of images.
+pub const INDEX: &str = "application/vnd.oci.image.index.v1+json";
+/// The label that names the commit of an image's sources.
+pub const REVISION: &str = "org.opencontainers.image.revision";
+
 /// What is inside and what it is called.
 pub struct Parts<'a> {
     /// `repository:tag`.
@@ -34,10 +39,10 @@ pub struct Archive {
 }
 
 /// Content of a file under `blobs/sha256`.
-struct Blob {
+pub struct Blob {
     media_type: &'static str,
     digest: String,
-    bytes: Vec<u8>,
+    pub bytes: Vec<u8>,
 }
 
 impl Blob {
@@ -45,11 +50,11 @@ impl Blob {
         Blob { media_type, digest: sha256(&bytes), bytes }
     }
 
-    fn json(media_type: &'static str, value: &Value) -> Blob {
+    pub fn json(media_type: &'static str, value: &Value) -> Blob {
         Blob::new(media_type, value.to_string().into_bytes())
     }
 
-    fn path(&self) -> String {
+    pub fn path(&self) -> String {
         format!("blobs/sha256/{}", self.digest)
     }
 
@@ -57,7 +62,7 @@ impl Blob {
         format!("sha256:{}", self.digest)
     }
 
-    fn descriptor(&self) -> Value {
+    pub fn descriptor(&self) -> Value {
         json!({"mediaType": self.media_type, "digest": self.named(), "size": self.bytes.len()})
     }
 }
@@ -114,11 +119,7 @@ pub fn write(parts: Parts<'_>) -> Outcome<Archive> {
         "io.containerd.image.name": format!("docker.io/library/{}", parts.name),
         "org.opencontainers.image.ref.name": parts.name.rsplit(':').next(),
     });
-    let index = json!({
-        "schemaVersion": 2,
-        "mediaType": "application/vnd.oci.image.index.v1+json",
-        "manifests": [listed],
-    });
+    let index = index(vec![listed]);
     let docker = json!([{
         "Config": config.path(),
         "RepoTags": [parts.name],
@@ -141,6 +142,11 @@ pub fn write(parts: Parts<'_>) -> Outcome<Archive> {
     Ok(Archive { bytes: tree.tar(parts.time)?, id, digest })
 }
 
+/// An image index with these descriptors.
+pub fn index(manifests: Vec<Value>) -> Value {
+    json!({"schemaVersion": 2, "mediaType": INDEX, "manifests": manifests})
+}
+
 fn labels(name: &str, version: &str, revision: Option<&str>) -> Value {
     let mut labels = json!({
         "org.opencontainers.image.title": name.split(':').next(),
@@ -148,7 +154,7 @@ fn labels(name: &str, version: &str, revision: Option<&str>) -> Value {
         "org.opencontainers.image.licenses": "Apache-2.0",
     });
     if let Some(revision) = revision {
-        labels["org.opencontainers.image.revision"] = revision.into();
+        labels[REVISION] = revision.into();
     }
     labels
 }

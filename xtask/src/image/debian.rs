@@ -6,7 +6,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use crate::tools::{self, Failure, Outcome, command, on_path, output};
+use crate::binary::Target;
+use crate::tools::{self, Failure, Outcome, command, on_path, output, root};
 use crate::tree::{Node, Owner, Tree};
 
 /// Installed beside the wanted packages for apt's sake: of the ways to have /bin be /usr/bin the one without Perl.
@@ -44,10 +45,12 @@ const MERGED: [&str; 4] = ["bin", "lib", "lib64", "sbin"];
 pub struct Package {
     pub name: String,
     pub version: String,
+    /// The downloaded deb.
+    pub file: PathBuf,
 }
 
 /// Fetches these packages and what they need into a cache directory, and unpacks them.
-pub fn tree(wanted: &[String], cache: &Path) -> Outcome<(Tree, Vec<Package>)> {
+pub fn tree(wanted: &[String], target: Target) -> Outcome<(Tree, Vec<Package>)> {
     for program in ["apt-get", "dpkg-deb"] {
         if !on_path(program) {
             return Err(Failure(format!("{program} is not here: the tutorial image needs Debian")));
@@ -59,7 +62,7 @@ pub fn tree(wanted: &[String], cache: &Path) -> Outcome<(Tree, Vec<Package>)> {
         tree.insert(name, Node::link(&format!("usr/{name}")))?;
     }
     let mut packages = Vec::new();
-    for file in fetch(wanted, cache)? {
+    for file in fetch(wanted, target)? {
         let shown = file.display().to_string();
         let format = "--showformat=${Package} ${Version}";
         let named = output(&mut command("dpkg-deb", &["-W", format, &shown]))?;
@@ -67,12 +70,11 @@ pub fn tree(wanted: &[String], cache: &Path) -> Outcome<(Tree, Vec<Package>)> {
             return Err(Failure(format!("{shown} does not name its package and version")));
         };
         if !LEFT_OUT.contains(&name) {
-            packages.push(Package { name: name.to_owned(), version: version.to_owned() });
             unpack(&file, &mut tree)?;
+            packages.push(Package { name: name.to_owned(), version: version.to_owned(), file });
         }
     }
     packages.sort();
-    tree.retain(|path| !is_trimmed(path));
     Ok((tree, packages))
 }
 
@@ -109,25 +111,42 @@ pub fn ca_bundle(cache: &Path) -> Outcome<(Vec<u8>, Vec<u8>)> {
 }
 
 /// Lets apt choose and fetch, as for a machine that has nothing installed; returns the packages' files.
-fn fetch(wanted: &[String], cache: &Path) -> Outcome<Vec<PathBuf>> {
-    let archives = cache.join("archives");
+fn fetch(wanted: &[String], target: Target) -> Outcome<Vec<PathBuf>> {
+    let (architecture, is_cross) = (target.architecture(), target != Target::host()?);
+    let cache = root().join(super::images()).join("debian").join(architecture);
+    let (archives, lists) = (cache.join("archives"), cache.join("lists"));
     fs::create_dir_all(archives.join("partial"))?;
     let nothing = cache.join("status");
     fs::write(&nothing, "")?;
-    let install = |more: &[&str]| {
-        let mut apt = command("apt-get", &["install", "-q", "-y", "--no-install-recommends"]);
-        apt.args(more)
-            .arg("-oDebug::NoLocking=1")
+    let apt = |args: &[&str]| {
+        let mut apt = command("apt-get", args);
+        apt.arg("-oDebug::NoLocking=1")
             // The files are ours already; apt's own user could not write here.
             .arg("-oAPT::Sandbox::User=")
             .arg(format!("-oDir::State::status={}", nothing.display()))
-            .arg(format!("-oDir::Cache={}", cache.display()))
-            .args(wanted)
-            .arg(FOR_APT);
+            .arg(format!("-oDir::Cache={}", cache.display()));
+        if is_cross {
+            // This machine's own package lists do not cover the other processor.
+            apt.arg(format!("-oAPT::Architecture={architecture}"))
+                .arg(format!("-oAPT::Architectures={architecture}"))
+                .arg(format!("-oDir::State::lists={}", lists.display()));
+        }
         apt
     };
-    // Lists of another day may name versions that are gone, an empty machine has none.
-    if tools::run(install(&["-qq", "--download-only"]).stdout(Stdio::null())).is_err() {
+    let install = |more: &[&str]| {
+        let mut apt = apt(&["install", "-q", "-y", "--no-install-recommends"]);
+        apt.args(more).args(wanted).arg(FOR_APT);
+        apt
+    };
+    if is_cross {
+        fs::create_dir_all(lists.join("partial"))?;
+        tools::run(&mut apt(&["update", "-qq"]))
+            .and_then(|()| tools::run(&mut install(&["-qq", "--download-only"])))
+            .map_err(|why| {
+                format!("{why}. apt's sources must offer packages for {architecture}")
+            })?;
+    } else if tools::run(install(&["-qq", "--download-only"]).stdout(Stdio::null())).is_err() {
+        // Old package lists may name versions that are gone, and a new machine has no lists.
         tools::run(&mut crate::install::as_root(&["apt-get", "update", "-q"])?)?;
         tools::run(&mut install(&["--download-only"]))?;
     }
@@ -198,7 +217,8 @@ fn merged(path: &str) -> String {
     }
 }
 
-fn is_trimmed(path: &str) -> bool {
+/// Whether images leave out this path of a package.
+pub fn is_trimmed(path: &str) -> bool {
     if let Some(rest) = path.strip_prefix("usr/share/doc/") {
         return rest.contains('/') && !rest.ends_with("/copyright");
     }

@@ -5,7 +5,8 @@
 
 mod archive;
 mod contents;
-mod debian;
+pub mod debian;
+mod index;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,6 +17,7 @@ use flate2::Compression;
 use self::archive::{Archive, Parts};
 use self::contents::Contents;
 pub use self::contents::Image;
+pub use self::index::join;
 use crate::binary::{self, Kind, Target};
 use crate::notices::Notices;
 use crate::tools::{self, Failure, Outcome, VERSION, command, output, root, target_dir};
@@ -41,7 +43,10 @@ pub struct ImageArgs {
     /// With Kerberos: a dynamic binary, and Debian's libraries for it
     #[arg(long)]
     kerberos: bool,
-    /// Where to write the archive; by default `images` in the target directory
+    /// The processor to build for [default: this machine's]
+    #[arg(long)]
+    target: Option<Target>,
+    /// Where to write the archive; by default target/images, or its folder for another processor
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Cargo's profile for the binary
@@ -54,14 +59,18 @@ pub struct ImageArgs {
 
 /// Builds the executable and one image, and prints the image's packages and sizes.
 pub fn run(args: &ImageArgs) -> Outcome {
-    let directory = args.out.clone().unwrap_or_else(images);
+    let host = Target::host()?;
+    let target = args.target.unwrap_or(host);
+    // The tests expect this machine's images in `images`.
+    let default = if target == host { images() } else { images().join(target.architecture()) };
+    let directory = args.out.clone().unwrap_or(default);
     let kind = match (args.image, args.kerberos) {
         (Image::Operator, true) => return Err("the operator has no build with Kerberos".into()),
         (Image::Operator, false) => Kind::Operator,
         (_, true) => Kind::Kerberos,
         (_, false) => Kind::Static,
     };
-    let target = Target::host()?;
+    crate::cross::install_tools(target)?;
     let executable = match &args.binary {
         Some(file) => std::path::absolute(file)?,
         None => binary::build(kind, target, &args.profile)?,
@@ -151,7 +160,8 @@ impl Inputs {
         let mut own = contents.tree(&table(), &self.binary, &self.generated)?;
         let mut layers = Vec::new();
         if !contents.packages.is_empty() {
-            let (base, packages) = debian::tree(&contents.packages, &images().join("debian"))?;
+            let (mut base, packages) = debian::tree(&contents.packages, self.target)?;
+            base.retain(|path| !debian::is_trimmed(path));
             let list = debian::list(&packages);
             if describe {
                 print!("{list}");
