@@ -1,5 +1,6 @@
 //! Chores of the workspace: `cargo xtask test` is what CI runs, the others are its parts and the measurements.
 
+mod arm64;
 mod binary;
 mod compare;
 mod cross;
@@ -35,6 +36,8 @@ struct Cli {
 enum Chore {
     /// Install the tools and run the first tier of tests, as CI does; `--all` runs every test
     Test(test::TestArgs),
+    /// Test the arm64 build under emulation, alone and in an ensemble with x86-64 members
+    Arm64(arm64::Arm64Args),
     /// Only install what the black-box tests, `compare` and the API check need
     Install,
     /// Simulate whole ensembles from seeds: `cargo xtask sim --seeds 0..1000 --servers 5`
@@ -77,6 +80,7 @@ impl Forwarded {
 fn main() -> ExitCode {
     let outcome = match Cli::parse().chore {
         Chore::Test(args) => test::run(&args),
+        Chore::Arm64(args) => arm64::run(&args),
         Chore::Install => install::run().and_then(|()| install::cargo_semver_checks().map(drop)),
         Chore::Sim(args) => args.run("oxkeeper-sim"),
         Chore::Explore(args) => args.run("oxkeeper-explore"),
