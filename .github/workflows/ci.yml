@@ -42,3 +42,14 @@ jobs:
       - run: rustup toolchain install
       - run: cargo install --locked --debug cargo-deny
       - run: cargo deny check advisories
+
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install
+      # These are the publishable crates. The server runs only on Linux.
+      - run: >-
+          cargo build --locked -p oxkeeper-client -p oxkeeper-files -p oxkeeper-names
+          -p oxkeeper-proto -p oxkeeper-security
