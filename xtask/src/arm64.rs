@@ -6,8 +6,9 @@ use std::process::Command;
 use clap::{Args, ValueEnum};
 
 use crate::binary::{self, Kind, Target};
-use crate::tools::{self, Failure, Outcome, command, root};
-use crate::{cross, install};
+use crate::cross::{self, arm64_emulator};
+use crate::install;
+use crate::tools::{self, Failure, Outcome, command};
 
 /// The crates whose Rust tests run, without the prefix `oxkeeper-`.
 const CORES: [&str; 8] =
@@ -47,7 +48,7 @@ pub fn run(args: &Arm64Args) -> Outcome {
     }
     cross::install_tools(Target::Arm64)?;
     // Fail before the builds if this machine cannot emulate.
-    tools::output(&mut command(emulator(), &["true"]))?;
+    tools::output(&mut command(arm64_emulator(), &["true"]))?;
     let parts = if args.parts.is_empty() { Part::value_variants() } else { &args.parts };
     let mut failures = Vec::new();
     for part in parts {
@@ -82,21 +83,17 @@ impl Arm64Args {
     }
 }
 
-fn emulator() -> PathBuf {
-    root().join("xtask/emulate-arm64")
-}
-
 fn cores() -> Outcome<Command> {
     let mut cargo = binary::cargo("test", Target::Arm64, "quick", &binary::path_flags()?)?;
     cargo.args(CORES.map(|core| format!("--package=oxkeeper-{core}")));
     cargo.args(["--tests", "--no-fail-fast", "--config"]);
-    cargo.arg(format!("target.{}.runner=[{:?}]", Target::Arm64.triple(), emulator()));
+    cargo.arg(format!("target.{}.runner=[{:?}]", Target::Arm64.triple(), arm64_emulator()));
     Ok(cargo)
 }
 
 fn pytest(folder: &str, server: PathBuf) -> Outcome<Command> {
     install::run()?;
-    let mut pytest = command(emulator(), &[]);
+    let mut pytest = command(arm64_emulator(), &[]);
     pytest.arg(install::python()).args(["-m", "pytest", folder]);
     pytest.env("OXKEEPER_BIN", server).env("PATH", install::search_path());
     Ok(pytest)

@@ -34,19 +34,23 @@ pub fn install_standard_library(target: Target) -> Outcome {
     })
 }
 
+/// The script that runs a command with QEMU for every arm64 executable that the command starts.
+/// QEMU alone is not enough, because `oxkeeper generate man` and other commands start themselves.
+pub fn arm64_emulator() -> PathBuf {
+    root().join("xtask/emulate-arm64")
+}
+
 /// A command that runs the executable, in an emulator if it is for another processor.
 pub fn runner(executable: &Path, kind: Kind, target: Target) -> Outcome<Command> {
     if target == Target::host()? {
         return Ok(command(executable, &[]));
     }
-    let mut emulator = command(format!("qemu-{}", target.machine()), &[]);
+    let mut emulator = match target {
+        Target::Arm64 => command(arm64_emulator(), &[]),
+        Target::Amd64 => command("qemu-x86_64", &[]),
+    };
     if let Some(sysroot) = Sysroot::of(kind, target)? {
-        let loader = match target {
-            Target::Amd64 => "ld-linux-x86-64.so.2",
-            Target::Arm64 => "ld-linux-aarch64.so.1",
-        };
-        let libraries = sysroot.libraries();
-        emulator.arg(libraries.join(loader)).arg("--library-path").arg(libraries);
+        emulator.env("QEMU_LD_PREFIX", sysroot.directory);
     }
     emulator.arg(executable);
     Ok(emulator)
