@@ -20,7 +20,7 @@ const CONNECT_RETRY: Duration = Duration::from_secs(2);
 /// After each of these waits for the first connection, the servers are tried in a new random order.
 /// A silent server would otherwise take its whole share of the session timeout.
 const RESHUFFLE_MS: [u64; 4] = [500, 500, 1000, 1000];
-/// After this time, a user at a terminal is told why nothing happens.
+/// After this time, the command prints at a terminal that it is waiting for the lock.
 const NOTICE_DELAY: Duration = Duration::from_secs(2);
 const CHECK_SERVERS: &str = "Check the connection flags, and the servers with `oxkeeper status`.";
 
