@@ -58,7 +58,10 @@ impl Limitation {
 pub(super) fn space(directory: &Path) -> Option<Space> {
     let disk = rustix::fs::statvfs(directory).ok().filter(|disk| disk.f_blocks > 0)?;
     let has_more = disk.f_bavail < disk.f_bfree && may_use_reserved_blocks(directory);
-    let free = if has_more { disk.f_bfree } else { disk.f_bavail };
+    // ext4 keeps 2 % of the device, but at most 4,096 blocks, even from root. The device is a little
+    // larger than `f_blocks`.
+    let for_root = disk.f_bfree.saturating_sub((disk.f_blocks / 40).min(4096));
+    let free = if has_more { for_root.max(disk.f_bavail) } else { disk.f_bavail };
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize).min(u64::MAX / 8);
     Some(Space { free: bytes(free), total: bytes(disk.f_blocks) })
 }
