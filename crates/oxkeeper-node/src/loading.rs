@@ -36,6 +36,8 @@ pub struct LoadedState {
     pub replayed: u64,
     /// The total size of the replayed transactions.
     pub replayed_bytes: u64,
+    /// The size that the loaded snapshot would have without compression.
+    pub snapshot_bytes: u64,
     /// The name of the newest log, and the offset at which its last record ends.
     pub log_tail: Option<(String, u64)>,
     /// Problems that did not prevent the load, for the caller to log.
@@ -123,6 +125,7 @@ pub fn load_state<D: Disk>(
     let loaded = load(disk, &settings.options, make)?;
     reached(Milestone::Loaded { replayed: loaded.replayed });
     let recent = loaded.recent.into_iter().map(proposal).collect();
+    let snapshot_bytes = loaded.database.database.snapshot_bytes();
     let mut state = loaded.database.database.into_state();
     if let Some(end) = loaded.snapshot.as_ref().and_then(|info| info.last_zxid) {
         state.note_snapshot_end(end);
@@ -135,6 +138,7 @@ pub fn load_state<D: Disk>(
         needs_snapshot: loaded.needs_snapshot,
         replayed: loaded.replayed,
         replayed_bytes: loaded.replayed_bytes,
+        snapshot_bytes,
         log_tail: loaded.log_tail,
         warnings: loaded.warnings,
     })

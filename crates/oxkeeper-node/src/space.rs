@@ -69,13 +69,15 @@ pub(crate) struct SpaceKeeper<D: Disk> {
 }
 
 impl<D: Disk> SpaceKeeper<D> {
-    /// `replayed` is the size of the log after the newest snapshot.
+    /// `replayed` is the size of the log after the newest snapshot, and `uncompressed` is the size
+    /// of that snapshot without compression.
     pub fn new(
         disk: D,
         shared: Arc<Shared>,
         settings: StoreSettings,
         is_member: bool,
         replayed: u64,
+        uncompressed: u64,
     ) -> Self {
         let mut keeper = SpaceKeeper {
             one_volume: disk.one_volume(),
@@ -100,7 +102,7 @@ impl<D: Disk> SpaceKeeper<D> {
             damaged: BTreeSet::new(),
         };
         if let Some((_, newest)) = snapshot_files(&keeper.disk).unwrap_or_default().first() {
-            keeper.learn_compression(newest, replayed);
+            keeper.learn_compression(newest, uncompressed);
         }
         keeper.estimate();
         keeper.measure(0);
@@ -275,13 +277,12 @@ impl<D: Disk> SpaceKeeper<D> {
         (self.snapshot_bytes, self.since_estimate) = (bytes * self.file_percent / 100, 0);
     }
 
-    /// Compares the snapshot `name` with the tree, which may have grown by `added` bytes since.
-    fn learn_compression(&mut self, name: &str, added: u64) {
+    /// Compares the snapshot `name` with its `uncompressed` size.
+    fn learn_compression(&mut self, name: &str, uncompressed: u64) {
         if self.settings.snapshot.compression != Compression::None
             && let Ok(len) = self.disk.open(Dir::Snapshots, name).and_then(|file| file.len())
         {
-            let tree = Walk::snapshot_bytes(&self.shared.state.read()).max(1);
-            self.file_percent = ((len + added) * 125).div_ceil(tree).min(100);
+            self.file_percent = (len * 125).div_ceil(uncompressed.max(1)).min(100);
         }
     }
 
@@ -328,7 +329,8 @@ impl<D: Disk> SpaceKeeper<D> {
     /// Records the new snapshot `name`, and asks for a purge if the disk needs one.
     pub fn published(&mut self, name: &str, done: &mut impl FnMut(Done<D>)) {
         self.damaged.remove(name);
-        self.learn_compression(name, 0);
+        let uncompressed = Walk::snapshot_bytes(&self.shared.state.read());
+        self.learn_compression(name, uncompressed);
         self.since_purge += self.snapshot_bytes;
         self.data = self.disk.space(Dir::Snapshots);
         let Some(budget) = self.measure(0) else { return };

@@ -65,6 +65,7 @@ pub fn start<D: Disk>(
         contiguous_from,
         needs_snapshot,
         replayed_bytes,
+        snapshot_bytes,
         log_tail,
         ..
     } = loaded;
@@ -79,6 +80,7 @@ pub fn start<D: Disk>(
         store.clone(),
         zab.is_some(),
         replayed_bytes,
+        snapshot_bytes,
     );
     space.start(history.last_zxid, log_tail)?;
     if needs_snapshot {

@@ -6,7 +6,7 @@ use oxkeeper_proto::snapshot::{Database, DigestCheck, NodeRecord, SnapshotDigest
 use oxkeeper_proto::txn::{DIGEST_VERSION, Payload};
 use oxkeeper_proto::{Acl, Zxid};
 
-use crate::{Options, State, StateLoader};
+use crate::{Options, State, StateLoader, Walk};
 
 /// Receives the snapshot and the transactions of a data directory, and builds a state from them.
 #[derive(Debug)]
@@ -17,6 +17,7 @@ pub struct StateDatabase {
     /// See [`Database::began_empty`].
     began_empty: bool,
     infers_settings: bool,
+    snapshot_bytes: u64,
 }
 
 #[derive(Debug)]
@@ -36,6 +37,7 @@ impl StateDatabase {
             stage: Stage::Empty,
             began_empty: false,
             infers_settings: false,
+            snapshot_bytes: 0,
         }
     }
 
@@ -49,6 +51,11 @@ impl StateDatabase {
         let mut state = State::with_options(self.seed, self.options);
         state.infers_settings = self.infers_settings;
         state
+    }
+
+    /// The size that the loaded snapshot would have without compression.
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.snapshot_bytes
     }
 
     /// The state, once the directory is loaded.
@@ -138,6 +145,7 @@ impl Database for StateDatabase {
                 state
             }
         };
+        self.snapshot_bytes = Walk::snapshot_bytes(&state);
         self.stage = Stage::Loaded(Box::new(state));
         Ok(())
     }
