@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::guard::{Confirmation, Znode};
 use super::retry::{PAUSE, if_exists, is_transient, repeat, writable};
 use super::{Lock, LockError, LockGuard, names};
-use crate::ErrorCode::{NoAuth, NoNode, NodeExists, SessionExpired};
+use crate::ErrorCode::{BadArguments, NoAuth, NoNode, NodeExists, SessionExpired};
 use crate::client::session::{Effect, TICKS_PER_TIMEOUT};
 use crate::client::{lock, multi};
 use crate::{ANY_VERSION, CreateMode, Error, Event, EventKind, OpCode, Operation, Reply};
@@ -211,7 +211,7 @@ impl Contender {
         let client = self.lock.client.clone();
         loop {
             writable(&client).await?;
-            let sent = Instant::now();
+            let (sent, interval) = (Instant::now(), self.session_timeout() / TICKS_PER_TIMEOUT);
             let (connection, until) = {
                 let lease = lock(&client.shared.lease);
                 (lease.connection, lease.end_after_write(sent))
@@ -222,6 +222,12 @@ impl Contender {
                 (Ok(_), Ok(found)) => found.is_some_and(|(_, stat)| stat.czxid == znode.czxid),
                 // Another client has changed the ACL, which does not free the lock.
                 (Ok(_), Err(Error::Refused(NoAuth))) => true,
+                // The server's guard refuses the write while a disk is short. The lock stays valid
+                // until its last confirmation runs out, and the guard may lift before that.
+                (Err(Error::Refused(BadArguments)), _) => {
+                    sleep(interval).await;
+                    continue;
+                }
                 (Err(error), _) | (_, Err(error)) if !is_transient(&error) => return Err(error),
                 _ => {
                     sleep(PAUSE).await;
@@ -236,7 +242,6 @@ impl Contender {
             {
                 confirm.send_replace(Some(Confirmation { connection, until }));
             }
-            let interval = self.session_timeout() / TICKS_PER_TIMEOUT;
             self.wait_for_event(&[&znode.path], interval.saturating_sub(sent.elapsed())).await;
         }
     }
