@@ -8,7 +8,8 @@ import subprocess
 import pytest
 
 from compat.availability.servers import APACHE, LIMIT_S, connect, production
-from compat.support import harness
+from compat.hostile.limited import small_disk
+from compat.support import commands, harness
 from compat.support import rawclient as wire
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")
@@ -157,3 +158,65 @@ def test_a_disk_that_another_program_fills_serves_reads_and_restarts(on_disks, m
         (server.data / "foreign").unlink()
     with connect(group[0]) as client:
         harness.until(lambda: client.call(*wire.set_data("/0")).err == wire.OK, LIMIT_S, "writes pass")
+
+
+def leave_free(server, kibibytes):
+    with (server.data / "foreign").open("wb") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(server.data).free - (kibibytes << 10))
+
+
+def test_a_full_disk_takes_no_confirmations_and_the_lock_holder_stops_in_order(on_disks):
+    group = on_disks({}, 64)
+    start(group)
+    script = "trap 'echo terminated; exit' TERM; echo started; sleep 100 & wait"
+    words = [harness.binary(), "lock", "-c", group.hosts, "--session-timeout", "10s", "/l", "--", "sh", "-c", script]
+    options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, "env": commands.environment()}
+    with subprocess.Popen(words, **options) as holder:
+        try:
+            assert holder.stdout.readline() == "started\n"
+            leave_free(group[0], 300)
+            output, errors = holder.communicate(timeout=40)
+        finally:
+            holder.kill()
+    assert (holder.returncode, output) == (125, "terminated\n") and "could not be confirmed" in errors, errors
+    with connect(group[0]) as client:
+        assert client.call(*wire.get_children("/l")).ok() == []
+
+
+def test_root_does_not_count_on_the_blocks_that_ext4_keeps_for_itself(tmp_path):
+    server = production("oxkeeper", tmp_path, {}, 1)[0]
+    with small_disk(server, 256), contextlib.ExitStack() as stack:
+        leave_free(server, 1024)
+        stack.callback(server.start().kill)
+        server.wait_serving(LIMIT_S)
+        with connect(server) as client:
+            harness.until(lambda: client.call(*wire.create("/lock")).err == REFUSED, 20, "locks are refused")
+
+
+def test_a_restart_remembers_how_well_the_snapshots_compress(on_disks):
+    settings = {**PURGING, "snapshot.compression.method": "gz", "snapCount": 50, "oxkeeper.guard": "off"}
+    group = on_disks(settings, 512)
+    server, data = group[0], bytes(1_000_000)
+    start(group)
+    with connect(server) as client:
+        for number in range(60):
+            client.call(*wire.create(f"/{number}", data)).ok()
+        filled = client.call(*wire.exists("/59")).ok().czxid
+
+        def has_later_snapshots():
+            client.call(*wire.set_data("/")).ok()
+            return sum(int(it.name.split(".")[1], 16) > filled for it in server.data.glob("*/snapshot.*.gz")) > 3
+
+        harness.until(has_later_snapshots, LIMIT_S, "the log of the creates can be purged")
+    server.stop()
+    commands.oxkeeper("purge", server.data, "-n", 3).ok()
+    server.settings["snapCount"] = 100_000
+    start(group)
+    with connect(server) as client:
+        assert set(rewrite(client, 50, data)) == {wire.OK}
+    server.stop()
+    leave_free(server, 45 << 10)
+    server.settings["oxkeeper.guard"] = "enforce"
+    start(group)
+    with connect(server) as client:
+        assert set(rewrite(client, 20, data)) == {wire.OK}

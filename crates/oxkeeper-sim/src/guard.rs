@@ -72,6 +72,7 @@ impl Shortages {
             Op::Create(it) if it.mode == Mode::Ephemeral && it.sequential && it.data.is_empty() => {
                 self.disk == Level::Full
             }
+            op if only_checks(op) => self.disk == Level::Full,
             Op::Multi(ops) => is_short && ops.iter().any(stores),
             op => is_short && stores(op),
         }
@@ -91,6 +92,15 @@ fn stores(op: &Op) -> bool {
             | Op::SetAcl { .. }
             | Op::KeeperWrite(KeeperWrite::CreateIfNotExists(_))
     )
+}
+
+fn only_checks(op: &Op) -> bool {
+    match op {
+        Op::Multi(ops) => ops.iter().all(only_checks),
+        Op::KeeperWrite(KeeperWrite::CheckNotExists { .. } | KeeperWrite::CheckStat { .. })
+        | Op::Check { .. } => true,
+        _ => false,
+    }
 }
 
 fn sets_watch(op: &Op) -> bool {

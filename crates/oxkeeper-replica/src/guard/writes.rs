@@ -63,7 +63,8 @@ impl Rules {
         growth: &Growth,
     ) -> Option<Cause> {
         if !growth.stores {
-            return None;
+            // Checks are logged too, and the holders of locks send them for as long as they run.
+            return (growth.only_checks && self.disk == Level::Full).then_some(Cause::Disk);
         }
         let of_subtree = |name| state.ledger().map_or(0, |ledger| ledger.of_subtree(name));
         let of_writer = state.ledger().map_or(0, |ledger| ledger.of_writer(session));

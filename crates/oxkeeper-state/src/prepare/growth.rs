@@ -32,6 +32,8 @@ pub struct Growth {
     pub expands_stat: bool,
     /// Whether it deletes a znode that is missing, has another version, or has children left.
     pub may_fail: bool,
+    /// Whether it consists only of checks, like the write with which a holder confirms its lock.
+    pub only_checks: bool,
 }
 
 impl Growth {
@@ -41,7 +43,7 @@ impl Growth {
         let (growth, changed) = Default::default();
         let mut estimate = Estimate { state, auth, ids, growth, changed, acl_bytes: 0 };
         estimate.operation(&operation);
-        estimate.growth
+        Growth { only_checks: only_checks(&operation), ..estimate.growth }
     }
 
     /// The added bytes of all subtrees together.
@@ -59,6 +61,15 @@ struct Estimate<'a> {
     changed: BTreeMap<&'a str, Option<usize>>,
     /// The encoded size of the ACLs that were expanded so far, which bounds the work.
     acl_bytes: usize,
+}
+
+fn only_checks(operation: &Operation<'_>) -> bool {
+    match operation {
+        Operation::Multi(parts) => parts.iter().all(only_checks),
+        Operation::Keeper(KeeperWrite::CheckNotExists(_) | KeeperWrite::CheckStat(..))
+        | Operation::Check { .. } => true,
+        _ => false,
+    }
 }
 
 fn znode_bytes(path: &str, data_len: usize) -> usize {
