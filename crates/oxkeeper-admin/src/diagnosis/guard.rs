@@ -157,8 +157,9 @@ fn disk(guards: &[(&Server, &Guard)]) -> Option<Problem> {
     };
     let name = guard.disk.member.map_or_else(|| server.name(), |id| format!("server {id}"));
     let text = format!(
-        "a disk of {name} is nearly full, {effect}. Remove old files with `oxkeeper purge`, or \
-         enlarge the disks. `oxkeeper top` names the hosts that write most"
+        "a disk of {name} is nearly full or has no room for a snapshot, {effect}. Remove old files \
+         with `oxkeeper purge`, delete leaked znodes, or enlarge the disks. `oxkeeper top` names \
+         the hosts that write most"
     );
     Some(Problem::of_ensemble(Kind::GuardDisk, text))
 }
