@@ -401,12 +401,14 @@ def test_the_dashboards_of_two_releases_differ_in_file_title_and_uid():
     for namespace, name in [("default", "zk"), ("zk", "zk"), ("a-b", "c"), ("a", "b-c")]:
         flags = ["--kube-version=1.30.0", "--set=dashboard.enabled=true", "--show-only=templates/monitoring.yaml"]
         done = helm("template", name, str(CHART), f"--namespace={namespace}", *flags)
-        ((file, content),) = next(yaml.safe_load_all(done.stdout))["data"].items()
+        config_map = next(yaml.safe_load_all(done.stdout))
+        ((key, content),) = config_map["data"].items()
+        file = f"{config_map['metadata']['annotations']['k8s-sidecar-target-directory']}/{key}"
         dashboard = json.loads(content)
         assert [one["current"]["value"] for one in dashboard["templating"]["list"][1:]] == [name, namespace]
         identities += [file, dashboard["title"], dashboard["uid"]]
     assert len(set(identities)) == len(identities)
-    assert identities[:3] == ["default_zk.json", "Oxkeeper default/zk", "oxkeeper-86fd0899db96efad"]
+    assert identities[:3] == ["default/zk.json", "Oxkeeper default/zk", "oxkeeper-86fd0899db96efad"]
 
 
 def test_rules_and_dashboard_of_a_release_look_for_its_own_pods():

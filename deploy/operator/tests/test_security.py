@@ -177,7 +177,7 @@ def test_the_certificate_and_the_monitors_appear_once_their_kinds_exist(namespac
             define("monitoring.coreos.com", kind)
         cluster.wait_healthy()
         assert [kind for kind in kinds if namespace.find(kind, "zk")] == ["PodMonitor", "PrometheusRule"]
-        assert json.loads(namespace.get("ConfigMap", "zk-dashboard")["data"][f"{namespace.name}_zk.json"])["panels"]
+        assert json.loads(namespace.get("ConfigMap", "zk-dashboard")["data"]["zk.json"])["panels"]
 
         cluster.patch(podMonitor=off, prometheusRule=off, dashboard=off, serviceMonitor=on)
         cluster.wait_healthy()

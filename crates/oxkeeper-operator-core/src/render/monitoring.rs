@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 use super::{CONFIG_MAP, Kind, POD_MONITOR, PROMETHEUS_RULE, Renderer, SERVICE_MONITOR};
 use crate::json::{digest, items, merged, text};
 
+/// The annotation that names the subdirectory into which Grafana's sidecar writes a dashboard.
+const DIRECTORY_ANNOTATION: &str = "k8s-sidecar-target-directory";
 /// The chart's dashboard, which is written for an ensemble named `zk`.
 const DASHBOARD: &str = include_str!("../../../../deploy/helm/oxkeeper/files/dashboard.json");
 
@@ -51,8 +53,8 @@ impl Renderer<'_> {
         objects
     }
 
-    /// Returns the fields of the dashboard's ConfigMap. Grafana's sidecar puts the dashboards of all
-    /// namespaces into one folder, where files, titles and uids must differ.
+    /// Returns the fields of the dashboard's ConfigMap. Grafana's sidecar collects the dashboards
+    /// of all namespaces, so their paths, titles and uids must differ.
     fn dashboard(&self) -> Value {
         let (namespace, name) = (&self.cluster.namespace, &self.cluster.name);
         let id = format!("{namespace}/{name}");
@@ -64,7 +66,11 @@ impl Renderer<'_> {
             .replace(r#""zk""#, &json!(name).to_string())
             .replace(r#""title": "Oxkeeper","#, &identity)
             .replace(r#""name": "namespace","#, &variable);
-        json!({"data": {format!("{namespace}_{name}.json"): dashboard}})
+        let directory = self.spec.common_annotations.get(DIRECTORY_ANNOTATION).unwrap_or(namespace);
+        json!({
+            "metadata": {"annotations": {DIRECTORY_ANNOTATION: directory}},
+            "data": {format!("{name}.json"): dashboard},
+        })
     }
 
     fn endpoint(&self, interval: &str) -> Value {

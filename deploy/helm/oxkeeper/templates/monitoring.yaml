@@ -99,13 +99,15 @@ metadata:
     {{- with .labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
+  annotations:
+    k8s-sidecar-target-directory: {{ quote $.Release.Namespace }}
 data:
-  {{- /* Grafana's sidecar puts the dashboards of all namespaces into one folder, where files, titles and uids must differ. */}}
+  {{- /* Grafana's sidecar collects the dashboards of all namespaces, so their paths, titles and uids must differ. */}}
   {{- $namespace := $.Release.Namespace }}
   {{- $id := printf "%s/%s" $namespace $name }}
   {{- $identity := printf `"title": "Oxkeeper %s", "uid": "oxkeeper-%s",` $id (quote $id | sha256sum | trunc 16) }}
   {{- $variable := printf `"name": "namespace", "current": {"text": %q, "value": %q},` $namespace $namespace }}
-  {{ $namespace }}_{{ $name }}.json: |
+  {{ $name }}.json: |
     {{- $.Files.Get "files/dashboard.json" | replace `"zk"` (quote $name) | replace `"title": "Oxkeeper",` $identity | replace `"name": "namespace",` $variable | nindent 4 }}
 {{- end }}
 {{- end }}

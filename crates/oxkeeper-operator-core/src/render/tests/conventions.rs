@@ -79,7 +79,8 @@ fn the_detected_domain_is_certified_and_restarts_nothing() {
 fn the_dashboard_has_the_identity_that_the_chart_gives_it() {
     let cluster = cluster(json!({"dashboard": {"enabled": true}}));
     let map = supporting(&cluster, &shape(&cluster), "").pop().unwrap();
-    let dashboard: Value = serde_json::from_str(text(&map["data"]["default_zk.json"])).unwrap();
+    let dashboard: Value = serde_json::from_str(text(&map["data"]["zk.json"])).unwrap();
+    assert_eq!(map["metadata"]["annotations"]["k8s-sidecar-target-directory"], "default");
     assert_eq!(dashboard["title"], "Oxkeeper default/zk");
     assert_eq!(dashboard["uid"], "oxkeeper-86fd0899db96efad");
 }
