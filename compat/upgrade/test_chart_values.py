@@ -28,11 +28,10 @@ LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 IMMUTABLE = {
     "StatefulSet": ["selector", "serviceName", "volumeClaimTemplates", "podManagementPolicy"],
     "Deployment": ["selector"],
-    # The selector of these can change, but it would miss the pods that the rollout has not replaced yet.
-    "Service": ["selector", "clusterIP"],
-    "PodDisruptionBudget": ["selector"],
-    "NetworkPolicy": ["podSelector"],
+    "Service": ["clusterIP"],
 }
+#: The selectors that can change, by kind. They must not miss the pods that the rollout has not replaced yet.
+SELECTORS = {"Service": "selector", "PodDisruptionBudget": "selector", "NetworkPolicy": "podSelector"}
 
 
 class Chart:
@@ -54,20 +53,30 @@ class Chart:
         return {(one["kind"], one["metadata"]["name"]): one for one in yaml.load_all(done.stdout, LOADER) if one}
 
 
-@pytest.fixture(scope="module")
-def old(tmp_path_factory):
+def earlier_chart(chart, root):
     """The earlier chart, with the version of this one, so that labels and image tags can be compared."""
     if not shutil.which("helm"):
         pytest.skip("helm is not installed; `cargo xtask test deploy` installs it")
-    root = tmp_path_factory.mktemp("earlier")
-    for path in history.files(f"{CHART}/"):
+    for path in history.files(f"{chart}/"):
         (root / path).parent.mkdir(parents=True, exist_ok=True)
         (root / path).write_text(history.show(path))
-    description = yaml.safe_load(history.show(f"{CHART}/Chart.yaml"))
-    today = yaml.safe_load((history.ROOT / CHART / "Chart.yaml").read_text())
+    description = yaml.safe_load(history.show(f"{chart}/Chart.yaml"))
+    today = yaml.safe_load((history.ROOT / chart / "Chart.yaml").read_text())
     description |= {key: today[key] for key in ("version", "appVersion")}
-    (root / CHART / "Chart.yaml").write_text(yaml.safe_dump(description))
-    return Chart(root / CHART)
+    (root / chart / "Chart.yaml").write_text(yaml.safe_dump(description))
+    return Chart(root / chart)
+
+
+def reusing_chart(chart, root):
+    """This chart after `helm upgrade --reuse-values`, which replaces its defaults with those of the release."""
+    directory = shutil.copytree(history.ROOT / chart, root / chart)
+    (directory / "values.yaml").write_text(history.show(f"{chart}/values.yaml"))
+    return Chart(directory)
+
+
+@pytest.fixture(scope="module")
+def old(tmp_path_factory):
+    return earlier_chart(CHART, tmp_path_factory.mktemp("earlier"))
 
 
 @pytest.fixture(scope="module")
@@ -77,10 +86,7 @@ def new():
 
 @pytest.fixture(scope="module")
 def reusing(tmp_path_factory):
-    """This chart after `helm upgrade --reuse-values`, which replaces its defaults with those of the release."""
-    directory = shutil.copytree(history.ROOT / CHART, tmp_path_factory.mktemp("reusing") / "oxkeeper")
-    (directory / "values.yaml").write_text(history.show(f"{CHART}/values.yaml"))
-    return Chart(directory)
+    return reusing_chart(CHART, tmp_path_factory.mktemp("reusing"))
 
 
 @pytest.fixture
@@ -93,9 +99,26 @@ def assert_upgrades(old, new, reusing):
             for (kind, name), one in before.items():
                 for field in IMMUTABLE.get(kind, []):
                     assert after[kind, name]["spec"].get(field) == one["spec"].get(field), (name, field, values, flags)
+                if kind in SELECTORS:
+                    was, now = required_labels(one), required_labels(after[kind, name])
+                    pods = [labels for labels in pod_labels(before) + pod_labels(after) if was <= labels]
+                    assert pods and all(was <= now <= labels for labels in pods), (kind, name, values, flags)
+                assert one.get("data", {}).keys() <= after[kind, name].get("data", {}).keys(), (name, values, flags)
                 assert not names(one) - names(after[kind, name]), f"names disappear from {name} with {values} {flags}"
 
     return assert_upgrades
+
+
+def required_labels(one):
+    selector = one["spec"][SELECTORS[one["kind"]]]
+    assert "matchExpressions" not in selector
+    return selector.get("matchLabels", selector).items()
+
+
+def pod_labels(objects):
+    """The labels of each pod template."""
+    specs = [one["spec"].get("jobTemplate", one)["spec"] for one in objects.values() if "spec" in one]
+    return [spec["template"]["metadata"]["labels"].items() for spec in specs if "template" in spec]
 
 
 def leaves(node, path=()):
@@ -179,7 +202,7 @@ def examples():
                     yield pytest.param(values, (), list(earlier), id=f"{page}-values-{number}")
                     earlier.append(values)
         for number, line in enumerate(re.findall(r"helm (?:install|upgrade) .*oxkeeper.*--set.*", text)):
-            if "bitnami" not in line:
+            if "bitnami" not in line and "oxkeeper-operator" not in line:
                 flags = tuple(f"--set={one}" for one in re.findall(r"--set[ =]([^\s`]+)", line))
                 yield pytest.param({}, flags, earlier, id=f"{page}-set-{number}")
 
@@ -218,6 +241,8 @@ CHANGES = {
     "extraEgress": RULES,
     "networkPolicy.clients": PEERS,
     "networkPolicy.monitoring": PEERS,
+    "console.clients": PEERS,
+    "console.allowWrites": ["/changed"],
     "recipients": ["age1" + "q" * 58],
     "extraFlags": ["--whitelist=ruok"],
     "tolerations": [{"key": "changed", "operator": "Exists"}],
@@ -267,7 +292,8 @@ def effect(chart, before, after):
 
 def outline(changes):
     """Leaves out the text of the alerts and of the dashboard, which every release revises."""
-    return {one for one in changes if "groups" not in one[1] and not str(one[1][-1]).endswith(".json")}
+    kept = {one for one in changes if "groups" not in one[1] or one[1][-1] == "runbook_url"}
+    return {one for one in kept if not str(one[1][-1]).endswith(".json")}
 
 
 # Helm passes `global` to every chart that is part of another one. This chart only tolerates it.
