@@ -72,6 +72,7 @@ def test_expansion_repairs_full_volumes(cluster, journal, guard):
         cluster.wait_condition("AllMembersReady", "False", text="No space left on device")
         cluster.wait_condition("VolumesReady", "False", "VolumeFull")
     else:
+        cluster.wait_condition("VolumesReady", "False", "VolumeFull")
         cluster.wait_condition("NoProblems", "False", text="disk-full")
         holds("all members keep serving", lambda: cluster.condition("AllMembersReady")["status"] == "True")
     cluster.namespace.delete("Pod", "filler")

@@ -178,6 +178,8 @@ pub struct Answer {
     pub is_recovering: bool,
     /// Whether it has set aside data that may be the last copy of committed writes.
     pub has_last_copy: bool,
+    /// Whether one of its own disks is so full that its guard would refuse writes.
+    pub is_disk_full: bool,
     /// A sentence about a problem with its data, such as a digest mismatch.
     pub damage: Option<String>,
 }

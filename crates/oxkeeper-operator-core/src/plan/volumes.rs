@@ -73,6 +73,14 @@ pub fn check(view: &View<'_>) -> Check {
         );
         return Check::fail("VolumeFull", message);
     }
+    let is_guarded = |pod: &&Pod| pod.answer().is_some_and(|answer| answer.is_disk_full);
+    if let Some(name) = view.seen.pods.iter().find(is_guarded).map(|pod| &pod.identity.name) {
+        let message = format!(
+            "A volume of {name} is full, so writes may be refused. Raise storage.log.size or \
+             storage.data.size. `oxkeeper status` in the pod shows the details."
+        );
+        return Check::fail("VolumeFull", message);
+    }
     let lacks_claim = |member: &u32| view.seen.claims_of(*member).count() < view.goal.volumes.len();
     match view.members().find(lacks_claim).map(|member| view.goal.pod_name(member)) {
         Some(pod) => Check::fail(

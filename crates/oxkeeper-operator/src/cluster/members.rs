@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use oxkeeper_admin::answers::{self, Mode, Phase};
 use oxkeeper_admin::ensemble::{Server, Unreachable, is_ours, read_srvr};
-use oxkeeper_admin::report::{self, Report};
+use oxkeeper_admin::report::{self, GuardLevel, Report};
 use oxkeeper_client::words;
 use oxkeeper_client::{Access, HostPort, Target};
 use oxkeeper_operator_core::api::{Cluster, TlsMode};
@@ -173,6 +173,8 @@ impl Member {
         };
         // An empty member gets as far as synchronization with a survivor that refuses its vote.
         let is_joining = report.phase.is_some_and(|phase| phase != Phase::Broadcast);
+        let guard = server.evidence().and_then(|it| it.guard.as_ref());
+        let guard = guard.filter(|it| it.mode == "enforce");
         Ok(Answer {
             role,
             is_apache: false,
@@ -182,6 +184,7 @@ impl Member {
             voters,
             is_recovering: report.recovering,
             has_last_copy: report.set_aside.iter().any(|history| history.needs_attention),
+            is_disk_full: guard.is_some_and(|it| it.disk.own_level >= GuardLevel::Short),
             damage: damage(report),
         })
     }
@@ -254,6 +257,17 @@ mod tests {
         }
         let loading = Reply::default();
         assert!(Member::default().interpret(&loading, true).is_err());
+    }
+
+    #[test]
+    fn a_disk_is_full_once_its_own_guard_refuses_writes() {
+        for (mode, level, expected) in
+            [("enforce", "short", true), ("enforce", "low", false), ("warn", "full", false)]
+        {
+            let guard = json!({"mode": mode, "disk": {"level": "full", "own_level": level}});
+            let answer = answer(json!({"evidence": {"guard": guard}}));
+            assert_eq!(answer.map(|it| it.is_disk_full), Ok(expected), "{guard}");
+        }
     }
 
     #[test]

@@ -79,3 +79,15 @@ fn a_lost_majority_is_stalled_without_delay() {
     (0..10).for_each(|_| simulation.tick(false));
     assert_eq!(simulation.reason("Stalled"), "MajorityLost");
 }
+
+#[test]
+fn a_full_volume_is_reported_although_the_guard_keeps_its_member_running() {
+    let world = &Simulation::healthy(3).world;
+    let (goal, mut seen) = (&world.goal, world.observe());
+    seen.pods[1].answer.as_mut().unwrap().is_disk_full = true;
+    let plan = plan(goal, &seen, world.now);
+    let status = status(goal, &seen, &plan, &Failures::default(), &world.status, world.now);
+    let volumes = status.conditions.iter().find(|it| it.kind == "VolumesReady").unwrap();
+    assert_eq!((&*volumes.status, &*volumes.reason), ("False", "VolumeFull"));
+    assert!(volumes.message.contains("zk-1"));
+}
