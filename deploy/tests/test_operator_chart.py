@@ -85,8 +85,10 @@ def test_the_permissions_are_minimal(flags):
     assert verbs["oxkeepertasks"] == {"get", "list", "watch", "patch"}
 
 
-def test_turning_exec_off_removes_only_that_permission():
-    assert grants("--set=rbac.exec=false") == {grant for grant in grants() if "pods/exec" not in grant} < grants()
+def test_turning_exec_off_replaces_that_permission_by_those_for_a_listing_pod():
+    without = grants("--set=rbac.exec=false")
+    assert {grant[2:] for grant in grants() - without} == {("pods/exec", "get"), ("pods/exec", "create")}
+    assert {grant[2:] for grant in without - grants()} == {("pods", "create"), ("pods/log", "get")}
 
 
 def test_the_default_release_has_no_object_outside_its_namespace_and_none_with_a_clusters_name():

@@ -17,8 +17,8 @@ pub enum Error {
     Unanswered { what: String, cause: String },
     /// The operator lacks the permission `pods/exec`.
     #[error(
-        "The operator may not run commands in pods, which scaling, reading the backup, and the \
-         tasks snapshot and recover need. Set rbac.exec=true in its Helm release."
+        "The operator may not run commands in pods, which scaling and the tasks snapshot and \
+         recover need. Set rbac.exec=true in its Helm release."
     )]
     ExecForbidden,
     /// A command in a pod has ended with an exit code other than 0.

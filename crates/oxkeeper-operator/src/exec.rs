@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::objects::{Objects, REQUEST_LIMIT};
 
 /// The number of bytes that are kept of each output stream.
-const MAX_OUTPUT: u64 = 1 << 20;
+pub const MAX_OUTPUT: u64 = 1 << 20;
 /// The number of bytes from the end of the error output that a message quotes.
 const MAX_QUOTED: usize = 800;
 
@@ -69,7 +69,7 @@ async fn read(stream: Option<impl AsyncRead + Unpin>) -> String {
 }
 
 /// Returns the error and its hint from a command's output, on one line.
-fn quote(output: &str) -> String {
+pub fn quote(output: &str) -> String {
     let error = output.split_once("error: ").map_or(output, |(_, error)| error);
     let end = &error[error.floor_char_boundary(error.len().saturating_sub(MAX_QUOTED))..];
     let lines = end.split(char::is_control).map(str::trim).filter(|line| !line.is_empty());

@@ -5,7 +5,7 @@
 //! | [`run`], [`lease`] | elects one operator, and starts its controllers |
 //! | [`cluster`] | observes each ensemble, carries out its plan, and writes its status |
 //! | [`znode`] | creates the znodes of applications, with their ACLs and quotas |
-//! | [`objects`], [`exec`], [`context`] | requests to the API server, commands in pods, and events |
+//! | [`objects`], [`exec`], [`command_pod`], [`context`] | requests to the API server, commands in pods, and events |
 //! | [`connect`] | finds the API server and its proxy |
 //! | [`ownership`] | recognizes the objects of a resource, also after a restore |
 //! | [`adopt`] | takes over an ensemble from a chart or another operator |
@@ -14,6 +14,7 @@
 
 mod adopt;
 mod cluster;
+mod command_pod;
 mod connect;
 mod context;
 mod domain;

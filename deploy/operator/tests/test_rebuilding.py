@@ -88,7 +88,12 @@ def report(cluster, journal, began, saved):
     assert journal.check("zk-2").lost == 0
 
 
-def test_git_alone(namespace, operator, cluster, journal):
+@pytest.mark.parametrize("rbac", ["exec", pytest.param("no-exec", marks=pytest.mark.values(rbac={"exec": False}))])
+def test_git_alone(namespace, operator, cluster, journal, rbac):
+    def listing_objects():
+        return [name for kind in ("Pod", "NetworkPolicy") for name in namespace.items(kind) if "-backup-list-" in name]
+
+    wait("the first start has left nothing behind", lambda: not listing_objects())
     in_git = [{"restart": {}}, {"restore": {"ensembleId": cluster.status()["ensembleId"], "empty": True}}]
     uploaded = wait_uploaded(cluster, journal)
     (bucket,) = lose_namespace(operator, journal, "bucket")

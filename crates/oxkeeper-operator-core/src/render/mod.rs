@@ -7,6 +7,7 @@
 mod backup;
 mod console;
 mod container;
+mod listing;
 mod metadata;
 mod monitoring;
 mod names;
@@ -17,6 +18,7 @@ mod security;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub use listing::{listing_command, listing_pod};
 pub use metadata::{APPLIED as USER_METADATA_ANNOTATION, UserMetadata};
 pub use names::*;
 use serde_json::{Value, json};

@@ -45,6 +45,8 @@ pub struct Member {
     pub source: Option<Source>,
     /// The server's container in the pod's spec.
     pub container: Value,
+    /// The name of the pod's node.
+    pub node: String,
     /// The server's answers, if it gave them.
     pub server: Option<Server>,
 }
@@ -99,6 +101,7 @@ impl Member {
             tls: pod.template.tls,
             source: Source::mounted_by(object).filter(|_| pod.template.tls != TlsMode::Plain),
             container: container.clone(),
+            node: text(&object["spec"]["nodeName"]).to_owned(),
             server: None,
         }
     }

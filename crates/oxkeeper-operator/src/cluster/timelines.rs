@@ -1,21 +1,23 @@
 //! Reads the timelines of a backup while no ensemble serves.
 //!
 //! The command runs in a member's pod, which has the store's credentials, volume and network rules.
+//! Without `pods/exec`, it runs in a short-lived copy of that pod.
 //! It runs in the background, because a slow store must not outdate the observation.
 
 use std::time::{Duration, Instant};
 
 use oxkeeper_operator_core::model::{Goal, Role, Timeline};
+use oxkeeper_operator_core::render;
 use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::observe::Pass;
+use crate::command_pod;
 use crate::error::{Error, Result};
 use crate::exec::exec;
 use crate::objects::{Objects, items, text};
 
-const COMMAND: [&str; 4] = ["oxkeeper", "backup", "list", "--output=json"];
 /// The time after which the command counts as failed.
 const COMMAND_LIMIT: Duration = Duration::from_secs(120);
 /// The time for which a pass waits for the command.
@@ -50,11 +52,19 @@ impl Listing {
         let is_due = self.last.as_ref().is_none_or(|(time, _)| pause <= time.elapsed());
         if is_needed && is_due && self.running.is_empty() && !waiting.is_empty() {
             // The pods take turns, so that one node without access to the store blocks nothing.
-            let (_, member) = waiting[self.attempts % waiting.len()];
+            let (seen, member) = waiting[self.attempts % waiting.len()];
+            let command = render::listing_command(&pass.cluster);
+            let (copy, policy) = render::listing_pod(&pass.cluster, &seen.template, &member.node);
             let (objects, pod) = (objects.clone(), member.name.clone());
             let container = text(&member.container["name"]).to_owned();
             self.running.spawn(async move {
-                exec(&objects, &pod, &container, &COMMAND, COMMAND_LIMIT).await
+                let command = Vec::from_iter(command.iter().map(String::as_str));
+                match exec(&objects, &pod, &container, &command, COMMAND_LIMIT).await {
+                    Err(Error::ExecForbidden) => {
+                        command_pod::run(objects, copy, policy, COMMAND_LIMIT).await
+                    }
+                    result => result,
+                }
             });
             self.attempts += 1;
         }
@@ -67,18 +77,28 @@ impl Listing {
 
 fn interpret(output: Result<String>) -> Result<Vec<Timeline>, String> {
     let listing: Value = match output {
-        Ok(output) => serde_json::from_str(&output).unwrap_or_default(),
-        // The first upload creates the folder. The volume is mounted, because the pod runs.
-        Err(Error::Command { output, .. })
-            if output.starts_with("the backup folder ") && output.contains(" does not exist.") =>
-        {
-            return Ok(Vec::new());
+        Ok(output) => {
+            // The log of a pod also has the warnings from standard error.
+            let json = output.lines().skip_while(|line| !line.starts_with('{')).collect::<String>();
+            let first = serde_json::Deserializer::from_str(&json).into_iter().next();
+            first.and_then(Result::ok).unwrap_or_default()
         }
+        Err(Error::Command { output, .. }) if is_absent(&output) => return Ok(Vec::new()),
         Err(error) => return Err(error.to_string()),
     };
     let timelines =
         listing["timelines"].as_array().and_then(|it| it.iter().map(timeline).collect());
     timelines.ok_or_else(|| "The output of `oxkeeper backup list` is invalid or too long.".into())
+}
+
+/// Whether an error of the command proves that the backup's location does not exist yet.
+///
+/// The volume of a folder is mounted, because the pod runs. For a bucket, only the store's own error
+/// code counts, because a proxy or a wrong endpoint may also answer with the status 404.
+fn is_absent(error: &str) -> bool {
+    let has_code = |code| error.contains(&format!("HTTP status 404 ({code})"));
+    (error.starts_with("the backup folder ") && error.contains(" does not exist."))
+        || ["NoSuchBucket", "ContainerNotFound"].into_iter().any(has_code)
 }
 
 fn timeline(listed: &Value) -> Option<Timeline> {
@@ -100,14 +120,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_empty_list_or_a_missing_folder_counts_as_no_backup() {
+    fn only_an_empty_list_or_a_missing_location_counts_as_no_backup() {
         let failed = |output: &str| {
             let (command, pod) = Default::default();
             interpret(Err(Error::Command { command, pod, code: 1, output: output.to_owned() }))
         };
         assert_eq!(interpret(Ok(r#"{"timelines": []}"#.into())), Ok(vec![]));
         assert_eq!(failed("the backup folder /b does not exist. Check the path."), Ok(vec![]));
-        assert!(failed("the bucket b does not exist.").is_err());
+        assert_eq!(interpret(Ok("warning: a\n{\n\"timelines\": []\n}\nb".into())), Ok(vec![]));
+        let answered =
+            |status| failed(&format!("cannot list b: the answer was HTTP status {status}."));
+        assert_eq!(answered("404 (NoSuchBucket)"), Ok(vec![]));
+        assert_eq!(answered("404 (ContainerNotFound)"), Ok(vec![]));
+        assert!(answered("404. The bucket does not exist").is_err());
+        assert!(answered("403 (AccessDenied)").is_err());
         assert!(interpret(Err(Error::ExecForbidden)).is_err());
         for output in ["", "{}", r#"{"timelines": [{"timeline": 1"#, r#"{"timelines": [{}]}"#] {
             assert!(interpret(Ok(output.into())).is_err(), "{output}");

@@ -37,6 +37,14 @@
 - apiGroups: [""]
   resources: [pods/exec]
   verbs: [get, create]
+{{- else }}
+# Before an ensemble is founded, a short-lived pod lists its backup.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [create]
+- apiGroups: [""]
+  resources: [pods/log]
+  verbs: [get]
 {{- end }}
 # Only a replaceVolume task deletes claims.
 - apiGroups: [""]

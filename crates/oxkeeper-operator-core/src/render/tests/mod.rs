@@ -3,6 +3,7 @@
 mod chart;
 mod console;
 mod conventions;
+mod listing;
 mod patch;
 mod revision;
 
