@@ -134,8 +134,10 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: oxkeeper-0.4.0
     grafana_dashboard: "1"
+  annotations:
+    k8s-sidecar-target-directory: "default"
 data:
-  default_coordination.json: |
+  coordination.json: |
     # as in files/dashboard.json
 ---
 # Source: oxkeeper/templates/podcount.yaml
