@@ -87,6 +87,8 @@ pub(crate) struct Replay<'a> {
     pub contiguous_from: Zxid,
     /// The first change of epoch at which a gap could not be ruled out.
     pub unproven: Option<Unproven>,
+    /// Whether a change of epoch stays unproven, even if the next digest matches.
+    has_lasting_doubt: bool,
     /// Whether the last compared digest matched the tree. Initially true if the tree began empty.
     digests_agree: bool,
     /// The error to return if the next digest does not match the tree. Set when a gap before a new
@@ -116,6 +118,7 @@ impl<'a> Replay<'a> {
             replayed_bytes: 0,
             contiguous_from: last,
             unproven: None,
+            has_lasting_doubt: false,
             digests_agree: false,
             suspected_hole: None,
             recent: VecDeque::new(),
@@ -181,6 +184,7 @@ impl<'a> Replay<'a> {
                 if let Some(hole) = self.suspected_hole.take().filter(|_| !self.digests_agree) {
                     return Err(hole);
                 }
+                self.unproven.take_if(|_| !self.has_lasting_doubt);
             }
             self.last = record.zxid;
             self.replayed += 1;
@@ -232,7 +236,10 @@ impl<'a> Replay<'a> {
         if digest == DigestCheck::Unequal && self.digests_agree {
             return Err(hole(record, self.last, None));
         }
-        if digest == DigestCheck::NotCompared && self.digests_agree {
+        // An epoch often begins with failed retries. They have no digest, so the next one decides.
+        let is_postponed = digest == DigestCheck::NotCompared && self.digests_agree;
+        self.has_lasting_doubt |= !is_postponed || self.had_snapshot_before(record.zxid);
+        if is_postponed {
             self.suspected_hole.get_or_insert_with(|| hole(record, self.last, None));
         }
         // Damage can make the previous file appear to end early, so search the rest of it.

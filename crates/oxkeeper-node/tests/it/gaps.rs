@@ -25,10 +25,10 @@ const TYPE_OFFSET: usize = 28;
 const ERROR: i32 = -1;
 const NO_NODE: i32 = -101;
 
-/// Loads a recorded directory whose log lacks its first `lost` transactions. The others are moved
+/// Returns a recorded directory whose log lacks its first `lost` transactions. The others are moved
 /// to the start of epoch 2, so that their zxids show no gap. With `after_error`, they follow a
 /// failed transaction, which has no digest.
-fn load_without(lost: usize, after_error: bool) -> Result<LoadedState, StorageError> {
+fn disk_without(lost: usize, after_error: bool) -> Result<MemDisk, StorageError> {
     let recorded = MemDisk::new("recorded");
     recorded.put(Dir::Logs, "log.100000001", recorded!("log.100000001"));
     let mut reader = LogReader::new(recorded, Zxid::ZERO, DEFAULT_RECORD_LIMIT)?;
@@ -49,7 +49,25 @@ fn load_without(lost: usize, after_error: bool) -> Result<LoadedState, StorageEr
     let disk = MemDisk::new("member");
     disk.put(Dir::Snapshots, "snapshot.0", recorded!("snapshot.0"));
     disk.put(Dir::Logs, "log.200000001", &log);
-    load_state(&disk, &store_settings().load, &|_| {})
+    Ok(disk)
+}
+
+fn load_without(lost: usize, after_error: bool) -> Result<LoadedState, StorageError> {
+    load_state(&disk_without(lost, after_error)?, &store_settings().load, &|_| {})
+}
+
+#[test]
+fn the_log_replaces_a_torn_snapshot_unless_that_lies_between_two_epochs() {
+    for after_error in [false, true] {
+        let load_beside = |torn| {
+            let disk = disk_without(0, after_error).unwrap();
+            disk.put(Dir::Snapshots, torn, &recorded!("snapshot.0")[..100]);
+            load_state(&disk, &store_settings().load, &|_| {}).map(|it| it.history.last_zxid)
+        };
+        let whole = load_without(0, after_error).unwrap().history.last_zxid;
+        assert_eq!(load_beside("snapshot.200000005").unwrap(), whole);
+        assert!(matches!(load_beside("snapshot.100000005"), Err(StorageError::Unbridged { .. })));
+    }
 }
 
 #[test]
