@@ -57,7 +57,7 @@ pub fn run(
     ignore_mismatches: bool,
     format: Format,
 ) -> Result<(), Failure> {
-    oxkeeper_host::heap::unmap_large_blocks(1 << 20);
+    oxkeeper_host::heap::unmap_large_blocks();
     let source = Source {
         backup,
         point,

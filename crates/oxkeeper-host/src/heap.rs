@@ -23,10 +23,15 @@ pub fn give_back_free_memory() {
     }
 }
 
+/// Makes glibc return each block of at least 1 MiB to the system when it is freed.
+pub fn unmap_large_blocks() {
+    unmap_blocks_from(1 << 20);
+}
+
 /// Makes glibc return each block of at least `bytes` to the system when it is freed.
 /// By default, the first such block raises the limit, and later buffers stay in each heap.
 #[allow(unsafe_code)]
-pub fn unmap_large_blocks(bytes: i32) {
+pub fn unmap_blocks_from(bytes: i32) {
     // SAFETY: it has no preconditions, and takes the allocator's lock.
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     unsafe {

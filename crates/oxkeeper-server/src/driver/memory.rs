@@ -56,7 +56,7 @@ pub async fn measure(
         let live = shared.guard.status().used.live();
         if !unmaps && last.limit - live < live.min(SMALL_REST) {
             unmaps = true;
-            heap::unmap_large_blocks(128 << 10);
+            heap::unmap_blocks_from(128 << 10);
         }
         let overhead = last.overhead(live);
         remaining = overhead.min(remaining);
