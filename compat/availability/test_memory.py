@@ -173,12 +173,11 @@ def test_a_follower_gives_back_the_memory_of_the_tree_that_a_snapshot_has_replac
     assert memory_mib(group[0], "VmRSS") - empty < 150, "the data takes about 100 MiB"
 
 
-def test_the_mapped_executable_does_not_count_as_used_memory(tmp_path):
+def test_the_mapped_executable_does_not_make_a_small_container_look_full(tmp_path):
     group = production("oxkeeper", tmp_path, {"4lw.commands.whitelist": "*"}, members=1)
     parent = memory_limit.own_cgroup()
     if parent is None:
         pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
-    with memory_limit.limited(group, parent, LIMIT_MIB):
+    with memory_limit.limited(group, parent, 48):
         server = group[0].start().wait_serving()
-        used_mib = int(server.metrics()["zk_memory_used_bytes"]) >> 20
-        assert used_mib < memory_mib(server, "RssAnon") + memory_mib(server, "RssFile") / 2
+        assert int(server.metrics()["zk_memory_used_bytes"]) < 28 << 20

@@ -3,7 +3,7 @@
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::{control_group, machine};
+use crate::{control_group, machine, process};
 
 /// A measurement of the memory in use is reused for this long.
 const MEASUREMENT_LIFETIME: Duration = Duration::from_millis(5);
@@ -16,10 +16,13 @@ pub static MEMORY: LazyLock<Option<u64>> =
 /// Returns the memory in use and its current limit, in bytes. Under the limit of a control group,
 /// the use includes the group's other processes and its tmpfs files, but not its page cache.
 pub fn usage() -> Option<(u64, u64)> {
-    let (resident, total) = (anonymous_bytes()?, machine::total_memory());
+    let (resident, total) = (process::resident_bytes("self")?, machine::total_memory());
     let group = control_group::own_memory().filter(|it| total.is_none_or(|total| it.limit < total));
     let Some(group) = group else { return Some((resident, total?)) };
     let stat = std::fs::read_to_string(group.directory.join("memory.stat")).unwrap_or_default();
+    // The code in use needs memory too. In a small container, however, the mapped executable can
+    // exceed the limit by itself, because the kernel charges it elsewhere or drops most of it.
+    let resident = resident.min(anonymous_bytes()? + group.limit / 4);
     Some((resident.max(unreclaimable_bytes(&stat)), group.limit))
 }
 
