@@ -21,12 +21,12 @@ pub(super) fn holds(manifest: &Manifest, zxid: Zxid) -> bool {
     manifest.ranges.iter().any(|it| (it.first().exact_from..=it.end.through).contains(&zxid))
 }
 
-/// The first and the last zxid of each range, and the number of its snapshots.
-fn extent(manifest: &Manifest) -> Vec<(Zxid, Zxid, usize)> {
+/// The first and the last zxid of each range, its last time, and the number of its snapshots.
+fn extent(manifest: &Manifest) -> Vec<(Zxid, Zxid, i64, usize)> {
     manifest
         .ranges
         .iter()
-        .map(|it| (it.first().exact_from, it.end.through, it.snapshots.len()))
+        .map(|it| (it.first().exact_from, it.end.through, it.to_ms(), it.snapshots.len()))
         .collect()
 }
 
