@@ -6,7 +6,7 @@ from compat.availability.checks import PATIENT, check_a_killed_leader_loses_noth
 from compat.availability.servers import start_led_by_last
 from compat.support.harness import PREVIOUS, Ensemble
 from compat.support.writers import Writers
-from compat.upgrade.releases import is_before_ensemble_ids
+from compat.upgrade.releases import is_before_ensemble_ids, is_before_leases
 
 
 @pytest.fixture(params=["previous follows", "previous leads"])
@@ -16,16 +16,19 @@ def group(request, tmp_path):
     return start_led_by_last(Ensemble(kinds, tmp_path, PATIENT))
 
 
+def has_leader_timeout(group):
+    return not (is_before_ensemble_ids() if group[2].kind == PREVIOUS else is_before_leases())
+
+
 def test_a_leader_that_is_stopped_for_less_than_the_sync_limit_stays(group):
-    if group[2].kind == PREVIOUS and not is_before_ensemble_ids():
-        pytest.skip("the earlier release announces a leader timeout")
+    if has_leader_timeout(group):
+        pytest.skip("the earlier release supports the leader timeout")
     check_a_stopped_leader_stays(group)
 
 
-@pytest.mark.parametrize("group", ["previous leads"], indirect=True)
 def test_a_stopped_leader_that_has_announced_a_timeout_is_replaced(group):
-    if is_before_ensemble_ids():
-        pytest.skip("the earlier release has no leader timeout")
+    if not has_leader_timeout(group):
+        pytest.skip("the earlier release does not support the leader timeout in this role")
     with Writers.pinned(group) as writers:
         group[2].pause()
         writers.wait_for_progress(writers.without(group[2]))

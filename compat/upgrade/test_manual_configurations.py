@@ -179,6 +179,9 @@ def test_servers_start_with_a_configuration(settings, files, tmp_path):
     local = localized(settings, files, tmp_path)
     if folder := local.get("oxkeeper.backup.url"):
         (tmp_path / folder).mkdir(parents=True)
+    if file := local.get("oxkeeper.audit.file"):
+        # On a host, the systemd unit creates this directory.
+        (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
     start(local, needs_members(settings), tmp_path)
 
 
