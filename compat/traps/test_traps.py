@@ -819,7 +819,7 @@ def test_trap_43_reaping_of_containers_and_ttl_nodes(client, root):
     client.call(*wire.create_container(used)).ok()
     client.call(*wire.create(f"{used}/child")).ok()
     client.call(*wire.create_ttl(ttl, 1000)).ok()
-    client.call(*wire.create_ttl(f"{root}/parent", 1)).ok()
+    client.call(*wire.create_ttl(f"{root}/parent", 1000)).ok()
     client.call(*wire.create(f"{root}/parent/child")).ok()
     client.call(*wire.exists(used, True)).ok()
     started = touched = time.monotonic()
