@@ -34,7 +34,7 @@ def limited(group: harness.Ensemble, parent: Path, mebibytes: int | list[int]) -
     limits = mebibytes if isinstance(mebibytes, list) else [mebibytes for _ in group]
     with contextlib.ExitStack() as stack:
         for server, limit in zip(group, limits, strict=True):
-            cgroup = parent / f"oxkeeper-test-{os.getpid()}-{server.sid}"
+            cgroup = parent / f"oxkeeper-test-{os.getpid()}-{server.client_port}"
             cgroup.mkdir()
             stack.callback(_remove, cgroup)
             (cgroup / "memory.limit_in_bytes").write_text(str(limit << 20))

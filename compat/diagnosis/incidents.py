@@ -46,7 +46,7 @@ INCIDENTS = [
     Incident(faults.flapping_follower, "repeated-rejoins", "problem", "RepeatedRejoins"),
     Incident(faults.wrong_quorum_port, "settings-differ", "warning", None),
     Incident(faults.full_memory, "memory-full", "problem", "Memory", ("slow-disk", "disk-low")),
-    Incident(faults.guarded_leak, "guard-memory", "problem", "GuardRefusals", ("slow-disk", "disk-low")),
+    Incident(faults.guarded_leak, "guard-memory", "problem", "GuardRefusals", ("slow-disk", "disk-low", "memory-full")),
     Incident(faults.filling_disk, "disk-low", "warning", "DiskSpaceLow"),
     Incident(faults.full_data_disk, "disk-full", "problem", "DiskAlmostFull"),
     Incident(faults.full_log_disk, "disk-full", "problem", "DiskAlmostFull"),
@@ -59,7 +59,9 @@ INCIDENTS = [
     Incident(faults.denied_requests, "failing-requests", "problem", "FailingRequests"),
     Incident(faults.other_super_password, "settings-differ", "warning", None),
     Incident(faults.other_max_buffer, "settings-differ", "warning", "SettingsDiffer"),
-    Incident(faults.other_backup_retention, "settings-differ", "warning", "BackupSettingsDiffer"),
+    Incident(
+        faults.other_backup_retention, "settings-differ", "warning", "BackupSettingsDiffer", ("backup-policy-differs",)
+    ),
     Incident(faults.full_backup_store, "backup-behind", "problem", "BackupStalled", ("backup-failing",)),
     Incident(faults.expiring_certificate, "certificate-expiry", "problem", "CertificateEnds"),
     Incident(faults.ending_sequence_counter, "sequence-counter", "warning", "SequenceCounter"),
