@@ -21,7 +21,7 @@ pub enum LockState {
     /// client has had the lock in between.
     Suspended,
     /// The session has ended, the znode was deleted, or a server has refused to confirm the lock.
-    /// This state is final.
+    /// This state is final. A refusal because of a full disk only suspends the lock.
     Lost,
 }
 
