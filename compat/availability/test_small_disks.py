@@ -15,6 +15,7 @@ from compat.support import rawclient as wire
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")
 PURGING = {"autopurge.purgeInterval": 1}
 REFUSED = -8
+REFUSALS = "zk_guard_refused_writes_total"
 
 
 @pytest.fixture
@@ -165,22 +166,51 @@ def leave_free(server, kibibytes):
         os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(server.data).free - (kibibytes << 10))
 
 
-def test_a_full_disk_takes_no_confirmations_and_the_lock_holder_stops_in_order(on_disks):
-    group = on_disks({}, 64)
-    start(group)
-    script = "trap 'echo terminated; exit' TERM; echo started; sleep 100 & wait"
-    words = [harness.binary(), "lock", "-c", group.hosts, "--session-timeout", "10s", "/l", "--", "sh", "-c", script]
-    options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, "env": commands.environment()}
-    with subprocess.Popen(words, **options) as holder:
+@contextlib.contextmanager
+def lock_holder(server, timeout):
+    """Runs `oxkeeper lock` with a command that ends when it has read a line."""
+    script = "trap 'echo terminated; exit' TERM; echo started; read line; echo finished"
+    words = [harness.binary(), "lock", "-c", server.address, "--session-timeout", timeout, "/l", "--", "sh", "-c"]
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen([*words, script], **pipes, text=True, env=commands.environment()) as holder:
         try:
             assert holder.stdout.readline() == "started\n"
-            leave_free(group[0], 300)
-            output, errors = holder.communicate(timeout=40)
+            yield holder
         finally:
             holder.kill()
+
+
+@pytest.mark.parametrize("members", [1, 3])
+def test_a_full_disk_takes_no_confirmations_and_the_lock_holder_stops_in_order(on_disks, members):
+    group = on_disks({}, 64, members=members)
+    start(group)
+    member = (group.followers() or group)[0]
+    with lock_holder(member, "10s") as holder:
+        for server in group:
+            leave_free(server, 300)
+        holder.wait(40)
+        output, errors = holder.communicate()
     assert (holder.returncode, output) == (125, "terminated\n") and "could not be confirmed" in errors, errors
-    with connect(group[0]) as client:
+    assert all(server.alive() for server in group)
+    with connect(member) as client:
         assert client.call(*wire.get_children("/l")).ok() == []
+
+
+def test_a_lock_holder_keeps_running_if_the_disks_have_room_again_in_time(on_disks):
+    group = on_disks({}, 64, members=3)
+    start(group)
+    member = group.followers()[0]
+    with lock_holder(member, "30s") as holder:
+        for server in group:
+            leave_free(server, 300)
+        harness.until(lambda: float(member.metrics()[REFUSALS]) > 0, 20, "a confirmation is refused")
+        for server in group:
+            (server.data / "foreign").unlink()
+        # Without a new confirmation, the command would be stopped within 15 seconds.
+        with pytest.raises(subprocess.TimeoutExpired):
+            holder.wait(20)
+        output, errors = holder.communicate("\n", timeout=20)
+    assert (holder.returncode, output) == (0, "finished\n"), errors
 
 
 def test_root_does_not_count_on_the_blocks_that_ext4_keeps_for_itself(tmp_path):
