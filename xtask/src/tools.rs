@@ -57,6 +57,11 @@ pub fn target_dir() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
+/// This program. Unlike `current_exe`, the path stays valid when a build replaces the file.
+pub fn xtask() -> PathBuf {
+    format!("/proc/{}/exe", std::process::id()).into()
+}
+
 /// The server and its tools: `$OXKEEPER_BIN`, or the build for distribution.
 pub fn oxkeeper() -> PathBuf {
     env::var_os("OXKEEPER_BIN").map_or_else(|| target_dir().join("dist/oxkeeper"), PathBuf::from)

@@ -1,7 +1,6 @@
 //! Profile-guided optimization: builds an executable that counts its branches, runs it under load,
 //! and builds the final executable with those counts.
 
-use std::env;
 use std::path::PathBuf;
 
 use super::debian_packages;
@@ -19,7 +18,7 @@ pub fn build(kind: Kind, profile: &str) -> Outcome<PathBuf> {
     let instrumented = binary::compile(kind, target, profile, &INSTRUMENT.map(String::from))?;
     let counts = tempfile::tempdir()?;
     tools::run(
-        command(env::current_exe()?, &["compare", "--train"])
+        command(tools::xtask(), &["compare", "--train"])
             .env("OXKEEPER_BIN", instrumented)
             // With `%m`, all processes add their counts to one file.
             .env("LLVM_PROFILE_FILE", counts.path().join("%m.profraw")),

@@ -137,8 +137,7 @@ impl Suites<'_> {
             pytest.env("ROUNDS", self.args.rounds.unwrap_or(default).to_string());
         }
         pytest.env("OXKEEPER_IMAGES", image::images());
-        // Unlike `current_exe`, this path stays valid when a build replaces the file.
-        pytest.env("OXKEEPER_XTASK", format!("/proc/{}/exe", std::process::id()));
+        pytest.env("OXKEEPER_XTASK", crate::tools::xtask());
         pytest
     }
 
