@@ -236,9 +236,9 @@ impl World<'_> {
             self.check_kept()?;
         }
         let Trust { accepted, current, .. } = self.servers[server].trust;
-        let files = self.history_files(server);
+        let snapshots = self.small_disks().map(|_| self.snapshots_on_disk(server));
         let started = loaded.and_then(|loaded| self.start(server, loaded));
-        self.follow_snapshots_at_start(server, &files);
+        self.follow_new_snapshots(server, snapshots);
         self.check_overheard(server)?;
         if started.is_ok() {
             self.check_epochs(server, Epochs { accepted, current })?;

@@ -218,7 +218,10 @@ impl World<'_> {
         }
         let replaces = busy.iter().any(|op| matches!(phase(op), Phase::Cut | Phase::Adoption));
         let files = busy.iter().all(is_append).then(|| self.history_files(server));
+        let publishes = busy.iter().any(|op| matches!(op, Op::Publish { .. }));
+        let snapshots = publishes.then(|| self.snapshots_on_disk(server));
         let result = self.carry_out(server, busy);
+        self.follow_new_snapshots(server, snapshots);
         // Checked now, or a warning would be blamed on the next server that takes a step.
         self.check_overheard(server)?;
         if !self.survives(server, result, "disk queue")? {

@@ -174,6 +174,12 @@ fn a_server_that_leads_after_a_refused_truncation_publishes_snapshots() {
 }
 
 #[test]
+fn a_snapshot_of_an_uncommitted_tail_may_outlive_a_power_loss_during_its_publication() {
+    let failure = run_seed(95_010_343, &Wishes::default(), false).err();
+    assert_eq!(failure.map(|it| it.violation.to_string()), None);
+}
+
+#[test]
 fn an_observer_master_reports_a_session_whose_creation_is_not_committed_yet() {
     let failure = run_seed(91_013_767, &Wishes::default(), false).err();
     assert_eq!(failure.map(|it| it.violation.to_string()), None);

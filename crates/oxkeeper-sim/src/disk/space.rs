@@ -63,18 +63,6 @@ impl World<'_> {
         all.filter(|name| names::log_zxid(name).or(names::snapshot_zxid(name)).is_some()).collect()
     }
 
-    /// Notes whether a start on a full disk has put an uncommitted tail into a snapshot. The member
-    /// may have lost power meanwhile, so this reads its disk directly.
-    pub fn follow_snapshots_at_start(&mut self, server: usize, before: &BTreeSet<String>) {
-        let all = self
-            .small_disks()
-            .and_then(|_| self.servers[server].disk.mem.list(Dir::Snapshots).ok());
-        let new = all.into_iter().flatten().filter(|name| !before.contains(name));
-        for zxid in new.filter_map(|name| names::snapshot_zxid(&name)) {
-            self.servers[server].trust.misleading |= !self.checks.clients.history.is_state(zxid.0);
-        }
-    }
-
     /// Checks that files of `before` were removed only with purging on, and that nothing is lost.
     pub fn check_reclaimed(
         &mut self,

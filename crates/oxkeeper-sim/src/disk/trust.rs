@@ -7,6 +7,8 @@
 //! **vouches**: they have all that this server may have acknowledged or promised. A server is harmed until its
 //! directory is whole again.
 
+use std::collections::BTreeSet;
+
 use oxkeeper_proto::{Epoch, Zxid};
 use oxkeeper_storage::mem_disk::Lie;
 use oxkeeper_storage::{Dir, Disk, DiskError, StorageError, acknowledged, names};
@@ -228,6 +230,21 @@ impl World<'_> {
             self.summary.count_disk("refused over damage");
         }
         Ok(())
+    }
+
+    /// Lists the zxids of a server's snapshots, even if it has just lost power.
+    pub fn snapshots_on_disk(&self, server: usize) -> BTreeSet<Zxid> {
+        let all = self.servers[server].disk.mem.list(Dir::Snapshots).unwrap_or_default();
+        all.iter().filter_map(|name| names::snapshot_zxid(name)).collect()
+    }
+
+    /// Notes whether a snapshot that is not in `before` holds an uncommitted tail. Neither a start
+    /// nor an interrupted publication reports its snapshot.
+    pub fn follow_new_snapshots(&mut self, server: usize, before: Option<BTreeSet<Zxid>>) {
+        let Some(before) = before else { return };
+        for zxid in self.snapshots_on_disk(server).difference(&before) {
+            self.servers[server].trust.misleading |= !self.checks.clients.history.is_state(zxid.0);
+        }
     }
 
     /// Does it say that it lacks what it has acknowledged, as it must, or ask whether others do, and one does?
