@@ -180,6 +180,12 @@ fn a_snapshot_of_an_uncommitted_tail_may_outlive_a_power_loss_during_its_publica
 }
 
 #[test]
+fn superseded_servers_do_not_keep_interrupting_each_others_elections() {
+    let failure = run_seed(95_015_927, &Wishes::default(), false).err();
+    assert_eq!(failure.map(|it| it.violation.to_string()), None);
+}
+
+#[test]
 fn an_observer_master_reports_a_session_whose_creation_is_not_committed_yet() {
     let failure = run_seed(91_013_767, &Wishes::default(), false).err();
     assert_eq!(failure.map(|it| it.violation.to_string()), None);

@@ -98,6 +98,8 @@ pub struct Election {
     abstains: bool,
     /// The current round, which Apache ZooKeeper calls the logical clock.
     clock: i64,
+    /// See [`Self::rejoin`].
+    rejoins: bool,
     /// This server's vote at the start of the election, based on its own history.
     initial: Vote,
     proposal: Vote,
@@ -142,6 +144,7 @@ impl Election {
         let Election {
             abstains,
             clock,
+            rejoins,
             initial,
             proposal,
             received,
@@ -161,7 +164,7 @@ impl Election {
             identity: _,
             foreign_answers: _,
         } = self;
-        (abstains, clock, links, unheard, early, askers, silent).hash(hasher);
+        (abstains, clock, rejoins, links, unheard, early, askers, silent).hash(hasher);
         let timers = (wait_ms, resend_at_ms, settled_at_ms, broadcast_at_ms);
         looking.then_some((initial, proposal, received, outside, timers)).hash(hasher);
     }
@@ -297,7 +300,13 @@ impl Election {
         !self.abstains && (members.is_dynamic() || members.is_voter(self.me))
     }
 
-    /// Begins a new round with this server's history. Returns the winning vote, if decided already.
+    /// Makes the next election continue the current round, if others are still voting in it. A new
+    /// round could supersede their winner, which could then do the same to the next one, for ever.
+    pub fn rejoin(&mut self) {
+        self.rejoins = true;
+    }
+
+    /// Begins an election with this server's history. Returns the winning vote, if decided already.
     pub fn start(
         &mut self,
         at: At<'_>,
@@ -306,7 +315,11 @@ impl Election {
         out: &mut Vec<Output>,
     ) -> Option<Vote> {
         let At { members, now_ms } = at;
-        self.clock += 1;
+        self.early.retain(|_, (at_ms, _)| now_ms <= *at_ms + EARLY_MS);
+        let their_round = self.early.values().map(|(_, n)| n.election_epoch).max();
+        if !std::mem::take(&mut self.rejoins) || their_round != Some(self.clock) {
+            self.clock += 1;
+        }
         // A non-candidate reports its history too, which `Leader::on_newer_promise` needs.
         self.initial = Vote {
             leader: if self.is_candidate(members) { self.me } else { NO_VOTE },
@@ -323,8 +336,8 @@ impl Election {
         self.resend_at_ms = now_ms + self.wait_ms;
         self.send_to_all(at, out);
         let mut elected = self.decide(at);
-        for (from, (at_ms, notification)) in std::mem::take(&mut self.early) {
-            if elected.is_none() && now_ms <= at_ms + EARLY_MS {
+        for (from, (_, notification)) in std::mem::take(&mut self.early) {
+            if elected.is_none() {
                 elected = self.looking(at, from, &notification, out);
             }
         }
@@ -334,6 +347,7 @@ impl Election {
     /// Forgets the evidence against earlier leaders, because a new role begins.
     pub fn finish(&mut self) {
         self.silent = None;
+        self.rejoins = false;
         self.early.clear();
     }
 

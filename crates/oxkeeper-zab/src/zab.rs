@@ -329,6 +329,7 @@ impl Zab {
             Role::Looking | Role::Stopping => false,
         };
         if is_waiting && self.election.is_superseded(&self.core.members, self.vote) {
+            self.election.rejoin();
             self.end_role(Lost::Superseded(self.vote.leader), out);
         }
     }

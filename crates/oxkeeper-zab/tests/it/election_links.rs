@@ -59,7 +59,30 @@ fn a_role_ends_if_the_only_other_elector_votes_for_a_latecomer() {
         server.input(Input::ElectionLink { peer: 3, up: true });
         assert_eq!(votes(&mut server, 3, 3, 1), Some(2));
         assert_eq!(votes(&mut server, other, 2, 1), Some(2));
-        assert_eq!(votes(&mut server, other, 3, 1), None);
+        assert_eq!(votes(&mut server, other, 3, 1), Some(3));
+    }
+}
+
+/// A new round would discard the votes of the others, just before their election ends.
+#[test]
+fn a_superseded_server_starts_no_round_of_its_own() {
+    let mut server = connected(1, &[2]);
+    assert_eq!(votes(&mut server, 2, 2, 1), Some(2));
+    for round in 1..10 {
+        let mut out = server.notify(2, vote(ServerState::Looking, 3, Zxid::new(1, 1), round, 1));
+        if server.zab.leader().is_none() {
+            out.extend(server.timeout());
+        }
+        for output in out {
+            if let Output::Election(ElectionRequest::Notify { notification, .. }) = output {
+                assert_eq!(notification.election_epoch, round);
+            }
+        }
+        assert_eq!(server.zab.leader(), Some(3));
+        // Each failed role makes the pause before the next election longer.
+        assert_eq!(votes(&mut server, 2, 2, round + 1), None);
+        server.timeout();
+        assert_eq!(server.zab.leader(), Some(2));
     }
 }
 
