@@ -186,6 +186,12 @@ fn superseded_servers_do_not_keep_interrupting_each_others_elections() {
 }
 
 #[test]
+fn an_interrupted_reconfig_does_not_wait_for_a_voter_that_has_lost_its_data() {
+    let failure = run_seed(96_005_598, &Wishes::default(), false).err();
+    assert_eq!(failure.map(|it| it.violation.to_string()), None);
+}
+
+#[test]
 fn an_observer_master_reports_a_session_whose_creation_is_not_committed_yet() {
     let failure = run_seed(91_013_767, &Wishes::default(), false).err();
     assert_eq!(failure.map(|it| it.violation.to_string()), None);

@@ -410,12 +410,14 @@ impl Core {
         })
     }
 
-    /// Whether every quorum of the proposed configuration needs a joining voter whose history is
-    /// newer than this server's. Such a voter neither votes for this server nor is a candidate.
-    pub fn needs_newer_joiner(&self) -> bool {
-        let may_support = |id| {
-            self.members.committed().is_voter(id)
-                || self.histories.get(&id).is_none_or(|theirs| *theirs <= self.summary())
+    /// Whether every quorum of the proposed configuration needs a voter that cannot support this
+    /// server: an old voter without data, or a joining voter with a newer history, which is no
+    /// candidate either.
+    pub fn cannot_win_proposed_members(&self) -> bool {
+        let may_support = |id| match self.histories.get(&id) {
+            None => true,
+            Some(theirs) if self.members.committed().is_voter(id) => theirs.epoch > 0,
+            Some(theirs) => *theirs <= self.summary(),
         };
         self.members.proposed().is_some_and(|proposed| !proposed.is_quorum(may_support))
     }

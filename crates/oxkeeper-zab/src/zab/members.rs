@@ -37,7 +37,7 @@ impl Zab {
     /// The server first tries for a while to win the new members too, which completes the reconfig.
     pub(super) fn forget_members(&mut self, out: &mut Vec<Output>) -> bool {
         let keeps_waiting = self.core.now_ms < self.idle_since_ms + UNLOGGED_CONFIG_TIMEOUT_MS
-            && !self.core.needs_newer_joiner();
+            && !self.core.cannot_win_proposed_members();
         if keeps_waiting || !self.core.members.forget_unlogged(self.core.marks.applied()) {
             return false;
         }
