@@ -192,6 +192,12 @@ fn an_interrupted_reconfig_does_not_wait_for_a_voter_that_has_lost_its_data() {
 }
 
 #[test]
+fn an_outage_of_the_store_does_not_make_the_uploader_look_like_a_clone() {
+    let failure = run_seed(96_014_663, &Wishes::default(), false).err();
+    assert_eq!(failure.map(|it| it.violation.to_string()), None);
+}
+
+#[test]
 fn an_observer_master_reports_a_session_whose_creation_is_not_committed_yet() {
     let failure = run_seed(91_013_767, &Wishes::default(), false).err();
     assert_eq!(failure.map(|it| it.violation.to_string()), None);

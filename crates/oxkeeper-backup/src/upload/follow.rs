@@ -69,7 +69,7 @@ pub(super) struct Timeline {
     /// The server's last zxid, and when it has reached that. A member that is cut off commits nothing.
     last_commit: (Zxid, u64),
     /// The end at which a live uploader has stayed although this server is further, and since when.
-    stalled: Option<(Zxid, u64)>,
+    pub stalled: Option<(Zxid, u64)>,
     standby: Standby,
 }
 

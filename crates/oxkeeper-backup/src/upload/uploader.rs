@@ -244,6 +244,7 @@ impl Uploader {
         if result.is_err() {
             // An outage of the store may also have kept the other members from acting.
             (timeline.read_ms, timeline.claimed_ms, timeline.writable_ms) = (None, None, None);
+            timeline.stalled = None;
         }
         if !timeline.is_active {
             self.job = None;
