@@ -240,8 +240,8 @@ impl Lives {
     /// need not.
     pub fn serves_no_more(&mut self, server: usize) {
         let ended: Vec<_> = self.heard.extract_if(.., |_, heard| heard.server == server).collect();
-        for (_, heard) in ended.into_iter().filter(|(_, heard)| heard.news || !heard.ended) {
-            // The first report may repeat a held client, even if that has disconnected meanwhile.
+        for (_, heard) in ended {
+            // The first report may repeat a client that has disconnected since the last report.
             let reports = if heard.news { 0 } else { ANSWERED_AFTER };
             let asked = Asked { session: heard.session, reports, until_ms: 0 };
             self.asked.entry((server, heard.incarnation)).or_default().push(asked);
