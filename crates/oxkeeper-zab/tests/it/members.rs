@@ -210,3 +210,24 @@ fn a_change_that_only_the_new_voter_has_logged_does_not_delay_the_election() {
         assert_eq!(server.zab.leader(), leader);
     }
 }
+
+/// Server 1 needs three votes of the proposed members. Server 4 has a newer history, so the vote of
+/// server 2 decides whether it can get them.
+#[test]
+fn a_change_that_needs_a_voter_without_data_is_dropped_unless_it_is_logged() {
+    use oxkeeper_proto::{Zxid, quorum::NO_VOTE};
+    let version = |version, voters: &[ServerId]| EnsembleConfig { version, ..members(voters, &[]) };
+    let keeps_change = |log: &[(u32, u32)], last_of_2: Zxid| {
+        let mut settings = config(1, 3, 0);
+        let proposed = version(0x1_0000_0002, &[1, 2, 3, 4]);
+        settings.members = Membership::dynamic(version(0x1_0000_0000, &[1, 2, 3]), Some(proposed));
+        let mut server = Alone::new(settings, 1, 1, log);
+        server.notify(4, vote(ServerState::Looking, NO_VOTE, Zxid::new(1, 3), 1, 1));
+        server.notify(2, vote(ServerState::Looking, 2, last_of_2, 1, last_of_2.epoch().into()));
+        server.timeout();
+        server.zab.members().proposed().is_some()
+    };
+    assert!(!keeps_change(&[(1, 1)], Zxid::ZERO));
+    assert!(keeps_change(&[(1, 1)], Zxid::new(1, 1)), "server 2 can still complete the change");
+    assert!(keeps_change(&[(1, 1), (1, 2)], Zxid::ZERO), "a logged change may be committed");
+}
