@@ -355,6 +355,24 @@ fn an_uploader_that_is_cut_off_is_not_taken_for_another_ensemble_within_the_sync
 }
 
 #[test]
+fn an_outage_of_the_store_restarts_the_wait_for_an_uploader_that_lacks_a_members_writes() {
+    let store = MemoryStore::default();
+    let [mut lagging, mut other] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    // The backup has no transaction of this epoch, so nothing proves that they form one ensemble.
+    lagging.server.enter_epoch(2);
+    other.server.write(1);
+    run_all(&mut [&mut lagging, &mut other], &store, 10_000);
+    let outage = Ruled(&store, |_: &str, _: &str| refuse_if(true));
+    run_all(&mut [&mut lagging, &mut other], &outage, 30_000);
+    run_all(&mut [&mut lagging, &mut other], &store, 15_000);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+
+    // An uploader that never gets these writes belongs to a clone.
+    run_all(&mut [&mut lagging, &mut other], &store, 30_000);
+    assert_holds(&store, 2, &other);
+}
+
+#[test]
 fn an_uploader_of_an_older_epoch_does_not_advance_the_restorable_time() {
     let store = MemoryStore::default();
     let [mut cut_off, mut other] = original_and_copy(&store, false, ["zk:2888"; 2]);
