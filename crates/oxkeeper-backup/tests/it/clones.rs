@@ -394,6 +394,31 @@ fn a_reconfiguration_that_replaces_every_address_keeps_the_timeline() {
     assert_holds(&store, 1, &member);
 }
 
+/// The newcomer cannot tell its ensemble from a clone. (Simulator seed 98009036.)
+#[test]
+fn no_write_is_lost_if_a_member_starts_after_every_address_was_replaced_during_an_outage() {
+    let store = MemoryStore::default();
+    let [mut member, mut newcomer] = original_and_copy(&store, false, ["zk:2888", "new:2888"]);
+    member.server.site.members.clone_from(&newcomer.server.site.members);
+    member.server.enter_epoch(2);
+    for second in 0..30 {
+        member.server.write(1);
+        newcomer.server.write(1);
+        let flaky = Ruled(&store, |_: &str, _: &str| refuse_if(second < 4));
+        run_all(&mut [&mut newcomer, &mut member], &flaky, 1_000);
+    }
+    run_all(&mut [&mut newcomer, &mut member], &store, 2_000);
+    assert_eq!([&member, &newcomer].map(|it| it.uploader.status().timeline), [Some(2); 2]);
+    assert_holds(&store, 2, &member);
+    let catalog = Catalog::read(&store).unwrap();
+    for (zxid, digest) in &member.server.digests {
+        let point_in = |timeline| catalog.select(&store, Some(timeline), Until::Zxid(*zxid));
+        let point = point_in(2).or_else(|_| point_in(1)).unwrap();
+        let state = tree_at(&store, point, ReplayOptions::default()).unwrap().state;
+        assert_eq!(state.digest(), *digest);
+    }
+}
+
 #[test]
 fn a_member_without_proof_waits_while_the_logs_after_the_first_snapshot_are_uploaded() {
     let store = MemoryStore::default();
