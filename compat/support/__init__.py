@@ -4,6 +4,7 @@
     rawclient, sessions, clients   a client that shows every byte, its `connect`, and kazoo clients
     writers, resuming, oracle      a write load that runs through faults, and the check of its acknowledged writes
     population, slow_link, disk    a tree with every type of znode, slow readers, and a reader of transaction logs
+    testbed                        slow volumes that can lose power, and delayed links
     manual                         the code blocks of the docs
     runner, measure, report        the frame, the measurements and the tables of the benchmarks
 """

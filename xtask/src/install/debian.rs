@@ -9,7 +9,7 @@ use super::{add_program, jars, once};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, on_path, output};
 
 /// The packages that are installed system-wide, each with a file that shows that it is there.
-const SYSTEM: [(&str, &str); 10] = [
+const SYSTEM: [(&str, &str); 12] = [
     ("default-jdk-headless", "/usr/bin/javac"),
     ("maven", "/usr/bin/mvn"),
     ("python3", "/usr/bin/python3"),
@@ -18,6 +18,9 @@ const SYSTEM: [(&str, &str); 10] = [
     ("runc", "/usr/sbin/runc"),
     ("iproute2", "/usr/share/doc/iproute2"),
     ("nftables", "/usr/sbin/nft"),
+    // The slow volume is formatted with these two.
+    ("e2fsprogs", "/usr/share/doc/e2fsprogs"),
+    ("xfsprogs", "/usr/share/doc/xfsprogs"),
     // The feature `gssapi` is built with these two.
     ("libkrb5-dev", "/usr/include/gssapi/gssapi_krb5.h"),
     ("libclang-dev", "/usr/share/doc/libclang-dev"),
