@@ -1,4 +1,4 @@
-//! Reads, writes and snapshots of a tree whose znodes have one parent and 100 bytes of data each.
+//! Reads, writes and snapshots of trees whose znodes have 100 bytes of data each.
 #![allow(clippy::unwrap_used, reason = "a benchmark fails like a test")]
 
 use divan::Bencher;
@@ -68,6 +68,22 @@ fn get_children(bencher: Bencher, size: usize) {
     let tree = &filled(size).tree;
     let parent = tree.lookup("/bench").unwrap();
     bencher.bench_local(|| tree.children(parent).map(|(_, name)| name.len()).sum::<usize>());
+}
+
+/// Lists 10,000 children that were created among those of the other `parents`.
+#[divan::bench(args = [1, 60], sample_count = 120, sample_size = 1)]
+fn get_children_in_an_aged_tree(bencher: Bencher, parents: usize) {
+    let mut state = State::new(1);
+    (0..parents).for_each(|parent| apply(&mut state, create(&format!("/{parent}"))));
+    for index in 0..parents * 10_000 {
+        apply(&mut state, create(&format!("/{}/n{index:09}", index % parents)));
+    }
+    let tree = &state.tree;
+    // The parents take turns, so that no list is still in the CPU's cache.
+    let mut parents = (0..parents).map(|parent| tree.lookup(&format!("/{parent}"))).cycle();
+    bencher.with_inputs(|| parents.next().flatten().unwrap()).bench_local_values(|parent| {
+        tree.children(parent).map(|(_, name)| name.len()).sum::<usize>()
+    });
 }
 
 #[divan::bench(args = SIZES, sample_size = 1000)]
