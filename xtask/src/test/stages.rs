@@ -61,7 +61,7 @@ pub enum Stage {
     DataTools,
     /// The same requests to Apache ZooKeeper and to Oxkeeper
     Differential,
-    /// Starts on damaged files
+    /// Starts on damaged files, power cuts, and the device writes of a flush
     StorageFaults,
     /// Migration of an Apache ZooKeeper ensemble under load
     Migration,
@@ -73,7 +73,7 @@ pub enum Stage {
     Upgrade,
     /// The black-box tests of the last release, unchanged, against this server (second tier)
     Released,
-    /// Long runs of the storage-fault, lost-disk, backup, failover and Keeper campaigns (second tier)
+    /// Long runs of the storage-fault, power-cut, lost-disk, backup, failover and Keeper campaigns (second tier)
     Campaigns,
     /// Kafka, Solr and HBase through a leader kill and their own failovers (second tier)
     Applications,
