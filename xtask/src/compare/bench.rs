@@ -57,7 +57,7 @@ impl Report {
 #[derive(Clone, Debug)]
 pub struct Bench {
     words: Vec<String>,
-    warmup_s: u64,
+    warm_up: Duration,
 }
 
 impl Bench {
@@ -74,7 +74,10 @@ impl Bench {
     fn of(workload: &str) -> Bench {
         let (option, name) =
             workload.strip_prefix("mix ").map_or(("--workload", workload), |mix| ("--mix", mix));
-        Bench { words: ["bench", "--json", option, name].map(str::to_owned).into(), warmup_s: 0 }
+        Bench {
+            words: ["bench", "--json", option, name].map(str::to_owned).into(),
+            warm_up: Duration::ZERO,
+        }
     }
 
     /// Adds an option with its value.
@@ -94,12 +97,18 @@ impl Bench {
     /// The first seconds are not measured.
     #[must_use]
     pub fn after(self, warmup_s: u64) -> Bench {
-        Bench { warmup_s, ..self }
+        self.after_time(Duration::from_secs(warmup_s))
+    }
+
+    /// This time at the start is not measured.
+    #[must_use]
+    pub fn after_time(self, warm_up: Duration) -> Bench {
+        Bench { warm_up, ..self }
     }
 
     fn command(&self) -> Command {
         let mut command = Command::new(oxkeeper());
-        command.args(&self.words).args(["--warmup", &format!("{}s", self.warmup_s)]);
+        command.args(&self.words).args(["--warmup", &format!("{}ms", self.warm_up.as_millis())]);
         command
     }
 

@@ -5,6 +5,7 @@
 //! A JVM is warmed until two runs in a row bring no gain. Medians over the rounds go into the table.
 
 mod against;
+mod aged_tree;
 mod bench;
 mod crowds;
 mod etcd;
@@ -14,24 +15,37 @@ mod outage;
 mod page;
 mod probe;
 mod servers;
+mod session;
 mod snapshot;
 mod table;
+mod testbed;
 mod tls;
 mod training;
 mod trees;
+mod volume;
 
 use clap::{Args, ValueEnum};
 
 use self::servers::Kind;
 use self::table::Samples;
+use self::testbed::VolumeArgs;
 use self::tls::Certificates;
 use self::trees::{Join, Tree};
+use self::volume::Ensembles;
 use crate::tools::{self, Failure, Outcome, cargo};
 use crate::{earlier, install};
 
 /// A group of measures that share their set-up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Row {
+    /// On slow volumes: 1 to 256 writers, deep mixed pipelines, an import; needs root
+    Volume,
+    /// On slow volumes, with constant and with uneven latency: a heavy client beside a quiet one
+    Neighbours,
+    /// On slow volumes: longest gap in acknowledged writes when the leader is killed
+    VolumeFailover,
+    /// Lists of children that were created together, and of children that were created among others
+    AgedTree,
     /// 64 connections with eight requests each: throughput, p99.9, CPU per operation
     Load,
     /// Many clients that wait for each answer: znodes, locks, sessions, watches
@@ -58,6 +72,18 @@ pub enum Row {
     Snapshot,
     /// Restart, join and snapshot with 1 to 30 million znodes of two shapes; takes 16 GiB, and 40 of disk
     Scale,
+}
+
+impl Row {
+    /// Whether it is measured on slow volumes.
+    fn is_on_volumes(self) -> bool {
+        matches!(self, Row::Volume | Row::Neighbours | Row::VolumeFailover)
+    }
+
+    /// Whether the page names its command under `volume-method` instead of `method`.
+    fn has_own_method(self) -> bool {
+        self.is_on_volumes() || self == Row::AgedTree
+    }
 }
 
 /// Measure Apache ZooKeeper 3.9.7 and Oxkeeper side by side
@@ -90,6 +116,8 @@ pub struct CompareArgs {
     /// Only run the training load of `cargo xtask dist --pgo`
     #[arg(long, exclusive = true)]
     train: bool,
+    #[command(flatten)]
+    volumes: VolumeArgs,
 }
 
 /// How long and how often, after `--quick`.
@@ -128,11 +156,21 @@ impl CompareArgs {
         Ok(Effort { rounds, seconds, warming_runs, znodes, crowd, kills, certificates })
     }
 
+    /// The name of a row's table in the pages. Other conditions than the default add a suffix.
+    fn table_name(&self, row: Row) -> String {
+        let volumes = if row.is_on_volumes() { self.volumes.suffix() } else { String::new() };
+        name(&row) + &volumes + if self.tls { "-tls" } else { "" }
+    }
+
     fn rows(&self) -> Vec<Row> {
         match (self.rows.is_empty(), self.tls) {
             (false, _) => self.rows.clone(),
             (true, true) => vec![Row::Load, Row::Single],
             (true, false) => vec![
+                Row::Volume,
+                Row::Neighbours,
+                Row::VolumeFailover,
+                Row::AgedTree,
                 Row::Load,
                 Row::Clients,
                 Row::Single,
@@ -166,10 +204,19 @@ pub fn run(args: &CompareArgs) -> Outcome {
     let writes_pages = !args.no_write && !args.quick;
     let mut all = Samples::default();
     let mut failed = Vec::new();
+    let with_servers: Vec<_> =
+        args.kinds.iter().copied().filter(|kind| kind.has_servers()).collect();
+    let mut on_volumes = Ensembles::new(&with_servers, &args.volumes);
     for row in args.rows() {
         println!("{row:?}");
         let mut samples = Samples::default();
-        match measure(row, &args.kinds, &effort, &mut samples) {
+        let outcome = if row.is_on_volumes() {
+            on_volumes.measure(row, &effort, &mut samples)
+        } else {
+            on_volumes.stop();
+            measure(row, &args.kinds, &effort, &mut samples)
+        };
+        match outcome {
             Err(failure) => {
                 println!("  FAILED: {failure}");
                 failed.push(format!("{row:?}: {failure}"));
@@ -177,9 +224,10 @@ pub fn run(args: &CompareArgs) -> Outcome {
             Ok(()) if writes_pages => {
                 let table = match row {
                     Row::Load | Row::Clients | Row::Mixes => load::table(&samples, &args.kinds),
+                    _ if row.has_own_method() => samples.for_manual(&with_servers),
                     _ => samples.for_manual(&args.kinds),
                 };
-                page::write(&(name(&row) + if args.tls { "-tls" } else { "" }), &table)?;
+                page::write(&args.table_name(row), &table)?;
             }
             Ok(()) => {}
         }
@@ -190,8 +238,7 @@ pub fn run(args: &CompareArgs) -> Outcome {
         return Err(Failure(format!("not measured: {}", failed.join("; "))));
     }
     if writes_pages && !args.tls {
-        page::write("method", &method(args))?;
-        headline::write(&all)?;
+        write_summaries(args, &all)?;
     }
     Ok(())
 }
@@ -210,6 +257,7 @@ fn in_all_rounds(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Sample
     match row {
         Row::Load | Row::Clients | Row::Mixes => load::measure(row, kinds, effort, samples),
         Row::Single => load::single(kinds, effort, samples),
+        Row::AgedTree => aged_tree::measure(kinds, effort, samples),
         Row::Snapshot => kinds.iter().filter(|kind| kind.has_servers()).try_for_each(|kind| {
             snapshot::measure(*kind, Tree::plain(10 * effort.znodes), effort, samples)
         }),
@@ -231,6 +279,7 @@ fn alone(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcom
         }
         _ if kind == Kind::Bare => Ok(()),
         Row::Load | Row::Clients | Row::Mixes | Row::Single | Row::Snapshot | Row::Scale => Ok(()),
+        Row::Volume | Row::Neighbours | Row::VolumeFailover | Row::AgedTree => Ok(()),
         Row::Join => Join::usual(effort).measure(kind, effort, samples),
         Row::Children => trees::children(kind, effort, samples),
         Row::Crowds => crowds::measure(kind, effort, samples),
@@ -239,12 +288,27 @@ fn alone(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcom
     }
 }
 
-/// Says how the tables were measured.
-fn method(args: &CompareArgs) -> String {
+/// Writes the methods of the measured rows, and the summaries for which all figures were measured.
+fn write_summaries(args: &CompareArgs, all: &Samples) -> Outcome {
+    let (own, others): (Vec<_>, Vec<_>) =
+        args.rows().into_iter().partition(|row| row.has_own_method());
+    if !others.is_empty() {
+        page::write("method", &method(args, &others))?;
+    }
+    if own.iter().any(|row| row.is_on_volumes()) && args.volumes.suffix().is_empty() {
+        let volumes = args.volumes.description();
+        page::write("volume-method", &format!("{volumes}\n{}", method(args, &own)))?;
+        headline::write_table(all, &volumes)?;
+    }
+    headline::write_chart(all)
+}
+
+/// Says how the tables of these rows were measured.
+fn method(args: &CompareArgs, rows: &[Row]) -> String {
     format!(
         "Measured on {} with `cargo xtask compare --rows {} --kinds {} --rounds {}`.\n",
         table::machine(),
-        args.rows().iter().map(name).collect::<Vec<_>>().join(","),
+        rows.iter().map(name).collect::<Vec<_>>().join(","),
         args.kinds.iter().map(name).collect::<Vec<_>>().join(","),
         args.rounds,
     )

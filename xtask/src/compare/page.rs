@@ -13,12 +13,17 @@ const END: &str = "<!-- end -->";
 
 /// Replaces the table `name` in every page that has it.
 pub fn write(name: &str, table: &str) -> Outcome {
+    let mut is_written = false;
     for page in PAGES {
         let path = root().join(page);
         if let Some(text) = replace(&fs::read_to_string(&path)?, name, table) {
             fs::write(path, text)?;
             println!("Wrote the table `{name}` into {page}.");
+            is_written = true;
         }
+    }
+    if !is_written {
+        println!("No page has the marker `<!-- compare: {name} -->`.");
     }
     Ok(())
 }

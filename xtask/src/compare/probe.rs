@@ -1,12 +1,12 @@
 //! Asks a server for its mode, a write or a snapshot.
 //!
-//! The requests are encoded here, so that xtask builds without the product's crates. Calling the
-//! `oxkeeper` binary instead would add the start of a process to the measured times.
+//! Calling the `oxkeeper` binary instead would add the start of a process to the measured times.
 
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
+use super::session::{Request, Session};
 use crate::tools::{Failure, Outcome};
 
 const REPLY_LIMIT: Duration = Duration::from_millis(500);
@@ -41,7 +41,8 @@ pub fn snapshot(port: u16) -> Outcome {
     }
 }
 
-fn connect(port: u16, timeout: Duration) -> io::Result<TcpStream> {
+/// Connects to a port on loopback. Each read waits for at most `timeout`.
+pub fn connect(port: u16, timeout: Duration) -> io::Result<TcpStream> {
     let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
     stream.set_read_timeout(Some(timeout))?;
     stream.set_nodelay(true)?;
@@ -57,49 +58,5 @@ fn ask(port: u16, request: &str, timeout: Duration) -> io::Result<String> {
 
 /// Opens a session and creates `/first-<sequence>`; `None` if anything is refused or late.
 fn write_once(port: u16) -> Option<()> {
-    let mut stream = connect(port, REPLY_LIMIT).ok()?;
-    // ConnectRequest: version, last zxid, timeout in ms, session, password, read-only.
-    let mut request = Vec::new();
-    request.extend(0_i32.to_be_bytes());
-    request.extend(0_i64.to_be_bytes());
-    request.extend(30_000_i32.to_be_bytes());
-    request.extend(0_i64.to_be_bytes());
-    put_buffer(&mut request, &[0; 16]);
-    request.push(0);
-    let accepted = call(&mut stream, &request)?;
-    let timeout_ms = i32::from_be_bytes(accepted.get(4..8)?.try_into().ok()?);
-    if timeout_ms <= 0 {
-        return None;
-    }
-    // Header: xid 1, create. Body: path, data, one ACL of all rights for world:anyone, flag sequential.
-    let mut request = Vec::new();
-    request.extend(1_i32.to_be_bytes());
-    request.extend(1_i32.to_be_bytes());
-    put_buffer(&mut request, b"/first-");
-    put_buffer(&mut request, b"x");
-    request.extend(1_i32.to_be_bytes());
-    request.extend(31_i32.to_be_bytes());
-    put_buffer(&mut request, b"world");
-    put_buffer(&mut request, b"anyone");
-    request.extend(2_i32.to_be_bytes());
-    let reply = call(&mut stream, &request)?;
-    let error = i32::from_be_bytes(reply.get(12..16)?.try_into().ok()?);
-    (error == 0).then_some(())
-}
-
-fn put_buffer(out: &mut Vec<u8>, data: &[u8]) {
-    out.extend((data.len() as i32).to_be_bytes());
-    out.extend(data);
-}
-
-/// Sends one frame and reads one.
-fn call(stream: &mut TcpStream, body: &[u8]) -> Option<Vec<u8>> {
-    let mut frame = Vec::new();
-    put_buffer(&mut frame, body);
-    stream.write_all(&frame).ok()?;
-    let mut length = [0; 4];
-    stream.read_exact(&mut length).ok()?;
-    let mut reply = vec![0; (u32::from_be_bytes(length) as usize).min(1 << 20)];
-    stream.read_exact(&mut reply).ok()?;
-    Some(reply)
+    Session::open_with(port, REPLY_LIMIT).ok()?.call(&Request::create_sequential("/first-")).ok()
 }

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,6 +13,7 @@ use clap::ValueEnum;
 
 use super::bench::Bench;
 use super::probe;
+use super::testbed::{Link, Volume, VolumeArgs};
 use super::tls::Certificates;
 use crate::tools::{Failure, Outcome, oxkeeper, root, target_dir};
 use crate::{earlier, install};
@@ -86,6 +89,10 @@ pub struct Server {
     /// Of a JVM.
     pub heap_mib: u64,
     child: Option<Child>,
+    /// The slow volume that holds its data, if any.
+    pub volume: Option<Volume>,
+    /// The delayed link through which the other members reach it, if any.
+    link: Option<Link>,
 }
 
 impl Server {
@@ -93,6 +100,7 @@ impl Server {
     pub fn start(&mut self) -> Outcome {
         let config = self.directory.join("zoo.cfg");
         fs::write(&config, &self.config)?;
+        self.link.as_mut().map(Link::open).transpose()?;
         let log =
             File::options().create(true).append(true).open(self.directory.join("server.log"))?;
         let mut command = self.kind.command(&config, self.heap_mib);
@@ -112,6 +120,8 @@ impl Server {
         if let Some(mut child) = self.child.take() {
             // Both fail only for a process that is already gone.
             let _ = child.kill();
+            // The other members must be refused from now on, as they would be without the link.
+            self.link.iter_mut().for_each(Link::close);
             let _ = child.wait();
         }
     }
@@ -133,7 +143,7 @@ impl Server {
 
     /// Lets a standalone server take snapshots whenever asked, from the next start on; returns at which port.
     pub fn with_admin_server(&mut self) -> Outcome<u16> {
-        let port = free_ports(2)?.into_iter().find(|port| *port != self.port).unwrap_or_default();
+        let port = free_ports(1)?[0];
         self.set("admin.enableServer", "true");
         self.set("admin.serverAddress", "127.0.0.1");
         self.set("admin.serverPort", &port.to_string());
@@ -227,6 +237,23 @@ impl Drop for Server {
     }
 }
 
+/// The ports of one member.
+struct Ports {
+    client: u16,
+    /// The quorum port and the election port on which it listens.
+    own: [u16; 2],
+    /// The two ports to which the other members connect.
+    for_peers: [u16; 2],
+}
+
+impl Ports {
+    /// Assigns three free ports, or five if the member is behind a link.
+    fn new(free: &[u16]) -> Ports {
+        let for_peers = [free[free.len() - 2], free[free.len() - 1]];
+        Ports { client: free[0], own: [free[1], free[2]], for_peers }
+    }
+}
+
 /// One server, or three that know each other.
 pub struct Ensemble {
     /// In the order of their ids, which start at 1.
@@ -242,39 +269,56 @@ impl Ensemble {
 
     /// The same in a directory of this name, so that they can run beside as many others of their kind.
     pub fn named(name: &str, kind: Kind, count: usize) -> Outcome<Ensemble> {
-        let mut ports = free_ports(3 * count)?.into_iter();
-        let mut port = || ports.next().unwrap_or_default();
-        let members: Vec<[u16; 3]> = (0..count).map(|_| [port(), port(), port()]).collect();
-        let lines: String = (1..)
-            .zip(&members)
-            .map(|(id, [client, quorum, election])| {
-                format!("server.{id}=127.0.0.1:{quorum}:{election};127.0.0.1:{client}\n")
-            })
-            .collect();
+        Ensemble::laid_out(name, kind, count, None)
+    }
+
+    /// Lays out three servers, each with a slow volume of its own and behind a delayed link.
+    pub fn on_volumes(kind: Kind, volumes: &VolumeArgs) -> Outcome<Ensemble> {
+        Ensemble::laid_out("volume", kind, 3, Some(volumes))
+    }
+
+    fn laid_out(
+        name: &str,
+        kind: Kind,
+        count: usize,
+        volumes: Option<&VolumeArgs>,
+    ) -> Outcome<Ensemble> {
+        let ports = free_ports(if volumes.is_some() { 5 } else { 3 } * count)?;
+        let members: Vec<_> = ports.chunks(ports.len() / count).map(Ports::new).collect();
+        let lines = |own_id: usize| -> String {
+            let line = |(id, ports): (usize, &Ports)| {
+                let [quorum, election] = if id == own_id { ports.own } else { ports.for_peers };
+                format!("server.{id}=127.0.0.1:{quorum}:{election};127.0.0.1:{}\n", ports.client)
+            };
+            (1..).zip(&members).map(line).collect()
+        };
         let base = target_dir().join("compare").join(format!("{kind:?}-{name}").to_lowercase());
         let mut servers = Vec::new();
-        for (id, [client, ..]) in (1..).zip(&members) {
+        for (id, &Ports { client, own, for_peers }) in (1..).zip(&members) {
             let directory = base.join(format!("{id}"));
             let data = directory.join("data");
             if data.exists() {
                 fs::remove_dir_all(&data)?;
             }
             fs::create_dir_all(&data)?;
+            let volume = volumes.map(|volumes| Volume::mount(&data, volumes, id)).transpose()?;
             fs::write(data.join("myid"), format!("{id}"))?;
             let mut config = common_config(&data);
             if count == 1 {
                 config.push_str(&format!("clientPort={client}\nclientPortAddress=127.0.0.1\n"));
             } else {
-                config.push_str(&lines);
+                config.push_str(&lines(id));
             }
             servers.push(Server {
                 kind,
                 directory,
                 config,
-                port: *client,
+                port: client,
                 secure_port: None,
                 heap_mib: 1000,
                 child: None,
+                volume,
+                link: volumes.map(|volumes| Link::new(for_peers, own, volumes)),
             });
         }
         // What earlier servers have left to be written, or freed, must not be these servers' wait.
@@ -285,7 +329,7 @@ impl Ensemble {
     /// The same with TLS for clients and between servers, if there are certificates.
     pub fn over_tls(mut self, certificates: Option<&Certificates>) -> Outcome<Ensemble> {
         let Some(certificates) = certificates else { return Ok(self) };
-        let ports = free_ports(4 * self.servers.len())?.into_iter().rev();
+        let ports = free_ports(self.servers.len())?;
         for (server, port) in self.servers.iter_mut().zip(ports) {
             server.config.push_str(&certificates.settings(server.kind, port));
             server.secure_port = Some(port);
@@ -348,15 +392,15 @@ fn common_config(data: &Path) -> String {
     )
 }
 
+/// Returns ports that nobody listens on. Each call continues after the ports of the previous one,
+/// because a running follower of Apache ZooKeeper does not listen on its quorum port.
 fn free_ports(count: usize) -> Outcome<Vec<u16>> {
-    // Held until all are found, so that none is found twice.
-    let held: Vec<TcpListener> = PORTS
-        .rev()
-        .filter_map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok())
-        .take(count)
-        .collect();
-    if held.len() < count {
+    static TRIED: AtomicUsize = AtomicUsize::new(0);
+    let next = |_| PORTS.end - 1 - (TRIED.fetch_add(1, Relaxed) % PORTS.len()) as u16;
+    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
+    let ports: Vec<u16> = PORTS.map(next).filter(is_free).take(count).collect();
+    if ports.len() < count {
         return Err(Failure(format!("fewer than {count} free ports in {PORTS:?}")));
     }
-    held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
+    Ok(ports)
 }

@@ -27,6 +27,8 @@ pub enum Goal {
     AtMost(f64, f64),
     /// The same for each value, not only for their median.
     NeverAbove(f64, f64),
+    /// At least this value: floor, aim.
+    AtLeast(f64, f64),
     /// At least this share of the limit: floor, aim.
     OfLimit(f64, f64),
     /// Shown to explain others.
@@ -134,8 +136,8 @@ impl Goal {
         let (ratio, of_limit) = (ratio(values, Kind::Apache), ratio(values, Kind::Bare));
         match *self {
             Goal::TimesMore(floor, aim) => (
-                format!(">= {floor:.1} x"),
-                format!(">= {aim:.1} x"),
+                format!(">= {floor} x"),
+                format!(">= {aim} x"),
                 reached(ratio, |ratio| ratio >= floor, |ratio| ratio >= aim),
             ),
             Goal::Share(floor, aim) => (
@@ -152,6 +154,11 @@ impl Goal {
                 format!("all <= {floor}"),
                 format!("all <= {aim}"),
                 reached(most, |most| most <= floor, |most| most <= aim),
+            ),
+            Goal::AtLeast(floor, aim) => (
+                format!(">= {floor}"),
+                format!(">= {aim}"),
+                reached(ours, |ours| ours >= floor, |ours| ours >= aim),
             ),
             Goal::OfLimit(floor, aim) => (
                 format!(">= {floor:.2} x limit"),
