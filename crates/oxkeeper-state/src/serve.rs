@@ -242,6 +242,12 @@ impl<'a> Read<'a> {
         Err(ErrorCode::BadArguments)
     }
 
+    /// Counts the work of visiting the children of `parent`, or gives up like [`Self::afford`].
+    fn spend_on_children(&self, parent: NodeId) -> Result<(), ErrorCode> {
+        let work = work::children(&self.state.tree, parent, self.limit.get());
+        self.afford(work).map(|()| self.spend(work))
+    }
+
     /// Leaves `source` and the number before it to the steps of a long read, if this is one.
     fn leaves_gap(&self, source: Source, path: &str, out: &[u8]) -> bool {
         let Some(gaps) = &self.gaps else { return false };
@@ -362,17 +368,13 @@ impl<'a> Read<'a> {
         if self.leaves_gap(Source::Children(node), path, out) {
             return Ok(node);
         }
-        let count = self.state.tree.child_count(node) as usize;
-        self.afford(count)?;
-        self.spend(count);
-        put_int(out, count as i32);
-        let max_bytes = work::copyable(self.limit.get() - self.work.get());
+        let tree = &self.state.tree;
+        self.spend_on_children(node)?;
+        self.afford(work::copy(tree.large_child_list_bytes(node)))?;
+        put_int(out, tree.child_count(node) as i32);
         let mut bytes = 0;
-        for name in self.state.tree.child_names(node) {
+        for name in tree.child_names(node) {
             bytes += name.len();
-            if max_bytes < bytes {
-                self.afford(work::copy(bytes))?;
-            }
             put_buffer(out, Some(name));
         }
         self.count_read(path, bytes);
@@ -388,10 +390,8 @@ impl<'a> Read<'a> {
         } else if !self.leaves_gap(Source::Descendants(top), "", out) {
             let (mut count, mut parents) = (0, vec![top]);
             while let Some(parent) = parents.pop() {
-                let children = tree.child_count(parent) as usize;
-                self.afford(children)?;
-                self.spend(children);
-                count += children;
+                self.spend_on_children(parent)?;
+                count += tree.child_count(parent);
                 parents.extend(tree.child_ids(parent).filter(|node| tree.child_count(*node) > 0));
             }
             put_int(out, count as i32);

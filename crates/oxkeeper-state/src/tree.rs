@@ -8,7 +8,8 @@
 //! ```
 //!
 //! No full path is stored. Children are listed in the order of their creation (after a load: in the
-//! order of the snapshot), which changes only with the children.
+//! order of the snapshot), which changes only with the children. Children that lie far apart in
+//! memory are read many at a time (`siblings`), with the help of `shortcuts`.
 
 mod blobs;
 mod extremes;
@@ -19,6 +20,8 @@ mod node;
 mod paths;
 mod read_view;
 mod segment;
+mod shortcuts;
+mod siblings;
 
 use std::num::NonZero;
 
@@ -40,6 +43,8 @@ pub(crate) use paths::PathBuffer;
 use read_view::ReadViews;
 pub(crate) use read_view::{Entry, ReadView, Source};
 pub use read_view::{ScanStep, Size, SizeScan, SubtreeSizes};
+use shortcuts::Shortcuts;
+pub(crate) use siblings::Siblings;
 
 /// A znode of a [`Tree`]. Valid until the next mutation of the tree; afterwards it may name another
 /// node, and must not be used.
@@ -82,6 +87,7 @@ pub struct Tree {
     origins: Origins,
     blobs: Blobs,
     index: Index,
+    shortcuts: Shortcuts,
     owners: OwnerRules,
     len: usize,
     data_bytes: u64,
@@ -113,6 +119,7 @@ impl Tree {
             origins: Origins::new(),
             blobs: Blobs::new(),
             index: Index::new(seed),
+            shortcuts: Shortcuts::new(),
             owners,
             len: 1,
             data_bytes: 0,
@@ -298,14 +305,19 @@ impl Tree {
 
     /// The children and their names, in an order that only changes with the children.
     pub fn children(&self, node: NodeId) -> impl Iterator<Item = (NodeId, &str)> {
-        self.child_ids(node).map(|child| (child, self.name(child)))
+        self.siblings_below(node).map(|(child, _)| (child, self.name(child)))
     }
 
     /// The children's names as they are stored, in the same order.
     pub(crate) fn child_names(&self, node: NodeId) -> impl Iterator<Item = &[u8]> {
-        self.child_ids(node).map(|child| self.blobs.name(self.node(child).blob))
+        self.siblings_below(node).map(|(_, name)| name)
     }
 
+    fn siblings_below(&self, parent: NodeId) -> Siblings<'_> {
+        Siblings::new(self, self.child_ids(parent).next(), usize::MAX)
+    }
+
+    /// The children in the same order. Unlike [`Tree::children`], it reads no names and not ahead.
     pub(crate) fn child_ids(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let id = |slot| (slot != NONE).then_some(NodeId(slot));
         let first = self.record(self.node(node)).and_then(|record| id(record.first_child));
@@ -326,13 +338,11 @@ impl Tree {
     pub(crate) fn visit_below(&self, top: NodeId, mut visit: impl FnMut(NodeId)) {
         let mut pending: Vec<NodeId> = vec![top];
         while let Some(node) = pending.pop() {
-            let mut next = self.record(self.node(node)).map_or(NONE, |record| record.first_child);
-            while next != NONE {
-                visit(NodeId(next));
-                if self.child_count(NodeId(next)) > 0 {
-                    pending.push(NodeId(next));
+            for child in self.child_ids(node) {
+                visit(child);
+                if self.child_count(child) > 0 {
+                    pending.push(child);
                 }
-                next = self.nodes.get(next).next;
             }
         }
     }
@@ -351,7 +361,8 @@ impl Tree {
     /// Bytes of memory that it takes.
     pub fn memory(&self) -> usize {
         let stats = self.records.memory() + self.origins.memory();
-        self.nodes.memory() + stats + self.blobs.memory() + self.index.memory()
+        let indexes = self.index.memory() + self.shortcuts.memory();
+        self.nodes.memory() + stats + self.blobs.memory() + indexes
     }
 
     /// Slots ever used; the slot of every node is below it.
@@ -490,6 +501,7 @@ impl Tree {
         let Node { blob, parent, stamp, .. } = *self.node(node);
         let hash = self.index.hash(parent, self.blobs.name(blob));
         self.index.remove(hash, node.0);
+        self.shortcuts.remove(parent, node.0);
         self.data_bytes -= self.data(node).map_or(0, <[u8]>::len) as u64;
         self.len -= 1;
         self.blobs.release(blob);
@@ -589,6 +601,7 @@ impl Tree {
             self.nodes.get_mut(last).next = child;
             self.nodes.get_mut(child).prev = last;
         }
+        self.shortcuts.append(parent.0, child);
         self.count_linked(parent, NodeId(child));
     }
 

@@ -231,9 +231,11 @@ impl Read<'_> {
         let top = self.readable(&read.path, perms::READ)?;
         let mut listing = Listing::new(top, self.stat(top), read);
         let children = self.state.tree.child_count(top) as usize;
+        let vectors = 1 + usize::from(read.with_stat) + usize::from(read.with_data);
+        let each = work::CHILD_CHECK + vectors * work::CHILD;
         self.afford(match read.op {
-            OpCode::ListRecursive => children.min(read.limit as usize),
-            _ => children * (1 + usize::from(read.with_stat) + usize::from(read.with_data)),
+            OpCode::ListRecursive => children.min(read.limit as usize) * each,
+            _ => children * each,
         })?;
         let mut step = ListStep {
             state: self.state,

@@ -16,11 +16,13 @@ use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode, Stat};
 use super::work;
 use crate::auth::AuthSettings;
 use crate::cow_map::CowMap;
-use crate::tree::{Entry, ReadView};
+use crate::tree::{Entry, ReadView, Siblings};
 use crate::{AclId, NodeId, State, acl, path};
 
 /// Bytes of an encoded stat.
 const STAT_BYTES: usize = 68;
+/// The number of children whose stats or data are prefetched together.
+const PREFETCHED: usize = 256;
 
 /// Everything that one step of a [`Listing`] reads and counts.
 pub(super) struct ListStep<'a> {
@@ -151,11 +153,17 @@ impl Listing {
             self.start = Some(out.len());
             put_int(out, 0);
         }
+        let KeeperRead { filter, with_stat, with_data, .. } = self.request;
+        let needs_only_names = filter == ChildFilter::All && !with_stat && !with_data;
+        if self.phase == Phase::Names && needs_only_names && !self.put_surviving_names(step, out) {
+            return Ok(false);
+        }
+        let siblings = &mut Siblings::new(&step.state.tree, None, 0).with_records();
         loop {
             let is_complete = match self.phase {
-                Phase::Names => self.next_name(step, out)?,
+                Phase::Names => self.next_name(step, siblings, out)?,
                 Phase::Stats | Phase::Data => self.next_detail(step, out),
-                Phase::Paths => self.next_path(step, out),
+                Phase::Paths => self.next_path(step, siblings, out),
             };
             if is_complete || step.is_over() {
                 return Ok(is_complete);
@@ -184,11 +192,30 @@ impl Listing {
         }
     }
 
+    /// Appends the names of the children that are still in the tree, which is faster than
+    /// [`Self::next_name`] for each. Returns false if the step is over.
+    fn put_surviving_names(&mut self, step: &mut ListStep<'_>, out: &mut Vec<u8>) -> bool {
+        let expected = step.limit.saturating_sub(step.spent) / work::CHILD;
+        step.view.read_surviving_names(&step.state.tree, self.top, expected, |name| {
+            put_buffer(out, Some(name));
+            self.count += 1;
+            self.names += 1;
+            step.spent += work::name(4 + name.len());
+            step.payload += 4 + name.len();
+            step.spent < step.limit && step.payload <= step.max_payload
+        })
+    }
+
     /// Handles one child, or the end of the names. Returns whether the list is complete.
-    fn next_name(&mut self, step: &mut ListStep<'_>, out: &mut Vec<u8>) -> Result<bool, ErrorCode> {
+    fn next_name(
+        &mut self,
+        step: &mut ListStep<'_>,
+        siblings: &mut Siblings<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<bool, ErrorCode> {
         let KeeperRead { op, filter, with_stat, with_data, .. } = self.request;
         let tree = &step.state.tree;
-        let Some(child) = step.view.next_child(tree, self.top) else {
+        let Some(child) = step.view.next_child(siblings, self.top) else {
             self.patch_count(out);
             if op != OpCode::GetChildren {
                 self.stat.encode(out);
@@ -198,6 +225,7 @@ impl Listing {
             }
             return Ok(op != OpCode::ListWithData);
         };
+        step.spent += work::CHILD_CHECK;
         let acl = step.view.entry(tree, child).acl();
         if (filter != ChildFilter::All || with_stat || with_data) && !self.may_read(step, acl) {
             step.view.end_children();
@@ -239,6 +267,10 @@ impl Listing {
             }
             return is_complete;
         }
+        if self.count.is_multiple_of(PREFETCHED) {
+            let end = self.listed.len().min(self.count + PREFETCHED);
+            step.state.tree.prefetch_siblings(&self.listed[self.count..end]);
+        }
         let entry = step.view.entry(&step.state.tree, self.listed[self.count]);
         self.count += 1;
         let bytes = if self.phase == Phase::Stats {
@@ -253,7 +285,12 @@ impl Listing {
     }
 
     /// Handles one descendant, level by level. Returns whether the list is complete.
-    fn next_path(&mut self, step: &mut ListStep<'_>, out: &mut Vec<u8>) -> bool {
+    fn next_path(
+        &mut self,
+        step: &mut ListStep<'_>,
+        siblings: &mut Siblings<'_>,
+        out: &mut Vec<u8>,
+    ) -> bool {
         let tree = &step.state.tree;
         let wants_more = self.count < self.request.limit as usize;
         let Some((parent, parent_path)) = self.parents.front().filter(|_| wants_more).cloned()
@@ -263,10 +300,11 @@ impl Listing {
             return true;
         };
         step.spent += 1;
-        let Some(child) = step.view.next_child(tree, parent) else {
+        let Some(child) = step.view.next_child(siblings, parent) else {
             self.parents.pop_front();
             return false;
         };
+        step.spent += work::CHILD_CHECK;
         let acl = step.view.entry(tree, child).acl();
         if !self.may_read(step, acl) {
             step.count(4 + step.view.entry(tree, child).name().len());

@@ -78,7 +78,7 @@ struct Filling {
 
 /// Estimates the bytes of the encoded names of a node's children, in constant time.
 pub fn estimate_names(state: &State, node: NodeId) -> usize {
-    let lengths = state.tree.child_names(node).map(<[u8]>::len);
+    let lengths = state.tree.child_ids(node).map(|child| state.tree.name(child).len());
     extrapolate(lengths, state.tree.child_count(node) as usize)
 }
 
@@ -189,7 +189,22 @@ impl LongRead {
             put_int(reply, 0);
             Filling { count_at, ..Filling::default() }
         });
-        let ended = self.view.lock().read(state, gap.source, |item| {
+        let mut view = self.view.lock();
+        if let Source::Children(parent) = gap.source {
+            let expected = limit.saturating_sub(*spent) / work::CHILD;
+            let is_limited = self.max_payload < usize::MAX;
+            let wants_more = view.read_surviving_names(&state.tree, parent, expected, |name| {
+                put_buffer(reply, Some(name));
+                (filling.items, filling.bytes) = (filling.items + 1, filling.bytes + name.len());
+                *payload += if is_limited { name_size(name) } else { 0 };
+                *spent += work::name(name.len());
+                *spent < limit
+            });
+            if !wants_more {
+                return;
+            }
+        }
+        let ended = view.read(state, gap.source, |item| {
             *spent += work::name(item.len());
             filling.bytes += item.len();
             match gap.source {
@@ -214,6 +229,7 @@ impl LongRead {
             }
             *spent < limit
         });
+        drop(view);
         if ended {
             let Filling { count_at, items, bytes } = *filling;
             if let Source::Children(_) = gap.source {

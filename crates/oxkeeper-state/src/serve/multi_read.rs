@@ -93,7 +93,16 @@ pub(super) fn data_len(state: &State, node: NodeId) -> usize {
 
 /// The size of a child's name as Apache ZooKeeper counts it: 4, and 1 for each of its characters.
 pub(super) fn name_size(name: &[u8]) -> usize {
-    4 + name.iter().filter(|byte| *byte & 0xc0 != 0x80).count()
+    match name.is_ascii() {
+        true => 4 + name.len(),
+        false => 4 + name.iter().filter(|byte| *byte & 0xc0 != 0x80).count(),
+    }
+}
+
+/// The sum of [`name_size`] for an encoded vector of names, or 0 if a long read has left a gap.
+fn names_size(vector: &[u8]) -> usize {
+    let mut r = Reader::new(vector.get(4..).unwrap_or_default());
+    std::iter::from_fn(|| r.buffer().ok().flatten()).map(name_size).sum()
 }
 
 impl Read<'_> {
@@ -107,22 +116,14 @@ impl Read<'_> {
             needed += match op {
                 OpCode::GetData => work::copy(data_len(self.state, node)),
                 _ => {
-                    self.afford(needed + tree.child_count(node) as usize)?;
-                    tree.child_names(node).map(|name| work::name(name.len())).sum()
+                    let bytes = tree.large_child_list_bytes(node);
+                    work::children(tree, node, self.limit.get()) + work::copy(bytes)
                 }
             };
             self.afford(needed)?;
         }
         self.limit.set(usize::MAX);
         Ok(())
-    }
-
-    /// The size of a node's child names. A long read adds it when it copies them.
-    fn names_size(&self, node: NodeId) -> usize {
-        match self.gaps {
-            Some(_) => 0,
-            None => self.state.tree.child_names(node).map(name_size).sum(),
-        }
     }
 
     /// Only getData and getChildren may occur, else the whole request fails. No watch is set.
@@ -142,9 +143,10 @@ impl Read<'_> {
             let path = path.ok_or(ErrorCode::MarshallingError)?;
             let start = out.len();
             MultiHeader { kind: op.code(), done: false, err: 0 }.encode(out);
+            let result_at = out.len();
             let size = match op {
                 OpCode::GetData => self.put_data(&path, out).map(|node| data_len(self.state, node)),
-                _ => self.put_children(&path, out).map(|node| self.names_size(node)),
+                _ => self.put_children(&path, out).map(|_| names_size(&out[result_at..])),
             };
             match size {
                 Ok(size) => payload += size,

@@ -25,6 +25,8 @@ const NULL_DATA: u8 = 0x80;
 const LONG_NAME: usize = 255;
 const NO_BLOCK: u16 = u16::MAX;
 const NOT_LISTED: u32 = u32::MAX;
+/// Bytes that the CPU loads at once.
+const CACHE_LINE: usize = 64;
 
 /// Where a block is. Valid until the block is freed or its data replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +35,24 @@ pub(super) struct Blob(u32);
 impl Blob {
     /// No block: the mark of a free node.
     pub(super) const NONE: Blob = Blob(u32::MAX);
+}
+
+/// The bytes of a block, which may not be in the CPU cache yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Block<'a>(&'a [u8]);
+
+impl<'a> Block<'a> {
+    #[inline]
+    pub(super) fn name(self) -> &'a [u8] {
+        parse(self.0).0
+    }
+
+    /// Loads the first [`CACHE_LINE`] bytes of each block into the CPU cache. Most names end there.
+    /// Safe Rust has no prefetch instruction, so this reads two bytes and discards them.
+    pub(super) fn prefetch(blocks: impl Iterator<Item = Self>) {
+        let ends = blocks.map(|Block(bytes)| bytes[0] ^ bytes[bytes.len().min(CACHE_LINE) - 1]);
+        std::hint::black_box(ends.fold(0, |all, byte| all ^ byte));
+    }
 }
 
 /// A page of blocks that all have the same size.
@@ -110,7 +130,7 @@ fn write(block: &mut [u8], name: &[u8], data: Option<&[u8]>) {
 }
 
 /// Splits a block into name and data.
-#[inline]
+#[inline(always)]
 fn parse(block: &[u8]) -> (&[u8], Option<&[u8]>) {
     let (start, len) = match block[1] as usize {
         LONG_NAME => (6, u32::from_le_bytes([block[2], block[3], block[4], block[5]]) as usize),
@@ -160,6 +180,20 @@ impl Blobs {
     #[inline]
     pub(super) fn name(&self, blob: Blob) -> &[u8] {
         self.get(blob).0
+    }
+
+    /// Finds a block without reading it.
+    #[inline]
+    pub(super) fn block_of(&self, blob: Blob) -> Block<'_> {
+        Block(self.block(blob))
+    }
+
+    /// The position of a block if all pages were laid end to end. Each box counts as one page.
+    /// Unlike an address, it is the same in every run of a simulation.
+    pub(super) fn offset(&self, blob: Blob) -> u64 {
+        let Some(class) = self.class(blob) else { return u64::from(blob.0) * PAGE as u64 };
+        let (page, block) = (blob.0 >> BLOCK_BITS, blob.0 & ((1 << BLOCK_BITS) - 1));
+        u64::from(page) * PAGE as u64 + u64::from(block) * block_size(class) as u64
     }
 
     /// Replaces the data, in place if the size allows. The old reference is no longer valid.

@@ -66,6 +66,11 @@ impl Tree {
         kept.unwrap_or_else(|| self.child_ids(parent).map(|child| self.listed_bytes(child)).sum())
     }
 
+    /// Like [`Tree::child_list_bytes`] in constant time, but it may be 0 for a few kilobytes.
+    pub(crate) fn large_child_list_bytes(&self, parent: NodeId) -> usize {
+        self.extremes.list_bytes.get(&parent).map_or(0, |bytes| *bytes as usize)
+    }
+
     /// Returns the znodes whose child lists have at least `min_bytes`, and those sizes, largest
     /// first. A list of a few kilobytes may be missing.
     pub fn large_child_lists(&self, min_bytes: u64) -> Vec<(NodeId, u64)> {

@@ -7,7 +7,8 @@ impl Tree {
     /// The bytes of a znode and its entry in the index, without its name, data and full stat.
     pub(crate) const NODE_BYTES: usize = size_of::<Node>() + 9;
 
-    /// The bytes of the znodes. Unlike [`Tree::memory`], it leaves out free slots.
+    /// The bytes of the znodes. Unlike [`Tree::memory`], it leaves out free slots, and the
+    /// shortcuts, whose size depends on the slots.
     pub(crate) fn live_bytes(&self) -> usize {
         let stats = self.records.len() * size_of::<Record>() + self.origins.live_bytes();
         self.len * Tree::NODE_BYTES + stats + self.blobs.live_bytes()

@@ -13,6 +13,7 @@
 //! A view that only counts a subtree saves no items ([`sizes`]).
 
 mod entries;
+mod node_set;
 mod sizes;
 
 use std::collections::BTreeMap;
@@ -24,11 +25,12 @@ use oxkeeper_proto::SessionId;
 use parking_lot::Mutex;
 
 use super::node::NONE;
-use super::{NodeId, Tree};
+use super::{NodeId, Siblings, Tree};
 use crate::State;
 use crate::owner::OwnerKind;
 pub(crate) use entries::Entry;
 use entries::PreImage;
+use node_set::NodeSet;
 use sizes::SizeWalk;
 pub use sizes::{ScanStep, Size, SizeScan, SubtreeSizes};
 
@@ -55,34 +57,6 @@ enum Position {
     Live(NodeId),
     /// The saved item with this index is next.
     Saved(usize),
-}
-
-/// A set of nodes, as a bitmap that has only its non-zero words.
-#[derive(Debug, Default)]
-struct NodeSet {
-    words: HashMap<u32, u64, FixedState>,
-    /// The index of the word that was changed last, and its bits that are not in `words` yet.
-    /// Siblings mostly lie in adjacent slots.
-    recent: (u32, u64),
-}
-
-impl NodeSet {
-    #[inline]
-    fn insert(&mut self, node: NodeId) {
-        if self.recent.0 != node.0 / 64 {
-            let (index, bits) = std::mem::replace(&mut self.recent, (node.0 / 64, 0));
-            if bits != 0 {
-                *self.words.entry(index).or_default() |= bits;
-            }
-        }
-        self.recent.1 |= 1 << (node.0 % 64);
-    }
-
-    #[inline]
-    fn contains(&self, node: NodeId) -> bool {
-        let recent = if self.recent.0 == node.0 / 64 { self.recent.1 } else { 0 };
-        (recent | self.words.get(&(node.0 / 64)).unwrap_or(&0)) >> (node.0 % 64) & 1 != 0
-    }
 }
 
 /// The item of a node that has changed, as it was when the view was opened.
@@ -162,6 +136,39 @@ impl ReadView {
         }
     }
 
+    /// Passes the names of the next children of `parent` to `take`, as long as they are still in
+    /// the tree. Returns false as soon as `take` does, and true if only deleted children remain.
+    ///
+    /// It is faster than [`Self::read`] and [`Self::next_child`], which continue where it stops.
+    /// `expected` is the number of names that `take` will probably accept.
+    #[inline]
+    pub(crate) fn read_surviving_names(
+        &mut self,
+        tree: &Tree,
+        parent: NodeId,
+        expected: usize,
+        mut take: impl FnMut(&[u8]) -> bool,
+    ) -> bool {
+        let source = Source::Children(parent);
+        let Position::Live(first) = self.position(tree, source) else { return true };
+        let (mut siblings, mut wants_more) = (Siblings::new(tree, Some(first), expected), true);
+        // New nodes are appended, so no old sibling follows a new one.
+        while wants_more && let Some((node, name)) = siblings.next().filter(|it| self.is_old(it.0))
+        {
+            self.yielded.insert(node);
+            wants_more = take(name);
+        }
+        let next = siblings.peek().filter(|next| !wants_more && self.is_old(*next));
+        self.current = Some((source, next.map_or(Position::Saved(0), Position::Live)));
+        wants_more
+    }
+
+    /// How far `source` has been read. No other source may be in progress.
+    #[inline]
+    fn position(&self, tree: &Tree, source: Source) -> Position {
+        self.current.map_or_else(|| self.start(tree, source), |(_, position)| position)
+    }
+
     fn start(&self, tree: &Tree, source: Source) -> Position {
         let first = match source {
             Source::Data(node) => self.saved[&source].is_empty().then_some(node),
@@ -209,7 +216,13 @@ impl ReadView {
 
     /// The node that a link of the tree points to, unless it is newer than the view.
     fn old(&self, slot: u32) -> Option<NodeId> {
-        (slot != NONE && !self.added.contains(NodeId(slot))).then_some(NodeId(slot))
+        (slot != NONE && self.is_old(NodeId(slot))).then_some(NodeId(slot))
+    }
+
+    /// Whether a node of the tree was there when the view was opened.
+    #[inline]
+    fn is_old(&self, node: NodeId) -> bool {
+        !self.added.contains(node)
     }
 
     /// Saves the item that `node` contributes to `source`, if the read has that source.

@@ -6,7 +6,7 @@ use oxkeeper_proto::keeper::{ChildFilter, KeeperRead};
 use super::*;
 
 impl World {
-    fn keeper_read(&self, op: OpCode, body: &[u8], limit: usize) -> Option<Vec<u8>> {
+    pub(super) fn keeper_read(&self, op: OpCode, body: &[u8], limit: usize) -> Option<Vec<u8>> {
         let mut out = Vec::new();
         let serve = |call: &ReadCall<'_>| call.serve(Dialect::Keeper, limit, &mut out);
         let (served, _) = self.with_call(op, body, serve);
@@ -18,14 +18,19 @@ impl World {
         ReplyHeader::from_bytes(&reply[4..]).unwrap().err
     }
 
-    fn begin_stream(&self, body: &[u8], whole_bytes: usize) -> KeeperStream {
+    pub(super) fn begin_stream(&self, body: &[u8], whole_bytes: usize) -> KeeperStream {
         let limits = StreamLimits { whole_bytes, recursive_bytes: usize::MAX };
         self.with_call(OpCode::MultiRead, body, |call| {
             KeeperStream::begin(Dialect::Keeper, call, limits)
         })
     }
 
-    fn step_stream(&self, read: &mut KeeperStream, body: &[u8], limit: usize) -> StreamPart {
+    pub(super) fn step_stream(
+        &self,
+        read: &mut KeeperStream,
+        body: &[u8],
+        limit: usize,
+    ) -> StreamPart {
         self.with_call(OpCode::MultiRead, body, |call| read.step(call, limit)).unwrap()
     }
 
@@ -34,15 +39,15 @@ impl World {
     }
 }
 
-fn list(path: &str) -> KeeperRead<'_> {
+pub(super) fn list(path: &str) -> KeeperRead<'_> {
     KeeperRead { with_stat: true, with_data: true, ..KeeperRead::new(OpCode::ListWithData, path) }
 }
 
-fn recursive(path: &str, limit: u32) -> KeeperRead<'_> {
+pub(super) fn recursive(path: &str, limit: u32) -> KeeperRead<'_> {
     KeeperRead { limit, ..KeeperRead::new(OpCode::ListRecursive, path) }
 }
 
-fn multi(reads: &[KeeperRead<'_>]) -> Vec<u8> {
+pub(super) fn multi(reads: &[KeeperRead<'_>]) -> Vec<u8> {
     let mut body = Vec::new();
     for read in reads {
         MultiHeader { kind: read.op.code(), done: false, err: -1 }.encode(&mut body);
@@ -53,7 +58,7 @@ fn multi(reads: &[KeeperRead<'_>]) -> Vec<u8> {
 }
 
 /// Returns one line for each result of a multiRead and each znode in it, sorted within a result.
-fn lines(reply: &[u8]) -> Vec<String> {
+pub(super) fn lines(reply: &[u8]) -> Vec<String> {
     let (mut r, mut all) = (Reader::new(&reply[20..]), Vec::new());
     while let MultiHeader { kind, done: false, err } = Decode::decode(&mut r).unwrap() {
         all.push(format!("{kind} {err}"));
@@ -137,7 +142,7 @@ fn lists_that_return_nothing_still_count_towards_the_limit() {
     };
     for read in [filtered("/open"), recursive("/secret", 9), filtered("/last")] {
         let body = multi(&vec![read; 1000]);
-        let part = world.step_stream(&mut world.begin_stream(&body, 1 << 20), &body, 10_000);
+        let part = world.step_stream(&mut world.begin_stream(&body, 1 << 20), &body, 40_000);
         assert!(part.is_last && part.bytes[16..] == (-8_i32).to_be_bytes());
     }
 }

@@ -24,7 +24,7 @@ impl World {
     }
 
     /// Answers a read in steps of `limit`, and calls `between` before each of them.
-    fn read_in_steps(
+    pub(super) fn read_in_steps(
         &mut self,
         (op, body): (OpCode, &[u8]),
         limit: usize,
@@ -126,7 +126,7 @@ fn a_long_read_sets_its_watch_when_it_begins_and_is_lost_with_its_state() {
 }
 
 /// Splits a reply into what must be equal byte for byte, and its lists, which are sorted.
-fn normalized(op: OpCode, reply: &[u8]) -> (Vec<u8>, Vec<Vec<String>>) {
+pub(super) fn normalized(op: OpCode, reply: &[u8]) -> (Vec<u8>, Vec<Vec<String>>) {
     let mut r = Reader::new(reply);
     let (mut fixed, mut lists) = (r.take(20).unwrap().to_vec(), Vec::new());
     let failed = fixed[16..] != [0; 4];
@@ -152,10 +152,10 @@ fn normalized(op: OpCode, reply: &[u8]) -> (Vec<u8>, Vec<Vec<String>>) {
     (fixed, lists)
 }
 
-struct Random(u64);
+pub(super) struct Random(pub u64);
 
 impl Random {
-    fn below(&mut self, n: u64) -> u64 {
+    pub(super) fn below(&mut self, n: u64) -> u64 {
         self.0 =
             self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % n

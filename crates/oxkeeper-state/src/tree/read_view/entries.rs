@@ -9,7 +9,7 @@ use std::sync::Arc;
 use oxkeeper_proto::Stat;
 use parking_lot::Mutex;
 
-use super::{NodeSet, Position, ReadView, Source};
+use super::{NodeSet, Position, ReadView, Siblings, Source};
 use crate::{AclId, NodeId, Tree};
 
 /// Maximum bytes of the pre-images of all views. Beyond it the tree gives up the oldest views.
@@ -64,7 +64,7 @@ impl<'a> Entry<'a> {
 impl ReadView {
     /// Returns the znode that was at `path`, like [`Tree::lookup`].
     pub(crate) fn lookup(&self, tree: &Tree, path: &str) -> Option<NodeId> {
-        let is_old = |node: &NodeId| !self.added.contains(*node);
+        let is_old = |node: &NodeId| self.is_old(*node);
         let survivor = tree.lookup(path).filter(is_old);
         if survivor.is_some() || self.deleted.is_empty() {
             return survivor;
@@ -81,18 +81,22 @@ impl ReadView {
     }
 
     /// Returns the next child that `parent` had. Until it returns `None` or [`Self::end_children`]
-    /// is called, no other parent or source may be read.
+    /// is called, no other parent or source may be read. `siblings` keeps what was read ahead, so
+    /// all calls of one step should pass the same one.
     #[inline]
-    pub(crate) fn next_child(&mut self, tree: &Tree, parent: NodeId) -> Option<NodeId> {
+    pub(crate) fn next_child(
+        &mut self,
+        siblings: &mut Siblings<'_>,
+        parent: NodeId,
+    ) -> Option<NodeId> {
         let source = Source::Children(parent);
-        let position = match self.current {
-            Some((_, position)) => position,
-            None => self.start(tree, source),
-        };
-        let (child, next) = match position {
+        let (child, next) = match self.position(siblings.tree(), source) {
             Position::Live(child) => {
                 self.yielded.insert(child);
-                (child, self.after(tree, source, child))
+                siblings.seek(child);
+                siblings.next();
+                let next = siblings.peek().filter(|next| self.is_old(*next));
+                (child, next.map_or(Position::Saved(0), Position::Live))
             }
             Position::Saved(first) => {
                 let deleted = self.deleted.get(&parent).map_or(&[][..], |all| &all[first..]);
