@@ -86,6 +86,8 @@ def command(kind, config, jvm_flags=()):
     """The command line that starts a server of this kind with this zoo.cfg."""
     if kind in ("oxkeeper", PREVIOUS):
         defines = [flag for flag in jvm_flags if flag.startswith("-D")]
+        if kind == "oxkeeper" and (threads := os.environ.get("OXKEEPER_NETWORK_THREADS")):
+            defines.insert(0, f"-Doxkeeper.networkThreads={threads}")
         return [str(binary(kind)), "server", *defines, str(config)]
     main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
     return ["java", *JVM_FLAGS, *jvm_flags, "-cp", classpath(kind), main, str(config)]

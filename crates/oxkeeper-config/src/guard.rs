@@ -10,9 +10,7 @@ const KEY: &str = "oxkeeper.guard";
 impl ServerConfig {
     /// Returns `oxkeeper.guard`: `enforce`, `warn` or `off`.
     pub fn guard(&self) -> &'static str {
-        let of_file = self.properties.get(&format!("zookeeper.{KEY}"));
-        let text = of_file.or_else(|| self.properties.get(KEY));
-        text.and_then(|text| Mode::from_name(text)).unwrap_or_default().name()
+        self.process_property(KEY).and_then(Mode::from_name).unwrap_or_default().name()
     }
 }
 

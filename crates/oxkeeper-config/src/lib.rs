@@ -66,6 +66,7 @@ mod storage;
 mod surprises;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod units;
 mod validation;
 pub mod voters;
@@ -275,6 +276,7 @@ fn warn_if_relative(settings: &Settings, path: &str) {
 /// Reads all settings except those of the ensemble.
 fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
     log_level::check(settings);
+    threads::check(settings);
     rate_limits::check(settings);
     guard::check(settings)?;
     let tick_ms = read_tick(settings)?;

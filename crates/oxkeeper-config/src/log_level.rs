@@ -9,8 +9,7 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 impl ServerConfig {
     /// Returns `oxkeeper.logLevel` in lower case, if it is set.
     pub fn log_level(&self) -> Option<&'static str> {
-        let of_file = self.properties.get(&format!("zookeeper.{KEY}"));
-        parse(of_file.or_else(|| self.properties.get(KEY))?)
+        parse(self.process_property(KEY)?)
     }
 }
 

@@ -16,8 +16,7 @@ pub const KEY: &str = "oxkeeper.rateLimits";
 
 /// Returns the limits of `config`, or a message that says what is wrong with them.
 pub fn of(config: &ServerConfig) -> Result<Vec<(Target, Rate)>, String> {
-    let of_file = config.properties.get(&format!("zookeeper.{KEY}"));
-    parse(of_file.or_else(|| config.properties.get(KEY)).map_or("", String::as_str))
+    parse(config.process_property(KEY).unwrap_or_default())
 }
 
 /// Reports a wrong value. A start then ignores the setting, and a reload fails.

@@ -74,6 +74,10 @@ const CAMPAIGNS: [&str; 13] = [
     "compat.keeper --seed 1 --writes 100000",
 ];
 
+/// The variable that sets `oxkeeper.networkThreads` for the servers of the Python suites. They get
+/// the four threads of a large machine, because a small one would test only a single thread.
+const NETWORK_THREADS: &str = "OXKEEPER_NETWORK_THREADS";
+
 /// The profile in which earlier releases are built; see `.cargo/config.toml`.
 const EARLIER_PROFILE: &str = "earlier";
 
@@ -259,6 +263,9 @@ fn python(module: &[&str]) -> Command {
     let server = env::var_os("OXKEEPER_BIN").map_or_else(rust::server, PathBuf::from);
     let mut python = command(install::python(), &["-m"]);
     python.args(module).env("OXKEEPER_BIN", server);
+    if env::var_os(NETWORK_THREADS).is_none() {
+        python.env(NETWORK_THREADS, "4");
+    }
     python
 }
 

@@ -96,6 +96,10 @@ section! {
         "Advertises the recursive removal to ClickHouse, which otherwise deletes in batches. A \
          removal must fit into one transaction, so with this setting, dropping a large S3Queue \
          table leaves its znodes behind.";
+    "oxkeeper.networkThreads" Process Number "" "threads" Used
+        "Sets the number of threads that serve clients and the other members. The default is one \
+         less than the number of processors, from 1 to 4. More threads help only if reads or TLS \
+         keep all of them busy. Apache ZooKeeper does not have this setting.";
     "oxkeeper.availabilityZone" Process Word "" "" Used
         "Names the availability zone of this server. ClickHouse reads it from \
          `/keeper/availability_zone`, and can prefer the servers in its own zone.";

@@ -13,7 +13,8 @@ use crate::catalog::{KEYS, Key, Kind, State};
 pub(super) fn fingerprint(config: ServerConfig) -> String {
     let (level, ipv4) = (config.log_level(), config.prefers_ipv4_stack());
     format!(
-        "{level:?} {ipv4} {:?} {} {:?}",
+        "{level:?} {ipv4} {:?} {:?} {} {:?}",
+        config.network_threads(),
         crate::rate_limits::of(&config),
         config.guard(),
         ServerConfig { text: String::new(), properties: BTreeMap::new(), ..config }
@@ -64,6 +65,7 @@ pub(super) fn samples(key: &Key) -> (&'static str, &'static [&'static str]) {
         ("ssl.x509.clientCertIdType", _) => &["SAN"],
         ("ssl.x509.clientCertIdSanMatchType", _) => &["6"],
         ("oxkeeper.logLevel", _) => &["debug"],
+        ("oxkeeper.networkThreads", _) => &["7"],
         ("oxkeeper.guard", _) => &["warn"],
         ("oxkeeper.compat", _) => &["3.10"],
         ("oxkeeper.rateLimits", _) => &["10.0.0.7=100"],

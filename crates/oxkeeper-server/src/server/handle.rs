@@ -56,8 +56,8 @@ pub struct Server;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
-    /// The number of threads that serve connections. The default is one less than the number of
-    /// processors, and at least one.
+    /// The number of threads that serve connections. It overrides `oxkeeper.networkThreads`, whose
+    /// default is one less than the number of processors, from one to four.
     pub worker_threads: Option<NonZeroUsize>,
     /// Called on the failing thread after a [`Failure`], to end the process. By default only the
     /// server ends, and its [`Handle`] reports the failure.

@@ -10,6 +10,10 @@ use crate::base::lifecycle::Lifecycle;
 use crate::client::audit::{AuditLog, AuditOutput};
 use crate::config::ServerConfig;
 
+/// Maximum number of network threads by default. A pod without a CPU limit sees all processors of
+/// its node, and each thread keeps memory of its own.
+const MAX_DEFAULT_WORKERS: usize = 4;
+
 /// The resources that a server runs on. Dropping them ends every task and joins every thread, also
 /// after a start that failed halfway. The [`Running`](super::running::Running) server must be
 /// dropped first.
@@ -30,7 +34,9 @@ impl Resources {
         workers: Option<NonZeroUsize>,
         audit_output: AuditOutput,
     ) -> Result<Resources, StartError> {
-        let workers = workers.map_or_else(default_workers, NonZeroUsize::get);
+        let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let workers = workers.or(config.network_threads());
+        let workers = workers.map_or_else(|| default_workers(processors), NonZeroUsize::get);
         let runtime = Builder::new_multi_thread()
             .worker_threads(workers)
             .enable_all()
@@ -73,6 +79,16 @@ impl Drop for Resources {
 }
 
 /// All processors but one, which is left to the log thread and the kernel's network stack.
-fn default_workers() -> usize {
-    std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
+fn default_workers(processors: usize) -> usize {
+    (processors - 1).clamp(1, MAX_DEFAULT_WORKERS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_machine_gets_no_more_network_threads_than_the_tests_run() {
+        assert_eq!([1, 2, 4, 5, 64].map(default_workers), [1, 1, 3, 4, 4]);
+    }
 }
