@@ -174,6 +174,13 @@ impl Range {
         self.snapshots.last().expect("a manifest with an empty range is refused")
     }
 
+    /// The uncompressed bytes of the log after the newest snapshot.
+    pub(crate) fn log_bytes_after_snapshot(&self) -> u64 {
+        // A segment that begins before the snapshot may consist mostly of earlier transactions.
+        let later = self.logs.iter().filter(|log| self.newest().zxid <= log.after);
+        later.map(|log| log.file_bytes).sum()
+    }
+
     /// Whether any point can be restored. A fuzzy snapshot needs the transactions that it overlaps.
     pub fn is_restorable(&self) -> bool {
         self.first().exact_from <= self.end.through

@@ -187,8 +187,15 @@ impl Uploader {
             return None;
         }
         let Timeline { manifest, .. } = self.timeline.as_ref()?;
-        let newest = manifest.ranges.last()?.newest();
-        let is_due = self.is_snapshot_due(view?, manifest);
+        let range = manifest.ranges.last()?;
+        let newest = range.newest();
+        // A server writes its next snapshot only when the log has grown by a part of the last one.
+        // Until then, replaying the log takes less time than loading that snapshot.
+        let is_early = !source.writes_snapshots_on_request()
+            && self.job.is_none()
+            && newest.damage.is_none()
+            && range.log_bytes_after_snapshot() < newest.file_bytes;
+        let is_due = self.is_snapshot_due(view?, manifest) && !is_early;
         self.health.snapshot_due.take_if(|(index, _)| !is_due || *index != newest.index);
         if !is_due {
             return None;

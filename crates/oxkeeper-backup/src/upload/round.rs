@@ -306,9 +306,7 @@ impl Uploader {
     pub(super) fn is_snapshot_due(&self, view: &View, manifest: &Manifest) -> bool {
         let Some(range) = manifest.ranges.last() else { return false };
         let newest = range.newest();
-        // A segment that begins before the snapshot may consist mostly of earlier transactions.
-        let later = range.logs.iter().filter(|log| newest.zxid <= log.after);
-        let log_bytes: u64 = later.map(|log| log.file_bytes).sum();
+        let log_bytes = range.log_bytes_after_snapshot();
         let age_ms = view.wall_ms.abs_diff(newest.taken_ms);
         // Repairs that are damaged in turn come ever less often, or they would flood the store.
         let damaged = range.snapshots.iter().rev().take_while(|it| it.damage.is_some()).count();

@@ -117,6 +117,22 @@ fn snapshots_that_the_store_refuses_are_reported_and_do_not_stop_the_logs() {
 }
 
 #[test]
+fn backup_run_expects_no_snapshot_of_a_large_tree_until_the_log_is_as_large() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    (member.server.writes_snapshots, member.server.is_external) = (false, true);
+    member.server.write(400);
+    member.server.snapshot();
+    member.work(&store, 100, 1);
+    assert_eq!(member.problems(), []);
+    assert_is_current(&store, &member);
+    member.work(&store, 100, 20);
+    assert_eq!(member.problems(), [Problem::OldSnapshot]);
+    member.server.snapshot();
+    member.work(&store, 3, 1);
+    assert_eq!(member.problems(), []);
+}
+
+#[test]
 fn a_write_once_store_works_and_its_old_manifests_are_not_listed() {
     let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
     let listed_after = RefCell::new(Vec::new());

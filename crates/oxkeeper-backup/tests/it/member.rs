@@ -32,6 +32,8 @@ pub struct Server {
     /// Overrides the committed zxid.
     pub committed: Option<Zxid>,
     pub writes_snapshots: bool,
+    /// Whether the uploader is `backup run`, which cannot ask for a snapshot.
+    pub is_external: bool,
     pub kept_from: Option<Zxid>,
     pub site: Site,
     pub voters: Option<Voters>,
@@ -61,6 +63,7 @@ impl Server {
             serves: true,
             committed: None,
             writes_snapshots: true,
+            is_external: false,
             kept_from: None,
             site: Site::default(),
             voters: None,
@@ -181,6 +184,10 @@ impl Source for Server {
         if self.writes_snapshots {
             self.snapshot();
         }
+    }
+
+    fn writes_snapshots_on_request(&self) -> bool {
+        !self.is_external
     }
 
     fn keep_logs_from(&mut self, zxid: Zxid) {
