@@ -120,8 +120,8 @@ pub fn write_snapshot<D: Disk>(
     state: &State,
     progress: &dyn Fn(u64),
 ) -> Result<String, Error> {
-    /// Small enough for one write that bypasses the page cache.
-    const STEP_BYTES: usize = 768 << 10;
+    /// The size of the chunks that [`write_chunks`] expects.
+    const STEP_BYTES: usize = 256 << 10;
     let zxid = state.last_zxid();
     let mut writer = SnapshotWriter::create(disk.clone(), zxid, Compression::None)?;
     let (mut walk, mut chunk) = (Walk::begin(state), Vec::new());

@@ -50,6 +50,18 @@ pub struct StorageConfig {
     pub purge_interval: Duration,
 }
 
+impl crate::ServerConfig {
+    /// Whether `snapCount` is set. If not, snapshots also follow the size of the tree.
+    pub fn sets_snap_count(&self) -> bool {
+        // A program that embeds the server may have changed the field instead.
+        self.storage.snap_count != DEFAULT_SNAP_COUNT
+            || self.properties.get("zookeeper.snapCount").is_some_and(|text| !text.is_empty())
+    }
+}
+
+/// The default of `snapCount`.
+const DEFAULT_SNAP_COUNT: u64 = 100_000;
+
 /// Settings of the log and the snapshots.
 pub(super) fn read(settings: &Settings) -> Result<StorageConfig, LoadError> {
     let positive = |key| u64::try_from(settings.long::<i64>(key)).ok();

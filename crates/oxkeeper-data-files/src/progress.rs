@@ -1,8 +1,8 @@
 //! Lets the caller follow how much of a file has been read, for example with a progress bar.
 
-use std::cell::Cell;
 use std::io::{self, Read};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use oxkeeper_storage::{DiskError, DiskFile, RealFile};
@@ -10,7 +10,7 @@ use oxkeeper_storage::{DiskError, DiskFile, RealFile};
 use crate::Error;
 
 /// Receives the position in one file, in bytes, at each read. It is dropped with the file.
-pub type PositionListener = Box<dyn Fn(u64) + Send>;
+pub type PositionListener = Box<dyn Fn(u64) + Send + Sync>;
 
 /// Observes the reading of files.
 pub trait Progress {
@@ -30,12 +30,16 @@ impl Progress for NoProgress {
 
 /// Reports work on `len` bytes in several files or objects as if they were the one file `name`.
 /// Call the result with the length of each piece that was read.
-pub fn counter(progress: &dyn Progress, name: &Path, len: u64) -> impl Fn(u64) + Send + use<> {
-    let (listener, position) = (progress.begin(name, len), Cell::new(0_u64));
+pub fn counter(
+    progress: &dyn Progress,
+    name: &Path,
+    len: u64,
+) -> impl Fn(u64) + Send + Sync + use<> {
+    let (listener, position) = (progress.begin(name, len), AtomicU64::new(0));
     move |bytes| {
         if let Some(listener) = &listener {
-            position.set(position.get().saturating_add(bytes));
-            listener(position.get().min(len));
+            let before = position.fetch_add(bytes, Ordering::Relaxed);
+            listener(before.saturating_add(bytes).min(len));
         }
     }
 }

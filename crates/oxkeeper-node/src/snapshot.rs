@@ -8,6 +8,7 @@ use oxkeeper_proto::snapshot::SnapshotDigest;
 use oxkeeper_proto::txn::DIGEST_VERSION;
 use oxkeeper_replica::{Shared, StateId};
 use oxkeeper_state::{State, Walk};
+use oxkeeper_storage::snapshot_threads::write_chunks;
 use oxkeeper_storage::{
     CompleteSnapshot, Compression, Dir, Disk, Sections, SnapshotWriter, StorageError, is_disk_full,
 };
@@ -16,6 +17,9 @@ use crate::store::HistoryId;
 
 /// A walk may always keep this many bytes of pre-images, which one batch of writes can cause.
 const MIN_PRE_IMAGE_BYTES: usize = 12 << 20;
+
+/// An urgent snapshot gets a second thread once it has this many bytes. Most are complete before.
+const INLINE_BYTES: u64 = 4 << 20;
 
 /// How snapshots are written.
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +44,10 @@ pub struct StepSize {
 impl StepSize {
     /// Holds the lock for tens of microseconds, and writes chunks that are efficient for a disk.
     pub const DEFAULT: StepSize = StepSize { nodes: 256, bytes: 32 * 1024, chunk: 256 * 1024 };
+
+    fn empty_chunk(self) -> Vec<u8> {
+        Vec::with_capacity(self.chunk + 2 * self.bytes)
+    }
 }
 
 /// The result of one step of a snapshot.
@@ -123,11 +131,15 @@ pub enum Purpose {
 }
 
 struct Begun<D: Disk> {
-    walk: Walk,
+    reader: TreeReader,
     writer: SnapshotWriter<D>,
+    chunk: Vec<u8>,
+}
+
+struct TreeReader {
+    walk: Walk,
     /// Identifies the state that is being written, to detect if it is replaced meanwhile.
     state: StateId,
-    chunk: Vec<u8>,
 }
 
 impl<D: Disk> std::fmt::Debug for SnapshotJob<D> {
@@ -155,7 +167,8 @@ impl<D: Disk> SnapshotJob<D> {
         SnapshotJob { room, ..self }
     }
 
-    /// Whether the disk fills so fast that the caller should not pause between steps.
+    /// Whether the server waits for the snapshot, or soon will because its disk fills. The caller
+    /// should then not pause between steps.
     pub fn is_urgent(&self) -> bool {
         self.work.is_urgent.load(Ordering::Relaxed)
     }
@@ -237,26 +250,17 @@ impl<D: Disk> SnapshotJob<D> {
     }
 
     fn write(&self, mut begun: Box<Begun<D>>, size: StepSize) -> Result<Progress<D>, StorageError> {
-        loop {
-            let mut done = false;
-            while !done && begun.chunk.len() < size.chunk {
-                let has_tables = begun.walk.step_tables(size.nodes, size.bytes, &mut begun.chunk);
-                let state = self.shared.state.read();
-                if self.shared.state_id() != begun.state {
-                    return Ok(Progress::Ended);
-                }
-                if begun.walk.is_abandoned() {
-                    tracing::warn!(
-                        "Abandoned the snapshot of zxid {}, because znodes change faster than the \
-                         disk can write it. No data is lost: the log has all transactions, and the \
-                         server will try again later",
-                        begun.walk.zxid()
-                    );
-                    return Ok(Progress::Ended);
-                }
-                done =
-                    has_tables && begun.walk.step(&state, size.nodes, size.bytes, &mut begun.chunk);
+        if self.is_urgent() {
+            begun.writer.make_urgent();
+            // A job that must watch the free space does so between two writes.
+            if self.room.is_none() && INLINE_BYTES <= begun.writer.written() {
+                return self.write_rest(*begun, size);
             }
+        }
+        loop {
+            let Some(done) = self.encode(&mut begun.reader, size, &mut begun.chunk) else {
+                return Ok(Progress::Ended);
+            };
             if self.lacks_room(|room| room.spare) {
                 return Ok(self.skip());
             }
@@ -267,14 +271,54 @@ impl<D: Disk> SnapshotJob<D> {
                 return self.complete(*begun);
             }
             // Keep going while old znode versions pile up, as the caller may pause between steps.
-            if !begun.walk.has_backlog() {
+            if !begun.reader.walk.has_backlog() {
                 return Ok(Progress::Begun(begun));
             }
         }
     }
 
-    /// Writes the whole snapshot without pausing.
+    /// Encodes the rest of the tree while another thread writes it.
+    fn write_rest(&self, mut begun: Begun<D>, size: StepSize) -> Result<Progress<D>, StorageError> {
+        let mut done = Some(false);
+        let chunks = std::iter::from_fn(|| {
+            if done? {
+                return None;
+            }
+            let mut chunk = size.empty_chunk();
+            done = self.encode(&mut begun.reader, size, &mut chunk);
+            Some(chunk)
+        });
+        write_chunks(chunks, &mut begun.writer)?;
+        self.work.written.store(begun.writer.written(), Ordering::Relaxed);
+        if done.is_some() { self.complete(begun) } else { Ok(Progress::Ended) }
+    }
+
+    /// Fills `chunk`. Returns whether the tree has ended, or `None` if the snapshot is abandoned.
+    fn encode(&self, reader: &mut TreeReader, size: StepSize, chunk: &mut Vec<u8>) -> Option<bool> {
+        let mut done = false;
+        while !done && chunk.len() < size.chunk {
+            let has_tables = reader.walk.step_tables(size.nodes, size.bytes, chunk);
+            let state = self.shared.state.read();
+            if self.shared.state_id() != reader.state {
+                return None;
+            }
+            if reader.walk.is_abandoned() {
+                tracing::warn!(
+                    "Abandoned the snapshot of zxid {}, because znodes change faster than the \
+                     disk can write it. No data is lost: the log has all transactions, and the \
+                     server will try again later",
+                    reader.walk.zxid()
+                );
+                return None;
+            }
+            done = has_tables && reader.walk.step(&state, size.nodes, size.bytes, chunk);
+        }
+        Some(done)
+    }
+
+    /// Writes the whole snapshot as fast as the disk allows.
     pub fn run(mut self) -> Result<SnapshotStep<D>, StorageError> {
+        self.make_urgent();
         loop {
             match self.step(StepSize::DEFAULT)? {
                 SnapshotStep::More => {}
@@ -300,12 +344,12 @@ impl<D: Disk> SnapshotJob<D> {
             Purpose::Install => SnapshotWriter::create_for_install,
         };
         let writer = create(self.disk.clone(), walk.zxid(), self.settings.compression)?;
-        let chunk = Vec::with_capacity(size.chunk + 2 * size.bytes);
-        self.write(Box::new(Begun { walk, writer, state, chunk }), size)
+        let reader = TreeReader { walk, state };
+        self.write(Box::new(Begun { reader, writer, chunk: size.empty_chunk() }), size)
     }
 
     fn complete(&self, begun: Begun<D>) -> Result<Progress<D>, StorageError> {
-        let Begun { walk, writer, state: began_in, .. } = begun;
+        let Begun { reader: TreeReader { walk, state: began_in }, writer, .. } = begun;
         let sections = {
             let state = self.shared.state.read();
             if self.shared.state_id() != began_in {

@@ -58,6 +58,8 @@ pub(crate) struct SpaceKeeper<D: Disk> {
     since_estimate: u64,
     /// The log and the snapshots that were written since the last early purge.
     since_purge: u64,
+    /// Whether the log has preallocated space since the last append.
+    has_preallocated: bool,
     /// Whether an append must try to reclaim space, although writes are already refused.
     retries: bool,
     /// Whether a snapshot would end the shortage, but must begin in the order of the disk queue.
@@ -96,6 +98,7 @@ impl<D: Disk> SpaceKeeper<D> {
             since_snapshot: replayed,
             since_estimate: 0,
             since_purge: 0,
+            has_preallocated: false,
             retries: true,
             awaits_snapshot: false,
             fewest_kept: usize::MAX,
@@ -141,7 +144,7 @@ impl<D: Disk> SpaceKeeper<D> {
         self.burst = self.burst.max(bytes);
     }
 
-    /// Makes room for the queued records of `log`. Measures only if they need new space.
+    /// Makes room for the queued records of `log`. Measures only if the log takes new space.
     pub fn before_sync(
         &mut self,
         log: &mut TxnLog<D>,
@@ -157,11 +160,12 @@ impl<D: Disk> SpaceKeeper<D> {
         if budget.space.total / 32 < log.file_len() {
             log.close_file()?;
         }
+        let grows = std::mem::take(&mut self.has_preallocated) || log.must_grow();
         // The estimate takes the state's lock, so a disk with much room leaves it to the polls.
         if (unit(budget.space) / 16).max(budget.room() / 8) < self.since_estimate {
             self.estimate();
             self.retries = true;
-        } else if !log.must_grow() && !self.awaits_snapshot {
+        } else if !grows && !self.awaits_snapshot {
             return Ok(());
         }
         self.check(log, snapshots, done)
@@ -290,7 +294,8 @@ impl<D: Disk> SpaceKeeper<D> {
     pub fn may_prepare(&mut self, log: &mut TxnLog<D>) -> bool {
         let Some(budget) = self.measure(0) else { return true };
         log.limit_preallocation(unit(budget.space) / 16);
-        unit(budget.space) / 16 < budget.room()
+        self.has_preallocated = unit(budget.space) / 16 < budget.room();
+        self.has_preallocated
     }
 
     /// Whether the log since the last snapshot takes too much of its disk.

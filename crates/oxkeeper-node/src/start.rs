@@ -12,7 +12,7 @@ use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_storage::identity::{self, RecoveryRequest, Stored};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{Disk, EpochFiles, StorageError};
+use oxkeeper_storage::{Disk, EpochFiles, RollPolicy, StorageError};
 use oxkeeper_zab::{IdentityAtStart, Membership};
 
 use crate::loading::LoadedState;
@@ -109,7 +109,8 @@ pub fn start<D: Disk>(
         fork_identity(&disk, last)?;
     }
     let ends = LogEnds { proven_from: contiguous_from, last: last.max(Zxid::ZERO) };
-    let store = Store::new(disk, store, ends, shared.clone(), space, random)?;
+    let roll = RollPolicy::new(store.roll, snapshot_bytes, replayed_bytes, random());
+    let store = Store::new(disk, store, ends, shared.clone(), space, roll, random)?;
     let mut outputs = Vec::new();
     let replica = match (zab, epochs) {
         (Some(mut zab), Some(epochs)) => {

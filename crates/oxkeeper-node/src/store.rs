@@ -5,13 +5,16 @@
 //! Source: `docs/spec/operations.md` 9.3.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared};
+use oxkeeper_state::Walk;
 use oxkeeper_storage::log_reader::log_files;
 use oxkeeper_storage::{
-    CompleteSnapshot, Dir, Disk, DiskFile, EpochFiles, LogOptions, Purger, Roll, RollPolicy, Space,
-    StorageError, Synced, Truncated, TxnLog, WatermarkSync, identity, names,
+    CompleteSnapshot, Dir, Disk, DiskFile, EpochFiles, LogOptions, Preallocation, Purger, Roll,
+    RollPolicy, RollSettings, Space, StorageError, Synced, Truncated, TxnLog, WatermarkSync,
+    identity, names,
 };
 use oxkeeper_zab::{DiskRequest, HistoryRelation, Input as Z};
 
@@ -73,12 +76,8 @@ pub enum Done<D: Disk> {
 pub struct StoreSettings {
     /// Format and preallocation of the log.
     pub log: LogOptions,
-    /// `snapCount`.
-    pub snap_count: i64,
-    /// `snapSizeLimitInKb`.
-    pub snap_size_kib: i64,
-    /// `txnLogSizeLimitInKb`.
-    pub log_size_kib: i64,
+    /// When a snapshot or a new log file is due.
+    pub roll: RollSettings,
     /// `autopurge.snapRetainCount`, or `None` if purging is off.
     pub purge_retain: Option<usize>,
     /// `snapshotSizeFactor`.
@@ -147,14 +146,9 @@ impl<D: Disk> Store<D> {
         LogEnds { proven_from, last }: LogEnds,
         shared: Arc<Shared>,
         space: SpaceKeeper<D>,
-        mut random: Box<dyn FnMut() -> u64 + Send>,
+        roll: RollPolicy,
+        random: Box<dyn FnMut() -> u64 + Send>,
     ) -> Result<Store<D>, StorageError> {
-        let roll = RollPolicy::new(
-            settings.snap_count,
-            settings.snap_size_kib,
-            settings.log_size_kib,
-            [random(), random()],
-        );
         let old_proposals = OldProposals::new(disk.clone(), shared.clone(), proven_from, &settings);
         Ok(Store {
             log: TxnLog::open(disk.clone(), settings.log.clone(), last)?,
@@ -240,13 +234,13 @@ impl<D: Disk> Store<D> {
         self.roll_if_due(done)
     }
 
-    /// Does one step of preallocating the log, which later appends would otherwise have to do. Call
-    /// it while the queue is empty. Returns false if nothing is left to do.
-    pub fn prepare(&mut self) -> Result<bool, StorageError> {
-        if self.log.can_prepare() && !self.space.may_prepare(&mut self.log) {
-            return Ok(false);
+    /// Returns a job that prepares space for the log, if one is due at the monotonic time `now`.
+    /// Call this after each batch, and run the job in parallel with the queue.
+    pub fn prepare(&mut self, now: Duration) -> Result<Option<Preallocation<D>>, StorageError> {
+        if self.log.can_prepare(now)? && self.space.may_prepare(&mut self.log) {
+            return self.log.prepare(now);
         }
-        self.log.prepare()
+        Ok(None)
     }
 
     /// Notices space that others have taken or freed. Call it about twice a second. `data` is the
@@ -412,6 +406,7 @@ impl<D: Disk> Store<D> {
         if replaced != zxid || self.relation != HistoryRelation::Same {
             self.old_proposals.prove_from(zxid);
         }
+        self.restart_interval();
         self.published(zxid, name, done);
         done(Done::Input(Input::Zab(Z::SnapshotSaved)));
         Ok(())
@@ -448,12 +443,18 @@ impl<D: Disk> Store<D> {
         }
         self.log.roll()?;
         if decision == Roll::LogAndSnapshot {
-            self.roll.rolled([(self.random)(), (self.random)()]);
+            self.restart_interval();
             if self.space.running.is_none() {
                 self.begin_snapshot(done)?;
             }
         }
         Ok(())
+    }
+
+    /// Counts the log towards the next snapshot from here on.
+    fn restart_interval(&mut self) {
+        let snapshot_bytes = Walk::snapshot_bytes(&self.shared.state.read());
+        self.roll.rolled(snapshot_bytes, (self.random)());
     }
 
     fn begin_snapshot(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {

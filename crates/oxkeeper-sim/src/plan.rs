@@ -185,7 +185,7 @@ impl Plan {
             shape,
             tick_ms: dice.pick(&[50, 100, 100, 200]),
             commit_log_count: dice.pick(&[5, 20, 20, 60]),
-            snap_count: dice.pick(&[20, 60, 60, 300, 100_000]),
+            snap_count: dice.pick(&[20, crate::store::TREE_SNAP_COUNT, 60, 300, 100_000]),
             snapshot_size_factor: dice.pick(&[0.33, 1.0, 100.0]),
             disk: DiskPlan::of(seed),
             heritage: None,

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use oxkeeper_node::{
     Done, LoadSettings, LoadedState, Op, SnapshotJob, SnapshotSettings, SnapshotStep, StepSize,
@@ -13,8 +14,8 @@ use oxkeeper_replica::guard::Level;
 use oxkeeper_replica::{Input, Shared, StateId};
 use oxkeeper_state::Options;
 use oxkeeper_storage::{
-    Dir, Disk, EpochPreparer, LoadOptions, LogOptions, OnLostTail, PurgeJob, PurgeStep,
-    StorageError, WatermarkSync,
+    Dir, Disk, EpochPreparer, LoadOptions, LogOptions, OnLostTail, Preallocation, PurgeJob,
+    PurgeStep, RollSettings, StorageError, WatermarkSync,
 };
 use oxkeeper_zab::DiskRequest;
 use oxkeeper_zab::Input as Z;
@@ -28,6 +29,9 @@ use crate::features::Feature;
 use crate::server::{Death, Mail, Server};
 use crate::violation::Violation;
 use crate::world::{Due, World};
+
+/// Runs with this `snapCount` treat it as the default, so their snapshots follow the tree's size.
+pub const TREE_SNAP_COUNT: i64 = 21;
 
 /// Work of the log thread.
 #[derive(Debug)]
@@ -50,6 +54,8 @@ pub struct Queue {
     busy_since: u64,
     /// A periodic snapshot being written while transactions go on.
     snapshot: Option<SnapshotJob<FuseDisk>>,
+    /// A job that prepares space for the log in parallel with the queue.
+    preallocation: Option<Preallocation<FuseDisk>>,
     /// A purge that removes files in parallel with the queue.
     purge: Option<PurgeJob<FuseDisk>>,
     /// The level of disk space that the store has reported last.
@@ -72,6 +78,7 @@ impl Queue {
             busy: Vec::new(),
             busy_since: 0,
             snapshot: None,
+            preallocation: None,
             purge: None,
             level: Level::Normal,
             backup: BackupProgress::default(),
@@ -125,9 +132,12 @@ impl World<'_> {
                 force_sync: self.plan.disk.force_sync,
                 record_limit: self.plan.features.max_txn_bytes,
             },
-            snap_count: self.plan.snap_count,
-            snap_size_kib: -1,
-            log_size_kib: -1,
+            roll: RollSettings {
+                snap_count: self.plan.snap_count,
+                follows_tree: self.plan.snap_count == TREE_SNAP_COUNT,
+                snap_size_kib: -1,
+                log_size_kib: -1,
+            },
             purge_retain: self.small_disks().and_then(|plan| plan.retain),
             snapshot_size_factor: self.plan.snapshot_size_factor,
             max_diff_bytes: self.plan.shape.outbox / 2,
@@ -235,14 +245,37 @@ impl World<'_> {
             self.backup_published(server, state, &name)?;
         }
         self.start_disk(server);
-        let idle = self.queue(server).is_some_and(|queue| queue.is_idle());
-        if idle && self.dice.one_in(4) {
-            self.servers[server].disk.enter(Phase::Preparation);
-            let prepared = match self.queue(server) {
-                Some(queue) => queue.store.prepare().map(|_| ()),
-                None => Ok(()),
-            };
-            self.survives(server, prepared, "log preparation")?;
+        self.begin_preallocation(server)
+    }
+
+    /// Asks the store for a preallocation, which then races with the following operations.
+    fn begin_preallocation(&mut self, server: usize) -> Result<(), Violation> {
+        let now = Duration::from_millis(self.clocks(server).mono_ms);
+        let Some(queue) = self.queue(server) else { return Ok(()) };
+        match queue.store.prepare(now) {
+            Ok(None) => Ok(()),
+            Ok(job) => {
+                queue.preallocation = job;
+                let delay = self.dice.below(20_000) * self.servers[server].disk_slow;
+                self.after_for(server, delay, Due::Preallocate);
+                Ok(())
+            }
+            Err(error) => self.survives(server, Err(error), "log preparation").map(drop),
+        }
+    }
+
+    /// Runs the preallocation, unless the log has run or cancelled it meanwhile.
+    pub fn preallocate(&mut self, server: usize) -> Result<(), Violation> {
+        if self.hangs(server, Due::Preallocate) {
+            return Ok(());
+        }
+        self.servers[server].disk.enter(Phase::Preparation);
+        if let Some(job) = self.queue(server).and_then(|queue| queue.preallocation.take()) {
+            job.run();
+        }
+        // The store reports a failure of the job at its next call.
+        if self.survives(server, Ok(()), "log preparation")? {
+            self.begin_preallocation(server)?;
         }
         Ok(())
     }

@@ -118,6 +118,8 @@ pub enum Event {
 pub enum Due {
     Wake,
     Disk,
+    /// The thread that prepares space for the log runs.
+    Preallocate,
     SnapshotStep,
     LogRead {
         read: LogRead,
@@ -416,6 +418,7 @@ impl<'t> World<'t> {
             Due::ReapIdle => self.reap_idle(server),
             Due::Stop => self.crash(server, Death::Stop),
             Due::PollSpace => self.poll_space(server)?,
+            Due::Preallocate => self.preallocate(server)?,
             Due::Purge => self.purge(server)?,
             Due::Verify => return self.verify(server),
         }

@@ -46,7 +46,11 @@ fn append_and_sync<const IDLE: bool>(bencher: Bencher, batch: usize) {
     let mut zxids = 1..;
     bencher
         .counter(batch)
-        .with_inputs(|| while IDLE && log.borrow_mut().prepare().unwrap() {})
+        .with_inputs(|| {
+            if IDLE && let Some(job) = log.borrow_mut().prepare(std::time::Duration::MAX).unwrap() {
+                job.run();
+            }
+        })
         .bench_local_values(|()| append(&mut log.borrow_mut(), zxids.by_ref().take(batch)));
 }
 

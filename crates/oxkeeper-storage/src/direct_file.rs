@@ -6,17 +6,19 @@
 //! therefore stay in memory, and the next write repeats their partly filled final block.
 
 use std::fs::{File, OpenOptions};
-use std::io;
+use std::io::{self, IoSlice};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-use rustix::fs::OFlags;
+use crate::log_file::BATCH_LIMIT;
 
 /// Alignment in file and memory that every disk accepts, in bytes.
-const BLOCK: usize = 4096;
-/// Maximum length of a direct write. Longer ones gain nothing and would pin a large buffer.
-const MAX_WRITE: usize = 1 << 20;
+pub(crate) const BLOCK: usize = 4096;
+/// Maximum length of a direct write, which bounds the buffer. A whole batch of the log fits.
+pub(crate) const MAX_WRITE: usize = BATCH_LIMIT + BLOCK;
+/// Bytes of the buffer that a write of zeros repeats.
+const ZEROS: usize = 64 << 10;
 
 /// A second handle to a file, used only for direct writes.
 #[derive(Debug)]
@@ -26,28 +28,50 @@ pub(crate) struct DirectFile {
     buffer: Vec<u8>,
     base: usize,
     /// The file range of the last write, whose blocks are still in `buffer`. The next write starts
-    /// at the end of the range, or in its trailing zeros. No other handle may change the range
+    /// within the range or at its end. No other handle may change the range
     /// until [`DirectFile::write`] has returned false, or stale bytes would be written back.
     last: Option<RangeInclusive<u64>>,
-    /// Zeros for [`DirectFile::zero`], with one extra block for alignment.
-    zeros: Vec<u8>,
+}
+
+/// Returns `None`, because direct writes are implemented for Linux only.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn open_direct(_path: &Path, _durable: bool) -> Option<File> {
+    None
+}
+
+/// Opens `path` for direct writes, each of which is synced if `durable` is set. Returns `None` if
+/// the file system lacks `O_DIRECT`, like tmpfs on old kernels and some network mounts.
+#[cfg(target_os = "linux")]
+pub(crate) fn open_direct(path: &Path, durable: bool) -> Option<File> {
+    // rustix's `OFlags::DSYNC` has the value of `O_SYNC`, which commits the journal at each write.
+    let flags = if durable { libc::O_DIRECT | libc::O_DSYNC } else { libc::O_DIRECT };
+    OpenOptions::new().write(true).custom_flags(flags).open(path).ok()
+}
+
+/// Writes up to `len` zeros at `offset`, in one system call so that the file grows only once. No
+/// reader needs the zeros, so a short write is not continued.
+pub(crate) fn write_zeros(file: &File, offset: u64, len: usize) -> io::Result<()> {
+    let buffer = vec![0; ZEROS + BLOCK];
+    let zeros = &buffer[aligned(&buffer)..][..ZEROS];
+    let slices: Vec<_> =
+        (0..len).step_by(ZEROS).map(|at| IoSlice::new(&zeros[..ZEROS.min(len - at)])).collect();
+    match rustix::io::pwritev(file, &slices, offset) {
+        // `INVAL` means that the disk requires a larger alignment.
+        Ok(_) | Err(rustix::io::Errno::INVAL | rustix::io::Errno::INTR) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
 }
 
 impl DirectFile {
-    /// Returns `None`, because direct writes are implemented for Linux only.
-    #[cfg(not(target_os = "linux"))]
-    pub(crate) fn open(_path: &Path, _durable: bool) -> Option<DirectFile> {
-        None
+    /// Opens `path` like [`open_direct`].
+    pub(crate) fn open(path: &Path, durable: bool) -> Option<DirectFile> {
+        let file = open_direct(path, durable)?;
+        Some(DirectFile { file, buffer: Vec::new(), base: 0, last: None })
     }
 
-    /// Opens `path` for direct writes, each of which is synced if `durable` is set. Returns `None`
-    /// if the file system lacks `O_DIRECT`, like tmpfs on old kernels and some network mounts.
-    #[cfg(target_os = "linux")]
-    pub(crate) fn open(path: &Path, durable: bool) -> Option<DirectFile> {
-        let flags = if durable { OFlags::DIRECT | OFlags::DSYNC } else { OFlags::DIRECT };
-        let flags = flags.bits().cast_signed();
-        let file = OpenOptions::new().write(true).custom_flags(flags).open(path).ok()?;
-        Some(DirectFile { file, buffer: Vec::new(), base: 0, last: None, zeros: Vec::new() })
+    /// Whether the last call of [`DirectFile::write`] has written.
+    pub(crate) fn has_written(&self) -> bool {
+        self.last.is_some()
     }
 
     /// Writes `bytes` at `offset`, and pads the last block with zeros. Returns false, without
@@ -80,24 +104,12 @@ impl DirectFile {
         Ok(true)
     }
 
-    /// Writes `len` zeros to unused space at `offset`. Returns false if direct I/O is impossible.
-    pub(crate) fn zero(&mut self, offset: u64, len: usize) -> io::Result<bool> {
-        if !offset.is_multiple_of(BLOCK as u64) || !len.is_multiple_of(BLOCK) || len > MAX_WRITE {
-            return Ok(false);
-        }
-        if self.zeros.len() < len + BLOCK {
-            self.zeros = vec![0; len + BLOCK];
-        }
-        let base = aligned(&self.zeros);
-        write_blocks(&self.file, &self.zeros[base..base + len], offset)
-    }
-
     /// Grows the buffer to hold `len` bytes at an aligned `base`, keeping the first block.
     fn reserve(&mut self, len: usize) {
         if self.base + len <= self.buffer.len() {
             return;
         }
-        let mut buffer = vec![0; len.next_power_of_two() + BLOCK];
+        let mut buffer = vec![0; len.next_power_of_two().min(MAX_WRITE) + BLOCK];
         let base = aligned(&buffer);
         if let Some(kept) = self.buffer.get(self.base..self.base + BLOCK) {
             buffer[base..base + BLOCK].copy_from_slice(kept);
@@ -154,6 +166,24 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
+    fn the_kernel_syncs_the_data_of_a_durable_write_but_not_its_times() {
+        use std::os::fd::AsRawFd;
+
+        let program = std::env::current_exe().unwrap();
+        let log = tempfile::NamedTempFile::new_in(program.parent().unwrap()).unwrap();
+        let Some(file) = open_direct(log.path(), true) else {
+            eprintln!("skipped: this file system has no direct writes");
+            return;
+        };
+        let info = std::fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd()));
+        let info = info.unwrap();
+        let flags = info.lines().find_map(|line| line.strip_prefix("flags:")).unwrap();
+        let flags = i32::from_str_radix(flags.trim(), 8).unwrap();
+        assert_eq!(flags & (libc::O_SYNC | libc::O_DIRECT), libc::O_DSYNC | libc::O_DIRECT);
+    }
+
+    #[test]
     fn direct_and_cached_writes_of_any_length_make_the_file_that_was_meant() {
         // The default temporary directory may be in memory and lack direct writes.
         let program = std::env::current_exe().unwrap();
@@ -172,8 +202,8 @@ mod tests {
             if turn % 5 == 2 {
                 // Preallocate zeros after the data, as the log does.
                 let ahead = (meant.len() as u64).next_multiple_of(BLOCK as u64) + BLOCK as u64;
-                assert!(direct.zero(ahead, 8 * BLOCK).unwrap());
-                assert!(!direct.zero(ahead + 1, 8 * BLOCK).unwrap());
+                write_zeros(&direct.file, ahead, ZEROS + 8 * BLOCK).unwrap();
+                assert!(ahead + (ZEROS + 8 * BLOCK) as u64 <= cached.metadata().unwrap().len());
             }
             if turn % 7 != 3 && direct.write(&cached, &bytes, meant.len() as u64).unwrap() {
                 direct_writes += 1;

@@ -58,7 +58,7 @@ pub struct Space {
 }
 
 /// An open file. Reading and writing are by offset, so one handle serves both.
-pub trait DiskFile: Send {
+pub trait DiskFile: Send + Sync {
     /// Returns the file's path, for messages.
     fn path(&self) -> &str;
     /// Length in bytes.
@@ -81,16 +81,21 @@ pub trait DiskFile: Send {
     fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         self.write_at(bytes, offset)
     }
+    /// Whether [`DiskFile::write_direct`] has bypassed the page cache so far.
+    fn is_direct(&self) -> bool {
+        false
+    }
     /// Writes `bytes` at `offset` durably, and returns how long the disk took. The write may add up
     /// to 4 KiB of zero padding, so the file must hold no data after the written range.
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
         self.write_at(bytes, offset)?;
         self.sync()
     }
-    /// Durably writes `len` zeros to unused space at `offset`.
-    fn zero_durably(&self, offset: u64, len: usize) -> Result<(), DiskError> {
+    /// Durably writes up to `len` zeros to unused space at `offset`, and returns how long that took.
+    /// Another thread may append to the blocks before `offset` meanwhile.
+    fn zero_durably(&self, offset: u64, len: usize) -> Result<Duration, DiskError> {
         self.write_at(&vec![0; len], offset)?;
-        self.sync().map(drop)
+        self.sync()
     }
 }
 

@@ -8,7 +8,7 @@
 //! |---|---|---|
 //! | [`disk`], [`real_disk`], `mem_disk` | files and directories | 1 |
 //! | [`names`] | file names | 1 |
-//! | [`log_writer`], [`roll`] | appending, syncing, rolling | 2, 5 |
+//! | [`log_writer`], [`preallocation`], [`roll`] | appending, syncing, rolling | 2, 5 |
 //! | [`log_file`], [`log_reader`], `log_batch` | reading logs | 4 |
 //! | [`truncation`] | TRUNC | 5.3 |
 //! | `installation` | a leader's snapshot replaces the history | 10.6 |
@@ -53,6 +53,7 @@ pub mod lost_tail;
 pub mod mem_disk;
 pub mod names;
 pub mod pinned_logs;
+pub mod preallocation;
 pub mod purge;
 pub mod read_only_disk;
 pub mod real_disk;
@@ -79,11 +80,12 @@ pub use lost_tail::LostTail;
 #[cfg(feature = "test-support")]
 pub use mem_disk::MemDisk;
 pub use oxkeeper_proto::identity::HistoryRelation;
+pub use preallocation::Preallocation;
 pub use purge::{PurgeJob, PurgeStep, Purged, Purger, purge, purge_verified};
 pub use read_only_disk::ReadOnlyDisk;
 pub use real_disk::{RealDisk, RealFile, RemovedFile};
 pub use replay::Until;
-pub use roll::{Roll, RollPolicy};
+pub use roll::{Roll, RollPolicy, RollSettings};
 pub use snapshot_reader::{SnapshotDigest, SnapshotInfo, read_snapshot};
 pub use snapshot_writer::{CompleteSnapshot, Sections, SnapshotWriter};
 pub use tail::{StrandedRecords, find_stranded};

@@ -7,10 +7,8 @@
 //! record is written. A crash therefore leaves neither an empty log nor a partial header, on which
 //! Apache ZooKeeper cannot start.
 //!
-//! Space is preallocated by writing zeros, so that a sync needs no journal commit of the file
-//! system. The steps are small, so no append waits for the 64 MiB that Apache ZooKeeper reserves at
-//! once. Preallocation pauses while batches are large, because it would double the bytes written,
-//! and the file would still grow every few batches.
+//! Space is [preallocated](crate::preallocation) on another thread, so that a sync is one device
+//! write.
 
 use std::time::Duration;
 
@@ -24,24 +22,16 @@ use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::epochs::current_epoch;
 use crate::error::StorageError;
 use crate::installation::Installation;
-use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, HEADER, RECORD_OVERHEAD, put_record};
+use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, RECORD_OVERHEAD, put_record};
 use crate::names;
+use crate::preallocation::{OpenLog, Preallocation, Preallocator, SPARE};
 use crate::set_aside::{self, Cause, Replacement};
 use crate::snapshot_writer::CompleteSnapshot;
 use crate::truncation::{self, Truncated};
 
-/// Bytes of zeros that are preallocated at once. Such a step adds less than 0.5 ms to a sync, while
-/// 4 MiB would add 10 ms.
-const PREALLOCATE_STEP: u64 = 256 << 10;
-/// Preallocation pauses while the average batch has at least this many bytes.
-const LARGE_BATCH: usize = 48 << 10;
-/// Bytes that [`TxnLog::prepare`] preallocates after the last record while the log is idle.
-const PREALLOCATE_AHEAD: u64 = 4 << 20;
 /// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does
 /// not pin memory. Writing such a batch takes far longer than allocating it again.
 const MAX_KEPT_BATCH: usize = 8 << 20;
-/// Temporary name of the next log file, until its first record is written.
-const SPARE: &str = "tmp-next-log";
 
 /// How the log is written.
 #[derive(Clone, Debug)]
@@ -78,17 +68,13 @@ pub struct Synced {
 pub struct TxnLog<D: Disk> {
     disk: D,
     options: LogOptions,
-    file: Option<Open<D::File>>,
-    spare: Option<Open<D::File>>,
-    /// See [`TxnLog::limit_preallocation`].
-    max_ahead: u64,
+    file: Option<OpenLog<D::File>>,
+    preallocator: Preallocator<D>,
     /// Records not yet written, encoded.
     batch: Vec<u8>,
     /// Offsets at which `batch` is split into separate syncs, to respect [`BATCH_LIMIT`].
     parts: Vec<usize>,
     batch_records: usize,
-    /// Moving average of the batch length, in bytes.
-    average_batch: usize,
     /// The first zxid in `batch`. A new file is named after it.
     batch_first: Zxid,
     appended: Zxid,
@@ -97,14 +83,6 @@ pub struct TxnLog<D: Disk> {
     previous_zxids: PreviousZxids,
     /// The first failure. The disk's contents are unknown after it, so all later calls fail too.
     poisoned: Option<StorageError>,
-}
-
-struct Open<F> {
-    file: F,
-    /// Where the next record goes.
-    position: u64,
-    /// The file offset at which the preallocated zeros end.
-    zeroed: u64,
 }
 
 impl<D: Disk> TxnLog<D> {
@@ -119,16 +97,17 @@ impl<D: Disk> TxnLog<D> {
         set_aside::remove_incomplete(&disk)?;
         let durable = if options.force_sync { last } else { Zxid::ZERO };
         let watermark = WatermarkWriter::open(&disk, durable, current_epoch(&disk)?.unwrap_or(0))?;
+        // Zeros only shorten syncs, so a log without syncs needs none.
+        let zeros_kib = if options.force_sync { options.preallocate_kib } else { 0 };
+        let zeros = u64::try_from(zeros_kib).unwrap_or(0).saturating_mul(1024);
         Ok(TxnLog {
+            preallocator: Preallocator::new(disk.clone(), zeros),
             disk,
             options,
             file: None,
-            spare: None,
-            max_ahead: PREALLOCATE_AHEAD,
             batch: Vec::new(),
             parts: Vec::new(),
             batch_records: 0,
-            average_batch: 0,
             batch_first: last,
             appended: last,
             synced: last,
@@ -165,17 +144,14 @@ impl<D: Disk> TxnLog<D> {
 
     /// Preallocates no more than about `bytes`, because a closed log keeps its unused zeros.
     pub fn limit_preallocation(&mut self, bytes: u64) {
-        self.max_ahead = 1 << bytes.clamp(4096, PREALLOCATE_AHEAD).ilog2();
+        self.preallocator.limit = bytes.max(4096);
     }
 
-    /// Whether [`TxnLog::prepare`] has anything to do.
-    pub fn can_prepare(&self) -> bool {
-        let ahead =
-            self.max_ahead.min(u64::try_from(self.options.preallocate_kib).unwrap_or(0) << 10);
-        match &self.file {
-            None => self.spare.is_none(),
-            Some(open) => self.should_preallocate() && open.zeroed < open.position + ahead,
-        }
+    /// Whether [`TxnLog::prepare`] has a job at the monotonic time `now`. Fails if the last job has.
+    pub fn can_prepare(&mut self, now: Duration) -> Result<bool, StorageError> {
+        self.check_poison()?;
+        self.preallocator.poll(self.file.as_mut()).map_err(|error| self.poison(error.into()))?;
+        Ok(self.preallocator.is_due(self.file.as_ref(), now))
     }
 
     /// Queues a payload. Fails without any change if the zxid would leave a gap or go backwards, or
@@ -232,11 +208,11 @@ impl<D: Disk> TxnLog<D> {
         Ok(Synced { zxid: self.synced, records, bytes, took })
     }
 
-    /// Creates the next log file or preallocates more space, to speed up later syncs. Call this
-    /// while no records are queued. Returns false if there was nothing to do.
-    pub fn prepare(&mut self) -> Result<bool, StorageError> {
-        self.check_poison()?;
-        self.prepare_step().map_err(|error| self.poison(error.into()))
+    /// Returns a job that creates the next log file or preallocates more space, if one is due at the
+    /// monotonic time `now`. Call this after each batch. Fails if the last job has failed.
+    pub fn prepare(&mut self, now: Duration) -> Result<Option<Preallocation<D>>, StorageError> {
+        self.can_prepare(now)?;
+        Ok(self.preallocator.next_job(self.file.as_ref(), now))
     }
 
     /// Syncs the queued records and closes the current file. The next record begins a new one.
@@ -248,7 +224,8 @@ impl<D: Disk> TxnLog<D> {
 
     /// Closes the current file. The queued records stay queued, and begin a new one.
     pub fn close_file(&mut self) -> Result<(), StorageError> {
-        if let Some(Open { file, .. }) = self.file.take()
+        self.preallocator.cancel(self.file.as_mut()).map_err(|error| self.poison(error.into()))?;
+        if let Some(OpenLog { file, .. }) = self.file.take()
             && !self.options.force_sync
         {
             // Even with `forceSync=no`, a power loss must not leave a gap before a later file.
@@ -318,9 +295,7 @@ impl<D: Disk> TxnLog<D> {
         relation: HistoryRelation,
     ) -> Result<bool, StorageError> {
         // Close the current log: `set_aside` may hard-link it, after which it must not change.
-        if let Some(open) = self.file.take().filter(|_| !self.options.force_sync) {
-            open.file.sync()?;
-        }
+        self.close_file()?;
         let replacement = Replacement {
             cause: Cause::Snap,
             zxid: snapshot.zxid(),
@@ -372,53 +347,29 @@ impl<D: Disk> TxnLog<D> {
         error
     }
 
-    /// Returns the size of a preallocation step in bytes, or 0 if preallocation is off.
-    fn step(&self) -> u64 {
-        u64::try_from(self.options.preallocate_kib)
-            .unwrap_or(0)
-            .saturating_mul(1024)
-            .min(PREALLOCATE_STEP)
-            .min(self.max_ahead)
-    }
-
-    /// Whether preallocation is on, and batches are small enough to benefit from it.
-    fn should_preallocate(&self) -> bool {
-        self.step() > 0 && self.average_batch < LARGE_BATCH
-    }
-
     fn write_batch(&mut self) -> Result<Duration, DiskError> {
-        let mut open = match self.file.take() {
+        let open = match self.file.take() {
             Some(open) => open,
             None => self.begin_file()?,
         };
-        let step = self.step();
+        let open = self.file.insert(open);
         let mut took = Duration::ZERO;
         let (mut start, len) = (0, self.batch.len());
-        self.average_batch = (7 * self.average_batch + len.min(PREALLOCATE_STEP as usize)) / 8;
-        let should_preallocate = self.should_preallocate();
+        self.preallocator.finish(open, open.position + len as u64)?;
+        self.preallocator.logged(len as u64);
         self.parts.push(len);
-        for end in std::mem::take(&mut self.parts) {
-            let new_position = open.position + (end - start) as u64;
-            // Newly preallocated zeros go into the same write as the last part of the batch.
-            let mut bytes = start..end;
-            if end == len && should_preallocate && new_position > open.zeroed {
-                let zeroed = new_position.next_multiple_of(step);
-                self.batch.resize(end + (zeroed - new_position) as usize, 0);
-                open.zeroed = zeroed;
-                bytes = start..self.batch.len();
-            }
-            let bytes = &self.batch[bytes];
+        for end in self.parts.drain(..) {
+            let bytes = &self.batch[start..end];
             if !self.options.force_sync {
                 open.file.write_at(bytes, open.position)?;
-            } else if step == 0 {
+            } else if !self.preallocator.is_on() {
                 open.file.write_at(bytes, open.position)?;
                 took += open.file.sync()?;
             } else {
                 took += open.file.append_durably(bytes, open.position)?;
             }
-            (open.position, start) = (new_position, end);
+            (open.position, start) = (open.position + bytes.len() as u64, end);
         }
-        self.file = Some(open);
         if self.options.force_sync {
             // The watermark must be written before any ACK is sent.
             self.watermark.advance(self.appended)?;
@@ -428,40 +379,12 @@ impl<D: Disk> TxnLog<D> {
 
     /// Renames the preallocated spare file to `log.<zxid>`. One directory sync persists both the
     /// rename and the log's entry in the file `seams`, before any of its records is acknowledged.
-    fn begin_file(&mut self) -> Result<Open<D::File>, DiskError> {
-        let open = match self.spare.take() {
-            Some(open) => open,
-            None => self.make_spare()?,
-        };
+    fn begin_file(&mut self) -> Result<OpenLog<D::File>, DiskError> {
+        let open = self.preallocator.take_spare()?;
         self.previous_zxids.begin_file(&self.disk, self.batch_first, self.synced)?;
         self.disk.rename(Dir::Logs, SPARE, &names::log(self.batch_first))?;
         self.disk.sync_dir(Dir::Logs)?;
         Ok(open)
-    }
-
-    fn make_spare(&self) -> Result<Open<D::File>, DiskError> {
-        let file = self.disk.create(Dir::Logs, SPARE)?;
-        let mut bytes = HEADER.to_vec();
-        bytes.resize(HEADER.len().max(self.step() as usize), 0);
-        file.write_at(&bytes, 0)?;
-        file.sync()?;
-        Ok(Open { file, position: HEADER.len() as u64, zeroed: bytes.len() as u64 })
-    }
-
-    fn prepare_step(&mut self) -> Result<bool, DiskError> {
-        let step = self.step();
-        if !self.can_prepare() {
-            return Ok(false);
-        }
-        match &mut self.file {
-            None => self.spare = Some(self.make_spare()?),
-            Some(open) => {
-                let from = open.zeroed.max(open.position);
-                open.file.zero_durably(from, step as usize)?;
-                open.zeroed = from + step;
-            }
-        }
-        Ok(true)
     }
 }
 

@@ -16,7 +16,7 @@ use self::lock::DirectoryLock;
 pub use self::lock::is_locked;
 pub use self::removed::RemovedFile;
 pub use self::volume::{Limitation, probe};
-use crate::direct_file::DirectFile;
+use crate::direct_file::{DirectFile, open_direct, write_zeros};
 use crate::disk::{Dir, Disk, DiskError, DiskFile, Space, copy_bytes, copy_file};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
@@ -181,7 +181,7 @@ impl RealDisk {
         let path = self.directory(dir).join(name);
         let label = path.display().to_string();
         match options.open(&path) {
-            Ok(file) => Ok(RealFile { file, direct: None, path: label }),
+            Ok(file) => Ok(RealFile { file, direct: None, zeroing: None, path: label }),
             Err(error) => Err(DiskError::new(op, label, error)),
         }
     }
@@ -298,8 +298,12 @@ impl Disk for RealDisk {
             Err(error) if is_denied(&error) && self.remove(dir, name).is_ok() => create()?,
             created => created?,
         };
-        let durable = dir == Dir::Logs;
-        file.direct = DirectFile::open(&self.directory(dir).join(name), durable).map(Mutex::new);
+        let (path, is_log) = (self.directory(dir).join(name), dir == Dir::Logs);
+        file.direct = DirectFile::open(&path, is_log).map(Mutex::new);
+        if is_log {
+            let buffered = || OpenOptions::new().write(true).open(&path).ok();
+            file.zeroing = open_direct(&path, false).or_else(buffered);
+        }
         Ok(file)
     }
 
@@ -396,6 +400,10 @@ pub struct RealFile {
     /// The `O_DIRECT` handle of a newly created file. For [`Dir::Logs`], its writes are durable.
     /// Only one thread writes, so the lock is uncontended.
     direct: Option<Mutex<DirectFile>>,
+    /// The handle for the zeros of a newly created log. The kernel reports a write error once for
+    /// each handle, so a shared one could hide the error from an append. Its writes are not durable,
+    /// because ext4 would keep the file locked during their sync.
+    zeroing: Option<File>,
     path: String,
 }
 
@@ -404,7 +412,7 @@ impl RealFile {
     pub fn open(path: &Path) -> Result<RealFile, DiskError> {
         let label = path.display().to_string();
         match File::open(path) {
-            Ok(file) => Ok(RealFile { file, direct: None, path: label }),
+            Ok(file) => Ok(RealFile { file, direct: None, zeroing: None, path: label }),
             Err(error) => Err(DiskError::new("open", label, error)),
         }
     }
@@ -464,15 +472,17 @@ impl DiskFile for RealFile {
         self.write_at(bytes, offset)
     }
 
-    fn zero_durably(&self, offset: u64, len: usize) -> Result<(), DiskError> {
-        if let Some(direct) = &self.direct {
-            let mut direct = direct.lock().unwrap_or_else(PoisonError::into_inner);
-            if direct.zero(offset, len).map_err(self.failed("write"))? {
-                return Ok(());
-            }
+    fn is_direct(&self) -> bool {
+        self.direct.as_ref().is_some_and(|direct| direct.lock().is_ok_and(|it| it.has_written()))
+    }
+
+    fn zero_durably(&self, offset: u64, len: usize) -> Result<Duration, DiskError> {
+        let start = Instant::now();
+        if let Some(zeroing) = &self.zeroing {
+            write_zeros(zeroing, offset, len).map_err(self.failed("write"))?;
+            zeroing.sync_data().map_err(self.failed("sync"))?;
         }
-        self.write_at(&vec![0; len], offset)?;
-        self.sync().map(drop)
+        Ok(start.elapsed())
     }
 
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {

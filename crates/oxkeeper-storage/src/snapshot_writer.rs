@@ -5,6 +5,7 @@ use oxkeeper_proto::jute::{put_int, put_long, put_string};
 use simd_adler32::Adler32;
 
 use crate::container::{Compression, Compressor};
+use crate::direct_file::MAX_WRITE;
 use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::error::StorageError;
 use crate::names;
@@ -14,6 +15,9 @@ use crate::snapshot_reader::SnapshotDigest;
 pub const HEADER: [u8; 16] = *b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff";
 /// Output is buffered until it has this many bytes.
 const WRITE_SIZE: usize = 256 << 10;
+/// An [urgent](SnapshotWriter::make_urgent) snapshot writes up to this many bytes at once. The
+/// margin is for the piece that crosses the limit.
+const MAX_URGENT_WRITE_SIZE: usize = MAX_WRITE - 2 * WRITE_SIZE;
 /// Bytes written between two syncs. Where direct writes are unavailable, a single final sync would
 /// flush the whole snapshot at once, and delay the syncs of the log.
 const SYNC_EVERY: u64 = 8 << 20;
@@ -40,6 +44,7 @@ pub struct SnapshotWriter<D: Disk> {
     compressor: Compressor,
     written: u64,
     synced: u64,
+    is_urgent: bool,
 }
 
 impl<D: Disk> SnapshotWriter<D> {
@@ -78,16 +83,31 @@ impl<D: Disk> SnapshotWriter<D> {
             compressor: Compressor::new(compression),
             written: 0,
             synced: 0,
+            is_urgent: false,
         };
         writer.write(&HEADER)?;
         Ok(writer)
+    }
+
+    /// Uses the disk's whole throughput from now on, because the server waits for this snapshot.
+    /// Otherwise the writes are small, so that the log's flushes never wait long behind one.
+    pub fn make_urgent(&mut self) {
+        self.is_urgent = true;
+    }
+
+    /// The bytes that are buffered before a write. An urgent snapshot needs long writes, because
+    /// each one waits for the disk's latency. They grow with the file, so a small one needs little
+    /// memory.
+    fn write_size(&self) -> usize {
+        let urgent = if self.is_urgent { self.written as usize / 4 } else { 0 };
+        urgent.clamp(WRITE_SIZE, MAX_URGENT_WRITE_SIZE)
     }
 
     /// Appends bytes of the body (`oxkeeper_proto::snapshot`). The body may be split anywhere.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         self.adler.write(bytes);
         self.compressor.push(bytes);
-        if self.compressor.compressed().len() >= WRITE_SIZE {
+        if self.write_size() <= self.compressor.compressed().len() {
             self.flush().map_err(StorageError::SnapshotWrite)?;
         }
         Ok(())
@@ -141,7 +161,7 @@ impl<D: Disk> SnapshotWriter<D> {
         file.write_direct(compressed, self.written)?;
         self.written += compressed.len() as u64;
         compressed.clear();
-        if self.written - self.synced >= SYNC_EVERY {
+        if self.written - self.synced >= SYNC_EVERY && !(self.is_urgent && file.is_direct()) {
             file.sync()?;
             self.synced = self.written;
         }

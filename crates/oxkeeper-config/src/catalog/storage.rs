@@ -33,7 +33,9 @@ section! {
     "snapCount" Property Number "100000" "transactions" Used
         "Sets the number of transactions between two snapshots. Each server picks a random number \
          between half of this value and all of it, so that the members do not all take a snapshot \
-         at once. The minimum is 2.";
+         at once. The minimum is 2. If this is not set, a snapshot also waits until the log has \
+         grown by about half of the last snapshot, and 128 MiB of log count like 100000 \
+         transactions.";
     "snapSizeLimitInKb" Property Number "4194304" "KiB" Used
         "Also takes a snapshot when about this many KiB of transactions have been logged since \
          the last one, even if `snapCount` has not been reached. A value of 0 or less turns this \
@@ -42,8 +44,9 @@ section! {
         "Starts a new transaction log file when the current one exceeds this many KiB. A value of \
          0 or less turns this limit off.";
     "preAllocSize" Property Number "65536" "KiB" Used
-        "Sets the size, in KiB, of the blocks by which a transaction log file is extended ahead \
-         of the writes.";
+        "Limits how many KiB a transaction log file is extended ahead of the writes. Oxkeeper \
+         never extends it by more than 4 MiB. A value of 0 or less turns this off, which makes \
+         writes slower on most file systems.";
     "forceSync" Property Word "yes" "" Used
         "With `yes`, the server flushes each write to disk (fsync) before it acknowledges the \
          write. With `no`, it does not, and a power failure can lose acknowledged writes. Any \

@@ -45,7 +45,8 @@ fn last_on(disk: &MemDisk) -> i64 {
 
 impl Server {
     fn start(disk: &MemDisk, purge_retain: Option<usize>) -> Result<Server, StorageError> {
-        let settings = StoreSettings { snap_count: 100_000, purge_retain, ..store_settings() };
+        let mut settings = StoreSettings { purge_retain, ..store_settings() };
+        settings.roll.snap_count = 100_000;
         let started = server_with(disk, None, settings)?;
         let (disk, acknowledged) = (disk.clone(), started.store.appended().0);
         Ok(Server { started, disk, level: Level::Normal, acknowledged, is_starved: false })

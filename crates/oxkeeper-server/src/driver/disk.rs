@@ -1,5 +1,5 @@
-//! The disk's threads: the log thread runs the node's disk queue; periodic snapshots, purges and
-//! old proposals for learners have threads of their own.
+//! The disk's threads: the log thread runs the node's disk queue; preallocation, periodic
+//! snapshots, purges and old proposals for learners have threads of their own.
 //!
 //! A failed write or sync makes the server fail ([`Lifecycle::fail`]): what the disk holds after it
 //! is unknown, and only a restart reads it back. Source: `docs/spec/operations.md` 9.3.
@@ -17,7 +17,9 @@ use oxkeeper_node::{Done, Milestone, OldProposals, Op, SnapshotJob, Store};
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Histogram, Input, Summary};
 use oxkeeper_storage::identity::read_request;
-use oxkeeper_storage::{Dir, Disk, EpochPreparer, RealDisk, Space, StorageError, Synced};
+use oxkeeper_storage::{
+    Dir, Disk, EpochPreparer, Preallocation, RealDisk, Space, StorageError, Synced,
+};
 use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
 
@@ -184,6 +186,7 @@ impl DiskThread {
         let worker = LogThread {
             store,
             note_members,
+            preallocations: preallocate(&lifecycle)?,
             out: Answers {
                 mailbox: mailbox.clone(),
                 queue: queue.clone(),
@@ -319,12 +322,19 @@ fn watch_directory(
     lifecycle.spawn("recovery", work)
 }
 
-/// The idle time after which the log thread preallocates space for the log.
-const IDLE: Duration = Duration::from_millis(2);
+/// Starts the thread that prepares space for the log. It ends when the sender is dropped.
+fn preallocate(
+    lifecycle: &Arc<Lifecycle>,
+) -> std::io::Result<mpsc::Sender<Preallocation<RealDisk>>> {
+    let (sender, jobs) = mpsc::channel::<Preallocation<RealDisk>>();
+    lifecycle.spawn("preallocate", move || jobs.into_iter().for_each(|job| job.run()))?;
+    Ok(sender)
+}
 
 struct LogThread {
     store: Store<RealDisk>,
     note_members: NoteMembers,
+    preallocations: mpsc::Sender<Preallocation<RealDisk>>,
     out: Answers,
 }
 
@@ -341,21 +351,19 @@ impl LogThread {
     fn work(&mut self) -> Result<(), StorageError> {
         let (queue, stats) = (self.out.queue.clone(), self.out.stats.clone());
         let mut jobs = Vec::new();
-        let mut preparing = true;
+        let started = Instant::now();
         let mut going = true;
         while going {
-            let deadline = preparing.then(|| Instant::now() + IDLE);
-            queue.take(&mut jobs, deadline);
+            if let Some(job) = self.store.prepare(started.elapsed())? {
+                // Without the other thread, the log runs the job when it needs the space.
+                let _ = self.preallocations.send(job);
+            }
+            queue.take(&mut jobs, None);
             if self.out.lifecycle.failure().is_some() {
                 break;
             }
             let _hold = stats.log_thread_hold.begin();
-            if jobs.is_empty() {
-                preparing = self.store.prepare()?;
-                continue;
-            }
             if !matches!(jobs[..], [Job::PollSpace(_)]) {
-                preparing = true;
                 self.out.stats.sync_processor_queue_size.record(jobs.len() as u64);
             }
             let mut polled = None;

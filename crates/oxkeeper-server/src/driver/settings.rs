@@ -11,7 +11,7 @@ use oxkeeper_replica::shared::MaintenanceLimits;
 use oxkeeper_replica::{Audit, ClientPortSettings, EnsembleRules, NewSessions, ReplicaConfig};
 use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_state::{Options, OwnerRules};
-use oxkeeper_storage::{LoadOptions, LogOptions, OnLostTail};
+use oxkeeper_storage::{LoadOptions, LogOptions, OnLostTail, RollSettings};
 use oxkeeper_zab::ObserverRules;
 
 use super::buffers::BufferLimits;
@@ -187,9 +187,12 @@ pub fn store_settings(config: &ServerConfig) -> StoreSettings {
             force_sync: storage.force_sync,
             record_limit,
         },
-        snap_count: i64::try_from(storage.snap_count).unwrap_or(i64::MAX),
-        snap_size_kib: kib(storage.snap_size_limit_kib),
-        log_size_kib: kib(storage.log_size_limit_kib),
+        roll: RollSettings {
+            snap_count: i64::try_from(storage.snap_count).unwrap_or(i64::MAX),
+            follows_tree: !config.sets_snap_count(),
+            snap_size_kib: kib(storage.snap_size_limit_kib),
+            log_size_kib: kib(storage.log_size_limit_kib),
+        },
         purge_retain: (!storage.purge_interval.is_zero()).then_some(storage.purge_retain),
         snapshot_size_factor: storage.snapshot_size_factor,
         max_diff_bytes: BufferLimits::of(config).diff,

@@ -297,7 +297,7 @@ fn notes_of_logs_that_are_gone_are_dropped() {
 fn a_new_log_costs_one_write_of_its_previous_zxid_and_one_directory_sync() {
     let disk = MemDisk::new("server");
     let mut log = open_log(&disk, Zxid::ZERO);
-    while log.prepare().unwrap() {}
+    while crate::common::prepare(&mut log).unwrap() {}
     let before = disk.counters();
     log.append(Zxid(1), &payload(Zxid(1), 60, 9)).unwrap();
     log.sync().unwrap();

@@ -14,7 +14,9 @@ enum Step {
         fill: u8,
     },
     Sync,
+    /// Asks for a preallocation, which runs only at the next `Preallocate`.
     Prepare,
+    Preallocate,
     Roll,
     /// Kills the process. `Crash` also cuts the power.
     Kill,
@@ -30,7 +32,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = prop_oneof![
         12 => append,
         5 => Just(Step::Sync),
-        2 => Just(Step::Prepare),
+        3 => Just(Step::Prepare),
+        2 => Just(Step::Preallocate),
         1 => Just(Step::Roll),
         1 => Just(Step::Kill),
         2 => Just(Step::Crash),
@@ -45,6 +48,7 @@ struct Server {
     disk: MemDisk,
     options: LogOptions,
     log: TxnLog<MemDisk>,
+    jobs: Vec<oxkeeper_storage::Preallocation<MemDisk>>,
     /// The payloads appended so far, without those that a crash has lost.
     history: Vec<Vec<u8>>,
     /// Number of payloads in `history` that were acknowledged.
@@ -57,7 +61,7 @@ impl Server {
         let disk = initialized_disk();
         let options = LogOptions { preallocate_kib, ..LogOptions::default() };
         let log = TxnLog::open(disk.clone(), options.clone(), Zxid::ZERO).unwrap();
-        Server { disk, options, log, history: Vec::new(), synced: 0, dead: false }
+        Server { disk, options, log, jobs: Vec::new(), history: Vec::new(), synced: 0, dead: false }
     }
 
     fn append(&mut self, len: usize, fill: u8) {
@@ -103,10 +107,14 @@ impl Server {
                 let result = self.log.sync();
                 self.synced(result);
             }
-            Step::Prepare => match self.log.prepare() {
-                Ok(_) => assert!(!self.dead),
+            Step::Prepare => match self.log.prepare(std::time::Duration::ZERO) {
+                Ok(job) => {
+                    assert!(!self.dead);
+                    self.jobs.extend(job);
+                }
                 Err(_) => self.dead = true,
             },
+            Step::Preallocate => self.jobs.drain(..).for_each(|job| job.run()),
             Step::Roll => {
                 let result = self.log.roll();
                 self.synced(result);

@@ -468,7 +468,7 @@ impl Incarnation {
                     watermark.sync()?;
                 }
                 2 => {
-                    log.prepare()?;
+                    crate::common::prepare(&mut log)?;
                 }
                 3 if rng.below(2) == 0 => {
                     log.sync()?;

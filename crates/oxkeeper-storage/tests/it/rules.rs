@@ -268,7 +268,7 @@ fn zookeeper_4882_a_failed_sync_poisons_the_log_for_ever() {
     for later in [
         log.sync().map(|_| ()),
         log.append(Zxid(6), &payload(Zxid(6), 0, 0)),
-        log.prepare().map(|_| ()),
+        crate::common::prepare(&mut log).map(|_| ()),
         log.roll().map(|_| ()),
     ] {
         assert_eq!(later.unwrap_err().to_string(), first);
@@ -312,56 +312,16 @@ fn no_file_exists_before_its_first_record() {
     let disk = MemDisk::new("server");
     let mut log = TxnLog::open(disk.clone(), LogOptions::default(), Zxid::ZERO).unwrap();
     log.sync().unwrap();
-    while log.prepare().unwrap() {}
+    while crate::common::prepare(&mut log).unwrap() {}
     assert_eq!(logs(&disk), Vec::<String>::new());
     log.append(Zxid(1), &payload(Zxid(1), 0, 0)).unwrap();
     log.sync().unwrap();
     log.roll().unwrap();
-    while log.prepare().unwrap() {}
+    while crate::common::prepare(&mut log).unwrap() {}
     let there = disk.list(Dir::Logs).unwrap();
     assert_eq!(there, ["acknowledged", "log.1", "seams", "tmp-next-log"]);
     let bytes = disk.bytes(Dir::Logs, "log.1").unwrap();
     assert_eq!(bytes[..16], HEADER);
-}
-
-#[test]
-fn preparing_writes_zeros_ahead_and_stops() {
-    let disk = MemDisk::new("server");
-    let mut log = TxnLog::open(disk.clone(), LogOptions::default(), Zxid::ZERO).unwrap();
-    log.append(Zxid(1), &payload(Zxid(1), 0, 0)).unwrap();
-    log.sync().unwrap();
-    let mut steps = 0;
-    while log.prepare().unwrap() {
-        steps += 1;
-        assert!(steps < 100);
-    }
-    let len = disk.bytes(Dir::Logs, "log.1").unwrap().len();
-    assert!((4 << 20..5 << 20).contains(&len), "{len}");
-    let options = LogOptions { preallocate_kib: 0, ..LogOptions::default() };
-    let disk = MemDisk::new("server");
-    let mut log = TxnLog::open(disk.clone(), options, Zxid::ZERO).unwrap();
-    log.append(Zxid(1), &payload(Zxid(1), 0, 0)).unwrap();
-    log.sync().unwrap();
-    log.prepare().unwrap();
-    let len = disk.bytes(Dir::Logs, "log.1").unwrap().len() as u64;
-    assert_eq!(len, log.file_len(), "no padding");
-}
-
-#[test]
-fn long_batches_get_no_zeros_ahead_and_short_ones_after_them_do() {
-    let disk = history(0, &[]);
-    let mut log = open_log(&disk, Zxid::ZERO);
-    let mut zeros_after = |zxids: std::ops::Range<i64>, len| {
-        for zxid in zxids.map(Zxid) {
-            log.append(zxid, &payload(zxid, len, 3)).unwrap();
-            log.sync().unwrap();
-        }
-        while log.prepare().unwrap() {}
-        disk.bytes(Dir::Logs, "log.1").unwrap().len() as u64 - log.file_len()
-    };
-    assert!(zeros_after(1..21, 100_000) < 4096);
-    assert!(zeros_after(21..41, 100) >= 4 << 20);
-    assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(40));
 }
 
 #[test]

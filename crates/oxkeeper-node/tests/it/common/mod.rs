@@ -11,15 +11,20 @@ use oxkeeper_proto::quorum::Notification;
 use oxkeeper_replica::{Client, Now};
 use oxkeeper_state::Options;
 use oxkeeper_state::prepare::PrepareSettings;
-use oxkeeper_storage::{Compression, Dir, Disk, LoadOptions, LogOptions, MemDisk, StorageError};
+use oxkeeper_storage::{
+    Compression, Dir, Disk, LoadOptions, LogOptions, MemDisk, RollSettings, StorageError,
+};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 
 pub fn store_settings() -> StoreSettings {
     StoreSettings {
         log: LogOptions { preallocate_kib: 4, ..LogOptions::default() },
-        snap_count: 4,
-        snap_size_kib: -1,
-        log_size_kib: -1,
+        roll: RollSettings {
+            snap_count: 4,
+            follows_tree: false,
+            snap_size_kib: -1,
+            log_size_kib: -1,
+        },
         purge_retain: None,
         snapshot_size_factor: 0.33,
         max_diff_bytes: 256 << 20,

@@ -194,3 +194,10 @@ pub fn data_files(disk: &MemDisk) -> Vec<String> {
     names.dedup();
     names
 }
+
+/// Runs the log's next preallocation at once. Returns whether one was due.
+pub fn prepare<D: oxkeeper_storage::Disk>(log: &mut TxnLog<D>) -> Result<bool, StorageError> {
+    let job = log.prepare(std::time::Duration::ZERO)?.inspect(|job| job.run());
+    log.can_prepare(std::time::Duration::ZERO)?;
+    Ok(job.is_some())
+}

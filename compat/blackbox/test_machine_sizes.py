@@ -1,0 +1,40 @@
+"""The settings whose defaults follow the size of the machine or of the data."""
+
+from pathlib import Path
+
+import pytest
+
+from compat.availability import bulk
+from compat.support import harness
+from compat.support.rawclient import ops
+from compat.support.sessions import connect
+
+
+def started(directory, **settings):
+    server = harness.standalone("oxkeeper", directory, **settings).start()
+    server.wait_serving()
+    return server
+
+
+def test_the_setting_gives_the_number_of_network_threads(tmp_path):
+    server = started(tmp_path, **{"oxkeeper.networkThreads": 7})
+    tasks = Path(f"/proc/{server.process.pid}/task")
+
+    def threads():
+        return sum(name.read_text() == "net\n" for name in tasks.glob("*/comm"))
+
+    harness.until(lambda: threads() == 7, 30, "seven network threads")
+
+
+@pytest.mark.parametrize("is_set", [False, True])
+def test_few_large_writes_cause_a_snapshot_unless_snap_count_is_set(tmp_path, is_set):
+    server = started(tmp_path, **({"snapCount": 100_000} if is_set else {}))
+    with connect(server, wait_s=60) as client:
+        bulk.call_all(client, [ops.create("/large")])
+        for _ in range(28):
+            bulk.call_all(client, [ops.set_data("/large", bytes(1_000_000))] * 5)
+    directory = server.data / "version-2"
+    if is_set:
+        assert [len(list(directory.glob(f"{kind}.*"))) for kind in ("log", "snapshot")] == [1, 1]
+    else:
+        harness.until(lambda: len(list(directory.glob("snapshot.*"))) > 1, 30, "a second snapshot")
