@@ -7,8 +7,8 @@
 //!
 //! A request that cannot be answered at once (a write, a sync, or a read after one) waits in a
 //! queue, whose front is a write or sync in flight. When that completes, the reads after it are
-//! answered before any later write of the session is applied, and as fast as the client reads
-//! (`replies`). The work of one call is bounded (`turn`), and a costly read takes several calls
+//! answered or `pinned` before any later write of the session is applied, and as fast as the client
+//! reads (`replies`). The work of one call is bounded (`turn`), and a costly read takes several calls
 //! (`reads`). Source: `docs/spec/client-protocol.md` 2, 3.
 
 mod backlog;
@@ -19,6 +19,8 @@ pub(crate) mod fanout;
 mod input_budget;
 mod long_reads;
 mod output;
+pub mod pause;
+pub(crate) mod pinned;
 mod queue;
 mod rate;
 mod reads;
@@ -53,6 +55,7 @@ use crate::admission::{Abandoned, Ticket};
 use crate::replica::Input;
 use crate::shared::Shared;
 use output::Outgoing;
+use pause::{Limit, Pause};
 use queue::RequestQueue;
 use reads::Unfinished;
 use request::Batch;
@@ -77,16 +80,12 @@ pub struct Progress {
     /// Whether the input is only a part of a request above `jute.maxbuffer`. If so, call
     /// [`Client::on_input`] again within a second even without input, to detect a stalled client.
     pub is_partial: bool,
-    /// Whether the connection takes no more input for now. The cause is a pending handshake,
-    /// back-pressure, full output, or the need to yield to other tasks. Call [`Client::on_input`]
-    /// again after taking output, and when woken.
-    pub paused: bool,
+    /// Why the connection takes no more input for now. Call [`Client::on_input`] again after taking
+    /// output, when woken, and at [`Pause::until_us`].
+    pub pause: Option<Pause>,
     /// Whether the task should leave its thread to other clients for about a millisecond, once it
     /// has written the output.
     pub rests: bool,
-    /// If set, the pause ends at this time without a wake-up, in monotonic µs. Input that arrives
-    /// meanwhile should also be passed on within a fraction of the session timeout.
-    pub resume_us: Option<u64>,
     /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,
     /// Whether the reason for `close` is a session's request above `jute.maxbuffer`. That request
@@ -154,6 +153,8 @@ struct Inner {
     login: Option<i32>,
     /// Since when input has been held back by the request throttle.
     throttled_since_ms: Option<u64>,
+    /// The limit that holds the next request back, which has been counted.
+    limited_by: Option<Limit>,
     wake: Wake,
     read_only_byte: Option<bool>,
     /// The features of ClickHouse Keeper offered to this connection. The set changes only while no
@@ -238,6 +239,7 @@ impl Client {
                 ids: Arc::new(vec![auth::ip_identity(peer.ip())]),
                 login: None,
                 throttled_since_ms: None,
+                limited_by: None,
                 wake: Wake::default(),
                 read_only_byte: None,
                 features: Features::NONE,
@@ -348,6 +350,7 @@ impl Client {
             inner.throttled_since_ms.take().map_or(0, |since_ms| now_us / 1000 - since_ms);
         let waited_too_long = limit_ms > 0 && held_ms > limit_ms;
         let turn = &mut Turn::of_task(&shared.settings.flow);
+        inner.continue_pinned_read(self, shared, &state, turn);
         if inner.pending.is_deferred() {
             inner.drain_in_turn(self, shared, &state, now_us, turn);
         }
@@ -366,11 +369,13 @@ impl Client {
             reservation: None,
         };
         let mut progress = batch.take(&mut inner, buf);
-        progress.paused |= inner.has_more_output();
+        if inner.has_more_output() {
+            progress.pause.get_or_insert(Pause::Replies);
+        }
         inner.read.flush_reads();
         inner.meter.flush(shared);
         inner.out.measure(shared);
-        inner.wake.set_paused(progress.paused);
+        inner.wake.set_paused(progress.pause.is_some());
         inner.close_if_view_is_lost(self, &state);
         inner.release_stalled_read(shared);
         // Add up the work of all calls. Otherwise a task with endless small inputs never yields.

@@ -2,25 +2,27 @@
 //!
 //! All writes pass through one log, so a quiet client's write waits for everything that is in flight
 //! before it. Nothing can overtake there. A heavy client's requests therefore wait in its own
-//! connection, beyond a *window* of work in flight.
+//! connection, beyond a fixed *window* of work in flight.
 //!
 //! Every member applies every transaction, so each sees by itself that a quiet session is writing,
 //! wherever that session is connected. It also sees the reads and syncs of its own clients.
 //!
-//! The window grows with the shortest recent latency of a write. With slow disks or long links, a
-//! deep pipeline is needed for throughput, and adds little to a latency that is high anyway.
+//! With slow disks or long links, the window alone would allow only a low rate, although requests
+//! then mostly wait and delay nobody. So heavy clients may exceed the window while they stay below a
+//! fixed *floor rate*, at which no queue builds up. Nothing here measures or estimates a latency.
 //!
 //! A pipeline of large reads delays others in another way: it never leaves its thread idle, so each
 //! step of a quiet client's request waits for one of its turns. While another session is active,
 //! such a connection has shorter turns, and rests between them.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicI64, AtomicU64};
 
 use oxkeeper_proto::SessionId;
 use oxkeeper_state::serve::work;
 
 use crate::Map;
+use crate::client::pause::{Limit, Pause};
 use crate::shared::Shared;
 
 /// The sessions are compared after each period of this length.
@@ -31,31 +33,43 @@ const QUIET_RATIO: usize = 8;
 const EXTENSION_MS: u64 = 1_000;
 /// The window is lifted this long after the last quiet request, at the latest.
 const MAX_HOLD_MS: u64 = 5_000;
-/// A latency is remembered for one to two times this long, or until there are newer ones.
-const LATENCY_PERIOD_MS: u64 = 10_000;
-/// The window has one share (`FlowLimits::fair_work`) for this many microseconds of latency. A unit
-/// of work takes about one microsecond, so a full window adds about half to the latency.
-const MICROSECONDS_PER_SHARE: u64 = 320;
-/// The smallest window, in shares.
-const MIN_WINDOW_SHARES: usize = 4;
+/// The window, in shares (`FlowLimits::fair_work`): about 140 small writes, or 160 KiB.
+const WINDOW_SHARES: usize = 8;
+/// The floor rate is one share in this many µs: about 45,000 small writes, or 50 MB, in a second.
+const SHARE_US: u64 = 400;
+/// The most that a connection may have in flight at the floor rate, in shares: about 3 MB. This much
+/// of the rate can also be saved up, because an uneven disk answers in bursts.
+const MAX_SHARES: usize = 150;
 /// A connection rests after a turn with this many bytes of replies.
 const LARGE_READS_BYTES: usize = 512 << 10;
 /// The table of sessions keeps this capacity between periods.
 const KEPT_SESSIONS: usize = 1024;
 
-/// The work of this many writes or syncs, with these totals of bytes and of operations in multis.
-pub(crate) fn work_of(requests: usize, bytes: usize, parts: usize) -> usize {
-    requests * work::REQUEST + work::copy(bytes) + parts * work::REQUEST / 2
+/// Writes and syncs, as they count towards the window.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Load {
+    pub requests: usize,
+    pub bytes: usize,
+    /// The operations in multis.
+    pub parts: usize,
 }
 
-/// The window of one server, and the measurements that its connections contribute.
-#[derive(Debug)]
+impl Load {
+    fn work(self, counts_bytes: bool) -> usize {
+        let copying = if counts_bytes { work::copy(self.bytes) } else { 0 };
+        self.requests * work::REQUEST + self.parts * work::REQUEST / 2 + copying
+    }
+}
+
+/// The window of one server, and the activity that its connections report.
+#[derive(Debug, Default)]
 pub(crate) struct Fairness {
-    /// Until when the window is in force, in monotonic ms.
-    until_ms: AtomicU64,
-    window: AtomicUsize,
-    /// The shortest latency of a write in the current latency period, or `u64::MAX`.
-    latency_us: AtomicU64,
+    /// Until when the window is in force for a quiet writer, and for a quiet reader, in monotonic
+    /// ms. A read does not pass through the log, so the bytes in flight do not delay it.
+    writer_until_ms: AtomicU64,
+    reader_until_ms: AtomicU64,
+    /// When the floor rate has paid for all that heavy connections have sent, in monotonic µs.
+    paid_at_us: AtomicU64,
     /// A session that has sent a single read in the current period, or 0.
     reader: AtomicI64,
     /// A session that has recently written or sent a single read, and until when that counts.
@@ -63,25 +77,11 @@ pub(crate) struct Fairness {
     active_until_ms: AtomicU64,
 }
 
-impl Default for Fairness {
-    fn default() -> Fairness {
-        Fairness {
-            until_ms: 0.into(),
-            window: 0.into(),
-            latency_us: u64::MAX.into(),
-            reader: 0.into(),
-            active: 0.into(),
-            active_until_ms: 0.into(),
-        }
-    }
-}
-
 impl Fairness {
-    /// Records the latency of a write. Only the replica calls this.
-    pub fn note_latency(&self, latency_us: u64) {
-        if latency_us < self.latency_us.load(Relaxed) {
-            self.latency_us.store(latency_us, Relaxed);
-        }
+    /// Returns whether bytes count towards the window, or `None` if it is not in force.
+    fn counts_bytes(&self, now_ms: u64) -> Option<bool> {
+        let has_writer = now_ms < self.writer_until_ms.load(Relaxed);
+        (has_writer || now_ms < self.reader_until_ms.load(Relaxed)).then_some(has_writer)
     }
 
     /// Records a read that was not part of a pipeline, and whose reply has this many bytes.
@@ -112,18 +112,41 @@ impl Fairness {
 }
 
 impl Shared {
-    /// The work that this server's heavy connections may have in flight, if it is limited now.
-    pub fn fair_window(&self, now_ms: u64) -> Option<usize> {
-        let Fairness { until_ms, window, .. } = &self.fairness;
-        (now_ms < until_ms.load(Relaxed)).then(|| window.load(Relaxed))
+    /// The most work that a connection may have in flight, if it is limited now.
+    pub fn fair_limit(&self, now_ms: u64) -> Option<usize> {
+        self.fairness.counts_bytes(now_ms).map(|_| MAX_SHARES * self.settings.flow.fair_work)
     }
 
-    /// Whether the next write or sync of a connection with `own` work in flight must wait. Such a
+    /// Returns why the next write or sync of a connection with `own` in flight must wait. Such a
     /// connection always has a request in flight, whose reply wakes it.
-    pub(crate) fn exceeds_fair_share(&self, own: usize, now_ms: u64) -> bool {
-        let all = || work_of(self.outstanding() as usize, self.admitted_bytes(), 0);
-        self.settings.flow.fair_work < own
-            && self.fair_window(now_ms).is_some_and(|window| window <= own.max(all()))
+    pub(crate) fn fair_pause(&self, own: Load, now_us: u64) -> Option<Pause> {
+        let counts_bytes = self.fairness.counts_bytes(now_us / 1000)?;
+        let (own, share) = (own.work(counts_bytes), self.settings.flow.fair_work);
+        let all =
+            Load { requests: self.outstanding() as usize, bytes: self.admitted_bytes(), parts: 0 };
+        if own <= share || own.max(all.work(counts_bytes)) < WINDOW_SHARES * share {
+            return None;
+        }
+        if MAX_SHARES * share <= own {
+            return Some(Pause::Limit(Limit::Fairness));
+        }
+        let until_us = self.fairness.paid_at_us.load(Relaxed);
+        (now_us < until_us).then_some(Pause::Delay { limit: Limit::Fairness, until_us })
+    }
+
+    /// Counts a write or sync towards the floor rate, if it makes its connection's load `own` heavy.
+    pub(crate) fn charge_fair_rate(&self, request: Load, own: Load, now_us: u64) {
+        let Some(counts_bytes) = self.fairness.counts_bytes(now_us / 1000) else { return };
+        let share = self.settings.flow.fair_work;
+        if share < own.work(counts_bytes) {
+            let cost_us = request.work(counts_bytes) as u64 * SHARE_US / share as u64;
+            let max_us = MAX_SHARES as u64 * SHARE_US;
+            // A debt comes from requests within the window, and is bounded like the savings.
+            let pay = |at_us: u64| {
+                (at_us.max(now_us.saturating_sub(max_us)) + cost_us).min(now_us + max_us)
+            };
+            self.fairness.paid_at_us.update(Relaxed, Relaxed, pay);
+        }
     }
 }
 
@@ -132,9 +155,6 @@ impl Shared {
 pub(crate) struct SessionLoads {
     work: Map<SessionId, usize>,
     period_end_ms: u64,
-    latency_end_ms: u64,
-    /// The shortest latency of the last latency period that had a write.
-    earlier_latency_us: Option<u64>,
 }
 
 impl SessionLoads {
@@ -144,38 +164,26 @@ impl SessionLoads {
             self.end_period(shared, now_ms);
             shared.fairness.note_active(session, now_ms);
         }
-        *self.work.entry(session).or_default() += work_of(1, bytes, 0);
+        *self.work.entry(session).or_default() += Load { requests: 1, bytes, parts: 0 }.work(true);
     }
 
     #[cold]
     fn end_period(&mut self, shared: &Shared, now_ms: u64) {
         let (fairness, share) = (&shared.fairness, shared.settings.flow.fair_work);
+        let most = self.work.values().copied().max().unwrap_or(0);
         let reader = fairness.reader.swap(0, Relaxed);
-        if reader != 0 {
-            self.work.entry(reader).or_insert(work::REQUEST);
-        }
-        let latency_us = self.shortest_latency_us(fairness, now_ms);
-        let shares = (latency_us / MICROSECONDS_PER_SHARE) as usize;
-        fairness.window.store(shares.max(MIN_WINDOW_SHARES) * share, Relaxed);
-        if let (Some(least), Some(most)) = (self.work.values().min(), self.work.values().max())
-            && share.max(least * QUIET_RATIO) <= *most
-        {
-            let until_ms = fairness.until_ms.load(Relaxed).max(self.period_end_ms) + EXTENSION_MS;
-            fairness.until_ms.store(until_ms.min(self.period_end_ms + MAX_HOLD_MS), Relaxed);
+        let has_reader = reader != 0 && !self.work.contains_key(&reader);
+        for (least, until_ms) in [
+            (self.work.values().copied().min(), &fairness.writer_until_ms),
+            (has_reader.then_some(work::REQUEST), &fairness.reader_until_ms),
+        ] {
+            if least.is_some_and(|least| share.max(least * QUIET_RATIO) <= most) {
+                let extended_ms = until_ms.load(Relaxed).max(self.period_end_ms) + EXTENSION_MS;
+                until_ms.store(extended_ms.min(self.period_end_ms + MAX_HOLD_MS), Relaxed);
+            }
         }
         self.work.clear();
         self.work.shrink_to(KEPT_SESSIONS);
         self.period_end_ms = now_ms + PERIOD_MS;
-    }
-
-    /// The shortest recent latency of a write on this server, or 0 if it has had none.
-    fn shortest_latency_us(&mut self, fairness: &Fairness, now_ms: u64) -> u64 {
-        let current = Some(fairness.latency_us.load(Relaxed)).filter(|us| *us < u64::MAX);
-        if self.latency_end_ms <= now_ms && current.is_some() {
-            self.latency_end_ms = now_ms + LATENCY_PERIOD_MS;
-            self.earlier_latency_us = current;
-            fairness.latency_us.store(u64::MAX, Relaxed);
-        }
-        current.into_iter().chain(self.earlier_latency_us).min().unwrap_or(0)
     }
 }

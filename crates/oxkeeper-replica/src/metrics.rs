@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use oxkeeper_proto::ServerId;
 use parking_lot::RwLock;
 
+use crate::client::pause::PauseCounts;
 use crate::histogram::Histogram;
 use crate::summary::Summary;
 
@@ -32,6 +33,8 @@ macro_rules! metrics {
             /// The longest time for which [`crate::Shared::state`] was locked. The driver records
             /// it, because the cores have no clock.
             pub state_lock_hold: RecentMax,
+            /// The pauses of connections, by the limit that caused them.
+            pub connection_pauses: PauseCounts,
         }
 
         impl Metrics {
@@ -56,6 +59,7 @@ macro_rules! metrics {
                 $(self.$summary.reset();)*
                 self.ack_latency.write().clear();
                 self.state_lock_hold.reset();
+                self.connection_pauses.reset();
             }
 
             /// Advances the sliding windows of all summaries.

@@ -13,6 +13,7 @@ use crate::activity::Activity;
 use crate::admission::Admission;
 use crate::client::budget::OutputBudget;
 use crate::client::fanout::Blocks;
+use crate::client::pinned::Pins;
 use crate::client::statistics::{FrameSizes, Lengths};
 use crate::fairness::Fairness;
 use crate::guard::Guard;
@@ -245,6 +246,7 @@ pub struct Shared {
     pub(crate) admission: Arc<Admission>,
     /// Shortens the pipelines of heavy connections while quiet clients are active.
     pub(crate) fairness: Fairness,
+    pub(crate) pins: Pins,
     /// Whether the leader supports ClickHouse Keeper's writes, which is true if this server leads.
     /// The flag changes only under the state's write lock.
     leader_serves_keeper_writes: AtomicBool,
@@ -298,6 +300,7 @@ impl Shared {
             outstanding: AtomicI64::new(0),
             admission: Arc::default(),
             fairness: Fairness::default(),
+            pins: Pins::default(),
             leader_serves_keeper_writes: AtomicBool::new(false),
             closes_finish: AtomicBool::new(false),
             notifications: Blocks::default(),

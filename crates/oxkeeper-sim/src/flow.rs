@@ -1,6 +1,7 @@
 //! The feature `flow`: notifications are shared and sent in tiny parts, and a few writes make a
 //! client heavy. The other checks then show that no event or reply is lost, late or out of order.
 
+use oxkeeper_replica::client::pause::{Limit, Pause};
 use oxkeeper_replica::replica::slow_readers;
 use oxkeeper_replica::{Client, FlowLimits};
 use oxkeeper_state::serve::work;
@@ -26,18 +27,19 @@ impl World<'_> {
         server: usize,
         client: &Client,
         requests: usize,
+        pause: Option<Pause>,
     ) -> Result<(), Violation> {
         let Some(process) = &self.servers[server].process else { return Ok(()) };
         let broken = |text| Err(Rule::Bounds.broken(format!("s{} {text}", server + 1)));
-        if let Some(window) = process.shared.fair_window(self.clocks(server).mono_ms) {
+        if let Some(window) = process.shared.fair_limit(self.clocks(server).mono_ms) {
             if window < requests.saturating_sub(1) * work::REQUEST {
                 return broken(format!(
                     "takes {requests} requests into a window of {window} units"
                 ));
             }
-            if window < requests * 2 * work::REQUEST {
-                self.summary.count_event("pipeline filled half of the fair window");
-            }
+        }
+        if pause.and_then(Pause::limit) == Some(Limit::Fairness) {
+            self.summary.count_event("pipeline filled the fair window");
         }
         if client.has_backlog() {
             self.summary.count_event("output taken in parts");

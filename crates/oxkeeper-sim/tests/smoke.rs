@@ -72,7 +72,9 @@ fn shared_notifications_and_short_pipelines_keep_every_order() {
         all +=
             &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
     }
-    for event in ["output taken in parts", "pipeline filled half of the fair window"] {
+    for event in
+        ["output taken in parts", "pipeline filled the fair window", "read pinned before a write"]
+    {
         assert!(all.events.contains_key(event), "no run had the event: {event}");
     }
 }

@@ -1,6 +1,6 @@
 //! Output that shares its memory, and is copied only as the connection's socket takes it.
 //!
-//! There are two kinds of it:
+//! There are two kinds of such output:
 //!
 //! - Notifications, which are [stored once for all connections](super::fanout).
 //! - Replies that had to be built although the connection's output was full. Reads that precede a
@@ -8,6 +8,8 @@
 //!   only if their replies are expected to be small, but another session can grow the znodes in the
 //!   meantime. Thousands of reads of one such znode would then take gigabytes, so equal reply bodies
 //!   are stored once. The number of distinct bodies is bounded by the writes in flight.
+//!
+//! A backlog also has the gaps of [pinned reads](super::pinned), at which taking it stops.
 
 use std::collections::VecDeque;
 
@@ -15,6 +17,7 @@ use bytes::Bytes;
 
 use super::budget::LARGE_OUTPUT;
 use super::fanout::{HEAD_BYTES, Notification, Selection};
+use super::pinned::PinnedRead;
 use crate::Map;
 
 /// One call of [`Backlog::take`] ends once it has more bytes than this.
@@ -29,6 +32,8 @@ pub(super) struct Backlog {
     sizes: Sizes,
     /// The sum of [`Selection::memory`].
     gap_bytes: usize,
+    /// The number of chunks that are a [`Chunk::Pinned`].
+    pinned: usize,
 }
 
 #[derive(Debug)]
@@ -44,6 +49,8 @@ enum Chunk {
         body: Bytes,
     },
     Notifications(Selection),
+    /// The place of a reply that is not built yet, or of its rest.
+    Pinned(Box<PinnedRead>),
 }
 
 #[derive(Debug, Default)]
@@ -75,9 +82,40 @@ impl Backlog {
         self.chunks.is_empty()
     }
 
-    /// Whether a reply was added with [`Self::push_reply`], and not taken yet.
+    /// Whether a reply was added with [`Self::push_reply`] and not taken yet, or is not built yet.
     pub fn has_replies(&self) -> bool {
-        self.replies.is_some()
+        self.replies.is_some() || self.pinned > 0
+    }
+
+    /// The pinned read whose reply is the next output.
+    pub fn next_pinned(&self) -> Option<&PinnedRead> {
+        if let Chunk::Pinned(read) = self.chunks.front()? { Some(read) } else { None }
+    }
+
+    pub fn push_pinned(&mut self, read: Box<PinnedRead>) {
+        self.chunks.push_back(Chunk::Pinned(read));
+        self.pinned += 1;
+    }
+
+    /// Removes [`Self::next_pinned`].
+    pub fn pop_pinned(&mut self) -> Option<Box<PinnedRead>> {
+        let is_pinned = |chunk: &mut Chunk| matches!(chunk, Chunk::Pinned(_));
+        let Chunk::Pinned(read) = self.chunks.pop_front_if(is_pinned)? else { return None };
+        self.pinned -= 1;
+        Some(read)
+    }
+
+    /// Puts `part` before all other output, followed by the read if its reply is `unfinished`.
+    pub fn prepend(&mut self, part: Vec<u8>, unfinished: Option<Box<PinnedRead>>) {
+        if let Some(read) = unfinished {
+            self.chunks.push_front(Chunk::Pinned(read));
+            self.pinned += 1;
+        }
+        if !part.is_empty() {
+            self.sizes.own += part.len();
+            self.sizes.paced += part.len();
+            self.chunks.push_front(Chunk::Own { paced: part.len(), bytes: part });
+        }
     }
 
     /// The bytes that the list of chunks takes.
@@ -88,7 +126,7 @@ impl Backlog {
     pub fn oldest_notifications(&self) -> Option<&Selection> {
         self.chunks.iter().find_map(|chunk| match chunk {
             Chunk::Notifications(selection) => Some(selection),
-            Chunk::Own { .. } | Chunk::Reply { .. } => None,
+            Chunk::Own { .. } | Chunk::Reply { .. } | Chunk::Pinned(_) => None,
         })
     }
 
@@ -156,6 +194,7 @@ impl Backlog {
             && let Some(chunk) = self.chunks.front_mut()
         {
             match chunk {
+                Chunk::Pinned(_) => return,
                 // A large reply is taken by itself, which needs no copy.
                 Chunk::Own { bytes, .. } if LARGE_OUTPUT <= bytes.len() && !into.is_empty() => {
                     return;

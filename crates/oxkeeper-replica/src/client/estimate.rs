@@ -2,12 +2,16 @@
 
 use std::borrow::Cow;
 
+use oxkeeper_proto::client::{Acl, MultiHeader};
+use oxkeeper_proto::keeper::KeeperRead;
 use oxkeeper_proto::{Decode, OpCode, Reader};
 use oxkeeper_state::serve::{estimate_names, work};
 use oxkeeper_state::{State, Tree};
 
 /// Bytes of a reply without data: the length prefix, the header and a stat, rounded up.
-const FIXED_BYTES: usize = 100;
+pub(super) const FIXED_BYTES: usize = 100;
+/// A longer list is costly however its children lie in memory, so that is not examined.
+const MAX_SAMPLED_CHILDREN: usize = 16_384;
 
 /// The expected cost of a read.
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +22,8 @@ pub(super) struct Estimate {
     pub work: Option<usize>,
 }
 
-/// Estimates a read in constant time, or returns `None` if that is not possible.
+/// Estimates a read in a time that follows the length of its request, or returns `None` if that is
+/// not possible.
 ///
 /// `largest_write` is the size of the largest write that the read waits for. The reply may contain
 /// that write's data.
@@ -28,19 +33,44 @@ pub(super) fn of_read(
     body: &[u8],
     largest_write: usize,
 ) -> Option<Estimate> {
-    if op == OpCode::MultiRead.code() {
-        return None;
+    let mut body = Reader::new(body);
+    let op = OpCode::from_code(op)?;
+    if op != OpCode::MultiRead {
+        let path = Cow::<str>::decode(&mut body).ok();
+        return of_path(state, op, path.as_deref(), largest_write);
     }
+    let (mut bytes, mut work) = (FIXED_BYTES, work::REQUEST);
+    while let MultiHeader { kind, done: false, .. } = MultiHeader::decode(&mut body).ok()? {
+        let read = KeeperRead::decode(kind, &mut body).ok()?;
+        let part = of_path(state, read.op, Some(&read.path), largest_write)?;
+        bytes += part.bytes;
+        work += part.work?;
+    }
+    Some(Estimate { bytes, work: Some(work) })
+}
+
+fn of_path(
+    state: &State,
+    op: OpCode,
+    path: Option<&str>,
+    largest_write: usize,
+) -> Option<Estimate> {
     let tree = &state.tree;
-    let node = Cow::<str>::decode(&mut Reader::new(body)).ok().and_then(|path| tree.lookup(&path));
+    let node = path.and_then(|path| tree.lookup(path));
     let children = node.map_or(0, |node| tree.child_count(node) as usize);
-    let (bytes, visited) = match OpCode::from_code(op)? {
+    let acl = node.and_then(|node| state.acls.get(tree.acl(node))).unwrap_or_default();
+    let (bytes, visited) = match op {
         OpCode::GetData => {
             let data = node.and_then(|node| tree.data(node));
             (data.map_or(0, <[u8]>::len).max(largest_write), Some(0))
         }
+        OpCode::GetAcl => {
+            let entry_bytes = |entry: &Acl| 12 + entry.id.scheme.len() + entry.id.id.len();
+            (acl.iter().map(entry_bytes).sum::<usize>().max(largest_write), Some(0))
+        }
         OpCode::GetChildren | OpCode::GetChildren2 | OpCode::FilteredList => {
-            (node.map_or(0, |node| estimate_names(state, node)) + largest_write, Some(children))
+            let visited = node.map_or(0, |node| work::children(tree, node, MAX_SAMPLED_CHILDREN));
+            (node.map_or(0, |node| estimate_names(state, node)) + largest_write, Some(visited))
         }
         OpCode::GetAllChildrenNumber => {
             (0, (children == 0 || node == Some(Tree::ROOT)).then_some(0))
@@ -52,7 +82,6 @@ pub(super) fn of_read(
         | OpCode::RemoveWatches => (0, Some(0)),
         _ => return None,
     };
-    let acl = node.and_then(|node| state.acls.get(tree.acl(node))).map_or(0, <[_]>::len);
-    let work = visited.map(|visited| work::REQUEST + work::parse(body.len()) + acl + visited);
-    Some(Estimate { bytes: FIXED_BYTES + bytes, work })
+    let lookup = work::REQUEST + work::parse(path.map_or(0, str::len)) + acl.len();
+    Some(Estimate { bytes: FIXED_BYTES + bytes, work: visited.map(|visited| lookup + visited) })
 }

@@ -3,14 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::RequestHeader;
+use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::State;
 use oxkeeper_state::serve::work;
 
-use super::estimate::{self, Estimate};
+use super::estimate::{self, Estimate, FIXED_BYTES};
+use super::pinned::Pin;
+use super::turn::Turn;
 use crate::admission::Reservation;
-use crate::fairness;
+use crate::fairness::Load;
 use crate::limits::FlowLimits;
 use crate::shared::Shared;
 
@@ -26,8 +28,9 @@ pub(super) enum Pending {
     /// A sync that the replica is handling. `body` is the path that its reply echoes.
     Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },
     /// A read that waits for earlier requests. `expected` estimates the size of its reply, and
-    /// `work` its cost. Both are 0 until a write or sync is about to be queued after the read.
-    Read { header: RequestHeader, body: Box<[u8]>, expected: usize, work: usize },
+    /// `work` its cost. Both are 0 until a write or sync is about to be queued after the read. A
+    /// read that is too costly to be answered at once gets a `pin` instead.
+    Read { header: RequestHeader, body: Box<[u8]>, expected: usize, work: usize, pin: Option<Pin> },
     /// An error reply that waits for earlier replies.
     Failed { xid: i32, code: ErrorCode, close: bool },
     /// The reply to a successful auth request, which waits for earlier replies.
@@ -96,8 +99,38 @@ struct Totals {
 }
 
 impl Totals {
-    fn fit(&self, limits: &FlowLimits) -> bool {
-        self.expected <= limits.output_bytes && self.work <= limits.turn_work
+    /// Decides how a read is answered that has a write behind it. Returns its expected bytes and
+    /// work, and its pin if it needs one. Returns `None` if the write must wait for the read.
+    fn plan_read(
+        &self,
+        shared: &Shared,
+        state: &State,
+        (op, body): (i32, &[u8]),
+        largest_write: usize,
+    ) -> Option<(usize, usize, Option<Pin>)> {
+        let limits = &shared.settings.flow;
+        let fits = |bytes, work| {
+            self.expected + bytes <= limits.output_bytes && self.work + work <= limits.turn_work
+        };
+        // Even a pinned read is parsed at once, and a setWatches cannot be pinned.
+        let parsing = work::REQUEST + work::parse(body.len());
+        let sets_watches =
+            [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code).contains(&op);
+        if sets_watches || !fits(0, parsing) {
+            return None;
+        }
+        let at_once = match estimate::of_read(state, op, body, largest_write) {
+            Some(Estimate { bytes, work: Some(work) }) if fits(bytes, work) => {
+                Some((bytes, work, None))
+            }
+            _ => None,
+        };
+        let is_cheap =
+            matches!(at_once, Some((_, work, _)) if work <= Turn::of_replica(limits).limit());
+        if is_cheap || shared.output_budget.is_half_used() {
+            return at_once;
+        }
+        shared.pins.plan().map(|pin| (FIXED_BYTES, parsing, Some(pin))).or(at_once)
     }
 
     /// Takes a request out of the sums, and releases what it has reserved.
@@ -126,6 +159,12 @@ pub(super) struct RequestQueue {
     deferred: bool,
 }
 
+/// The requests after the last write or sync, newest first.
+fn after_last_write(requests: &mut VecDeque<Waiting>) -> impl Iterator<Item = &mut Pending> {
+    let newest_first = requests.iter_mut().rev().map(|waiting| &mut waiting.request);
+    newest_first.take_while(|request| !request.is_in_flight())
+}
+
 impl RequestQueue {
     pub fn is_empty(&self) -> bool {
         self.requests.is_empty()
@@ -149,10 +188,17 @@ impl RequestQueue {
             || limits.turn_work < self.totals.parts * work::REQUEST
     }
 
-    /// The work of the writes and syncs in flight, as [`fairness`] counts it.
-    pub fn work_in_flight(&self) -> usize {
+    /// The writes and syncs in flight.
+    pub fn load(&self) -> Load {
         let Totals { in_flight, bytes, parts, .. } = self.totals;
-        if in_flight == 0 { 0 } else { fairness::work_of(in_flight, bytes, parts) }
+        if in_flight == 0 { Load::default() } else { Load { requests: in_flight, bytes, parts } }
+    }
+
+    /// Queues a write or a sync, and counts it towards the floor rate of heavy clients.
+    pub fn push_in_flight(&mut self, shared: &Shared, since_us: u64, request: Pending) {
+        let load = Load { requests: 1, bytes: request.bytes(), parts: request.parts() };
+        self.push(since_us, request);
+        shared.charge_fair_rate(load, self.load(), since_us);
     }
 
     /// Whether the queue holds a write or a sync.
@@ -219,31 +265,43 @@ impl RequestQueue {
         self.requests.push_front(waiting);
     }
 
-    /// Whether the queued reads are expected to stay within the limits on output and work. The
-    /// estimates are made only here, when a write or sync follows, so other reads do not pay for
-    /// them.
-    pub fn replies_fit(&mut self, state: &State, limits: &FlowLimits) -> bool {
-        let newest_first = self.requests.iter_mut().rev().map(|waiting| &mut waiting.request);
-        for request in newest_first.take_while(|request| !request.is_in_flight()) {
-            if !self.totals.fit(limits) {
-                break;
-            }
-            if state.has_ending_sessions() && matches!(request, Pending::Read { .. }) {
-                // The read may have to wait until a closing session's ephemerals are deleted, so no
-                // write may be queued after the read yet.
-                return false;
-            }
-            if let Pending::Read { header, body, expected: expected @ 0, work } = request {
-                (*expected, *work) =
-                    match estimate::of_read(state, header.op, body, self.largest_write) {
-                        Some(Estimate { bytes, work: Some(work) }) => (bytes, work),
-                        _ => (limits.output_bytes + 1, 0),
-                    };
+    /// Whether a write or sync may be queued behind the newest reads. Each of them must be cheap or
+    /// get a pin. They are planned only here, so other reads do not pay for the estimates.
+    pub fn plan_reads(&mut self, shared: &Shared, state: &State, turn: &mut Turn) -> bool {
+        let mut is_planned = true;
+        for request in after_last_write(&mut self.requests) {
+            let Pending::Read { header, body, expected, work, pin } = request else { continue };
+            if state.has_ending_sessions() {
+                // The read may have to wait until a closing session's ephemerals are deleted.
+                is_planned = false;
+            } else if *expected == 0 {
+                turn.spend(work::parse(body.len()));
+                match self.totals.plan_read(shared, state, (header.op, body), self.largest_write) {
+                    Some(plan) => (*expected, *work, *pin) = plan,
+                    None => is_planned = false,
+                }
                 self.totals.expected += *expected;
                 self.totals.work += *work;
             }
+            if !is_planned {
+                break;
+            }
         }
-        self.totals.fit(limits)
+        if !is_planned {
+            self.release_unused_pins();
+        }
+        is_planned
+    }
+
+    /// Frees the pins of the reads that have no write behind them, for other connections.
+    fn release_unused_pins(&mut self) {
+        for request in after_last_write(&mut self.requests) {
+            if let Pending::Read { expected, work, pin: pin @ Some(_), .. } = request {
+                self.totals.expected -= std::mem::take(expected);
+                self.totals.work -= std::mem::take(work);
+                *pin = None;
+            }
+        }
     }
 
     /// Replaces the write `xid` with `answer`, which is sent after the earlier replies. Returns

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use oxkeeper_proto::OpCode;
 use oxkeeper_proto::client::{ReplyHeader, XID_PING};
 
+use super::pause::{Limit, Pause};
 use super::request::{Batch, next_frame, split_request};
 use super::{ConnectionPhase, Inner};
 use crate::rate_limits::{Bucket, MAX_DELAY_US};
@@ -42,19 +43,22 @@ pub(super) struct Pacer {
 }
 
 impl Batch<'_> {
-    /// Returns until when `frame`, the first request of `input`, must wait, in monotonic µs.
+    /// Returns the delay of `frame`, the first request of `input`, if it must wait.
     #[inline]
-    pub(super) fn delay(&self, inner: &mut Inner, frame: &[u8], input: &[u8]) -> Option<u64> {
+    pub(super) fn delay(&self, inner: &mut Inner, frame: &[u8], input: &[u8]) -> Option<Pause> {
         if inner.meter.penalty.is_some()
             && opcode(inner, frame).is_some_and(|op| !EXEMPT.contains(&op))
-            && let Some(at_us) = inner.penalty_end_us(self.now_us, frame.len())
+            && let Some(until_us) = inner.penalty_end_us(self.now_us, frame.len())
         {
             self.client.keep_alive(self.now_us / 1000);
-            return Some(at_us);
+            return Some(Pause::Delay { limit: Limit::Guard, until_us });
         }
         match self.shared.rate_limits.generation() {
             0 => None,
-            generation => self.pace(inner, generation, frame, input),
+            generation => {
+                let until_us = self.pace(inner, generation, frame, input)?;
+                Some(Pause::Delay { limit: Limit::Rate, until_us })
+            }
         }
     }
 

@@ -11,7 +11,7 @@
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::OpCode;
-use oxkeeper_proto::client::RequestHeader;
+use oxkeeper_proto::client::{Id, RequestHeader};
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{
     Dialect, LongRead, ReadCall, ReadContext, Served, Step, WatchesPosition, work,
@@ -23,7 +23,7 @@ use super::output::{Outgoing, REPLY_HEAD};
 use super::stream::Stream;
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
-use crate::activity::CountReads;
+use crate::activity::{CountReads, Tally};
 use crate::large_lists;
 use crate::shared::Shared;
 
@@ -38,6 +38,28 @@ pub(super) struct ReadRequest<'a> {
 }
 
 impl ReadRequest<'_> {
+    /// Calls `with` for a connection that has the identities `ids`, and counts its reads in `tally`.
+    #[inline]
+    pub fn call<T>(
+        self,
+        dialect: Dialect,
+        ids: &[Id],
+        tally: &Tally,
+        with: impl FnOnce(&ReadCall<'_>) -> T,
+    ) -> T {
+        let ReadRequest { client, shared, state, header, body } = self;
+        let limits = shared.settings.keeper.read_limits(dialect, header.op);
+        let context = &ReadContext {
+            watcher: client.id,
+            session: client.session(),
+            ids,
+            settings: &shared.settings.auth,
+            limits: limits.unwrap_or(shared.settings.limits.multi_read),
+            reads: &CountReads(&shared.activity, tally),
+        };
+        with(&ReadCall { state, watches: &shared.watches, header, body, context })
+    }
+
     /// Whether this is a read of ClickHouse Keeper whose reply cannot be estimated cheaply.
     #[inline]
     pub fn is_unpredictable(&self, dialect: Dialect) -> bool {
@@ -78,11 +100,17 @@ impl Unfinished {
 }
 
 impl Inner {
-    /// Appends the reply to a read, whatever it costs. Returns the number of bytes appended.
-    pub(super) fn read_at_once(&mut self, request: ReadRequest<'_>, turn: &mut Turn) -> usize {
-        let (_, bytes) = self.serve(request, None, usize::MAX, turn);
+    /// Appends the reply to a read, unless it takes more work than `limit`. Returns the number of
+    /// bytes appended. The read must not be a setWatches.
+    pub(super) fn read_at_once(
+        &mut self,
+        request: ReadRequest<'_>,
+        limit: usize,
+        turn: &mut Turn,
+    ) -> Option<usize> {
+        let (Served::Done, bytes) = self.serve(request, None, limit, turn) else { return None };
         self.stats.reads += 1;
-        if self.close_if_watches_are_refused(request) { 0 } else { bytes }
+        Some(bytes)
     }
 
     /// Continues a read as far as the work limit and the output budget allow. Returns true if the
@@ -186,7 +214,7 @@ impl Inner {
 
     /// Looks for large child lists in a reply. ClickHouse's client has no limit on their size.
     #[inline]
-    fn note_large_reply(&self, request: ReadRequest<'_>, bytes: usize) {
+    pub(super) fn note_large_reply(&self, request: ReadRequest<'_>, bytes: usize) {
         let ReadRequest { client, shared, state, header, body } = request;
         if large_lists::min_bytes(shared) <= bytes as u64 && self.dialect() == Dialect::ZooKeeper {
             large_lists::note_read(shared, state, client, header.op, body);
@@ -198,18 +226,15 @@ impl Inner {
         request: ReadRequest<'_>,
         with: impl FnOnce(&ReadCall<'_>, &mut Outgoing) -> T,
     ) -> T {
-        let ReadRequest { client, shared, state, header, body } = request;
-        let multi_read = shared.settings.keeper.read_limits(self.dialect(), header.op);
-        let multi_read = multi_read.unwrap_or(shared.settings.limits.multi_read);
-        let context = &ReadContext {
-            watcher: client.id,
-            session: client.session(),
-            ids: &self.ids,
-            settings: &shared.settings.auth,
-            limits: multi_read,
-            reads: &CountReads(&shared.activity, &self.read),
-        };
-        with(&ReadCall { state, watches: &shared.watches, header, body, context }, &mut self.out)
+        request.call(self.dialect(), &self.ids, &self.read, |call| with(call, &mut self.out))
+    }
+
+    /// Lets a read take effect whose reply is built in steps.
+    pub(super) fn new_long_read(&mut self, request: ReadRequest<'_>) -> LongRead {
+        let dialect = self.dialect();
+        let mut read = self.with_call(request, |call, _| LongRead::begin(dialect, call));
+        read.limit_memory(request.shared.guard.max_reply_bytes());
+        read
     }
 
     /// Begins a long read, unless it must wait for other long reads or for the output budget. The
@@ -236,8 +261,7 @@ impl Inner {
         if self.dialect().streams(header.op) {
             return self.begin_stream(request, charge, position, turn);
         }
-        let mut read = self.with_call(request, |call, _| LongRead::begin(call));
-        read.limit_memory(shared.guard.max_reply_bytes());
+        let read = self.new_long_read(request);
         let running = Unfinished::Running { read, charge, _position: position };
         self.continue_long_read(request, running, turn)
     }

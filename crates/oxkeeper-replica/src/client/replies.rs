@@ -3,8 +3,8 @@
 //! The replica completes the write or sync at the front of the queue. The reads that follow it are
 //! answered in one of two ways:
 //!
-//! - If another write or sync follows them, they are answered at once, because they must not see
-//!   that write. It was admitted only because they were expected to be small and cheap.
+//! - If another write or sync follows them, they take effect at once, because they must not see
+//!   that write. Cheap ones are also answered at once, and costly ones are [pinned](super::pinned).
 //! - Otherwise they are answered while the output and the server's output budget have capacity, and
 //!   the [turn](super::turn) lasts. The rest is deferred to the connection's task. That takes no
 //!   input meanwhile, so no later write of the session can be applied first.
@@ -56,7 +56,6 @@ impl Client {
         }
         shared.metrics.updatelatency.record(ms_between(since_us, now_us));
         shared.metrics.write_latency.record(now_us.saturating_sub(since_us), 1);
-        shared.fairness.note_latency(now_us.saturating_sub(since_us));
         inner.pending.pop(shared);
         inner.meter.note_write(shared, outcome);
         put_reply(inner.out.frames(), xid, state.last_zxid(), op, outcome);
@@ -217,7 +216,7 @@ impl Inner {
                     client.connection.free(body.into());
                 }
             }
-            Pending::Read { header, body, expected, .. } => {
+            Pending::Read { header, body, expected, pin, .. } => {
                 let was_full = self.out.is_full(&shared.settings.flow);
                 let read = ReadRequest { client, shared, state, header, body: &body };
                 if state.is_deleting_ephemerals() && read.waits_for_close() {
@@ -230,11 +229,20 @@ impl Inner {
                     self.phase = ConnectionPhase::Closing;
                     return Ok(());
                 }
-                let bytes = self.read_at_once(read, turn);
-                if !was_full || bytes <= expected {
-                    self.out.note_paced(bytes);
-                } else {
-                    self.out.move_to_backlog(shared, (header.op, body), bytes);
+                let limit = match (&pin, OpCode::from_code(header.op)) {
+                    // A getData copies its data whatever the limit is.
+                    (Some(_), Some(OpCode::GetData)) => None,
+                    (Some(_), _) => Some(turn.limit()),
+                    // A multiRead can multiply a znode that has grown since the estimate.
+                    (None, Some(OpCode::MultiRead)) => Some(shared.settings.flow.turn_work),
+                    (None, _) => Some(usize::MAX),
+                };
+                match limit.and_then(|limit| self.read_at_once(read, limit, turn)) {
+                    None => self.pin_read(read, pin, turn),
+                    Some(bytes) if was_full && expected < bytes && pin.is_none() => {
+                        self.out.move_to_backlog(shared, (header.op, body), bytes);
+                    }
+                    Some(bytes) => self.out.note_paced(bytes),
                 }
             }
             Pending::Failed { xid, code, close } => {

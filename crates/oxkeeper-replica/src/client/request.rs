@@ -1,6 +1,7 @@
 //! Parses a connection's input. Each request is answered, queued, or passed to the replica.
 
 mod keeper;
+mod limits;
 pub(super) mod long;
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use oxkeeper_state::auth::{AuthFailed, authenticate};
 use oxkeeper_state::prepare::WriteCost;
 use oxkeeper_state::serve::work;
 
+use super::pause::{Limit, Pause};
 use super::queue::Pending;
 use super::reads::ReadRequest;
 use super::turn::Turn;
@@ -25,9 +27,6 @@ use crate::hot_paths::{self, Chosen};
 use crate::keeper::SystemPath;
 use crate::replica::Input;
 use crate::shared::{Service, Shared};
-
-/// Bytes that a request in flight takes in addition to its frame and identities, roughly.
-const REQUEST_OVERHEAD: usize = 100;
 
 /// The state of one call of [`Client::on_input`].
 pub(super) struct Batch<'a> {
@@ -65,10 +64,9 @@ impl Batch<'_> {
         let (fairness, session) = (&self.shared.fairness, self.client.session());
         let mut progress = Progress::default();
         let flow = &self.shared.settings.flow;
-        let mut keeps_ticket = false;
         while progress.close.is_none() {
-            if let Some(paused) = self.must_pause(inner) {
-                progress.paused = paused;
+            progress.pause = self.pause_of_connection(inner);
+            if progress.pause.is_some() || inner.is_closing() {
                 break;
             }
             if inner.is_in_long_request() {
@@ -80,37 +78,10 @@ impl Batch<'_> {
                     self.begin_long_request(inner, buf, &mut progress);
                     break;
                 }
-                Ok(Some(frame)) if waits_for_barrier(inner, frame) || !self.turn.admits_more() => {
-                    progress.paused = true;
-                    break;
-                }
                 Ok(Some(frame)) => {
-                    if let Some(at_us) = self.delay(inner, frame, &buf[progress.consumed..]) {
-                        (progress.paused, progress.resume_us) = (true, Some(at_us));
+                    progress.pause = self.pause_of_request(inner, frame, &buf[progress.consumed..]);
+                    if progress.pause.is_some() {
                         break;
-                    }
-                    if !inner.pending.is_empty() && self.reads_system_path(inner, frame) {
-                        // This read may enable Keeper's features, which must not affect the
-                        // requests already queued. Wait until those are answered.
-                        progress.paused = true;
-                        break;
-                    }
-                    if goes_to_replica(inner, frame) {
-                        // Queued reads cannot be postponed once a write follows them. So the write
-                        // waits unless the reads fit the limits on output and work.
-                        if !inner.pending.replies_fit(self.state, flow) {
-                            progress.paused = true;
-                            break;
-                        }
-                        let work = inner.pending.work_in_flight();
-                        if self.shared.exceeds_fair_share(work, self.now_ms()) {
-                            progress.paused = true;
-                            break;
-                        }
-                        if !self.reserve(inner, frame) {
-                            (progress.paused, keeps_ticket) = (true, true);
-                            break;
-                        }
                     }
                     progress.consumed += 4 + frame.len();
                     progress.close = self.frame(inner, frame).err();
@@ -135,10 +106,11 @@ impl Batch<'_> {
                 }
             }
         }
-        if !keeps_ticket {
+        if progress.pause != Some(Pause::Limit(Limit::ServerQueue)) {
             // The connection is not waiting for admission, so free its capacity for others.
             self.shared.admission.cancel(flow, &mut inner.ticket);
         }
+        self.count_pause(inner, &progress, buf);
         progress.login = self.login.take();
         progress.reads = self.reads;
         let metrics = &self.shared.metrics;
@@ -148,7 +120,8 @@ impl Batch<'_> {
             stats.sent.fetch_add(self.reads, Ordering::Relaxed);
             stats.answered(0, self.reads);
         }
-        if self.reads == 1 && inner.stats.last_op != OpCode::Ping.code() && !progress.paused {
+        if self.reads == 1 && inner.stats.last_op != OpCode::Ping.code() && progress.pause.is_none()
+        {
             fairness.note_read(session, read_bytes(inner), self.now_ms());
         }
         self.operations.flush(&self.shared.activity);
@@ -162,50 +135,8 @@ impl Batch<'_> {
         progress
     }
 
-    /// Reserves the bytes of a write or sync. Returns false if the connection must wait for them.
-    fn reserve(&mut self, inner: &mut Inner, frame: &[u8]) -> bool {
-        // The identities travel to the leader with every request.
-        let ids: usize = inner.ids.iter().map(|id| id.scheme.len() + id.id.len()).sum();
-        self.reservation = self.shared.admission.reserve(
-            &self.shared.settings.flow,
-            frame.len() + ids + REQUEST_OVERHEAD,
-            inner.pending.bytes(),
-            &mut inner.ticket,
-            &self.client.connection,
-        );
-        self.reservation.is_some()
-    }
-
     fn take_reservation(&mut self) -> Reservation {
         self.reservation.take().expect("a write or sync has reserved its bytes")
-    }
-
-    /// Returns `None` if another frame may be taken, `Some(true)` if the connection must wait to be
-    /// woken, and `Some(false)` if it is closing.
-    fn must_pause(&self, inner: &mut Inner) -> Option<bool> {
-        let limits = &self.shared.settings.limits;
-        let flow = &self.shared.settings.flow;
-        let outstanding = self.shared.outstanding();
-        match inner.phase {
-            ConnectionPhase::Connecting => Some(true),
-            _ if inner.login.is_some() => Some(true),
-            ConnectionPhase::Closing => Some(false),
-            _ if inner.pending.is_deferred() => Some(true),
-            _ if inner.pending.is_empty() => inner.out.is_full(flow).then_some(true),
-            // Throttle only if a request is pending, so each connection can always have one.
-            _ => {
-                let throttled =
-                    limits.throttle_max_requests > 0 && outstanding >= limits.throttle_max_requests;
-                if throttled {
-                    count(&self.shared.metrics.request_throttle_wait_count);
-                    inner.throttled_since_ms.get_or_insert(self.now_ms());
-                }
-                let full = inner.pending.is_full(flow)
-                    || outstanding > limits.global_outstanding
-                    || inner.out.is_full(flow);
-                (throttled || full).then_some(true)
-            }
-        }
     }
 
     /// Handles one frame. An error is the reason to close the connection at once.
@@ -381,7 +312,8 @@ impl Batch<'_> {
         } else {
             self.shared.add_outstanding(1);
             let body = long_body.unwrap_or_else(|| body.into());
-            inner.pending.push(self.now_us, Pending::Read { header, body, expected: 0, work: 0 });
+            let read = Pending::Read { header, body, expected: 0, work: 0, pin: None };
+            inner.pending.push(self.now_us, read);
             if is_next {
                 inner.pending.defer(self.shared);
             }
@@ -459,7 +391,7 @@ impl Batch<'_> {
         }
         let reservation = self.take_reservation();
         let sync = Pending::Sync { xid: header.xid, body: echo.into(), reservation };
-        inner.pending.push(self.now_us, sync);
+        inner.pending.push_in_flight(self.shared, self.now_us, sync);
         self.inputs.push(Input::Sync {
             client: self.client.clone(),
             xid: header.xid,
@@ -497,7 +429,7 @@ impl Batch<'_> {
         let (op, WriteCost { znodes, .. }) = self.classify_write(inner, op, body);
         let (op, parts) = (op.code(), u32::try_from(znodes).unwrap_or(u32::MAX));
         let write = Pending::Write { xid, op, large, parts, reservation };
-        inner.pending.push(self.now_us, write);
+        inner.pending.push_in_flight(self.shared, self.now_us, write);
         self.inputs.push(Input::Request {
             client: self.client.clone(),
             xid,
@@ -518,19 +450,6 @@ pub(super) fn split_request<'a>(
     let mut reader = Reader::new(frame);
     let xid = if inner.wide_xids.is_some() { reader.long()? } else { reader.int()?.into() };
     Ok((xid, reader.int()?, reader.rest()))
-}
-
-/// Whether the request must wait until the earlier writes of its resumed session are applied.
-fn waits_for_barrier(inner: &Inner, frame: &[u8]) -> bool {
-    inner.awaits_barrier
-        && split_request(inner, frame).is_ok_and(|(_, op, _)| !super::barrier::is_exempt(op))
-}
-
-/// Whether `frame` is a write or a sync.
-fn goes_to_replica(inner: &Inner, frame: &[u8]) -> bool {
-    let op = split_request(inner, frame).ok().and_then(|(_, op, _)| OpCode::from_code(op));
-    inner.phase == ConnectionPhase::Established
-        && op.is_some_and(|op| op.needs_quorum() || op == OpCode::CloseSession)
 }
 
 /// Increments a counter.

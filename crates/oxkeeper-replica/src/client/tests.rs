@@ -3,6 +3,7 @@ mod budget;
 mod fan_out;
 mod hot_paths;
 mod keeper;
+mod pinned;
 mod turns;
 mod usage;
 
@@ -46,7 +47,7 @@ impl Connection for Busy {
     fn write(&self, client: &Client) -> Written {
         let task = self.client.get().unwrap();
         let progress = task.on_input(&self.shared, &self.input, 0, &mut Vec::new());
-        assert_eq!(progress.paused, !self.input.is_empty());
+        assert_eq!(progress.pause.is_some(), !self.input.is_empty());
         client.take_output(&mut Vec::new());
         Written::All
     }

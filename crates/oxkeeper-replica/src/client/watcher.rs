@@ -29,6 +29,11 @@ impl Client {
         self.inner.lock().out.has_backlog()
     }
 
+    /// Whether the next output is a reply that [`Self::on_input`] has yet to build.
+    pub fn awaits_pinned_read(&self) -> bool {
+        self.inner.lock().out.next_gap().is_some()
+    }
+
     /// Whether the client has left so many notifications unread that they should not be parked.
     pub fn is_slow_reader(&self) -> bool {
         output::SLOW_READER_BYTES <= self.unread()

@@ -164,33 +164,34 @@ impl<'a> Task<'a> {
                 self.read_ahead().await;
             }
         }
+        let is_paused = progress.pause.is_some();
         if progress.rests {
             Box::pin(sleep(REST)).await;
         }
         if !complete {
             return Ok(());
         }
-        if self.socket.take_turn_ended() || progress.paused && written > LONG_WRITE {
+        if self.socket.take_turn_ended() || is_paused && written > LONG_WRITE {
             // A client that reads as fast as its replies are built never makes this task wait. Its
             // pings are not parsed meanwhile, and other tasks need the thread.
-            if progress.paused {
+            if is_paused {
                 self.keep_alive();
             }
             yield_now().await;
         }
-        if progress.paused && self.client.has_backlog() {
+        if is_paused && self.client.has_backlog() && !self.client.awaits_pinned_read() {
             return Box::pin(self.send_backlog()).await;
         }
-        match progress.paused {
+        match progress.pause {
             // The pause may have been due to the output that was just written, or to the login.
-            true if written > 0 || progress.login.is_some() => Ok(()),
-            true => self.wait_for_server(progress.resume_us).await,
-            false if progress.is_partial => Box::pin(self.wait_for_next_part()).await,
-            false if self.lacks_upload_slot() => {
+            Some(_) if written > 0 || progress.login.is_some() => Ok(()),
+            Some(pause) => self.wait_for_server(pause.until_us()).await,
+            None if progress.is_partial => Box::pin(self.wait_for_next_part()).await,
+            None if self.lacks_upload_slot() => {
                 Box::pin(self.wait_for_upload_slot()).await;
                 Ok(())
             }
-            false => self.wait_for_input().await,
+            None => self.wait_for_input().await,
         }
     }
 

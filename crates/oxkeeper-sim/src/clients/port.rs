@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use oxkeeper_proto::keeper::Features;
+use oxkeeper_replica::client::pause::{Limit, Pause};
 use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::{Client, Connection, Input, Service, Written};
 
@@ -163,6 +164,9 @@ impl World<'_> {
         let progress =
             client.on_input(&process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
         let mut taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
+        if client.awaits_pinned_read() {
+            self.summary.count_event("read pinned before a write");
+        }
         let (stalled, reads_at) = self.faults.stalled_reader;
         let closing = (stalled != id || reads_at <= self.now) && client.take_output(&mut output);
         let has_next_part = !output.is_empty() && client.has_backlog();
@@ -203,7 +207,7 @@ impl World<'_> {
         let limit = self.plan.features.flow_limits.output_bytes;
         let checked = accepted.replies.check(replies, limit);
         checked.map_err(|broken| broken.by(format_args!("s{}", server + 1)))?;
-        if std::mem::take(&mut accepted.arrived) && progress.paused && served {
+        if std::mem::take(&mut accepted.arrived) && progress.pause.is_some() && served {
             // Pings stay unparsed while the connection is held back.
             client.keep_alive(mono_ms);
             self.checks.clients.lives.heard(id, server, incarnation, client.session(), mono_ms);
@@ -211,14 +215,22 @@ impl World<'_> {
         }
         if served {
             self.follow_set_watches(server, id, &client);
-            self.follow_rate(server, &client, &taken, progress.resume_us)?;
+            let mut resume_us = progress.pause.and_then(Pause::until_us);
+            if progress.pause.and_then(Pause::limit) == Some(Limit::Fairness)
+                && let Some(at_us) = resume_us.take()
+            {
+                // The checks of rate limits do not apply, because a reply also ends this pause.
+                let delay = (at_us.div_ceil(1000) - mono_ms) * 1000;
+                self.after(delay, Event::ClientTask { conn: id });
+            }
+            self.follow_rate(server, &client, &taken, resume_us)?;
             self.follow_frames(server, id, client.session(), &taken);
         }
         if answers {
             self.check_not_expired(server, client.session(), client.timeout_ms(), punctual_since)?;
         }
         self.check_admitted(server)?;
-        self.check_flow(server, &client, inputs.len())?;
+        self.check_flow(server, &client, inputs.len(), progress.pause)?;
         if exhausts_budget {
             self.summary.count_event("output budget exhausted");
         }
@@ -237,7 +249,7 @@ impl World<'_> {
         }
         if !output.is_empty() {
             self.send(id, 0, Message::Bytes(output));
-            if progress.paused || client.has_large_output() {
+            if progress.pause.is_some() || client.has_large_output() {
                 // The task goes on when the socket has taken the output. Until then, large output
                 // counts against the budget of all connections.
                 let delay = self.dice.below(if client.has_large_output() { 30_000 } else { 2_000 });

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::keeper::has_reply_limit;
 use super::multi_read::{MAX_REPLY_BYTES, name_size};
-use super::{Read, ReadCall, Reads, work};
+use super::{Dialect, Read, ReadCall, Reads, work};
 use crate::tree::{ReadView, Source};
 use crate::{NodeId, State};
 
@@ -101,8 +101,9 @@ fn estimate(state: &State, gap: &Gap) -> usize {
 
 impl LongRead {
     /// Begins a read for which [`ReadCall::serve`] has returned [`super::Served::TooCostly`].
-    pub fn begin(call: &ReadCall<'_>) -> LongRead {
-        let read = Read { gaps: Some(Default::default()), ..Read::new(call, usize::MAX) };
+    pub fn begin(dialect: Dialect, call: &ReadCall<'_>) -> LongRead {
+        assert!(!dialect.streams(call.header.op), "such a read is a `KeeperStream`");
+        let read = Read { gaps: Some(Default::default()), dialect, ..Read::new(call, usize::MAX) };
         let mut outline = Vec::new();
         read.reply(call.header, call.body, &mut outline);
         let mut gaps = read.gaps.unwrap_or_default().into_inner();

@@ -8,6 +8,7 @@ use oxkeeper_state::serve::work;
 
 use super::{Batch, split_request};
 use crate::client::input_budget::Share;
+use crate::client::pause::{Limit, Pause};
 use crate::client::{Inner, Progress};
 
 /// A client is closed if it stops sending an oversized request for this long while other such
@@ -71,7 +72,7 @@ impl Batch<'_> {
             self.turn.interrupt();
         }
         if progress.consumed > 0 || !inner.pending.is_empty() {
-            progress.paused = true;
+            progress.pause = Some(Pause::EarlierRequests);
             return;
         }
         let xid = inner.wide_xids.as_mut().map_or(xid as i32, |xids| xids.narrow(xid, op));
@@ -98,7 +99,8 @@ impl Batch<'_> {
         let (part, now_ms) = (&buf[..buf.len().min(request.missing)], self.now_ms());
         progress.is_partial = true;
         if !part.is_empty() && !request.share.grow(part.len(), &self.client.connection) {
-            (request.times_ms, progress.paused) = (None, true);
+            request.times_ms = None;
+            progress.pause = Some(Pause::Limit(Limit::ServerQueue));
             return;
         }
         let (began_ms, last_ms) = request.times_ms.get_or_insert((now_ms, now_ms));
@@ -116,7 +118,7 @@ impl Batch<'_> {
             let header = request.header;
             inner.stats.received += 1;
             progress.close = self.request(inner, header, &[]).err();
-            progress.paused = true;
+            progress.pause = Some(Pause::Turn);
             self.turn.interrupt();
         } else if is_slow && request.share.delays_others() {
             progress.close = Some(

@@ -66,7 +66,7 @@ impl Peer {
         let progress = self.client.on_input(shared, &self.input, 0, &mut inputs);
         assert_eq!(progress.close, None);
         self.input.drain(..progress.consumed);
-        assert!(progress.paused || self.input.is_empty());
+        assert!(progress.pause.is_some() || self.input.is_empty());
         inputs.len()
     }
 
@@ -219,14 +219,16 @@ fn deferring_reads_wakes_a_task_that_had_taken_all_its_input() {
 }
 
 #[test]
-fn a_write_waits_until_the_large_reads_before_it_are_answered() {
+fn a_write_waits_for_more_large_reads_than_the_server_pins() {
     let shared = small_server();
     let mut peer = Peer::new(&shared, 2);
-    peer.send(1, OpCode::Sync, 0).send(2, OpCode::GetData, 0).send(1, OpCode::SetData, 0);
+    peer.send(1, OpCode::Sync, 0).send(17, OpCode::GetData, 0).send(1, OpCode::SetData, 0);
     assert_eq!(peer.run(&shared), 1);
     peer.client.complete_sync(&shared, &shared.state.read(), 0);
     assert_eq!((peer.run(&shared), peer.receive().len()), (0, 2));
-    assert_eq!((peer.run(&shared), peer.receive().len()), (0, 1));
+    for _ in 0..16 {
+        assert_eq!((peer.run(&shared), peer.receive().len()), (0, 1));
+    }
     assert_eq!(peer.run(&shared), 1);
 }
 

@@ -7,7 +7,7 @@ use oxkeeper_proto::keeper::{self, KeeperRead};
 use super::back_pressure::Peer;
 use super::*;
 
-fn read_flags(peer: &mut Peer, xid: i32) {
+pub(super) fn read_flags(peer: &mut Peer, xid: i32) {
     let read = KeeperRead::new(OpCode::GetData, keeper::FEATURE_FLAGS);
     request(&mut peer.input, xid, OpCode::GetData, |out| read.encode(out));
 }

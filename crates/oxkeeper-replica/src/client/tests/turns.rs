@@ -10,10 +10,10 @@ use crate::client::long_reads::MAX_RUNNING;
 use crate::limits::FlowLimits;
 
 const TURN_WORK: usize = 400;
-const NOTIFICATION: i32 = -1;
+pub(super) const NOTIFICATION: i32 = -1;
 
 /// Creates a server on which `/a` has `children` child znodes.
-fn server(children: usize) -> Shared {
+pub(super) fn server(children: usize) -> Shared {
     let flow = FlowLimits { turn_work: TURN_WORK, ..FlowLimits::DEFAULT };
     let (shared, _) = connected_to(ClientPortSettings { flow, ..Default::default() });
     (0..children).for_each(|n| create(&shared, None, &format!("/a/{n:04}")));
@@ -21,7 +21,7 @@ fn server(children: usize) -> Shared {
 }
 
 /// Creates a znode, and sends the resulting notifications to `watcher`.
-fn create(shared: &Shared, watcher: Option<&Peer>, path: &str) {
+pub(super) fn create(shared: &Shared, watcher: Option<&Peer>, path: &str) {
     let (mut state, mut watches) = (shared.state.write(), shared.watches.lock());
     let txn = Txn::Create(CreateTxn {
         op: OpCode::Create,
@@ -41,7 +41,7 @@ fn create(shared: &Shared, watcher: Option<&Peer>, path: &str) {
 }
 
 /// Runs the task as long as it wakes itself. Returns the frames of each turn.
-fn turns(shared: &Shared, peer: &mut Peer) -> Vec<Vec<(i32, usize)>> {
+pub(super) fn turns(shared: &Shared, peer: &mut Peer) -> Vec<Vec<(i32, usize)>> {
     let mut turns = Vec::new();
     peer.woken();
     loop {
@@ -120,7 +120,7 @@ fn short_turns_add_up_until_the_task_must_yield() {
     let mut ping = Vec::new();
     request(&mut ping, -2, OpCode::Ping, |_| {});
     for _ in 0..10 * TURN_WORK / work::REQUEST {
-        assert!(!client.on_input(&shared, &ping, 0, &mut Vec::new()).paused);
+        assert_eq!(client.on_input(&shared, &ping, 0, &mut Vec::new()).pause, None);
     }
     assert_eq!(yields.0.load(Ordering::Relaxed), 10);
 }
@@ -137,9 +137,10 @@ fn the_replica_leaves_costly_reads_after_a_write_to_the_task() {
 }
 
 #[test]
-fn a_write_waits_until_the_costly_reads_before_it_are_answered() {
+fn without_a_pin_a_write_waits_until_the_costly_reads_before_it_are_answered() {
     for op in [OpCode::GetChildren, OpCode::GetAllChildrenNumber] {
         let shared = server(1000);
+        let _taken: Vec<_> = std::iter::from_fn(|| shared.pins.plan()).collect();
         let mut peer = Peer::new(&shared, 2);
         peer.send(1, OpCode::SetData, 0).send(1, op, 0).send(1, OpCode::SetData, 0);
         assert_eq!(peer.run(&shared), 1);

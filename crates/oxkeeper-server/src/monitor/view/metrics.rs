@@ -35,6 +35,11 @@ impl View<'_> {
         metrics.extend(self.disks().metrics(self.config.quorum.is_some()));
         self.evidence_metrics(&mut metrics);
         self.failure_metrics(&mut metrics);
+        let pauses = self.port.shared.metrics.connection_pauses.iter();
+        metrics.extend(
+            pauses
+                .map(|(limit, count)| Metric::counter("connection_pauses_total", count).of(limit)),
+        );
         if let Some(backup) = &self.inspector.backup {
             let status = backup.status();
             metrics.extend(backup_metrics(&status));

@@ -30,7 +30,7 @@ impl World {
         limit: usize,
         mut between: impl FnMut(&mut World),
     ) -> Vec<u8> {
-        let mut read = self.with_call(op, body, LongRead::begin);
+        let mut read = self.with_call(op, body, |call| LongRead::begin(Dialect::ZooKeeper, call));
         loop {
             between(self);
             let (step, work) = read.step(&self.state, &(), limit);
@@ -120,7 +120,9 @@ fn a_reply_in_steps_has_the_bytes_of_a_reply_at_once() {
 #[test]
 fn a_long_read_sets_its_watch_when_it_begins_and_is_lost_with_its_state() {
     let world = crowded();
-    let mut read = world.with_call(OpCode::GetChildren, &path_and_watch("/p", 1), LongRead::begin);
+    let mut read = world.with_call(OpCode::GetChildren, &path_and_watch("/p", 1), |call| {
+        LongRead::begin(Dialect::ZooKeeper, call)
+    });
     assert_eq!(world.modes("/p"), Modes::CHILD);
     assert_eq!(read.step(&crowded().state, &(), 10).0, Step::Lost);
 }
