@@ -49,7 +49,7 @@ enum Chunk {
         body: Bytes,
     },
     Notifications(Selection),
-    /// The place of a reply that is not built yet, or of its rest.
+    /// The place of a reply that is not built yet.
     Pinned(Box<PinnedRead>),
 }
 
@@ -88,8 +88,8 @@ impl Backlog {
     }
 
     /// The pinned read whose reply is the next output.
-    pub fn next_pinned(&self) -> Option<&PinnedRead> {
-        if let Chunk::Pinned(read) = self.chunks.front()? { Some(read) } else { None }
+    pub fn next_pinned(&mut self) -> Option<&mut PinnedRead> {
+        if let Chunk::Pinned(read) = self.chunks.front_mut()? { Some(read) } else { None }
     }
 
     pub fn push_pinned(&mut self, read: Box<PinnedRead>) {
@@ -97,25 +97,13 @@ impl Backlog {
         self.pinned += 1;
     }
 
-    /// Removes [`Self::next_pinned`].
-    pub fn pop_pinned(&mut self) -> Option<Box<PinnedRead>> {
-        let is_pinned = |chunk: &mut Chunk| matches!(chunk, Chunk::Pinned(_));
-        let Chunk::Pinned(read) = self.chunks.pop_front_if(is_pinned)? else { return None };
+    /// Replaces [`Self::next_pinned`] with its reply.
+    pub fn replace_pinned(&mut self, reply: Vec<u8>) {
+        assert!(self.next_pinned().is_some(), "only the next output is built");
         self.pinned -= 1;
-        Some(read)
-    }
-
-    /// Puts `part` before all other output, followed by the read if its reply is `unfinished`.
-    pub fn prepend(&mut self, part: Vec<u8>, unfinished: Option<Box<PinnedRead>>) {
-        if let Some(read) = unfinished {
-            self.chunks.push_front(Chunk::Pinned(read));
-            self.pinned += 1;
-        }
-        if !part.is_empty() {
-            self.sizes.own += part.len();
-            self.sizes.paced += part.len();
-            self.chunks.push_front(Chunk::Own { paced: part.len(), bytes: part });
-        }
+        self.sizes.own += reply.len();
+        self.sizes.paced += reply.len();
+        self.chunks[0] = Chunk::Own { paced: reply.len(), bytes: reply };
     }
 
     /// The bytes that the list of chunks takes.

@@ -3,10 +3,12 @@
 use std::borrow::Cow;
 
 use oxkeeper_proto::client::{Acl, MultiHeader};
-use oxkeeper_proto::keeper::KeeperRead;
+use oxkeeper_proto::keeper::{ChildFilter, KeeperRead};
 use oxkeeper_proto::{Decode, OpCode, Reader};
 use oxkeeper_state::serve::{estimate_names, work};
 use oxkeeper_state::{State, Tree};
+
+use super::budget::LARGE_OUTPUT;
 
 /// Bytes of a reply without data: the length prefix, the header and a stat, rounded up.
 pub(super) const FIXED_BYTES: usize = 100;
@@ -20,6 +22,8 @@ pub(super) struct Estimate {
     pub bytes: usize,
     /// Units of [`work`], excluding copying the reply. `None` if there is no cheap estimate.
     pub work: Option<usize>,
+    /// Whether the read can be [pinned](super::pinned). A list that looks at each child cannot.
+    pub can_pin: bool,
 }
 
 /// Estimates a read in a time that follows the length of its request, or returns `None` if that is
@@ -34,19 +38,32 @@ pub(super) fn of_read(
     largest_write: usize,
 ) -> Option<Estimate> {
     let mut body = Reader::new(body);
-    let op = OpCode::from_code(op)?;
-    if op != OpCode::MultiRead {
-        let path = Cow::<str>::decode(&mut body).ok();
-        return of_path(state, op, path.as_deref(), largest_write);
+    match OpCode::from_code(op)? {
+        OpCode::MultiRead => of_multi_read(state, &mut body, largest_write),
+        OpCode::FilteredList => {
+            of_part(state, &KeeperRead::decode(op, &mut body).ok()?, largest_write)
+        }
+        op => of_path(state, op, Cow::<str>::decode(&mut body).ok().as_deref(), largest_write),
     }
+}
+
+fn of_multi_read(state: &State, body: &mut Reader<'_>, largest_write: usize) -> Option<Estimate> {
     let (mut bytes, mut work) = (FIXED_BYTES, work::REQUEST);
-    while let MultiHeader { kind, done: false, .. } = MultiHeader::decode(&mut body).ok()? {
-        let read = KeeperRead::decode(kind, &mut body).ok()?;
-        let part = of_path(state, read.op, Some(&read.path), largest_write)?;
+    while let MultiHeader { kind, done: false, .. } = MultiHeader::decode(body).ok()? {
+        let part = of_part(state, &KeeperRead::decode(kind, body).ok()?, largest_write)?;
+        // Any multiRead is pinned if it outgrows its estimate.
+        if !part.can_pin {
+            return None;
+        }
         bytes += part.bytes;
         work += part.work?;
     }
-    Some(Estimate { bytes, work: Some(work) })
+    Some(Estimate { bytes, work: Some(work), can_pin: true })
+}
+
+fn of_part(state: &State, read: &KeeperRead<'_>, largest_write: usize) -> Option<Estimate> {
+    let estimate = of_path(state, read.op, Some(&read.path), largest_write)?;
+    Some(Estimate { can_pin: read.filter == ChildFilter::All, ..estimate })
 }
 
 fn of_path(
@@ -75,6 +92,7 @@ fn of_path(
         OpCode::GetAllChildrenNumber => {
             (0, (children == 0 || node == Some(Tree::ROOT)).then_some(0))
         }
+        OpCode::GetEphemerals | OpCode::WhoAmI => (LARGE_OUTPUT, None),
         OpCode::Ping
         | OpCode::Exists
         | OpCode::AddWatch
@@ -83,5 +101,6 @@ fn of_path(
         _ => return None,
     };
     let lookup = work::REQUEST + work::parse(path.map_or(0, str::len)) + acl.len();
-    Some(Estimate { bytes: FIXED_BYTES + bytes, work: visited.map(|visited| lookup + visited) })
+    let work = visited.map(|visited| lookup + visited);
+    Some(Estimate { bytes: FIXED_BYTES + bytes, work, can_pin: true })
 }

@@ -316,8 +316,11 @@ impl Outgoing {
     /// the frame's header.
     pub fn put_part(&mut self, shared: &Shared, part: Vec<u8>) {
         self.record_sizes(shared);
-        if !part.is_empty() && !self.is_in_frame() {
-            record_reply(shared, &part);
+        if let Some(len) = part.first_chunk().filter(|_| !self.is_in_frame()) {
+            let mut sizes = FrameSizes::default();
+            sizes.add(u32::from_be_bytes(*len) as usize, false);
+            shared.metrics.response_bytes.fetch_add(sizes.replies, Ordering::Relaxed);
+            shared.stats.responses(&sizes);
             self.held.get_or_insert_default().is_in_frame = true;
         }
         self.note_paced(part.len());
@@ -325,10 +328,9 @@ impl Outgoing {
         self.measured = self.bytes.len();
     }
 
-    /// Whether a part of a reply has been built, and the rest has not.
+    /// Whether [`Self::put_part`] has begun a frame that is not complete.
     pub fn is_in_frame(&self) -> bool {
         self.held.as_ref().is_some_and(|held| held.is_in_frame)
-            || self.next_gap().is_some_and(|read| read.has_begun_reply)
     }
 
     /// Leaves a gap for the reply to `read`. All later output waits until it is filled.
@@ -338,23 +340,14 @@ impl Outgoing {
     }
 
     /// The read of the first gap, if all output before it was taken.
-    pub fn next_gap(&self) -> Option<&PinnedRead> {
-        self.backlog.as_ref()?.next_pinned()
+    pub fn next_gap(&mut self) -> Option<&mut PinnedRead> {
+        self.backlog.as_mut()?.next_pinned()
     }
 
-    /// Removes [`Self::next_gap`]. The caller must then call [`Self::fill_gap`] or discard the output.
-    pub fn take_gap(&mut self) -> Option<Box<PinnedRead>> {
-        self.backlog.as_mut()?.pop_pinned()
-    }
-
-    /// Puts the next `part` of a reply into its gap, which stays if the read is `unfinished`.
-    pub fn fill_gap(
-        &mut self,
-        shared: &Shared,
-        part: Vec<u8>,
-        unfinished: Option<Box<PinnedRead>>,
-    ) {
-        self.backlog.get_or_insert_default().prepend(part, unfinished);
+    /// Puts the reply to [`Self::next_gap`] in its place.
+    pub fn fill_gap(&mut self, shared: &Shared, reply: Vec<u8>) {
+        record_frames(shared, &reply);
+        self.backlog.get_or_insert_default().replace_pinned(reply);
         self.charge.set(&shared.output_budget, self.queued());
     }
 
@@ -388,15 +381,6 @@ impl Outgoing {
             self.measured = self.bytes.len();
         }
     }
-}
-
-/// Counts the reply that begins with `head` in the server's statistics.
-pub(super) fn record_reply(shared: &Shared, head: &[u8]) {
-    let Some(len) = head.first_chunk() else { return };
-    let mut sizes = FrameSizes::default();
-    sizes.add(u32::from_be_bytes(*len) as usize, false);
-    shared.metrics.response_bytes.fetch_add(sizes.replies, Ordering::Relaxed);
-    shared.stats.responses(&sizes);
 }
 
 /// Counts whole frames in the server's statistics.

@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
+use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::RequestHeader;
-use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::State;
 use oxkeeper_state::serve::work;
 
 use super::estimate::{self, Estimate, FIXED_BYTES};
-use super::pinned::Pin;
+use super::pinned::{self, Pin};
 use super::turn::Turn;
 use crate::admission::Reservation;
 use crate::fairness::Load;
@@ -112,25 +112,21 @@ impl Totals {
         let fits = |bytes, work| {
             self.expected + bytes <= limits.output_bytes && self.work + work <= limits.turn_work
         };
-        // Even a pinned read is parsed at once, and a setWatches cannot be pinned.
+        // Even a pinned read is parsed at once.
         let parsing = work::REQUEST + work::parse(body.len());
-        let sets_watches =
-            [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code).contains(&op);
-        if sets_watches || !fits(0, parsing) {
+        if !fits(0, parsing) {
             return None;
         }
-        let at_once = match estimate::of_read(state, op, body, largest_write) {
-            Some(Estimate { bytes, work: Some(work) }) if fits(bytes, work) => {
-                Some((bytes, work, None))
-            }
-            _ => None,
-        };
-        let is_cheap =
-            matches!(at_once, Some((_, work, _)) if work <= Turn::of_replica(limits).limit());
-        if is_cheap || shared.output_budget.is_half_used() {
-            return at_once;
+        let Estimate { bytes, work, can_pin } = estimate::of_read(state, op, body, largest_write)?;
+        let work = work.filter(|work| fits(bytes, *work));
+        let is_cheap = work.is_some_and(|work| work <= Turn::of_replica(limits).limit());
+        if can_pin
+            && !is_cheap
+            && let Some(pin) = pinned::plan(shared, bytes)
+        {
+            return Some((FIXED_BYTES, parsing, Some(pin)));
         }
-        shared.pins.plan().map(|pin| (FIXED_BYTES, parsing, Some(pin))).or(at_once)
+        Some((bytes, work?, None))
     }
 
     /// Takes a request out of the sums, and releases what it has reserved.

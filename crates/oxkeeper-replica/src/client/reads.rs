@@ -11,7 +11,7 @@
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::OpCode;
-use oxkeeper_proto::client::{Id, RequestHeader};
+use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{
     Dialect, LongRead, ReadCall, ReadContext, Served, Step, WatchesPosition, work,
@@ -23,7 +23,7 @@ use super::output::{Outgoing, REPLY_HEAD};
 use super::stream::Stream;
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
-use crate::activity::{CountReads, Tally};
+use crate::activity::CountReads;
 use crate::large_lists;
 use crate::shared::Shared;
 
@@ -38,28 +38,6 @@ pub(super) struct ReadRequest<'a> {
 }
 
 impl ReadRequest<'_> {
-    /// Calls `with` for a connection that has the identities `ids`, and counts its reads in `tally`.
-    #[inline]
-    pub fn call<T>(
-        self,
-        dialect: Dialect,
-        ids: &[Id],
-        tally: &Tally,
-        with: impl FnOnce(&ReadCall<'_>) -> T,
-    ) -> T {
-        let ReadRequest { client, shared, state, header, body } = self;
-        let limits = shared.settings.keeper.read_limits(dialect, header.op);
-        let context = &ReadContext {
-            watcher: client.id,
-            session: client.session(),
-            ids,
-            settings: &shared.settings.auth,
-            limits: limits.unwrap_or(shared.settings.limits.multi_read),
-            reads: &CountReads(&shared.activity, tally),
-        };
-        with(&ReadCall { state, watches: &shared.watches, header, body, context })
-    }
-
     /// Whether this is a read of ClickHouse Keeper whose reply cannot be estimated cheaply.
     #[inline]
     pub fn is_unpredictable(&self, dialect: Dialect) -> bool {
@@ -214,7 +192,7 @@ impl Inner {
 
     /// Looks for large child lists in a reply. ClickHouse's client has no limit on their size.
     #[inline]
-    pub(super) fn note_large_reply(&self, request: ReadRequest<'_>, bytes: usize) {
+    fn note_large_reply(&self, request: ReadRequest<'_>, bytes: usize) {
         let ReadRequest { client, shared, state, header, body } = request;
         if large_lists::min_bytes(shared) <= bytes as u64 && self.dialect() == Dialect::ZooKeeper {
             large_lists::note_read(shared, state, client, header.op, body);
@@ -226,7 +204,18 @@ impl Inner {
         request: ReadRequest<'_>,
         with: impl FnOnce(&ReadCall<'_>, &mut Outgoing) -> T,
     ) -> T {
-        request.call(self.dialect(), &self.ids, &self.read, |call| with(call, &mut self.out))
+        let ReadRequest { client, shared, state, header, body } = request;
+        let multi_read = shared.settings.keeper.read_limits(self.dialect(), header.op);
+        let multi_read = multi_read.unwrap_or(shared.settings.limits.multi_read);
+        let context = &ReadContext {
+            watcher: client.id,
+            session: client.session(),
+            ids: &self.ids,
+            settings: &shared.settings.auth,
+            limits: multi_read,
+            reads: &CountReads(&shared.activity, &self.read),
+        };
+        with(&ReadCall { state, watches: &shared.watches, header, body, context }, &mut self.out)
     }
 
     /// Lets a read take effect whose reply is built in steps.
@@ -287,28 +276,42 @@ impl Inner {
                 false
             }
             Step::Done(reply) => {
-                if read.lacks_memory() {
-                    super::refusals::report_refused_read(request);
-                }
                 let bytes = reply.len();
-                self.meter.note_read(shared, request.header.op, &reply);
+                self.note_long_reply(request, &reply, read.lacks_memory());
                 self.out.put_long_reply(reply);
-                self.note_large_reply(request, bytes);
                 self.out.note_paced(bytes);
                 self.out.release_notifications(shared, 0);
                 self.out.settle(shared, bytes);
-                self.stats.read_bytes += bytes as u64;
                 true
             }
             Step::Lost => {
-                tracing::info!(
-                    "Closing {client:?}: this server has replaced its tree while it was answering \
-                     a large read. The client can reconnect and read again"
-                );
-                self.phase = ConnectionPhase::Closing;
+                self.close_for_replaced_tree(client);
                 false
             }
         }
+    }
+
+    /// Counts the finished `reply` of a [`LongRead`], which the guard has refused if `lacks_memory`.
+    pub(super) fn note_long_reply(
+        &mut self,
+        request: ReadRequest<'_>,
+        reply: &[u8],
+        lacks_memory: bool,
+    ) {
+        if lacks_memory {
+            super::refusals::report_refused_read(request);
+        }
+        self.meter.note_read(request.shared, request.header.op, reply);
+        self.note_large_reply(request, reply.len());
+        self.stats.read_bytes += reply.len() as u64;
+    }
+
+    pub(super) fn close_for_replaced_tree(&mut self, client: &Client) {
+        tracing::info!(
+            "Closing {client:?}: this server has replaced its tree while it was answering a large \
+             read. The client can reconnect and read again"
+        );
+        self.phase = ConnectionPhase::Closing;
     }
 
     /// Drops an unfinished read that would block other connections without making progress: either

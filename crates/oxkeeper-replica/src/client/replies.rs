@@ -229,20 +229,26 @@ impl Inner {
                     self.phase = ConnectionPhase::Closing;
                     return Ok(());
                 }
-                let limit = match (&pin, OpCode::from_code(header.op)) {
-                    // A getData copies its data whatever the limit is.
-                    (Some(_), Some(OpCode::GetData)) => None,
-                    (Some(_), _) => Some(turn.limit()),
-                    // A multiRead can multiply a znode that has grown since the estimate.
-                    (None, Some(OpCode::MultiRead)) => Some(shared.settings.flow.turn_work),
-                    (None, _) => Some(usize::MAX),
-                };
-                match limit.and_then(|limit| self.read_at_once(read, limit, turn)) {
-                    None => self.pin_read(read, pin, turn),
-                    Some(bytes) if was_full && expected < bytes && pin.is_none() => {
-                        self.out.move_to_backlog(shared, (header.op, body), bytes);
+                let mut bytes = None;
+                // A multiRead can multiply a znode that has grown since the estimate.
+                if pin.is_some() || header.op == OpCode::MultiRead.code() {
+                    // A getData would copy its data whatever the limit is.
+                    if header.op != OpCode::GetData.code() {
+                        bytes = self.read_at_once(read, turn.limit(), turn);
                     }
-                    Some(bytes) => self.out.note_paced(bytes),
+                    if bytes.is_none()
+                        && let Some(pin) = pin.or_else(|| shared.pins.take())
+                    {
+                        self.pin_read(read, pin);
+                        return Ok(());
+                    }
+                }
+                let bytes =
+                    bytes.or_else(|| self.read_at_once(read, usize::MAX, turn)).unwrap_or(0);
+                if !was_full || bytes <= expected {
+                    self.out.note_paced(bytes);
+                } else {
+                    self.out.move_to_backlog(shared, (header.op, body), bytes);
                 }
             }
             Pending::Failed { xid, code, close } => {

@@ -31,19 +31,14 @@ impl Inner {
         position: QueuePosition,
         turn: &mut Turn,
     ) -> bool {
-        let read = self.new_stream(request);
-        let stream = Box::new(Stream { read, charge, position: Some(position) });
-        self.continue_stream(request, stream, turn)
-    }
-
-    /// Opens the view of a read that the connection's dialect streams.
-    pub(super) fn new_stream(&mut self, request: ReadRequest<'_>) -> KeeperStream {
         let (shared, dialect) = (request.shared, self.dialect());
         let limits = StreamLimits {
             whole_bytes: shared.settings.flow.output_bytes.saturating_mul(WHOLE_REPLY_OUTPUTS),
             recursive_bytes: shared.settings.limits.multi_read.reply_limit(),
         };
-        self.with_call(request, |call, _| KeeperStream::begin(dialect, call, limits))
+        let read = self.with_call(request, |call, _| KeeperStream::begin(dialect, call, limits));
+        let stream = Box::new(Stream { read, charge, position: Some(position) });
+        self.continue_stream(request, stream, turn)
     }
 
     /// Does one step of the read. Returns whether its reply is complete.
@@ -89,7 +84,7 @@ impl Inner {
         }
     }
 
-    pub(super) fn close_for_lost_view(&mut self, client: &Client) {
+    fn close_for_lost_view(&mut self, client: &Client) {
         tracing::info!(
             "Closing {client:?}: too much of the tree has changed while this server was \
              answering a large read. The client can reconnect and read again"

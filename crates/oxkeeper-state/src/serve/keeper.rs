@@ -212,7 +212,8 @@ impl Read<'_> {
             op => {
                 let names_at = out.len() + 4;
                 let node = self.put_children(path, out)?;
-                let bytes = out.len() - names_at;
+                // A long read has left a gap, and counts the names when it fills that.
+                let bytes = out.len().saturating_sub(names_at);
                 if op != OpCode::GetChildren {
                     self.stat(node).encode(out);
                 }

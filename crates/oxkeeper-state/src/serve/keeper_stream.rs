@@ -84,8 +84,6 @@ pub struct KeeperStream {
     /// See [`ListStep::payload`].
     payload: usize,
     results: Results,
-    /// The whole reply, if the read has ended in [`Self::set_up`].
-    early_reply: Option<Vec<u8>>,
 }
 
 impl KeeperStream {
@@ -105,7 +103,6 @@ impl KeeperStream {
             has_recursive_list: false,
             payload: 0,
             results: Results::new(is_multi.then_some(dialect), limits),
-            early_reply: None,
         }
     }
 
@@ -125,25 +122,10 @@ impl KeeperStream {
         !state.tree.has_read_view(&self.view)
     }
 
-    /// Checks the request and sets all its watches, in place of the first [step](Self::step).
-    /// Returns the [`work`] that was done. The next step reports an error of the request.
-    pub fn set_up(&mut self, call: &ReadCall<'_>) -> usize {
-        let mut work = 0;
-        while self.pass < Pass::Build && self.early_reply.is_none() {
-            let Some(part) = self.step(call, 1) else { break };
-            work += part.work;
-            self.early_reply = part.is_last.then_some(part.bytes);
-        }
-        work
-    }
-
     /// Continues the read for about `limit` units of [`work`]. `call` must have the request and the
     /// context with which the read began. Returns `None` if the read [is lost](Self::is_lost);
     /// the connection must then be closed.
     pub fn step(&mut self, call: &ReadCall<'_>, limit: usize) -> Option<StreamPart> {
-        if let Some(bytes) = self.early_reply.take() {
-            return Some(StreamPart { bytes, is_last: true, ..StreamPart::default() });
-        }
         if self.is_lost(call.state) {
             return None;
         }

@@ -100,9 +100,10 @@ fn estimate(state: &State, gap: &Gap) -> usize {
 }
 
 impl LongRead {
-    /// Begins a read for which [`ReadCall::serve`] has returned [`super::Served::TooCostly`].
+    /// Begins a read that is too costly for [`ReadCall::serve`]. A list of ClickHouse Keeper that
+    /// looks at each child leaves no gap, and is built here at once. It needs a
+    /// [`KeeperStream`](super::KeeperStream) unless it is short.
     pub fn begin(dialect: Dialect, call: &ReadCall<'_>) -> LongRead {
-        assert!(!dialect.streams(call.header.op), "such a read is a `KeeperStream`");
         let read = Read { gaps: Some(Default::default()), dialect, ..Read::new(call, usize::MAX) };
         let mut outline = Vec::new();
         read.reply(call.header, call.body, &mut outline);

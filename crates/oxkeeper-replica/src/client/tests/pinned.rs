@@ -19,7 +19,7 @@ fn send_read(peer: &mut Peer, op: OpCode, watch: bool) {
         |op, out: &mut Vec<u8>| KeeperRead { watch, ..KeeperRead::new(op, "/a") }.encode(out);
     request(&mut peer.input, peer.next_xid, op, |out| match op {
         OpCode::MultiRead => {
-            for _ in 0..10 {
+            for _ in 0..5 {
                 MultiHeader { kind: OpCode::GetData.code(), done: false, err: -1 }.encode(out);
                 part(OpCode::GetData, out);
             }
@@ -95,7 +95,7 @@ fn pinned_replies_take_no_memory_until_the_client_reads() {
     assert!(peer.client.memory() < 64 << 10 && shared.output_budget.charged() == 0);
     let frames = frames(&shared, &mut peer);
     assert!(frames.iter().map(|(xid, _)| *xid).eq(1..20));
-    assert!(frames.iter().all(|(xid, len)| (xid % 2 == 0) == (*len > 6_000_000)));
+    assert!(frames.iter().all(|(xid, len)| (xid % 2 == 0) == (*len > 3_000_000)));
 }
 
 #[test]
@@ -112,15 +112,54 @@ fn writes_wait_while_the_server_has_no_pin_left() {
 }
 
 #[test]
-fn a_multi_read_that_has_grown_since_its_estimate_is_pinned() {
+fn a_write_waits_for_a_read_whose_view_could_keep_too_much_memory() {
+    let (shared, _) = connected();
+    set_data(&shared, 1_000_000);
+    assert_eq!(interleave(&mut Peer::new(&shared, 2), 10, OpCode::MultiRead).run(&shared), 1);
+}
+
+#[test]
+fn multi_reads_that_have_grown_since_their_estimate_are_all_answered() {
     let (shared, _) = connected();
     set_data(&shared, 10);
     let mut peer = Peer::new(&shared, 2);
-    assert_eq!(interleave(&mut peer, 30, OpCode::MultiRead).run(&shared), 30);
-    set_data(&shared, 300_000);
-    (1..60).step_by(2).for_each(|xid| peer.complete(&shared, xid));
-    assert!(peer.client.memory() < 64 << 10);
-    assert!(frames(&shared, &mut peer).iter().map(|(xid, _)| *xid).eq(1..60));
+    assert_eq!(interleave(&mut peer, 270, OpCode::MultiRead).run(&shared), 270);
+    set_data(&shared, 100_000);
+    (1..540).step_by(2).for_each(|xid| peer.complete(&shared, xid));
+    assert!(peer.client.memory() < 4 << 20, "{}", peer.client.memory());
+    assert!(frames(&shared, &mut peer).iter().map(|(xid, _)| *xid).eq(1..540));
+}
+
+#[test]
+fn a_pinned_read_of_keeper_has_the_reply_that_it_would_have_had_at_once() {
+    let reads = [OpCode::Exists, OpCode::GetData, OpCode::GetChildren2, OpCode::FilteredList];
+    let reply = |is_pinned: bool| {
+        let shared = server(1000);
+        let mut peer = keeper_peer(&shared, 2);
+        request(&mut peer.send(1, OpCode::SetData, 0).input, 2, OpCode::MultiRead, |out| {
+            for (op, path) in reads.into_iter().flat_map(|op| [(op, "/a"), (op, "/missing")]) {
+                MultiHeader { kind: op.code(), done: false, err: -1 }.encode(out);
+                KeeperRead { watch: true, ..KeeperRead::new(op, path) }.encode(out);
+            }
+            MultiHeader::END.encode(out);
+        });
+        peer.send(is_pinned.into(), OpCode::SetData, 0).run(&shared);
+        peer.complete(&shared, 1);
+        if is_pinned {
+            assert_eq!(peer.client.queued(), 1);
+            set_data(&shared, 0);
+            create(&shared, None, "/a/later");
+        }
+        let mut bytes = Vec::new();
+        for _ in 0..100 {
+            let mut output = Vec::new();
+            peer.client.take_output(&mut output);
+            bytes.extend(output);
+            peer.run(&shared);
+        }
+        bytes
+    };
+    assert!(reply(true).len() > 600_000 && reply(true) == reply(false));
 }
 
 #[test]

@@ -140,7 +140,7 @@ fn the_replica_leaves_costly_reads_after_a_write_to_the_task() {
 fn without_a_pin_a_write_waits_until_the_costly_reads_before_it_are_answered() {
     for op in [OpCode::GetChildren, OpCode::GetAllChildrenNumber] {
         let shared = server(1000);
-        let _taken: Vec<_> = std::iter::from_fn(|| shared.pins.plan()).collect();
+        let _taken: Vec<_> = std::iter::from_fn(|| shared.pins.take()).collect();
         let mut peer = Peer::new(&shared, 2);
         peer.send(1, OpCode::SetData, 0).send(1, op, 0).send(1, OpCode::SetData, 0);
         assert_eq!(peer.run(&shared), 1);
