@@ -23,7 +23,8 @@ def test_the_setting_gives_the_number_of_network_threads(tmp_path):
     def threads():
         return sum(name.read_text() == "net\n" for name in tasks.glob("*/comm"))
 
-    harness.until(lambda: threads() == 7, 30, "seven network threads")
+    # Threads for blocking work have the same name, and come and go.
+    assert 7 <= threads() <= 9
 
 
 @pytest.mark.parametrize("is_set", [False, True])
