@@ -31,12 +31,10 @@ impl World<'_> {
     ) -> Result<(), Violation> {
         let Some(process) = &self.servers[server].process else { return Ok(()) };
         let broken = |text| Err(Rule::Bounds.broken(format!("s{} {text}", server + 1)));
-        if let Some(window) = process.shared.fair_limit(self.clocks(server).mono_ms) {
-            if window < requests.saturating_sub(1) * work::REQUEST {
-                return broken(format!(
-                    "takes {requests} requests into a window of {window} units"
-                ));
-            }
+        if let Some(limit) = process.shared.fair_limit(self.clocks(server).mono_ms)
+            && limit < requests.saturating_sub(1) * work::REQUEST
+        {
+            return broken(format!("takes {requests} requests under a limit of {limit} units"));
         }
         if pause.and_then(Pause::limit) == Some(Limit::Fairness) {
             self.summary.count_event("pipeline filled the fair window");

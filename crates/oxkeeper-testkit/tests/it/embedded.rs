@@ -72,11 +72,11 @@ fn break_fsync(directory: &Path) {
     }
 }
 
-/// The log makes small batches durable with `O_DSYNC`, and calls fsync for those above 1 MiB. The
+/// The log makes small batches durable with `O_DSYNC`, and calls fsync for those above 4 MiB. The
 /// log file is allocated in advance, so that the fsync is the first call that fails.
-const LARGE: usize = 1_200_000;
+const LARGE: usize = 4_400_000;
 const LARGE_AND_DURABLE: [(&str, &str); 3] =
-    [("forceSync", "yes"), ("jute.maxbuffer", "2000000"), ("preAllocSize", "65536")];
+    [("forceSync", "yes"), ("jute.maxbuffer", "5000000"), ("preAllocSize", "65536")];
 
 fn assert_failed_fsync(stopped: Result<(), Error>) {
     let Err(Error::Failed(failure)) = stopped else { panic!("no failure: {stopped:?}") };
