@@ -129,7 +129,8 @@ def test_the_resources_of_the_manual_fit_the_definitions(summary):
     for page, text in history.manual().items():
         for block in blocks_in(text, language="yaml"):
             if page.startswith("docs/operator/") or "kind: Oxkeeper" in block:
-                for example in yaml.load_all(block, LOADER):
+                # The reader puts a number in the place of TIMELINE.
+                for example in yaml.load_all(block.replace(": TIMELINE", ": 1"), LOADER):
                     # An example that has only a spec is a change to a cluster.
                     kind = "OxkeeperCluster" if list(example) == ["spec"] else example.get("kind")
                     if kind in schemas:
