@@ -19,9 +19,9 @@ use crate::log_file::HEADER;
 
 /// Temporary name of the next log file, until its first record is written.
 pub(crate) const SPARE: &str = "tmp-next-log";
-/// The log keeps zeros for this many batches, and extends them when half are used. A flush that
-/// overlaps with an extension still waits for the journal, so extensions must be rare.
-const BATCHES_AHEAD: u64 = 64;
+/// The log keeps zeros for this many average batches, and extends them when half are used. A flush
+/// that overlaps with an extension waits for it, so extensions must be rare, but also short.
+const BATCHES_AHEAD: u64 = 32;
 /// Bytes of zeros that the log keeps even for tiny batches. A new file begins with half as many.
 const MIN_AHEAD: u64 = 512 << 10;
 /// Maximum bytes of zeros after the last record. A longer extension would delay flushes for long.
@@ -117,7 +117,8 @@ pub(crate) struct Preallocator<D: Disk> {
     configured: u64,
     /// The bytes of zeros that the free space allows.
     pub limit: u64,
-    last_batch: u64,
+    /// The moving average of the bytes of a batch.
+    average_batch: u64,
     spare: Option<OpenLog<D::File>>,
     /// The job that was handed out, and the offset from which it owns the current file.
     job: Option<(Preallocation<D>, u64)>,
@@ -131,7 +132,7 @@ impl<D: Disk> Preallocator<D> {
             disk,
             configured,
             limit: u64::MAX,
-            last_batch: 0,
+            average_batch: 0,
             spare: None,
             job: None,
             pace,
@@ -145,13 +146,13 @@ impl<D: Disk> Preallocator<D> {
 
     /// Records that a batch of this many bytes was written.
     pub fn logged(&mut self, bytes: u64) {
-        self.last_batch = bytes;
+        self.average_batch = (7 * self.average_batch + bytes) / 8;
         self.pace.logged += bytes;
     }
 
     /// The bytes of zeros that should follow the last record.
     fn ahead(&self) -> u64 {
-        let wanted = (BATCHES_AHEAD * self.last_batch).clamp(MIN_AHEAD, MAX_AHEAD);
+        let wanted = (BATCHES_AHEAD * self.average_batch).clamp(MIN_AHEAD, MAX_AHEAD);
         wanted.min(self.configured).min(self.limit)
     }
 

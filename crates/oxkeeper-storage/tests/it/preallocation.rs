@@ -43,7 +43,7 @@ fn no_flush_extends_the_file_whatever_the_size_of_its_batch() {
             // The second write is that of the watermark, which is not synced.
             assert_eq!(disk.counters().writes - writes, 2);
         }
-        assert!(jobs <= if len < 1 << 20 { 1 } else { 6 }, "{jobs} jobs for {len}");
+        assert!(jobs <= if len < 64 << 10 { 1 } else { 6 }, "{jobs} jobs for {len}");
     }
 }
 
