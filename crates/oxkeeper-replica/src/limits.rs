@@ -78,16 +78,17 @@ pub struct FlowLimits {
     pub light_connection_bytes: usize,
     /// Extra bytes beyond `server_bytes`, shared by connections within `light_connection_bytes`.
     pub light_server_bytes: usize,
-    /// A connection's reads wait while its unread output exceeds this many bytes. A write also
-    /// waits while the replies to the reads before it are expected to be larger than this.
+    /// A connection's reads wait while its unread output exceeds this many bytes. If the reads
+    /// before a write are expected to return more, they must be pinned, or the write waits.
     pub output_bytes: usize,
     /// The slowest clients are closed before the unread notifications of all take this much memory.
     pub unread_bytes: usize,
     /// Maximum bytes of shared notifications that are copied for one socket at once.
     pub notification_part_bytes: usize,
     /// Units of [`work`](oxkeeper_state::serve::work) after which a connection yields to others. A
-    /// costlier read is answered in steps. A write waits while the reads before it are expected to
-    /// exceed this limit. A connection also waits while its multis in flight exceed the limit.
+    /// costlier read is answered in steps. If the reads before a write are expected to exceed this
+    /// limit, they must be pinned, or the write waits. A connection also waits while its multis in
+    /// flight exceed the limit.
     pub turn_work: usize,
     /// Units of work in writes and syncs that a connection may have in flight even while quiet
     /// clients are active, in addition to one request.

@@ -51,7 +51,7 @@ fn of_multi_read(state: &State, body: &mut Reader<'_>, largest_write: usize) -> 
     let (mut bytes, mut work) = (FIXED_BYTES, work::REQUEST);
     while let MultiHeader { kind, done: false, .. } = MultiHeader::decode(body).ok()? {
         let part = of_part(state, &KeeperRead::decode(kind, body).ok()?, largest_write)?;
-        // Any multiRead is pinned if it outgrows its estimate.
+        // A multiRead that outgrows its estimate may be pinned, so every part must allow that.
         if !part.can_pin {
             return None;
         }

@@ -261,8 +261,8 @@ impl RequestQueue {
         self.requests.push_front(waiting);
     }
 
-    /// Whether a write or sync may be queued behind the newest reads. Each of them must be cheap or
-    /// get a pin. They are planned only here, so other reads do not pay for the estimates.
+    /// Whether a write or sync may be queued behind the newest reads. Each of them must fit the
+    /// limits or get a pin. They are planned only here, so other reads do not pay for estimates.
     pub fn plan_reads(&mut self, shared: &Shared, state: &State, turn: &mut Turn) -> bool {
         let mut is_planned = true;
         for request in after_last_write(&mut self.requests) {
