@@ -14,6 +14,8 @@ use super::budget::LARGE_OUTPUT;
 pub(super) const FIXED_BYTES: usize = 100;
 /// A longer list is costly however its children lie in memory, so that is not examined.
 const MAX_SAMPLED_CHILDREN: usize = 16_384;
+/// The assumed bytes of a child in a list whose names are not sampled.
+const UNSAMPLED_NAME_BYTES: usize = 64;
 
 /// The expected cost of a read.
 #[derive(Clone, Copy, Debug)]
@@ -30,48 +32,58 @@ pub(super) struct Estimate {
 /// not possible.
 ///
 /// `largest_write` is the size of the largest write that the read waits for. The reply may contain
-/// that write's data.
+/// that write's data. Once the work of a multiRead exceeds `max_work`, the children of its further
+/// lists are only counted, because sampling thousands of lists would hold the state's lock for long.
 pub(super) fn of_read(
     state: &State,
     op: i32,
     body: &[u8],
     largest_write: usize,
+    max_work: usize,
 ) -> Option<Estimate> {
     let mut body = Reader::new(body);
+    let estimator = Estimator { state, largest_write, samples_children: true };
     match OpCode::from_code(op)? {
-        OpCode::MultiRead => of_multi_read(state, &mut body, largest_write),
-        OpCode::FilteredList => {
-            of_part(state, &KeeperRead::decode(op, &mut body).ok()?, largest_write)
-        }
-        op => of_path(state, op, Cow::<str>::decode(&mut body).ok().as_deref(), largest_write),
+        OpCode::MultiRead => of_multi_read(estimator, &mut body, max_work),
+        OpCode::FilteredList => of_part(estimator, &KeeperRead::decode(op, &mut body).ok()?),
+        op => of_path(estimator, op, Cow::<str>::decode(&mut body).ok().as_deref()),
     }
 }
 
-fn of_multi_read(state: &State, body: &mut Reader<'_>, largest_write: usize) -> Option<Estimate> {
+/// The inputs of an estimate other than the request; see [`of_read`].
+#[derive(Clone, Copy)]
+struct Estimator<'a> {
+    state: &'a State,
+    largest_write: usize,
+    samples_children: bool,
+}
+
+fn of_multi_read(
+    mut estimator: Estimator<'_>,
+    body: &mut Reader<'_>,
+    max_work: usize,
+) -> Option<Estimate> {
     let (mut bytes, mut work) = (FIXED_BYTES, work::REQUEST);
     while let MultiHeader { kind, done: false, .. } = MultiHeader::decode(body).ok()? {
-        let part = of_part(state, &KeeperRead::decode(kind, body).ok()?, largest_write)?;
+        let part = of_part(estimator, &KeeperRead::decode(kind, body).ok()?)?;
         // A multiRead that outgrows its estimate may be pinned, so every part must allow that.
         if !part.can_pin {
             return None;
         }
         bytes += part.bytes;
         work += part.work?;
+        estimator.samples_children = work <= max_work;
     }
     Some(Estimate { bytes, work: Some(work), can_pin: true })
 }
 
-fn of_part(state: &State, read: &KeeperRead<'_>, largest_write: usize) -> Option<Estimate> {
-    let estimate = of_path(state, read.op, Some(&read.path), largest_write)?;
+fn of_part(estimator: Estimator<'_>, read: &KeeperRead<'_>) -> Option<Estimate> {
+    let estimate = of_path(estimator, read.op, Some(&read.path))?;
     Some(Estimate { can_pin: read.filter == ChildFilter::All, ..estimate })
 }
 
-fn of_path(
-    state: &State,
-    op: OpCode,
-    path: Option<&str>,
-    largest_write: usize,
-) -> Option<Estimate> {
+fn of_path(estimator: Estimator<'_>, op: OpCode, path: Option<&str>) -> Option<Estimate> {
+    let Estimator { state, largest_write, samples_children } = estimator;
     let tree = &state.tree;
     let node = path.and_then(|path| tree.lookup(path));
     let children = node.map_or(0, |node| tree.child_count(node) as usize);
@@ -84,6 +96,9 @@ fn of_path(
         OpCode::GetAcl => {
             let entry_bytes = |entry: &Acl| 12 + entry.id.scheme.len() + entry.id.id.len();
             (acl.iter().map(entry_bytes).sum::<usize>().max(largest_write), Some(0))
+        }
+        OpCode::GetChildren | OpCode::GetChildren2 | OpCode::FilteredList if !samples_children => {
+            (children * UNSAMPLED_NAME_BYTES + largest_write, Some(children))
         }
         OpCode::GetChildren | OpCode::GetChildren2 | OpCode::FilteredList => {
             let visited = node.map_or(0, |node| work::children(tree, node, MAX_SAMPLED_CHILDREN));

@@ -117,7 +117,8 @@ impl Totals {
         if !fits(0, parsing) {
             return None;
         }
-        let Estimate { bytes, work, can_pin } = estimate::of_read(state, op, body, largest_write)?;
+        let Estimate { bytes, work, can_pin } =
+            estimate::of_read(state, op, body, largest_write, limits.turn_work)?;
         let work = work.filter(|work| fits(bytes, *work));
         let is_cheap = work.is_some_and(|work| work <= Turn::of_replica(limits).limit());
         if can_pin

@@ -297,7 +297,8 @@ impl Outgoing {
             _ if request.is_unpredictable(dialect) => 0,
             // A reconnecting client must not wait, and these replies are about the request's size.
             Some(OpCode::SetWatches | OpCode::SetWatches2 | OpCode::WhoAmI) => 0,
-            _ => estimate::of_read(state, op, body, 0).map_or(LARGE_OUTPUT, |read| read.bytes),
+            _ => estimate::of_read(state, op, body, 0, shared.settings.flow.turn_work)
+                .map_or(LARGE_OUTPUT, |read| read.bytes),
         };
         self.reserve(shared, client, bytes)
     }

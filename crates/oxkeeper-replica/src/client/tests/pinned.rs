@@ -57,6 +57,25 @@ fn frames(shared: &Shared, peer: &mut Peer) -> Vec<(i32, usize)> {
 }
 
 #[test]
+fn the_estimate_of_a_multi_read_samples_no_more_lists_than_its_work_allows() {
+    let shared = server(100);
+    let estimate = |lists: usize, max_work| {
+        let mut body = Vec::new();
+        for _ in 0..lists {
+            MultiHeader { kind: OpCode::GetChildren.code(), done: false, err: -1 }
+                .encode(&mut body);
+            KeeperRead::new(OpCode::GetChildren, "/a").encode(&mut body);
+        }
+        MultiHeader::END.encode(&mut body);
+        let (state, op) = (shared.state.read(), OpCode::MultiRead.code());
+        crate::client::estimate::of_read(&state, op, &body, 0, max_work).unwrap()
+    };
+    let tenth_list = |max_work| estimate(10, max_work).bytes - estimate(9, max_work).bytes;
+    assert_eq!([tenth_list(usize::MAX), tenth_list(400)], [100 + 100 * 8, 100 + 100 * 64]);
+    assert!(estimate(10, 400).can_pin);
+}
+
+#[test]
 fn cheap_reads_of_every_kind_stop_no_write() {
     let (shared, _) = connected();
     set_data(&shared, 10);
