@@ -103,6 +103,8 @@ pub struct Position {
     pub alone: bool,
     /// How long a member may keep serving after it was cut off (`syncLimit`), or 0 if unknown.
     pub sync_limit_ms: u64,
+    /// The zxid of the last reconfiguration of the members, if there was one.
+    pub reconfigured: Option<Zxid>,
     /// The tree digest at `committed`, if it is known.
     pub digest: Option<u64>,
     /// The number of znodes at `committed` as `srvr` counts them, if it is known.

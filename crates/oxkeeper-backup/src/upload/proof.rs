@@ -66,10 +66,13 @@ impl Proof {
         manifest: &Manifest,
     ) -> Proof {
         let (kinship, origin) = (Kinship::of(view, manifest), manifest.origin.as_ref());
+        // A reconfiguration since the last upload may have replaced every address.
+        let is_reconfigured = Some(manifest.highest_zxid()) < view.position.reconfigured;
         let is_separate = origin.is_some_and(|origin| {
             let has_left_ensemble = view.position.alone && origin.epoch.is_some();
             has_left_ensemble && origin.site.directory != view.site.directory
                 || origin.site.is_separate_from(&view.site)
+                    && !is_reconfigured
                     && !origin.site.members.iter().any(|it| view.seen_members.contains(it))
         });
         if kinship == Kinship::Foreign || is_separate {

@@ -394,13 +394,16 @@ fn a_reconfiguration_that_replaces_every_address_keeps_the_timeline() {
     assert_holds(&store, 1, &member);
 }
 
-/// The newcomer cannot tell its ensemble from a clone. (Simulator seed 98009036.)
 #[test]
-fn no_write_is_lost_if_a_member_starts_after_every_address_was_replaced_during_an_outage() {
+fn a_member_that_starts_after_every_address_was_replaced_during_an_outage_keeps_the_timeline() {
     let store = MemoryStore::default();
     let [mut member, mut newcomer] = original_and_copy(&store, false, ["zk:2888", "new:2888"]);
     member.server.site.members.clone_from(&newcomer.server.site.members);
     member.server.enter_epoch(2);
+    for server in [&mut member.server, &mut newcomer.server] {
+        server.write(1);
+        server.reconfigured = Some(server.last());
+    }
     for second in 0..30 {
         member.server.write(1);
         newcomer.server.write(1);
@@ -408,15 +411,22 @@ fn no_write_is_lost_if_a_member_starts_after_every_address_was_replaced_during_a
         run_all(&mut [&mut newcomer, &mut member], &flaky, 1_000);
     }
     run_all(&mut [&mut newcomer, &mut member], &store, 2_000);
-    assert_eq!([&member, &newcomer].map(|it| it.uploader.status().timeline), [Some(2); 2]);
-    assert_holds(&store, 2, &member);
-    let catalog = Catalog::read(&store).unwrap();
-    for (zxid, digest) in &member.server.digests {
-        let point_in = |timeline| catalog.select(&store, Some(timeline), Until::Zxid(*zxid));
-        let point = point_in(2).or_else(|_| point_in(1)).unwrap();
-        let state = tree_at(&store, point, ReplayOptions::default()).unwrap().state;
-        assert_eq!(state.digest(), *digest);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+    assert_holds(&store, 1, &member);
+}
+
+#[test]
+fn a_reconfigured_clone_does_not_take_the_timeline_of_a_live_ensemble() {
+    let store = MemoryStore::default();
+    let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888", "other:2888"]);
+    for second in 0..60 {
+        clone.server.create(&format!("/clone{second}"));
+        clone.server.reconfigured.get_or_insert(clone.server.last());
+        run_all(&mut [&mut clone, &mut original], &store, 1_000);
     }
+    run_all(&mut [&mut clone, &mut original], &store, 2_000);
+    assert_holds(&store, 1, &original);
+    assert_holds(&store, 2, &clone);
 }
 
 #[test]

@@ -39,6 +39,7 @@ pub struct Server {
     pub voters: Option<Voters>,
     pub alone: bool,
     pub sync_limit_ms: u64,
+    pub reconfigured: Option<Zxid>,
     pub history: u64,
     pub remembered: Option<String>,
     /// The time that a slow store has added to `now_ms`.
@@ -69,6 +70,7 @@ impl Server {
             voters: None,
             alone: false,
             sync_limit_ms: 2 * INTERVAL_MS,
+            reconfigured: None,
             history: 0,
             remembered: None,
             waited_ms: Rc::default(),
@@ -159,6 +161,7 @@ impl Source for Server {
             history: self.history,
             alone: self.alone,
             sync_limit_ms: self.sync_limit_ms,
+            reconfigured: self.reconfigured,
             digest: is_current.then(|| self.state.digest()),
             znodes: is_current.then(|| znode_count(&self.state)),
         })

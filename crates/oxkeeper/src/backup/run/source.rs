@@ -89,6 +89,7 @@ impl History {
             history: self.number,
             alone: answer.mode == Mode::Standalone,
             sync_limit_ms: 0,
+            reconfigured: None,
             digest: None,
             znodes: answer.znodes.filter(|_| now >= since + QUIET),
         };
