@@ -4,10 +4,17 @@
 use libfuzzer_sys::fuzz_target;
 use oxkeeper_proto::Encode;
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::extensions::Grant;
+use oxkeeper_proto::extensions::frames::Frame;
 use oxkeeper_proto::quorum::{Notification, ServerState};
 
 fuzz_target!(|data: &[u8]| {
-    let Ok(notification) = Notification::decode(data) else { return };
+    let Ok(Frame::Plain(notification) | Frame::Marked(notification)) = Frame::decode(data) else {
+        return;
+    };
+    if let Some(grant) = Grant::of(&notification) {
+        assert_eq!(Grant::of(&grant.notification()), Some(grant));
+    }
     let _ = ServerState::from_code(notification.state);
     if let Some(text) = &notification.config {
         let _ = EnsembleConfig::parse(&String::from_utf8_lossy(text));

@@ -3,6 +3,9 @@
 
 use libfuzzer_sys::fuzz_target;
 use oxkeeper_fuzz::stream;
+use oxkeeper_proto::extensions::{DEADLINES, Deadlines, Notice, Probe, ProbeReply};
+use oxkeeper_proto::failover::{Heartbeat, last_move_of};
+use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{
     LearnerInfo, Packet, PacketKind, Request, RevalidateReply, RevalidateRequest, decode_touches,
 };
@@ -44,6 +47,24 @@ fn look_into(packet: &Packet) {
         }
         Some(PacketKind::Revalidate) => {
             let _ = (RevalidateRequest::from_bytes(data), RevalidateReply::from_bytes(data));
+            let _ = last_move_of(data);
+            let (probe, after_probe) = Probe::of(data).unzip();
+            let (reply, after_reply) = ProbeReply::of(data).unzip();
+            assert!(probe.is_none_or(|it| Probe::of(&it.to_bytes()) == Some((it, &[]))));
+            assert!(reply.is_none_or(|it| ProbeReply::of(&it.to_bytes()) == Some((it, &[]))));
+            for notice in [after_probe, after_reply].into_iter().flatten().filter_map(Notice::of) {
+                let mut again = Vec::new();
+                notice.encode(&mut again);
+                assert_eq!(Notice::of(&again), Some(notice));
+            }
+        }
+        Some(PacketKind::Heartbeat) => {
+            assert!(Heartbeat::of(packet).is_none_or(|it| Heartbeat::of(&it.packet()) == Some(it)));
+        }
+        Some(PacketKind::Identity) => _ = Identity::decode(data),
+        None if packet.kind == DEADLINES => {
+            let Some(deadlines) = Deadlines::of(data) else { return };
+            assert_eq!(Deadlines::of(&deadlines.to_bytes()), Some(deadlines));
         }
         Some(PacketKind::Ping) => assert_eq!(decode_touches(data).count(), data.len() / 12),
         _ => {}

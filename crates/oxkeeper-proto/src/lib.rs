@@ -22,6 +22,8 @@
 pub mod client;
 pub mod diagnostics;
 pub mod ensemble;
+#[doc(hidden)]
+pub mod extensions;
 pub mod failover;
 pub mod identity;
 pub mod ids;

@@ -8,6 +8,7 @@
 
 use bytes::Bytes;
 use oxkeeper_proto::client::Id;
+use oxkeeper_proto::extensions::PROTECTS_SESSIONS;
 use oxkeeper_proto::failover::{Heartbeat, hides_ending_sessions_marker};
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::keeper::serves_writes_marker;
@@ -18,8 +19,6 @@ use crate::Config;
 
 /// The data of UPTODATE and of its ACK between Oxkeeper servers. Apache ZooKeeper sends none.
 const OXKEEPER: &[u8] = b"+";
-/// A learner puts this zxid in its answer to a HEARTBEAT to announce `protects_sessions`.
-const PROTECTS_SESSIONS: Zxid = Zxid(1);
 /// The scheme of the marker that carries [`LeaderCapabilities::old_link_ends_at`].
 const OLD_LINK_SCHEME: &str = "oxkeeper-old-link";
 /// The length of the fields of FOLLOWERINFO and OBSERVERINFO that Apache ZooKeeper defines.
@@ -87,7 +86,7 @@ pub struct LeaderCapabilities {
     pub cumulative_acks: bool,
     /// The leader reads a learner's capabilities from the ACK of UPTODATE.
     pub reads_capabilities: bool,
-    /// The leader accepts a PING with the zxid [`crate::UNSOLICITED`]. Apache ZooKeeper does too,
+    /// The leader accepts a PING with the zxid `UNSOLICITED`. Apache ZooKeeper does too,
     /// but Oxkeeper 0.2.0 would mistake it for the answer to a later ping.
     pub unsolicited_reports: bool,
     /// The leader serves ClickHouse Keeper's writes.

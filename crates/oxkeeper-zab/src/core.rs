@@ -71,6 +71,8 @@ pub struct Core {
     logged_newer: Option<(ServerId, Epoch)>,
     pub marks: Watermarks,
     pub unflushed: Unflushed,
+    /// See [`crate::Input::RecentFsyncs`].
+    pub fsync_ms: u64,
     /// See [`crate::Input::SpareMemory`].
     pub has_spare_memory: bool,
     /// See [`crate::Input::ScarceMemory`].
@@ -131,6 +133,7 @@ impl Hash for Core {
             truncating,
             disk_pending,
             config: _,
+            fsync_ms: _,
             has_spare_memory: _,
             is_memory_scarce: _,
             changed: _,
@@ -175,6 +178,7 @@ impl Core {
             logged_newer: None,
             marks: Watermarks::at(history.last_zxid),
             unflushed: Unflushed::default(),
+            fsync_ms: 0,
             has_spare_memory: false,
             is_memory_scarce: false,
             now_ms,

@@ -2,7 +2,6 @@
 //!
 //! Source: `docs/spec/failover.md`.
 
-use oxkeeper_proto::Zxid;
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::quorum::Packet;
 
@@ -13,18 +12,12 @@ use crate::core::Core;
 /// leader must delay session expiry.
 const EXPIRY_DELAY_SCHEME: &str = "oxkeeper-expiry-delay";
 
-/// A leader puts this zxid in a HEARTBEAT if the learner has been silent for the leader timeout.
-pub const NOT_HEARD: Zxid = Zxid(1);
-
-/// The zxid of a PING by which a learner reports its sessions without having been pinged.
-pub const UNSOLICITED: Zxid = Zxid(-1);
-
-/// The type of the packet in which the previous leader passes on the deadlines of the sessions.
-pub const DEADLINES: i32 = 104;
-
 /// A learner suspects its leader after this many checks in a row without a packet. The first check
 /// comes after half the timeout, and each later one after a tenth.
 const CHECKS: u32 = 6;
+
+/// A replaced leader needs about this many fsyncs in a row before it serves its clients again.
+const FSYNCS_OF_AN_ELECTION: u64 = 10;
 
 /// How a member behaves when its leader fails. The default is Apache ZooKeeper's behavior.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -51,7 +44,7 @@ pub struct Silence {
     missed_checks: u32,
     /// True if [`Self::join`] created this value. Any packet from the leader then stops the checks.
     is_joined: bool,
-    /// True if the leader cannot hear this learner ([`NOT_HEARD`]). The leader then counts as
+    /// True if the leader cannot hear this learner (`NOT_HEARD`). The leader then counts as
     /// silent even though its packets arrive.
     pub is_one_way: bool,
 }
@@ -105,6 +98,12 @@ impl Silence {
 }
 
 impl Core {
+    /// Whether the fsyncs of an election would take this server longer than the leader timeout.
+    /// Waiting for a silent leader then costs its clients less than replacing it.
+    pub fn has_slow_fsyncs(&self) -> bool {
+        u64::from(self.config.failover.leader_timeout_ms) <= FSYNCS_OF_AN_ELECTION * self.fsync_ms
+    }
+
     /// When Apache ZooKeeper would replace a leader that has been silent since `heard_ms`. Such a
     /// leader pings every half tick, so it could have sent its last ping that much later.
     pub fn apache_elects_ms(&self, heard_ms: u64) -> u64 {

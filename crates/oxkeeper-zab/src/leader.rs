@@ -3,6 +3,7 @@
 //! Source: `docs/spec/quorum-protocol.md` 9.3, 10, 11, 12.
 
 mod discovery;
+mod forming;
 mod handover;
 mod heartbeats;
 mod identity;
@@ -23,23 +24,22 @@ use crate::history::HistorySummary;
 use crate::links::{self, Link, LinkEvent, Links, Stage, SyncFor};
 use crate::queue::ProposalQueue;
 use crate::{Forwarded, LinkId, Output, PortRequest, Proposal};
+use forming::Waits;
 use handover::Handover;
 use heartbeats::Heartbeats;
 use restore::Restore;
 
-/// The stages of a leader. It passes through each of them once, in this order.
+/// The stages of a leader. It passes through them in this order, and repeats none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Wait {
     /// A quorum must report its accepted epochs.
     #[default]
     Epoch,
-    /// The new epoch is being written to acceptedEpoch.
-    SavingAccepted,
-    /// A quorum must acknowledge the epoch.
+    /// A quorum must acknowledge the epoch. This server writes acceptedEpoch meanwhile.
     EpochAcks,
-    /// The new epoch is being written to currentEpoch.
+    /// A changed identity and currentEpoch are being written. Most leaders skip this stage.
     SavingCurrent,
-    /// A quorum must acknowledge NEWLEADER.
+    /// A quorum must acknowledge NEWLEADER. This server writes currentEpoch meanwhile.
     NewLeaderAcks,
     /// The leader serves clients.
     Broadcast,
@@ -49,7 +49,6 @@ impl Wait {
     fn name(self) -> &'static str {
         match self {
             Wait::Epoch => "waiting for the followers to report their accepted epochs",
-            Wait::SavingAccepted => "writing acceptedEpoch",
             Wait::EpochAcks => "waiting for a quorum of ACKEPOCH",
             Wait::SavingCurrent => "writing currentEpoch",
             Wait::NewLeaderAcks => "waiting for a quorum of NEWLEADER acks",
@@ -103,26 +102,18 @@ pub struct Leader {
     retires_ms: Option<u64>,
     handover: Option<Handover>,
     restore: Option<Restore>,
-    /// The deadline of the current `wait`.
-    wait_deadline_ms: u64,
+    /// The deadlines until this leader serves.
+    waits: Waits,
     next_ping_ms: u64,
     /// Until when members that have not rejoined since the election may keep clients connected.
     holds_end_ms: Option<u64>,
 }
 
-/// The minimum time that a new leader waits for a quorum to connect, unless `initLimit` is shorter.
-/// After a sound election, the followers connect much sooner.
-const FIRST_WAIT_MS: u64 = 1_000;
-
 impl Leader {
     /// Starts to lead: opens the quorum port and reports its own epoch.
-    ///
-    /// The first wait for a quorum is short: the voters may have elected another leader meanwhile,
-    /// and that leader needs the followers that wait here. For slow networks, the wait doubles with
-    /// each of the consecutive `failures`, up to `initLimit`.
+    /// `failures` counts the roles in a row that have ended before they served.
     pub fn new(core: &mut Core, failures: u64, out: &mut Vec<Output>) -> Leader {
         out.push(Output::Port(PortRequest::Listen));
-        let first_ms = core.ticks_ms(2).max(FIRST_WAIT_MS) << failures.min(10);
         let mut leader = Leader {
             wait: Wait::Epoch,
             epoch: core.accepted.max(core.seen_epoch).saturating_add(1),
@@ -131,7 +122,7 @@ impl Leader {
             identity: Self::first_identity(core),
             proposed: core.marks.applied(),
             committed: core.marks.applied(),
-            wait_deadline_ms: core.now_ms + first_ms.min(core.ticks_ms(core.config.init_limit)),
+            waits: Waits::new(core, failures),
             next_ping_ms: core.next_ping_ms(),
             ..Leader::default()
         };
@@ -215,9 +206,7 @@ impl Leader {
         // would fall ever further behind. This server votes again only after its disk responds.
         core.check_disk_time()?;
         self.check_restore_deadline(core)?;
-        if !self.serving() && self.wait_deadline_ms(core) <= core.now_ms {
-            return Err(Lost::NoQuorumInTime { waiting: self.wait.name() });
-        }
+        self.check_waits(core)?;
         if self.retires_ms.is_some_and(|at_ms| at_ms <= core.now_ms) {
             return Err(match self.handover {
                 Some(Handover::Announced(Some(transferee))) => Lost::HandedOver(transferee),
@@ -245,19 +234,13 @@ impl Leader {
         self.serving() || link.stage != Stage::Acknowledged
     }
 
-    /// When the wait for a quorum ends. It is extended while a voter receives a snapshot, because
-    /// the next attempt would only start the same stream again.
-    fn wait_deadline_ms(&self, core: &Core) -> u64 {
-        let voter = |id| core.members.is_voter(id);
-        let waited_for = |link: &&Link| link.gets_snapshot() && link.server.is_some_and(voter);
-        let latest = self.links.values().filter(waited_for).map(Link::deadline_ms).max();
-        self.wait_deadline_ms.max(latest.unwrap_or(0))
-    }
-
-    /// Fails if a serving leader has no quorum of live, synchronized voters. Waiting would not
-    /// help, because a server joins only a leader that a quorum confirms.
-    fn check_quorum(&self, core: &Core) -> Result<(), Lost> {
-        if !self.serving() || self.transferee().is_some() {
+    /// Fails if this leader has lost its quorum. Waiting would not help, because a server joins
+    /// only a leader that a quorum confirms.
+    fn check_quorum(&mut self, core: &Core) -> Result<(), Lost> {
+        if !self.serving() {
+            return self.check_forming_quorum(core);
+        }
+        if self.transferee().is_some() {
             return self.check_learners_left();
         }
         // A server that is connected as an observer sends no ACKs, so it does not count here. If a
@@ -459,7 +442,7 @@ impl Leader {
     /// Advances to a stage that waits for the learners, for at most `initLimit`.
     fn enter_for_init_limit(&mut self, core: &Core, wait: Wait) {
         self.enter(wait);
-        self.wait_deadline_ms = core.now_ms + core.ticks_ms(core.config.init_limit);
+        self.waits.restart(core);
     }
 
     // ---- broadcast

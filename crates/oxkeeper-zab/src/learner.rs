@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::extensions::NOT_HEARD;
 use oxkeeper_proto::failover::Heartbeat;
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
@@ -23,7 +24,7 @@ use crate::capabilities::heartbeat_answer;
 use crate::core::{Core, DiskAnswer};
 use crate::election::Vote;
 use crate::error::{Lost, Misbehaved};
-use crate::failover::{NOT_HEARD, Silence};
+use crate::failover::Silence;
 use crate::observer_master::ObserverMaster;
 use crate::queue::ProposalQueue;
 use crate::uplink::Uplink;
@@ -236,6 +237,14 @@ impl Learner {
         self.silence.end(core.now_ms);
     }
 
+    /// Whether this learner wants its silent leader replaced. With a slow or busy disk it waits for
+    /// `syncLimit`, because it could win the election, and all clients would then wait for that disk.
+    pub fn suspects_leader(&self, core: &Core) -> bool {
+        let silent_since_ms = self.heard_ms.max(self.silence.ended_ms);
+        let is_overdue = silent_since_ms + core.ticks_ms(core.config.sync_limit) <= core.now_ms;
+        self.silence.is_too_long() && (is_overdue || core.disk_idle() && !core.has_slow_fsyncs())
+    }
+
     /// Handles another voter's report that the leader is silent. A joining learner may not know the
     /// leader's timeout yet, so it judges the silence by the local `oxkeeper.leaderTimeout`.
     pub fn join_suspicion(&mut self, core: &Core) {
@@ -344,8 +353,7 @@ impl Learner {
                 return Err(Lost::TruncateFailed(self.leader));
             }
             DiskAnswer::Reloaded(_) | DiskAnswer::LogTruncated(_) => {
-                let is_reloaded = matches!(answer, DiskAnswer::Reloaded(_));
-                return self.on_truncated(core, is_reloaded, out).map_err(|error| self.lost(error));
+                return self.on_truncated(core, out).map_err(|error| self.lost(error));
             }
             DiskAnswer::TruncateFailed => return Err(Lost::TruncateFailed(self.leader)),
             DiskAnswer::LogRead { link, proposals } => {

@@ -43,7 +43,7 @@ pub use capabilities::{LeaderCapabilities, LearnerCapabilities};
 pub use clients::Hold;
 pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
-pub use failover::{DEADLINES, Failover, UNSOLICITED};
+pub use failover::Failover;
 pub use forwarded::Forwarded;
 pub use history::HistorySummary;
 pub use identity::{HistoryRelation, IdentityAtStart, RECOVERY_EPOCH_GAP};
@@ -138,7 +138,8 @@ pub struct History {
     /// The newest logged proposals up to `last_zxid`, ascending. Zab caches at most
     /// [`Config::commit_log_count`] of them.
     pub recent: Vec<Proposal>,
-    /// The last zxid that this server has acknowledged, if its log has lost that transaction.
+    /// The last zxid that this server has acknowledged, if its log has lost that transaction. If
+    /// that zxid is unknown, it is the highest possible one of the epoch.
     ///
     /// Such a member neither votes nor acknowledges until a leader has brought it up to date; see
     /// [`Zab::lost_tail`] and `docs/spec/quorum-protocol.md` 4.1.
@@ -258,6 +259,9 @@ pub enum Input {
     },
 
     // ---- from the driver
+    /// The mean duration of the log's recent fsyncs, in ms. Report a change before the
+    /// [`Input::Flushed`] that has caused it.
+    RecentFsyncs(u64),
     /// Whether the process has memory to spare. The queues for the disk and for a synchronization
     /// may then hold twice [`Limits::queued_bytes`]. Report it while a queue is nearly full.
     SpareMemory(bool),

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
+use oxkeeper_proto::extensions::DEADLINES;
 use oxkeeper_proto::failover::CONFIRMATION;
 use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind};
 use oxkeeper_proto::{Decode, Epoch, ServerId, Zxid};
@@ -18,9 +19,7 @@ use crate::core::Core;
 use crate::error::{CloseReason, Misbehaved};
 use crate::history::{Choice, SnapPolicy};
 use crate::uplink::{is_receipt, receipt};
-use crate::{
-    DEADLINES, Effect, Forwarded, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind,
-};
+use crate::{Effect, Forwarded, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
 pub use link::{Link, Stage, commit_and_activate};
 
 /// The highest epoch accepted from a peer. It keeps zxids positive; no real ensemble reaches it.

@@ -224,7 +224,7 @@ pub enum Effect {
         /// The link that owns those sessions from now on.
         new: LinkId,
     },
-    /// The data of a learner's [`DEADLINES`](crate::DEADLINES) packet.
+    /// The data of a learner's DEADLINES packet.
     Deadlines(Bytes),
     /// A learner asks with REVALIDATE whether a session is alive. Answer:
     /// [`Input::ToLearner`](crate::Input::ToLearner).

@@ -212,6 +212,7 @@ impl Zab {
                 core.members.may_found = may_found;
                 self.count_votes(out);
             }
+            (Input::RecentFsyncs(mean_ms), _) => core.fsync_ms = mean_ms,
             (Input::SpareMemory(is_spare), _) => core.has_spare_memory = is_spare,
             (Input::ScarceMemory(is_scarce), _) => core.is_memory_scarce = is_scarce,
             (Input::SendVote(_), Role::Stopping) => {}

@@ -4,16 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_proto::jute::put_string;
-use oxkeeper_proto::{Encode, Reader, ServerId, SessionId};
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::extensions::Notice;
 use oxkeeper_state::memory::{Ledger, Thresholds};
 use oxkeeper_zab::Zab;
 
 use super::Level;
 
-const VERSION: i32 = 1;
-/// Maximum number of subtrees in a notice, and of sessions.
-const MAX_ACCOUNTS: usize = 8;
 /// Subtrees are left out of a notice once their names exceed this many bytes together.
 const MAX_NAME_BYTES: usize = 256;
 const LEVELS: [Level; 4] = [Level::Normal, Level::Low, Level::Short, Level::Full];
@@ -29,79 +26,33 @@ pub struct Resources {
     pub disk: (ServerId, Level),
 }
 
-/// The message that a learner and the leader send to each other.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Notice {
-    /// A learner sends its own resources, and the leader those of the ensemble.
-    pub resources: Resources,
-    /// The largest accounts of the sender's ledger, which a restarted member lacks.
-    pub subtrees: Vec<(String, i64)>,
-    pub writers: Vec<(SessionId, i64)>,
-}
-
-fn put_list<T>(data: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
-    (items.len() as i32).encode(data);
-    items.iter().for_each(|item| put(data, item));
-}
-
-fn read_list<T>(r: &mut Reader<'_>, read: impl Fn(&mut Reader<'_>) -> Option<T>) -> Option<Vec<T>> {
-    let count = r.int().ok().filter(|count| *count <= MAX_ACCOUNTS as i32)?;
-    (0..count).map(|_| read(r)).collect()
-}
-
-/// Reads a size that is small enough for all arithmetic on it.
-fn read_size(r: &mut Reader<'_>) -> Option<i64> {
-    r.long().ok().filter(|bytes| (0..=Thresholds::NONE.margin).contains(bytes))
-}
-
-impl Notice {
-    pub fn new(resources: Resources, ledger: Option<&Ledger>) -> Notice {
-        let Some(ledger) = ledger else {
-            return Notice { resources, subtrees: Vec::new(), writers: Vec::new() };
-        };
-        let mut name_bytes = 0;
-        let subtrees =
-            ledger.largest_subtrees(MAX_ACCOUNTS).into_iter().map_while(|(name, bytes)| {
-                name_bytes += name.len();
-                (name_bytes <= MAX_NAME_BYTES).then(|| (name.to_owned(), bytes))
-            });
-        Notice {
-            resources,
-            subtrees: subtrees.collect(),
-            writers: ledger.largest_writers(MAX_ACCOUNTS),
+impl Resources {
+    /// Reads the resources from a member's notice.
+    pub fn of(notice: &Notice) -> Resources {
+        let thresholds = Thresholds { full: notice.full_bytes, margin: notice.margin_bytes };
+        Resources {
+            memory: (notice.memory_member, thresholds),
+            disk: (notice.disk_member, LEVELS[usize::from(notice.disk_level)]),
         }
     }
 
-    pub fn encode(&self, data: &mut Vec<u8>) {
-        let Resources { memory: (smallest, thresholds), disk: (shortest, level) } = self.resources;
-        VERSION.encode(data);
-        [smallest, thresholds.full, thresholds.margin, shortest]
-            .iter()
-            .for_each(|it| it.encode(data));
-        (level as i32).encode(data);
-        put_list(data, &self.subtrees, |data, (name, bytes)| {
-            put_string(data, name);
-            bytes.encode(data);
+    /// Builds a notice with the largest accounts of `ledger`, which a restarted member lacks.
+    pub fn notice(self, ledger: Option<&Ledger>) -> Notice {
+        let mut name_bytes = 0;
+        let largest = ledger.into_iter().flat_map(|it| it.largest_subtrees(Notice::MAX_ACCOUNTS));
+        let subtrees = largest.map_while(|(name, bytes)| {
+            name_bytes += name.len();
+            (name_bytes <= MAX_NAME_BYTES).then(|| (name.to_owned(), bytes))
         });
-        put_list(data, &self.writers, |data, (session, bytes)| {
-            session.encode(data);
-            bytes.encode(data);
-        });
-    }
-
-    /// Decodes a notice. Returns `None` if it is missing, malformed or of another version.
-    pub fn of(data: &[u8]) -> Option<Notice> {
-        let r = &mut Reader::new(data);
-        r.int().ok().filter(|version| *version == VERSION)?;
-        let smallest = r.long().ok()?;
-        let full = r.long().ok()?.clamp(-Thresholds::NONE.full, Thresholds::NONE.full);
-        let resources = Resources {
-            memory: (smallest, Thresholds { full, margin: read_size(r)? }),
-            disk: (r.long().ok()?, *LEVELS.get(r.int().ok()? as usize)?),
-        };
-        let subtrees = read_list(r, |r| Some((r.string().ok()?.into_owned(), read_size(r)?)))?;
-        let writers = read_list(r, |r| Some((r.long().ok()?, read_size(r)?)))?;
-        Some(Notice { resources, subtrees, writers })
+        Notice {
+            memory_member: self.memory.0,
+            full_bytes: self.memory.1.full,
+            margin_bytes: self.memory.1.margin,
+            disk_member: self.disk.0,
+            disk_level: self.disk.1 as u8,
+            subtrees: subtrees.collect(),
+            writers: ledger.map(|it| it.largest_writers(Notice::MAX_ACCOUNTS)).unwrap_or_default(),
+        }
     }
 }
 
@@ -169,12 +120,12 @@ mod tests {
         Resources { memory: (2, Thresholds { full: -5, margin: 9 }), disk: (2, Level::Full) };
 
     #[test]
-    fn only_a_whole_notice_is_decoded() {
-        let (subtrees, writers) = (vec![("junk".to_owned(), 7)], vec![(-3, 4)]);
-        let (notice, mut data) = (Notice { resources: SMALL, subtrees, writers }, Vec::new());
-        notice.encode(&mut data);
-        assert_eq!(Notice::of(&data), Some(notice));
-        assert!((0..data.len()).all(|len| Notice::of(&data[..len]).is_none()));
+    fn a_notice_carries_the_resources_of_a_member_with_or_without_a_memory_limit() {
+        for resources in [SMALL, Resources { memory: (2, Thresholds::NONE), ..SMALL }] {
+            let mut data = Vec::new();
+            resources.notice(None).encode(&mut data);
+            assert_eq!(Notice::of(&data).as_ref().map(Resources::of), Some(resources));
+        }
     }
 
     #[test]

@@ -5,12 +5,11 @@
 //! its replacement therefore tells its successor when each session would have expired.
 //! Source: `docs/spec/failover.md` 6.
 
-mod message;
-
 use bytes::Bytes;
+use oxkeeper_proto::extensions::{DEADLINES, Deadlines, SessionDeadline};
 use oxkeeper_proto::quorum::Packet;
 use oxkeeper_proto::{ServerId, Zxid};
-use oxkeeper_zab::{DEADLINES, Zab};
+use oxkeeper_zab::Zab;
 
 use super::leading::Leading;
 use super::leading::contacts::Contacts;
@@ -18,8 +17,6 @@ use super::work::ClientWork;
 use super::{Now, Output, Replica, Sequencer};
 use crate::session::{Due, SessionTracker};
 use crate::shared::ClientPortSettings;
-pub(super) use message::Deadlines;
-use message::ENTRY_BYTES;
 
 /// A former leader's knowledge of the sessions, which it keeps until it serves again.
 #[derive(Debug)]
@@ -27,6 +24,14 @@ pub(super) struct FormerLeading {
     pub tracker: SessionTracker,
     contacts: Contacts,
     expiry_start_ms: u64,
+}
+
+/// One packet of a former leader's deadlines.
+#[derive(Debug)]
+pub(super) struct PassedDeadlines {
+    /// When the packet arrived, in ms. Its times count from then.
+    arrived_ms: u64,
+    deadlines: Deadlines,
 }
 
 impl Leading {
@@ -41,28 +46,35 @@ impl Leading {
     fn continue_timeouts(&mut self, now_ms: u64, settings: &ClientPortSettings) {
         let serves =
             |id: &ServerId| *id == settings.server || self.contacts.probed.contains_key(id);
-        if !self.passed_deadlines.first().is_some_and(|it| it.members.iter().all(serves)) {
+        let first = self.passed_deadlines.first();
+        if !first.is_some_and(|it| it.deadlines.members.iter().all(serves)) {
             return;
         }
         // Reports and handshakes that have waited for this leader may still be on their way.
         let earliest_ms = now_ms + settings.tick_ms / 4;
         let waited_until_ms = now_ms.min(self.expiry_start_ms);
-        for passed in std::mem::take(&mut self.passed_deadlines) {
+        for PassedDeadlines { arrived_ms, deadlines } in std::mem::take(&mut self.passed_deadlines)
+        {
             let mut outage = Contacts::default();
-            let end_ms = waited_until_ms.max(passed.now_ms);
-            outage.record_gap(passed.confirmed_ms, end_ms, settings);
-            for (due, deadline_ms) in passed.sessions {
+            let confirmed_ms = arrived_ms.saturating_sub(deadlines.unconfirmed_ms);
+            let end_ms = waited_until_ms.max(arrived_ms);
+            outage.record_gap(confirmed_ms, end_ms, settings);
+            for passed in deadlines.sessions {
+                let SessionDeadline { session, timeout_ms, .. } = passed;
+                let touched_ms = arrived_ms.saturating_sub(passed.silent_ms);
+                let due = Due { session, owner: None, timeout_ms, touched_ms };
+                let deadline_ms = arrived_ms + passed.remaining_ms;
                 let extended_ms = match outage.timeout_start_ms(&due, settings.tick_ms) {
                     Some(start_ms) => start_ms + due.timeout_ms + 1,
                     // If its member could not keep the client, it needs time to reconnect.
-                    None if passed.confirmed_ms < due.alive_until_ms() => {
-                        end_ms + due.timeout_ms / 3
-                    }
+                    None if confirmed_ms < due.alive_until_ms() => end_ms + due.timeout_ms / 3,
                     None => 0,
                 };
                 self.tracker.continue_timeout(due, deadline_ms.max(extended_ms).max(earliest_ms));
             }
-            if earliest_ms < self.expiry_start_ms && passed.expiry_start_ms <= now_ms {
+            if earliest_ms < self.expiry_start_ms
+                && arrived_ms + deadlines.expiry_delay_ms <= now_ms
+            {
                 tracing::info!("Session expiry is no longer delayed: the previous leader is back");
                 self.expiry_start_ms = now_ms;
             }
@@ -95,12 +107,21 @@ impl Replica {
         contacts.end(confirmed_ms, settings.tick_ms);
         let members: Vec<_> = contacts.probed.keys().copied().collect();
         let start_ms = |due: Due| contacts.timeout_start_ms(&due, settings.tick_ms);
-        let mut all = tracker.deadlines(start_ms).collect::<Vec<_>>().into_iter();
-        let per_packet = (settings.limits.max_buffer / 2).div_ceil(ENTRY_BYTES).max(1);
+        let all = tracker.deadlines(start_ms).map(|(due, deadline_ms)| SessionDeadline {
+            session: due.session,
+            timeout_ms: due.timeout_ms,
+            silent_ms: now.mono_ms.saturating_sub(due.touched_ms),
+            remaining_ms: deadline_ms.saturating_sub(now.mono_ms),
+        });
+        let mut all = all.collect::<Vec<_>>().into_iter();
+        let per_packet = (settings.limits.max_buffer / 2).div_ceil(SessionDeadline::BYTES).max(1);
         for _ in 0..all.len().div_ceil(per_packet).max(1) {
-            let (members, sessions) = (members.clone(), all.by_ref().take(per_packet).collect());
-            let part =
-                Deadlines { now_ms: now.mono_ms, expiry_start_ms, confirmed_ms, members, sessions };
+            let part = Deadlines {
+                expiry_delay_ms: expiry_start_ms.saturating_sub(now.mono_ms),
+                unconfirmed_ms: now.mono_ms.saturating_sub(confirmed_ms),
+                members: members.clone(),
+                sessions: all.by_ref().take(per_packet).collect(),
+            };
             self.send_deadlines(now, part.to_bytes().into(), out);
         }
     }
@@ -132,12 +153,12 @@ impl Replica {
             zab.raise_leader_timeout(limits.fold(doubled_ms, u32::min));
         }
         // A faulty peer must not fill the memory. A dropped packet leaves restarted timeouts.
-        let sizes = leading.passed_deadlines.iter().map(|it| 1 + it.sessions.len());
+        let sizes = leading.passed_deadlines.iter().map(|it| 1 + it.deadlines.sessions.len());
         let has_capacity = sizes.sum::<usize>() <= 2 * leading.tracker.len();
-        if let Some(mut passed) = Deadlines::of(data, now.mono_ms).filter(|_| has_capacity) {
+        if has_capacity && let Some(mut deadlines) = Deadlines::of(data) {
             let members = zab.members().committed().servers.keys().copied();
-            passed.members = members.filter(|id| passed.members.contains(id)).collect();
-            leading.passed_deadlines.push(passed);
+            deadlines.members = members.filter(|id| deadlines.members.contains(id)).collect();
+            leading.passed_deadlines.push(PassedDeadlines { arrived_ms: now.mono_ms, deadlines });
             leading.continue_timeouts(now.mono_ms, &self.shared.settings);
         }
     }

@@ -2,11 +2,12 @@
 
 mod reporting;
 
+use oxkeeper_proto::extensions::{Notice, UNSOLICITED};
 use oxkeeper_proto::{OpCode, ServerId, SessionId};
 use oxkeeper_state::State;
 use oxkeeper_state::memory::{SESSION_BYTES, Thresholds};
 use oxkeeper_state::prepare::Growth;
-use oxkeeper_zab::{UNSOLICITED, Zab};
+use oxkeeper_zab::Zab;
 
 use super::proposals::Requester;
 use super::{Now, Output, Replica};
@@ -14,7 +15,7 @@ use crate::client::Client;
 use crate::guard::allowances::{Allowances, Spender};
 use crate::guard::budget::proposal_window;
 use crate::guard::hosts::{self, Hosts};
-use crate::guard::members::{Notice, Resources, Voters};
+use crate::guard::members::{Resources, Voters};
 use crate::guard::writes::{Cause, Rules};
 use crate::guard::{Level, MemorySample, MemoryUse, Mode, Shortage, Status};
 
@@ -174,14 +175,14 @@ impl Replica {
     pub(super) fn with_guard_notice(&self, mut data: Vec<u8>) -> Vec<u8> {
         let resources =
             if self.is_leader() { self.deciding_resources() } else { self.own_resources() };
-        Notice::new(resources, self.shared.state.read().ledger()).encode(&mut data);
+        resources.notice(self.shared.state.read().ledger()).encode(&mut data);
         data
     }
 
     /// Handles the notice of a `learner`, or with `None` that of the leader.
     pub(super) fn on_guard_notice(&mut self, now: Now, learner: Option<ServerId>, data: &[u8]) {
         let notice = Notice::of(data);
-        self.guarding.voters.update(learner, notice.as_ref().map(|it| it.resources), now.mono_ms);
+        self.guarding.voters.update(learner, notice.as_ref().map(Resources::of), now.mono_ms);
         self.update_guard(now);
         let Some(Notice { subtrees, writers, .. }) = notice else { return };
         let is_new = self.shared.state.read().ledger().is_some_and(|it| !it.has_adopted());

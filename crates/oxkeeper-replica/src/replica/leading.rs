@@ -16,7 +16,7 @@ use oxkeeper_state::prepare::{Members, Prepare, Prepared, SessionCheck, WriteReq
 use oxkeeper_zab::{LinkId, Proposal, Zab};
 
 use super::connections::Connections;
-use super::deadlines::Deadlines;
+use super::deadlines::PassedDeadlines;
 use super::work::{ClientWork, Work};
 use super::{EnsembleRules, ReplicaConfig};
 use crate::session::{Due, Owner, SessionTracker};
@@ -36,7 +36,7 @@ pub(super) struct Leading {
     /// When the timeouts of the inherited sessions start, in ms.
     pub expiry_start_ms: u64,
     /// The previous leader's deadlines, until its members have joined this leader.
-    pub passed_deadlines: Vec<Deadlines>,
+    pub passed_deadlines: Vec<PassedDeadlines>,
     pub contacts: Contacts,
     pub bursts: Bursts,
     pub backlog: Backlog,

@@ -7,21 +7,18 @@
 //! reports by a timer, and the leader also answers on the election port.
 //! Source: `docs/spec/failover.md` 5.
 
-mod messages;
-
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use oxkeeper_proto::extensions::{Grant, Probe, ProbeReply, UNSOLICITED};
 use oxkeeper_proto::quorum::PacketKind;
 use oxkeeper_proto::{ServerId, Zxid};
-use oxkeeper_zab::{ElectionRequest, LinkId, UNSOLICITED, Zab};
+use oxkeeper_zab::{ElectionRequest, LinkId, Zab};
 
 use super::protocol::revalidate_packet;
 use super::{Now, Output, Replica, Sequencer};
 use crate::client::Client;
-pub(super) use messages::{Grant, PROBE_SESSION};
-use messages::{PROBE_BYTES, Probe, REPLY_BYTES, probe_reply, quorum_age_of};
 
 /// The state that the replica needs to renew its lease and to notice its end.
 #[derive(Debug, Default)]
@@ -151,7 +148,7 @@ impl Replica {
         let Sequencer::Ensemble(zab) = &mut self.sequencer else { return };
         let followed_ms = zab.quorum_followed_ms(Some(link));
         let age_ms = followed_ms.map_or(u64::MAX, |at_ms| now.mono_ms.saturating_sub(at_ms));
-        let probe = Probe::of(data);
+        let (probe, notice) = Probe::of(data).unzip();
         if let Some(probe) = probe.filter(|it| it.is_lagging && zab.members().contains(it.server)) {
             let grant = Grant {
                 epoch: zab.epoch(),
@@ -171,9 +168,9 @@ impl Replica {
         }
         if let Some(probe) = probe {
             self.note_member_serves(now, probe.server);
-            self.on_guard_notice(now, Some(probe.server), &data[PROBE_BYTES..]);
+            self.on_guard_notice(now, Some(probe.server), notice.unwrap_or_default());
         }
-        let reply = revalidate_packet(self.with_guard_notice(probe_reply(age_ms)));
+        let reply = revalidate_packet(self.with_guard_notice(ProbeReply { age_ms }.to_bytes()));
         self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, reply), out);
     }
 
@@ -181,8 +178,9 @@ impl Replica {
     pub(super) fn on_probe_reply(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
         match self.leases.probes.pop_front() {
             Some(ProbeSender::Own { sent_ms }) => {
-                self.on_guard_notice(now, None, data.get(REPLY_BYTES..).unwrap_or_default());
-                if let Some(age_ms) = quorum_age_of(data) {
+                let (reply, notice) = ProbeReply::of(data).unzip();
+                self.on_guard_notice(now, None, notice.unwrap_or_default());
+                if let Some(ProbeReply { age_ms }) = reply {
                     return self.renew_learner_lease(sent_ms, age_ms);
                 }
                 self.leases.last_answer = Some(LastAnswer { arrived_ms: now.mono_ms, pings: 0 });

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use oxkeeper_proto::extensions::PROBE_SESSION;
 use oxkeeper_proto::failover::{MOVE_CXID, SERVER_CXID, last_move_of, revalidate_reply};
 use oxkeeper_proto::quorum::{
     Packet, PacketKind, RevalidateReply, RevalidateRequest, decode_turned,
@@ -24,7 +25,6 @@ use oxkeeper_zab::{Forwarded, LinkId, Zab};
 
 use super::connections::Revalidation;
 use super::in_flight::SYNC_ROOT;
-use super::leases::PROBE_SESSION;
 use super::proposals::Requester;
 use super::protocol::revalidate_packet;
 use super::work::{Action, ClientWork, Resume};

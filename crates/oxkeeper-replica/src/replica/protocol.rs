@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::client::Id;
+use oxkeeper_proto::extensions::Grant;
 use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
 use oxkeeper_state::State;
 use oxkeeper_zab::{DiskRequest, Effect, HistoryRelation, Input, PortRequest, Zab};
 
-use super::leases::Grant;
 use super::roles::LeaderChange;
 use super::{Now, Output, Replica, Sequencer};
 use crate::session::Owner;

@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
+use oxkeeper_proto::extensions::PROBE_SESSION;
 use oxkeeper_proto::quorum::Request;
 use oxkeeper_proto::{Encode, OpCode, SessionId};
 
 use super::in_flight::{InFlight, InFlightKind};
-use super::leases::PROBE_SESSION;
 use super::proposals::Requester;
 use super::protocol::request_packet;
 use super::work::Resume;

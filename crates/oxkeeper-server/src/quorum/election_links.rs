@@ -44,7 +44,6 @@ use oxkeeper_names as names;
 
 mod checks;
 mod contacts;
-mod frames;
 mod handshake;
 mod link;
 mod liveness;

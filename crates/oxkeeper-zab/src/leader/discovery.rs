@@ -14,10 +14,6 @@ use crate::identity::RECOVERY_EPOCH_GAP;
 use crate::links::{MAX_EPOCH, Stage, leader_info, learner_info};
 use crate::{DiskRequest, LinkId, Output};
 
-/// The minimum wait for more voters when a leader has a quorum only with members that lost their
-/// data. Learners dial every 100 ms, so waiting just one short tick could miss them every time.
-const MIN_WAIT_FOR_OTHERS_MS: u64 = 200;
-
 impl Leader {
     pub(super) fn on_info(
         &mut self,
@@ -106,8 +102,11 @@ impl Leader {
                 let skipped = self.epoch.saturating_add(RECOVERY_EPOCH_GAP).min(MAX_EPOCH);
                 self.epoch = self.epoch.max(skipped);
             }
-            self.enter(Wait::SavingAccepted);
-            core.disk(DiskRequest::SaveAcceptedEpoch(self.epoch), out);
+            // The learners write the epoch in parallel with this server. Only durable promises
+            // count, so an epoch that this server forgets in a crash still has at most one leader.
+            self.enter_for_init_limit(core, Wait::EpochAcks);
+            self.send_leader_info(out);
+            self.save_epoch(core, DiskRequest::SaveAcceptedEpoch(self.epoch), out);
         }
     }
 
@@ -118,18 +117,15 @@ impl Leader {
 
     /// Whether the epoch is chosen, but no quorum has acknowledged it yet.
     pub fn awaits_epoch_acks(&self) -> bool {
-        matches!(self.wait, Wait::SavingAccepted | Wait::EpochAcks)
+        self.wait == Wait::EpochAcks
     }
 
-    /// acceptedEpoch is durable: announce the epoch.
+    /// Counts this server's own promise, now that acceptedEpoch is durable.
     pub(super) fn on_accepted_saved(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        if self.wait != Wait::SavingAccepted {
-            return;
+        if self.wait == Wait::EpochAcks {
+            self.epoch_acks.insert(core.config.me);
+            self.check_epoch_acks(core, out);
         }
-        self.enter_for_init_limit(core, Wait::EpochAcks);
-        self.epoch_acks.insert(core.config.me);
-        self.send_leader_info(out);
-        self.check_epoch_acks(core, out);
     }
 
     pub(super) fn send_leader_info(&mut self, out: &mut Vec<Output>) {
@@ -186,47 +182,46 @@ impl Leader {
             }
         }
         match self.wait {
-            Wait::EpochAcks => {
-                self.check_epoch_acks(core, out);
-                self.shorten_wait_for_voters(core);
-            }
+            Wait::EpochAcks => self.check_epoch_acks(core, out),
             Wait::NewLeaderAcks | Wait::Broadcast => self.synchronize(core, id, None, out),
             _ => {}
         }
         Ok(())
     }
 
-    pub(super) fn check_epoch_acks(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        if core.members.is_quorum(|id| self.epoch_acks.contains(&id)) {
-            self.enter(Wait::SavingCurrent);
-            self.enter_epoch_with_identity(core, out);
-            core.disk(DiskRequest::SaveCurrentEpoch(self.epoch), out);
-        }
-    }
-
-    /// Shortens the wait for ACKEPOCH if only members that have lost their data would complete the
-    /// quorum. A long wait is useless then, because any other running voter will connect soon.
-    fn shorten_wait_for_voters(&mut self, core: &Core) {
-        let voted = &core.members.voted;
-        let came = |id| self.epoch_acks.contains(&id) || voted.has_lost_data(id);
-        if self.wait == Wait::EpochAcks && core.members.is_quorum(came) {
-            let wait_ms = core.config.tick_ms.max(MIN_WAIT_FOR_OTHERS_MS);
-            self.wait_deadline_ms = self.wait_deadline_ms.min(core.now_ms + wait_ms);
-        }
-    }
-
-    /// currentEpoch is durable: synchronize the learners that wait for it.
-    pub(super) fn on_current_saved(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        if self.wait != Wait::SavingCurrent {
+    fn check_epoch_acks(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+        if core.accepted < self.epoch || !core.members.is_quorum(|id| self.epoch_acks.contains(&id))
+        {
             return;
         }
+        self.enter_epoch_with_identity(core, out);
+        self.save_epoch(core, DiskRequest::SaveCurrentEpoch(self.epoch), out);
+        if core.identities.saving > 0 {
+            // No learner may adopt an identity that this server could still forget.
+            self.enter_for_init_limit(core, Wait::SavingCurrent);
+        } else {
+            self.begin_synchronization(core, out);
+        }
+    }
+
+    /// Counts this server's own ACK of NEWLEADER, now that currentEpoch is durable.
+    pub(super) fn on_current_saved(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+        if self.wait == Wait::SavingCurrent {
+            self.begin_synchronization(core, out);
+        }
+        if self.wait == Wait::NewLeaderAcks {
+            self.new_leader_acks.insert(core.config.me);
+            self.check_new_leader_acks(core, out);
+        }
+    }
+
+    /// Synchronizes the learners that have acknowledged the epoch.
+    fn begin_synchronization(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.enter_for_init_limit(core, Wait::NewLeaderAcks);
         self.proposed = Zxid::new(self.epoch, 0);
         self.establish_members(core, out);
         for id in self.links.at(Stage::WaitingForSync) {
             self.synchronize(core, id, None, out);
         }
-        self.new_leader_acks.insert(core.config.me);
-        self.check_new_leader_acks(core, out);
     }
 }

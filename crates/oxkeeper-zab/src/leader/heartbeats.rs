@@ -4,13 +4,13 @@
 
 use std::collections::BTreeSet;
 
+use oxkeeper_proto::extensions::NOT_HEARD;
 use oxkeeper_proto::failover::{HEARTBEATS_PER_TIMEOUT, Heartbeat};
 use oxkeeper_proto::quorum::Packet;
 use oxkeeper_proto::{ServerId, Zxid};
 
 use super::Leader;
 use crate::core::Core;
-use crate::failover::NOT_HEARD;
 use crate::links::{Link, Stage};
 use crate::{Failover, LinkId, Output};
 
@@ -47,6 +47,12 @@ impl Leader {
         let all_have = !self.heartbeats.members_without.iter().any(|id| core.members.contains(*id));
         let timeout_ms = match self.heartbeats.raised {
             _ if !all_have => 0,
+            // After a short pause, this server could not rejoin before it had lost its clients.
+            _ if interval_ms(core) > 0 && core.has_slow_fsyncs() => {
+                let sync_limit_ms = core.ticks_ms(core.config.sync_limit);
+                let sync_limit_ms = u32::try_from(sync_limit_ms).unwrap_or(u32::MAX);
+                sync_limit_ms.max(core.config.failover.leader_timeout_ms)
+            }
             Some((timeout_ms, until_ms)) if core.now_ms < until_ms => timeout_ms,
             _ => core.config.failover.leader_timeout_ms,
         };

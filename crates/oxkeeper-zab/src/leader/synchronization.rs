@@ -138,7 +138,7 @@ impl Leader {
         // A follower that has disconnected since its ACK may have elected another leader already.
         let acked = |id| self.new_leader_acks.contains(&id) && self.is_alive(core, id);
         let quorum = core.members.is_quorum(acked);
-        if self.wait != Wait::NewLeaderAcks || !quorum {
+        if self.wait != Wait::NewLeaderAcks || !quorum || core.current < self.epoch {
             return;
         }
         self.enter(Wait::Broadcast);

@@ -75,12 +75,10 @@ impl Learner {
         zxid < last || (last < zxid && core.lost_tail.is_some())
     }
 
-    /// Handles the buffered packets, now that the log is truncated. Unless the tree was reloaded,
-    /// the rest is like a DIFF.
+    /// Handles the buffered packets, now that the log is truncated. The rest is like a DIFF.
     pub(super) fn on_truncated(
         &mut self,
         core: &mut Core,
-        is_reloaded: bool,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         if let Step::Truncating { epoch, zxid } = self.step {
@@ -89,7 +87,7 @@ impl Learner {
                 return Err(Misbehaved::Gap { previous: core.marks.applied(), got: zxid });
             }
             self.last_seen = core.marks.applied();
-            self.step = Step::Synchronizing { epoch, memory: is_reloaded };
+            self.step = Step::Synchronizing { epoch, memory: false };
             self.buffered_bytes = 0;
             for packet in std::mem::take(&mut self.buffered) {
                 self.on_packet(core, packet, out)?;
@@ -167,7 +165,7 @@ impl Learner {
         Ok(proposal)
     }
 
-    /// Handles a packet between SNAP or TRUNC and NEWLEADER. Commits bypass the log, because a
+    /// Handles a packet between SNAP and NEWLEADER. Commits bypass the log, because a
     /// snapshot is saved at NEWLEADER.
     pub(super) fn on_memory_mode(
         &mut self,
@@ -217,7 +215,7 @@ impl Learner {
         Ok(())
     }
 
-    /// Queues the proposals and commits that follow DIFF or NEWLEADER, to be logged later.
+    /// Queues the proposals and commits that follow DIFF, TRUNC or NEWLEADER, to be logged later.
     /// `new_leader` holds the leader's epoch until NEWLEADER arrives, and is `None` afterwards.
     pub(super) fn on_log_mode(
         &mut self,
@@ -340,7 +338,8 @@ impl Learner {
         }
         self.adopt_identity(core, out);
         self.step = Step::SavingCurrent { epoch };
-        if core.current == epoch {
+        // Saving the epoch also tells the disk that no transaction is missing any more.
+        if core.current == epoch && (core.lost_tail.is_none() || core.is_in_memory()) {
             return self.on_current_saved(core, epoch, out);
         }
         core.disk(DiskRequest::SaveCurrentEpoch(epoch), out);

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use oxkeeper_proto::extensions::UNSOLICITED;
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
@@ -22,7 +23,7 @@ pub enum Stage {
     /// Waiting for FOLLOWERINFO or OBSERVERINFO.
     #[default]
     New,
-    /// The learner has reported its acceptedEpoch, but the new epoch is not chosen and saved yet.
+    /// The learner has reported its acceptedEpoch, but the new epoch is not chosen yet.
     WaitingForEpoch,
     /// Waiting for the learner's ACKEPOCH.
     LeaderInfoSent,
@@ -270,7 +271,7 @@ impl Link {
 
     /// A PING with this zxid has arrived. It answers the oldest ping, unless it is unsolicited.
     pub fn answered_ping(&mut self, zxid: Zxid) {
-        if zxid != crate::UNSOLICITED {
+        if zxid != UNSOLICITED {
             self.proof.answered();
         }
     }

@@ -76,7 +76,7 @@ impl Zab {
         }
     }
 
-    /// Whether this learner may send a PING with the zxid [`crate::UNSOLICITED`].
+    /// Whether this learner may send a PING with the zxid `UNSOLICITED`.
     pub fn may_report_unsolicited(&self) -> bool {
         matches!(&self.role, Role::Learning(learner) if learner.serving())
             && self.core.leader.unsolicited_reports
@@ -93,17 +93,24 @@ impl Zab {
     /// Checks the leader's silence. While it exceeds the timeout, each check notifies the voters.
     pub(super) fn check_leader_silence(&mut self, out: &mut Vec<Output>) {
         let Role::Learning(learner) = &mut self.role else { return };
-        let suspected = learner.silence.is_too_long();
+        let was_silent = learner.silence.is_too_long();
         if !learner.silence.check(self.core.now_ms) {
             return;
         }
-        if !suspected {
+        let suspects = learner.suspects_leader(&self.core);
+        if !was_silent {
+            let outlook = match suspects {
+                true => "It will be replaced if a majority of the members confirms that",
+                false => "This server's disk is slow, so it waits for the leader until syncLimit",
+            };
             tracing::info!(
-                "Leader {} has been silent for {} ms (oxkeeper.leaderTimeout). It will be replaced \
-                 if a majority of the members confirms that",
+                "Leader {} has been silent for {} ms (oxkeeper.leaderTimeout). {outlook}",
                 learner.leader,
                 learner.silence.timeout_ms
             );
+        }
+        if !suspects {
+            return;
         }
         let vote = Vote {
             leader: learner.leader,
@@ -168,7 +175,7 @@ impl Zab {
     /// has lost the leader too.
     fn leave_silent_leader(&mut self, out: &mut Vec<Output>) {
         let (Role::Learning(learner), core) = (&self.role, &mut self.core) else { return };
-        if !learner.silence.is_too_long() {
+        if !learner.suspects_leader(core) {
             return;
         }
         core.delay_expiry(core.apache_elects_ms(learner.last_packet_ms()));

@@ -2,8 +2,8 @@
 //!
 //! Source: `docs/spec/quorum-protocol.md` 4.
 
-use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::ServerState;
+use oxkeeper_proto::{ServerId, Zxid};
 
 use super::{Leader, Learner, Role, Vote, Zab};
 use crate::clients::Clients;
@@ -46,11 +46,14 @@ impl Zab {
         self.election.set_abstains(self.abstains());
         self.publish_identity();
         if let Some(acknowledged) = self.core.lost_tail {
+            let extent = match acknowledged.counter() {
+                Zxid::COUNTER_END => "in its missing log directory".to_owned(),
+                _ => format!("up to zxid {acknowledged}"),
+            };
             tracing::warn!(
-                "This server has acknowledged transactions up to zxid {acknowledged}, but its log \
-                 ends at zxid {}. It cannot vote until a leader has synchronized it, so the other \
-                 members must form a quorum without it. Until they do, keep the data directories \
-                 of all members",
+                "This server has acknowledged transactions {extent}, but its log ends at zxid {}. \
+                 It cannot vote until a leader has synchronized it, so the other members must form \
+                 a quorum without it. Until they do, keep the data directories of all members",
                 self.core.marks.applied()
             );
         }

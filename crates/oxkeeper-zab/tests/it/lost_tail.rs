@@ -243,7 +243,8 @@ fn in_the_same_epoch_it_waits_for_its_log_too() {
     let out = server.leader_says(PacketKind::NewLeader, Zxid::new(1, 0));
     assert_eq!(to_leader(&out), []);
     assert!(server.zab.lost_tail().is_some());
-    let out = server.input(Input::Flushed(Zxid::new(1, 2)));
+    assert_eq!(to_leader(&server.input(Input::Flushed(Zxid::new(1, 2)))), []);
+    let out = server.input(Input::CurrentEpochSaved(1));
     assert_eq!(to_leader(&out), [(PacketKind::Ack, Zxid::new(1, 0))]);
     assert_eq!(server.zab.lost_tail(), None);
 }
@@ -322,8 +323,8 @@ fn a_leader_does_not_count_it_before_the_ack_of_new_leader() {
     let out = leader.ack_epoch(1, Zxid::new(1, 2), None);
     assert!(out.is_empty());
     leader.info(2, 1, 1);
-    leader.ack_epoch(2, Zxid::new(1, 1), Some(1));
-    let out = leader.input(Input::CurrentEpochSaved(2));
+    let out = leader.ack_epoch(2, Zxid::new(1, 1), Some(1));
+    leader.input(Input::CurrentEpochSaved(2));
     assert_eq!(to_learner(&out, 1)[0], (PacketKind::Trunc, Zxid::new(1, 1)));
     leader.ack(1, Zxid::new(2, 0));
     assert!(leader.zab.serving(), "now it holds the leader's history");

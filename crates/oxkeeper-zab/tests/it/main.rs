@@ -7,6 +7,7 @@
 mod common;
 mod conformance;
 mod election_links;
+mod forming;
 mod founding;
 mod garbage;
 mod handover;
@@ -24,6 +25,7 @@ mod regressions;
 mod restore;
 mod rules;
 mod scenarios;
+mod slow_fsyncs;
 mod slow_snapshots;
 mod syncs;
 mod uplink;

@@ -28,9 +28,10 @@ fn an_epoch_is_promised_only_when_it_is_saved() {
 
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
     let out = leader.info(1, 2, 1);
-    assert!(matches!(out[..], [Output::Disk(DiskRequest::SaveAcceptedEpoch(2))]), "{out:?}");
+    assert!(matches!(out[..], [.., Output::Disk(DiskRequest::SaveAcceptedEpoch(2))]), "{out:?}");
+    assert!(leader.ack_epoch(1, Zxid::new(1, 1), Some(1)).is_empty());
     let out = leader.input(Input::AcceptedEpochSaved(2));
-    assert_eq!(to_learner(&out, 1), [(PacketKind::LeaderInfo, Zxid::new(2, 0))]);
+    assert!(matches!(out[..], [Output::Disk(DiskRequest::SaveCurrentEpoch(2)), ..]), "{out:?}");
 }
 
 /// Some voters may have moved on to another leader. This one must give up soon, so that its

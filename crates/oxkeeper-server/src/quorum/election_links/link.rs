@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_proto::extensions::frames::{self, Frame};
 use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::quorum::{ELECTION_FRAME, Notification, ServerState};
 use parking_lot::Mutex;
@@ -16,7 +17,6 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::warn;
 
-use super::frames::{self, Frame};
 use super::liveness::{Due, Liveness};
 use super::{Command, ElectionConfig, ElectionEvent, Events, handshake};
 use crate::net::stream::{Stream, WriteHalf};

@@ -438,7 +438,8 @@ async fn read(
         } else if reader.is_receiving(PacketKind::Request) {
             // As in Apache ZooKeeper, each part of a request restarts `syncLimit`. An empty session
             // report has that effect, and counts as a heartbeat too.
-            let packets = vec![Packet::bare(PacketKind::Ping, oxkeeper_zab::UNSOLICITED)];
+            let packets =
+                vec![Packet::bare(PacketKind::Ping, oxkeeper_proto::extensions::UNSOLICITED)];
             (listening.events)(LearnerEvent::Packets { link, packets });
         } else if is_watched {
             // Part of a packet has arrived. On a slow link, the whole may outlast the leader

@@ -474,7 +474,7 @@ async fn part_of_a_large_packet_restarts_the_timeouts_on_both_sides() {
     let id = connected(&mut leader).await;
     next(&mut leader).await;
     learner.send(half(PacketKind::Request));
-    let report = [Packet::bare(PacketKind::Ping, oxkeeper_zab::UNSOLICITED)];
+    let report = [Packet::bare(PacketKind::Ping, oxkeeper_proto::extensions::UNSOLICITED)];
     let event = next(&mut leader).await;
     assert!(matches!(event, LearnerEvent::Packets { packets, .. } if packets == report));
     listener.send(id, half(PacketKind::Inform));

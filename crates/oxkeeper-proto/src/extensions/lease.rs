@@ -1,20 +1,11 @@
 //! Encodes lease renewal requests (probes) and their answers. Source: `docs/spec/failover.md` 1.
 
-use oxkeeper_proto::quorum::{Notification, RevalidateReply, RevalidateRequest};
-use oxkeeper_proto::{Decode, Encode, Epoch, Reader, ServerId, SessionId, Zxid};
-
-/// The session id that marks a REVALIDATE as a lease renewal request. No client gets this id.
-pub const PROBE_SESSION: SessionId = i64::MIN;
-/// The `state` that marks an election notification as a [`Grant`]. Servers that do not know this
-/// value ignore the notification.
-const GRANTING: i32 = 101;
-/// The length of a [`Probe`], after which the guard's notice begins.
-pub const PROBE_BYTES: usize = 38;
-/// The length of a [`probe_reply`], after which the guard's notice begins.
-pub const REPLY_BYTES: usize = 25;
+use super::{GRANTING, PROBE_SESSION};
+use crate::quorum::{Notification, RevalidateReply, RevalidateRequest};
+use crate::{Decode, Encode, Epoch, Reader, ServerId, Zxid};
 
 /// A learner's request to confirm that its earlier packets have reached a leader with a quorum.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probe {
     /// The learner that sent the probe.
     pub server: ServerId,
@@ -39,40 +30,51 @@ impl Probe {
         data
     }
 
-    /// Decodes a probe. Returns `None` for an ordinary REVALIDATE, which Apache ZooKeeper sends if
-    /// a client tries to resume [`PROBE_SESSION`].
-    pub fn of(data: &[u8]) -> Option<Probe> {
+    /// Decodes a probe, and returns it with the bytes that follow. Returns `None` for an ordinary
+    /// REVALIDATE, which Apache ZooKeeper sends if a client tries to resume [`PROBE_SESSION`].
+    pub fn of(data: &[u8]) -> Option<(Probe, &[u8])> {
         let mut reader = Reader::new(data);
         RevalidateRequest::decode(&mut reader).ok()?;
-        Some(Probe {
+        let probe = Probe {
             server: reader.long().ok()?,
             sent_ms: reader.long().ok()?.cast_unsigned(),
             leader_ms: reader.long().ok()?.cast_unsigned(),
             is_direct: bool::decode(&mut reader).ok()?,
             is_lagging: bool::decode(&mut reader).ok()?,
-        })
+        };
+        Some((probe, reader.rest()))
     }
 }
 
-/// Encodes the answer to a probe. `age_ms` is the time from the leader's last confirmed contact
-/// with a quorum to the probe's arrival.
-pub fn probe_reply(age_ms: u64) -> Vec<u8> {
-    let mut data = RevalidateReply { session: PROBE_SESSION, valid: false }.to_bytes();
-    // Other REVALIDATE replies have the zxid of a move record in this position.
-    0i64.encode(&mut data);
-    age_ms.cast_signed().encode(&mut data);
-    data
+/// The leader's answer to a [`Probe`] on the quorum port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProbeReply {
+    /// The time from the leader's last confirmed contact with a quorum to the probe's arrival.
+    pub age_ms: u64,
 }
 
-/// Reads `age_ms` from a [`probe_reply`]. `None` from Apache ZooKeeper and Oxkeeper 0.2.0.
-pub fn quorum_age_of(data: &[u8]) -> Option<u64> {
-    let mut reader = Reader::new(data);
-    RevalidateReply::decode(&mut reader).ok()?;
-    reader.long().and_then(|_| reader.long()).ok().map(i64::cast_unsigned)
+impl ProbeReply {
+    /// Encodes the reply as the data of a REVALIDATE packet.
+    pub fn to_bytes(self) -> Vec<u8> {
+        let mut data = RevalidateReply { session: PROBE_SESSION, valid: false }.to_bytes();
+        // Other REVALIDATE replies have the zxid of a move record in this position.
+        0i64.encode(&mut data);
+        self.age_ms.cast_signed().encode(&mut data);
+        data
+    }
+
+    /// Decodes a reply, and returns it with the bytes that follow. Returns `None` for the replies of
+    /// Apache ZooKeeper and Oxkeeper 0.2.0.
+    pub fn of(data: &[u8]) -> Option<(ProbeReply, &[u8])> {
+        let mut reader = Reader::new(data);
+        RevalidateReply::decode(&mut reader).ok()?;
+        let age_ms = reader.long().and_then(|_| reader.long()).ok()?.cast_unsigned();
+        Some((ProbeReply { age_ms }, reader.rest()))
+    }
 }
 
 /// The leader's answer to a [`Probe`], sent on the election port to avoid waiting behind proposals.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
     /// The leader's epoch.
     pub epoch: Epoch,

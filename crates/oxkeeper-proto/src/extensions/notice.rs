@@ -1,0 +1,82 @@
+//! Encodes the guard's notice, which follows a probe or its reply. Source: `docs/spec/guard.md` 5.
+
+use crate::jute::put_string;
+use crate::{Encode, Reader, ServerId, SessionId};
+
+const VERSION: i32 = 1;
+/// The highest [`Notice::disk_level`].
+const MAX_DISK_LEVEL: u8 = 3;
+/// A notice with a larger size in bytes is malformed. The limit keeps all arithmetic in range.
+const MAX_SIZE: i64 = 1 << 50;
+/// [`Notice::full_bytes`] is limited to this distance from 0.
+const MAX_FULL: i64 = 1 << 60;
+
+/// The resources of a learner, or those of the ensemble as its leader sees them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Notice {
+    /// The member whose memory the two thresholds describe.
+    pub memory_member: ServerId,
+    /// The live bytes at which that memory is full.
+    pub full_bytes: i64,
+    /// The memory is short from this many bytes before `full_bytes`.
+    pub margin_bytes: i64,
+    /// The member whose disk `disk_level` describes.
+    pub disk_member: ServerId,
+    /// The guard's level for that disk, from 0 (normal) to 3 (full).
+    pub disk_level: u8,
+    /// The subtrees that have grown most, with their growth in bytes.
+    pub subtrees: Vec<(String, i64)>,
+    /// The sessions that have grown most, with their growth in bytes.
+    pub writers: Vec<(SessionId, i64)>,
+}
+
+fn put_list<T>(data: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
+    (items.len() as i32).encode(data);
+    items.iter().for_each(|item| put(data, item));
+}
+
+fn read_list<T>(r: &mut Reader<'_>, read: impl Fn(&mut Reader<'_>) -> Option<T>) -> Option<Vec<T>> {
+    let count = r.int().ok().filter(|count| *count <= Notice::MAX_ACCOUNTS as i32)?;
+    (0..count).map(|_| read(r)).collect()
+}
+
+fn read_size(r: &mut Reader<'_>) -> Option<i64> {
+    r.long().ok().filter(|bytes| (0..=MAX_SIZE).contains(bytes))
+}
+
+impl Notice {
+    /// Maximum number of subtrees in a notice, and of sessions.
+    pub const MAX_ACCOUNTS: usize = 8;
+
+    /// Appends the notice to `data`.
+    pub fn encode(&self, data: &mut Vec<u8>) {
+        VERSION.encode(data);
+        for number in [self.memory_member, self.full_bytes, self.margin_bytes, self.disk_member] {
+            number.encode(data);
+        }
+        i32::from(self.disk_level).encode(data);
+        put_list(data, &self.subtrees, |data, (name, bytes)| {
+            put_string(data, name);
+            bytes.encode(data);
+        });
+        put_list(data, &self.writers, |data, (session, bytes)| {
+            session.encode(data);
+            bytes.encode(data);
+        });
+    }
+
+    /// Decodes a notice. Returns `None` if it is missing, malformed or of another version.
+    pub fn of(data: &[u8]) -> Option<Notice> {
+        let r = &mut Reader::new(data);
+        r.int().ok().filter(|version| *version == VERSION)?;
+        Some(Notice {
+            memory_member: r.long().ok()?,
+            full_bytes: r.long().ok()?.clamp(-MAX_FULL, MAX_FULL),
+            margin_bytes: read_size(r)?,
+            disk_member: r.long().ok()?,
+            disk_level: u8::try_from(r.int().ok()?).ok().filter(|it| *it <= MAX_DISK_LEVEL)?,
+            subtrees: read_list(r, |r| Some((r.string().ok()?.into_owned(), read_size(r)?)))?,
+            writers: read_list(r, |r| Some((r.long().ok()?, read_size(r)?)))?,
+        })
+    }
+}
