@@ -1,14 +1,15 @@
 """A leader that goes silent is replaced long before `syncLimit`, and a silent follower disturbs nobody."""
 
 import time
+from pathlib import Path
 
 import pytest
 
 from compat.availability import links
 from compat.availability.checks import LEADER_TIMEOUT, PATIENT, StaleReadCheck, check_a_stopped_leader_stays
-from compat.availability.servers import LIMIT_S, connect, epoch, leader_of
+from compat.availability.servers import LIMIT_S, connect, epoch, leader_of, slow_disk
 from compat.support.commands import oxkeeper
-from compat.support.harness import Ensemble
+from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
 from compat.support.writers import Writers
 
@@ -54,6 +55,45 @@ def test_one_silent_follower_causes_no_election(fault, tmp_path):
 
 def test_with_a_leader_timeout_of_0_a_stopped_leader_stays(tmp_path):
     check_a_stopped_leader_stays(Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT | {LEADER_TIMEOUT: 0}).start(LIMIT_S))
+
+
+def written_bytes(server):
+    return int(Path(f"/proc/{server.process.pid}/io").read_text().split("wchar:")[1].split()[0])
+
+
+def test_a_replaced_leader_drops_its_uncommitted_tail_without_copying_its_log(tmp_path):
+    group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT | {"snapCount": 100_000, "preAllocSize": 64})
+    with links.between(group) as proxies:
+        leader, others = leader_of(group.start(LIMIT_S)), group.followers()
+        with connect(leader) as client:
+            client.call(*ops.create("/x")).ok()
+            for _ in range(20):
+                client.call(*ops.set_data("/x", bytes(1_000_000))).ok()
+            proxies.cut_off(leader)
+            client.send(*ops.create("/tail"))
+            leader_of(others)
+            before = written_bytes(leader)
+            proxies.restore()
+            until(lambda: leader.mode() == "follower", LIMIT_S, "the replaced leader follows")
+        assert written_bytes(leader) - before < 1_000_000
+        assert oxkeeper("log", "set-aside", "list", leader.data, "-o", "json").json["only_tail"]
+
+
+def test_followers_with_slow_fsyncs_sit_out_a_pause_of_the_leader(tmp_path):
+    group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT | {LEADER_TIMEOUT: 500})
+    disks = {server: slow_disk(server) for server in group}
+    leader = leader_of(group.start(LIMIT_S))
+    before, slow = epoch(leader), group.followers()[0]
+    disks[slow].delay(0.2)
+    with connect(leader) as client:
+        for number in range(5):
+            client.call(*ops.create(f"/{number}")).ok()
+            time.sleep(0.25)
+        leader.pause()
+        time.sleep(2)
+        leader.resume()
+        client.call(*ops.create("/after")).ok()
+    assert [epoch(server) for server in group] == [before] * 3
 
 
 def test_a_sync_waits_for_a_quorum_even_right_after_a_write(tmp_path):

@@ -2,10 +2,13 @@
 
 import pytest
 
+from compat.availability import links
+from compat.availability.servers import LIMIT_S, connect, leader_of
 from compat.support import harness
 from compat.support.clients import differences
-from compat.support.harness import PREVIOUS, Ensemble
+from compat.support.harness import PREVIOUS, Ensemble, until
 from compat.support.population import populate, shown
+from compat.support.rawclient import ops
 
 SETTINGS = {"snapCount": 100}
 
@@ -34,3 +37,27 @@ def test_directories_keep_their_tree_across_releases(members, kill, clients, tmp
             server.start()
         for server in servers:
             assert not differences(before, tree(clients, server.wait_serving())), kind
+
+
+def test_the_earlier_release_starts_beside_paired_directories_and_a_set_aside_tail(clients, tmp_path):
+    group = Ensemble(["oxkeeper"] * 3, tmp_path, SETTINGS)
+    for server in group:
+        server.settings["dataLogDir"] = server.directory / "logs"
+    with links.between(group) as proxies:
+        leader, others = leader_of(group.start(LIMIT_S)), group.followers()
+        with connect(leader) as client:
+            client.call(*ops.create("/committed")).ok()
+            proxies.cut_off(leader)
+            client.send(*ops.create("/tail"))
+            leader_of(others)
+        proxies.restore()
+        until(lambda: leader.mode() == "follower", LIMIT_S, "the replaced leader follows")
+        for number, kind in enumerate([PREVIOUS, "oxkeeper"]):
+            assert list(leader.directory.glob("logs/version-2/set-aside.*.tail"))
+            populate(leader, number)
+            before = tree(clients, leader)
+            group.kill_all()
+            for server in group:
+                server.kind = kind
+            for server in group.start(LIMIT_S):
+                assert not differences(before, tree(clients, server)), kind

@@ -11,6 +11,7 @@
 //! | [`store`] | orders appends, epoch files, truncations, reloads and snapshots on the disk |
 //! | [`snapshot`] | writes a snapshot in steps while the tree changes |
 //! | `space` | watches the free disk space, reclaims it, and reports a shortage |
+//! | [`inventory`] | notices deleted data files and unusable directories |
 //! | [`stream`] | encodes the tree for a learner in steps |
 //! | [`loading`] | loads the state and the history from a data directory |
 //! | [`old_proposals`] | reads the log for a learner that is far behind |
@@ -24,6 +25,7 @@
 
 pub mod backup;
 pub mod founding;
+pub mod inventory;
 pub mod loading;
 pub mod node;
 pub mod old_proposals;
@@ -35,6 +37,7 @@ pub mod start;
 pub mod store;
 pub mod stream;
 
+pub use inventory::{FileState, Inventory};
 pub use loading::{LoadSettings, LoadedState, Milestone, load_at_start, load_state};
 pub use node::{Driver, Event, Node};
 pub use old_proposals::OldProposals;

@@ -110,7 +110,8 @@ pub fn start<D: Disk>(
     }
     let ends = LogEnds { proven_from: contiguous_from, last: last.max(Zxid::ZERO) };
     let roll = RollPolicy::new(store.roll, snapshot_bytes, replayed_bytes, random());
-    let store = Store::new(disk, store, ends, shared.clone(), space, roll, random)?;
+    let mut store = Store::new(disk, store, ends, shared.clone(), space, roll, random)?;
+    store.remember_small_files(epochs);
     let mut outputs = Vec::new();
     let replica = match (zab, epochs) {
         (Some(mut zab), Some(epochs)) => {

@@ -4,20 +4,22 @@
 //! disk is unknown, so the server must end. Only a restart reads the disk again.
 //! Source: `docs/spec/operations.md` 9.3.
 
+mod repair;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_state::Walk;
-use oxkeeper_storage::log_reader::log_files;
 use oxkeeper_storage::{
-    CompleteSnapshot, Dir, Disk, DiskFile, EpochFiles, LogOptions, Preallocation, Purger, Roll,
-    RollPolicy, RollSettings, Space, StorageError, Synced, Truncated, TxnLog, WatermarkSync,
-    identity, names,
+    CompleteSnapshot, Disk, EpochFiles, LogOptions, Preallocation, Purger, Roll, RollPolicy,
+    RollSettings, Space, StorageError, Synced, TxnLog, WatermarkSync, identity, names,
 };
 use oxkeeper_zab::{DiskRequest, HistoryRelation, Input as Z};
 
+use self::repair::Files;
+use crate::inventory::FileState;
 use crate::loading::{LoadSettings, Milestone, load_state};
 use crate::old_proposals::OldProposals;
 use crate::snapshot::{FinishedSnapshot, Purpose, SnapshotJob, SnapshotSettings};
@@ -26,6 +28,9 @@ use crate::space::{Snapshots, SpaceKeeper};
 /// Appends share an fsync up to about this many bytes. The log copies a batch, so a long queue would
 /// otherwise take its memory twice, and none of it would be acknowledged before its end.
 const MAX_BATCH_BYTES: usize = 16 << 20;
+/// The mean duration of the recent fsyncs is reported in steps of this many ms, so that a fast disk
+/// causes no reports.
+const FSYNC_STEP_MS: u64 = 10;
 
 /// An operation for the disk queue. Operations are executed in order.
 #[derive(Debug)]
@@ -52,7 +57,8 @@ pub enum Done<D: Disk> {
     Input(Input),
     /// The statistics of an fsync of the log. Its `Flushed` input has already been reported.
     Synced(Synced),
-    /// A periodic snapshot was discarded, because it was abandoned or its history was replaced.
+    /// A periodic snapshot was discarded, because it was abandoned, its history was replaced, or its
+    /// directory is unusable.
     Outdated,
     /// A periodic snapshot is due. Run it in parallel with the queue, then queue [`Op::Publish`].
     TakeSnapshot(SnapshotJob<D>),
@@ -67,6 +73,8 @@ pub enum Done<D: Disk> {
     },
     /// The disk is filling up, so the next purge should begin now.
     PurgeDue,
+    /// The condition of the data files has changed.
+    Files(FileState),
     /// A reload of the data directory has made progress.
     Reached(Milestone),
 }
@@ -127,6 +135,9 @@ pub struct Store<D: Disk> {
     relation: HistoryRelation,
     /// True while the history is being replaced, so the tree in memory may not match the files.
     replacing: bool,
+    files: Files,
+    /// The moving average of the durations of the log's fsyncs.
+    recent_fsync: Duration,
     /// Randomizes the snapshot thresholds, so that members do not all take a snapshot at once.
     random: Box<dyn FnMut() -> u64 + Send>,
 }
@@ -164,6 +175,8 @@ impl<D: Disk> Store<D> {
             history: HistoryId::default(),
             relation: HistoryRelation::Unknown,
             replacing: false,
+            files: Files::default(),
+            recent_fsync: Duration::ZERO,
             random,
         })
     }
@@ -244,7 +257,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Notices space that others have taken or freed. Call it about twice a second. `data` is the
-    /// space of [`Dir::Snapshots`]. Measure it outside the queue, because that disk may hang alone.
+    /// space of the snapshot directory. Measure it outside the queue, because that disk may hang alone.
     pub fn poll_space(
         &mut self,
         data: Option<Space>,
@@ -259,9 +272,20 @@ impl<D: Disk> Store<D> {
         let snapshots = if self.replacing { Snapshots::None } else { Snapshots::Of(self.history) };
         self.space.before_sync(&mut self.log, snapshots, done)?;
         let synced = self.log.sync()?;
+        self.note_fsync(synced.took, done);
         done(Done::Input(Input::Zab(Z::Flushed(synced.zxid))));
         done(Done::Synced(synced));
         Ok(())
+    }
+
+    fn note_fsync(&mut self, took: Duration, done: &mut impl FnMut(Done<D>)) {
+        let rounded = |mean: Duration| mean.as_millis() as u64 / FSYNC_STEP_MS * FSYNC_STEP_MS;
+        let before_ms = rounded(self.recent_fsync);
+        self.recent_fsync = (3 * self.recent_fsync + took) / 4;
+        let mean_ms = rounded(self.recent_fsync);
+        if mean_ms != before_ms {
+            done(Done::Input(Input::Zab(Z::RecentFsyncs(mean_ms))));
+        }
     }
 
     fn execute_one(
@@ -289,7 +313,9 @@ impl<D: Disk> Store<D> {
             Op::Publish { history, complete } => {
                 let complete = complete.and_then(FinishedSnapshot::take);
                 self.space.running = None;
-                match complete.filter(|_| history == self.history && !self.replacing) {
+                match complete.filter(|_| {
+                    history == self.history && !self.replacing && self.files.can_take_snapshots()
+                }) {
                     Some(complete) => self.publish(complete, done)?,
                     None => done(Done::Outdated),
                 }
@@ -323,15 +349,17 @@ impl<D: Disk> Store<D> {
             }
             DiskRequest::SaveAcceptedEpoch(epoch) => {
                 self.epochs.save_accepted(epoch)?;
+                self.files.epochs.get_or_insert_default().accepted = epoch;
                 answer(Z::AcceptedEpochSaved(epoch));
             }
             DiskRequest::PrepareCurrentEpoch(epoch) => self.epochs.announce_current(epoch)?,
             DiskRequest::SaveCurrentEpoch(epoch) => {
                 self.epochs.save_current(epoch, &mut self.log)?;
+                self.files.epochs.get_or_insert_default().current = epoch;
                 answer(Z::CurrentEpochSaved(epoch));
             }
             DiskRequest::SaveSnapshot => self.save_snapshot(done)?,
-            DiskRequest::Truncate(zxid) => match self.truncate(zxid) {
+            DiskRequest::Truncate(zxid) => match self.log.truncate(zxid, self.relation) {
                 Ok(_) => self.reload(done)?,
                 Err(error @ StorageError::CannotTruncate { .. }) => {
                     tracing::warn!("{error}. Asking the leader for a snapshot instead");
@@ -343,6 +371,7 @@ impl<D: Disk> Store<D> {
             DiskRequest::TruncateLog(zxid) => self.truncate_log(zxid, done)?,
             DiskRequest::SaveIdentity(identity) => {
                 identity::save(&self.disk, &identity)?;
+                self.files.identity = Some(identity);
                 answer(Z::IdentitySaved);
             }
             DiskRequest::Replacing(relation) => {
@@ -350,26 +379,9 @@ impl<D: Disk> Store<D> {
                 self.replacing = true;
             }
             DiskRequest::EndRecovery => identity::remove_request(&self.disk)?,
-            DiskRequest::Reload => {
-                self.log.roll()?;
-                self.reload(done)?;
-            }
+            DiskRequest::Reload => self.reload(done)?,
         }
         Ok(())
-    }
-
-    /// Truncates the log, unless the disk lacks the room to copy the file that holds `zxid`.
-    fn truncate(&mut self, zxid: Zxid) -> Result<Truncated, StorageError> {
-        if let Some(space) = self.space.space(Dir::Logs)
-            && let Some((_, name)) =
-                log_files(&self.disk)?.iter().rfind(|(first, _)| *first <= zxid)
-            && space.free < self.disk.open(Dir::Logs, name)?.len()?
-        {
-            self.log.roll()?;
-            let reason = format!("the disk has no room for a copy of {name}");
-            return Err(StorageError::CannotTruncate { zxid, reason });
-        }
-        self.log.truncate(zxid, self.relation)
     }
 
     /// Removes transactions that have never reached the tree. If that fails or changes the
@@ -380,11 +392,10 @@ impl<D: Disk> Store<D> {
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
         let is_log = |name: &String| names::log_zxid(name).is_some();
-        match self.truncate(zxid) {
+        match self.log.truncate(zxid, self.relation) {
             Ok(truncated) if truncated.last == zxid && truncated.removed.iter().all(is_log) => {
                 self.history.0 += 1;
                 self.replacing = false;
-                self.log = TxnLog::open(self.disk.clone(), self.settings.log.clone(), zxid)?;
                 done(Done::Input(Input::Zab(Z::LogTruncated(zxid))));
                 Ok(())
             }
@@ -421,6 +432,8 @@ impl<D: Disk> Store<D> {
         self.history.0 += 1;
         self.replacing = false;
         self.reloaded = true;
+        // A load removes temporary files, and may shorten the newest log.
+        self.log.roll()?;
         let loaded = {
             let done = std::cell::RefCell::new(&mut *done);
             let reached = |milestone| (done.borrow_mut())(Done::Reached(milestone));
@@ -458,7 +471,11 @@ impl<D: Disk> Store<D> {
     }
 
     fn begin_snapshot(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
-        done(Done::TakeSnapshot(self.space.begin(self.snapshot(Purpose::Periodic))?));
+        if self.files.can_take_snapshots() {
+            done(Done::TakeSnapshot(self.space.begin(self.snapshot(Purpose::Periodic))?));
+        } else {
+            done(Done::Outdated);
+        }
         Ok(())
     }
 

@@ -155,10 +155,11 @@ pub(crate) fn raise_epoch<D: Disk>(disk: &D, epoch: Epoch) -> Result<(), DiskErr
 }
 
 /// Syncs the watermark in parallel with the log thread. Clones share their state.
-pub struct WatermarkSync<D: Disk>(Arc<Mutex<Synced<D::File>>>);
+pub struct WatermarkSync<D: Disk>(Arc<Mutex<Synced<D>>>);
 
-struct Synced<F> {
-    file: F,
+struct Synced<D: Disk> {
+    disk: D,
+    file: D::File,
     /// The file's contents at the last sync.
     durable: [u8; LEN],
 }
@@ -180,7 +181,11 @@ impl<D: Disk> WatermarkSync<D> {
     /// valid when that log is replaced.
     pub fn open(disk: &D) -> Result<Self, StorageError> {
         let file = disk.open(Dir::Logs, ACKNOWLEDGED)?;
-        Ok(WatermarkSync(Arc::new(Mutex::new(Synced { file, durable: [0; LEN] }))))
+        Ok(WatermarkSync(Arc::new(Mutex::new(Synced {
+            disk: disk.clone(),
+            file,
+            durable: [0; LEN],
+        }))))
     }
 
     /// Syncs the watermark and returns true, or returns false if it is unchanged. Call this about
@@ -190,7 +195,12 @@ impl<D: Disk> WatermarkSync<D> {
         let mut bytes = [0; LEN];
         synced.file.read_at(&mut bytes, 0)?;
         if bytes == synced.durable {
-            return Ok(false);
+            // The log creates a new file if another program has deleted this one.
+            let Ok(file) = synced.disk.open(Dir::Logs, ACKNOWLEDGED) else { return Ok(false) };
+            if file.read_at(&mut bytes, 0).is_err() || bytes == synced.durable {
+                return Ok(false);
+            }
+            synced.file = file;
         }
         synced.file.sync()?;
         synced.durable = bytes;

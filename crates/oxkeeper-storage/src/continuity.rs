@@ -113,6 +113,23 @@ impl PreviousZxids {
         Ok(())
     }
 
+    /// Whether the ascending `logs` include every listed log with a transaction after `snapshot`, and
+    /// reach back to it. The newest listed log ends at `last`.
+    pub(crate) fn is_complete(&self, snapshot: Zxid, last: Zxid, logs: &[Zxid]) -> bool {
+        let mut end = last;
+        for (first, previous) in self.0.iter().rev() {
+            if end <= snapshot {
+                return true;
+            }
+            if logs.binary_search(first).is_err() {
+                return false;
+            }
+            end = *previous;
+        }
+        // The rest is in logs that are not listed.
+        end <= snapshot || logs.first().is_some_and(|first| *first <= end)
+    }
+
     /// Decides whether `record` directly follows the transaction or snapshot `previous`.
     pub fn continuity(&self, previous: Zxid, record: &LogRecord<'_>) -> Continuity {
         if record.zxid.is_next(previous) {

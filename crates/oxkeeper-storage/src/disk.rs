@@ -136,6 +136,10 @@ pub trait Disk: Clone + Send {
     fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
         copy_file(self, dir, from, to)
     }
+    /// Fails unless `dir` exists, and this user may list it and create files in it.
+    fn check_access(&self, _dir: Dir) -> Result<(), DiskError> {
+        Ok(())
+    }
     /// Measures the file system of `dir`. Returns `None` if it reports no size.
     fn space(&self, _dir: Dir) -> Option<Space> {
         None

@@ -10,8 +10,10 @@ use crate::disk::{Dir, Disk, ignore_missing, read_small, replace_file};
 use crate::error::{EpochProblem, StorageError};
 use crate::log_writer::TxnLog;
 
-const ACCEPTED: &str = "acceptedEpoch";
-const CURRENT: &str = "currentEpoch";
+/// Name of the file with the newest epoch that the server has promised to follow.
+pub const ACCEPTED: &str = "acceptedEpoch";
+/// Name of the file with the epoch of the last leader whose history the server has.
+pub const CURRENT: &str = "currentEpoch";
 /// The file that [`EpochFiles::announce_current`] writes. Apache ZooKeeper leaves the same file if
 /// it crashes between writing currentEpoch and renaming it.
 const CURRENT_TMP: &str = "currentEpoch.tmp";
@@ -100,6 +102,12 @@ impl<D: Disk> EpochFiles<D> {
         self.write(epoch)
     }
 
+    /// Writes both files again, after another program has deleted them.
+    pub fn restore(&self, epochs: Epochs) -> Result<(), StorageError> {
+        self.save_accepted(epochs.accepted)?;
+        self.write(epochs.current)
+    }
+
     /// Saves currentEpoch at startup, when no log is open yet.
     fn write_current(&self, epoch: Epoch) -> Result<(), StorageError> {
         // Raise the watermark's epoch first: startup ignores a watermark older than currentEpoch.
@@ -122,7 +130,9 @@ impl<D: Disk> EpochFiles<D> {
     pub fn announce_current(&self, epoch: Epoch) -> Result<(), StorageError> {
         // Replace the file atomically, because a restart may still need its previous contents.
         let temporary = format!("{CURRENT_TMP}.tmp");
-        replace_file(&self.disk, Dir::Snapshots, &temporary, CURRENT_TMP, &text(epoch))?;
+        if !prepared::install(&self.disk, CURRENT_TMP, epoch)? {
+            replace_file(&self.disk, Dir::Snapshots, &temporary, CURRENT_TMP, &text(epoch))?;
+        }
         Ok(self.disk.sync_dir(Dir::Snapshots)?)
     }
 

@@ -10,11 +10,11 @@
 //! | [`names`] | file names | 1 |
 //! | [`log_writer`], [`preallocation`], [`roll`] | appending, syncing, rolling | 2, 5 |
 //! | [`log_file`], [`log_reader`], `log_batch` | reading logs | 4 |
-//! | [`truncation`] | TRUNC | 5.3 |
+//! | [`truncation`], `log_places` | TRUNC | 5.3 |
 //! | `installation` | a leader's snapshot replaces the history | 10.6 |
 //! | [`set_aside`] | keeping the history that a TRUNC or SNAP replaces | 10.9 |
 //! | [`identity`] | the ensemble that the directory belongs to | 10.10 |
-//! | [`acknowledged`], [`continuity`] | detecting missing transactions | 10.4, 10.5 |
+//! | [`acknowledged`], [`continuity`], [`pairing`] | detecting missing transactions | 10.4, 10.5, 10.13 |
 //! | [`log_range`] | old proposals for a DIFF | quorum-protocol 10.4 |
 //! | [`snapshot_writer`], [`snapshot_reader`], [`container`] | snapshots | 6 |
 //! | `decoded_ahead` | large snapshots, decoded on a thread | 6 |
@@ -45,6 +45,7 @@ mod installation;
 pub mod load;
 mod log_batch;
 pub mod log_file;
+mod log_places;
 pub mod log_range;
 pub mod log_reader;
 pub mod log_writer;
@@ -52,6 +53,7 @@ pub mod lost_tail;
 #[cfg(feature = "test-support")]
 pub mod mem_disk;
 pub mod names;
+pub mod pairing;
 pub mod pinned_logs;
 pub mod preallocation;
 pub mod purge;

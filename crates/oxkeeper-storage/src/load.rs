@@ -13,10 +13,10 @@ use crate::installation::{self, Installation};
 use crate::log_file::DEFAULT_RECORD_LIMIT;
 use crate::log_reader::LogReader;
 use crate::lost_tail::EndOfHistory;
-use crate::names;
 use crate::read_only_disk::ReadOnlyDisk;
 use crate::replay::{Replay, Until};
 use crate::snapshot_reader::{SnapshotInfo, looks_valid, read_snapshot, snapshot_files};
+use crate::{names, pairing};
 
 /// Maximum number of snapshots that are tried, newest first.
 const SNAPSHOTS_TRIED: usize = 100;
@@ -126,7 +126,10 @@ pub fn load<D: Disk, T: Database>(
     let epoch = current_epoch(disk)?.unwrap_or(0);
     let mut base = find_base(disk, options, epoch, initialize, &mut make, &mut warnings)?;
     let mut unbounded = Until::new(Zxid(i64::MAX));
+    // This comes first, because the replay removes an outdated watermark.
+    let missing_logs = pairing::missing_logs(disk, options.record_limit)?;
     let (mut replay, end) = base.replay(disk, options, epoch, &mut unbounded, &mut warnings)?;
+    let end = EndOfHistory { missing_logs, ..end };
     let lost_tail = end.recover(&mut warnings)?;
     Ok(Loaded {
         database: base.database,
@@ -292,7 +295,15 @@ impl<T: Database> Base<T> {
         let replayed = replay.run(disk, &mut reader, &mut self.database, until);
         self.check_skipped(&replay, replayed)?;
         warnings.append(&mut replay.warnings);
-        let end = EndOfHistory { disk, options, reader, watermark, epoch, last: replay.last };
+        let end = EndOfHistory {
+            disk,
+            options,
+            reader,
+            watermark,
+            missing_logs: None,
+            epoch,
+            last: replay.last,
+        };
         Ok((replay, end))
     }
 

@@ -16,18 +16,20 @@ use oxkeeper_proto::txn::payload_zxid;
 use oxkeeper_proto::{Epoch, Zxid};
 
 use crate::HistoryRelation;
-use crate::acknowledged::WatermarkWriter;
+use crate::acknowledged::{Watermark, WatermarkWriter};
 use crate::continuity::PreviousZxids;
 use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::epochs::current_epoch;
 use crate::error::StorageError;
 use crate::installation::Installation;
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, RECORD_OVERHEAD, put_record};
-use crate::names;
+use crate::log_places::LogPlaces;
+use crate::log_reader::log_files;
 use crate::preallocation::{OpenLog, Preallocation, Preallocator, SPARE};
-use crate::set_aside::{self, Cause, Replacement};
+use crate::set_aside::{self, Cause, Place, Replacement};
 use crate::snapshot_writer::CompleteSnapshot;
 use crate::truncation::{self, Truncated};
+use crate::{names, pairing};
 
 /// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does
 /// not pin memory. Writing such a batch takes far longer than allocating it again.
@@ -69,6 +71,13 @@ pub struct TxnLog<D: Disk> {
     disk: D,
     options: LogOptions,
     file: Option<OpenLog<D::File>>,
+    /// The zxid in the name of `file`.
+    file_zxid: Zxid,
+    /// See [`TxnLog::keep_file_open`].
+    keeps_file: bool,
+    places: LogPlaces,
+    /// Whether the snapshot directory is known to be [paired](pairing) with the log directory.
+    is_paired: bool,
     preallocator: Preallocator<D>,
     /// Records not yet written, encoded.
     batch: Vec<u8>,
@@ -97,6 +106,9 @@ impl<D: Disk> TxnLog<D> {
         set_aside::remove_incomplete(&disk)?;
         let durable = if options.force_sync { last } else { Zxid::ZERO };
         let watermark = WatermarkWriter::open(&disk, durable, current_epoch(&disk)?.unwrap_or(0))?;
+        // An empty directory is paired only with its first log: the right volume may still return.
+        let is_paired =
+            pairing::is_paired(&disk)? || !log_files(&disk)?.is_empty() && pairing::pair(&disk)?;
         // Zeros only shorten syncs, so a log without syncs needs none.
         let zeros_kib = if options.force_sync { options.preallocate_kib } else { 0 };
         let zeros = u64::try_from(zeros_kib).unwrap_or(0).saturating_mul(1024);
@@ -105,6 +117,10 @@ impl<D: Disk> TxnLog<D> {
             disk,
             options,
             file: None,
+            file_zxid: last,
+            keeps_file: false,
+            places: LogPlaces::default(),
+            is_paired,
             batch: Vec::new(),
             parts: Vec::new(),
             batch_records: 0,
@@ -151,7 +167,8 @@ impl<D: Disk> TxnLog<D> {
     pub fn can_prepare(&mut self, now: Duration) -> Result<bool, StorageError> {
         self.check_poison()?;
         self.preallocator.poll(self.file.as_mut()).map_err(|error| self.poison(error.into()))?;
-        Ok(self.preallocator.is_due(self.file.as_ref(), now))
+        let can_create = self.file.is_some() || !self.keeps_file;
+        Ok(can_create && self.preallocator.is_due(self.file.as_ref(), now))
     }
 
     /// Queues a payload. Fails without any change if the zxid would leave a gap or go backwards, or
@@ -224,6 +241,32 @@ impl<D: Disk> TxnLog<D> {
 
     /// Closes the current file. The queued records stay queued, and begin a new one.
     pub fn close_file(&mut self) -> Result<(), StorageError> {
+        if self.keeps_file { Ok(()) } else { self.end_file() }
+    }
+
+    /// While `keeps` is set, a roll does not close the current file. Set it while the directory
+    /// cannot take a new file.
+    pub fn keep_file_open(&mut self, keeps: bool) {
+        self.keeps_file = keeps;
+    }
+
+    /// Whether the existing `logs`, which are named by their first zxids in ascending order, have
+    /// every synced transaction after `snapshot`. It cannot miss a log that Apache ZooKeeper wrote.
+    pub fn has_logs_after(&self, snapshot: Zxid, logs: &[Zxid]) -> bool {
+        self.synced <= snapshot || self.previous_zxids.is_complete(snapshot, self.synced, logs)
+    }
+
+    /// Continues in new files, after the files of the directories were deleted. The watermark comes
+    /// back first, so that a start reports the loss until a snapshot has replaced these files.
+    pub fn restore_files(&mut self) -> Result<(), StorageError> {
+        self.roll()?;
+        let Watermark { zxid, epoch, .. } = self.watermark.watermark();
+        self.watermark = WatermarkWriter::open(&self.disk, zxid, epoch)?;
+        self.is_paired = pairing::pair(&self.disk)?;
+        Ok(())
+    }
+
+    fn end_file(&mut self) -> Result<(), StorageError> {
         self.preallocator.cancel(self.file.as_mut()).map_err(|error| self.poison(error.into()))?;
         if let Some(OpenLog { file, .. }) = self.file.take()
             && !self.options.force_sync
@@ -243,28 +286,51 @@ impl<D: Disk> TxnLog<D> {
         self.watermark.set(durable, epoch).map_err(|error| self.poison(error.into()))
     }
 
-    /// Performs a TRUNC: [sets the history aside](crate::set_aside), and removes all records and
-    /// snapshots after `zxid`. Afterwards, load the history again and open a new log.
+    /// Performs a TRUNC: removes all records and snapshots after `zxid`. An uncommitted tail of the
+    /// same ensemble is [set aside](crate::set_aside) first, and in any other case the whole history.
     ///
     /// Files are removed durably one by one, newest first. A crash therefore leaves no gap, and the
     /// leader can repeat the TRUNC. Fails with [`StorageError::CannotTruncate`], removing nothing,
-    /// if the history lacks `zxid` or has no snapshot at or below it.
+    /// if the history lacks `zxid` or has no snapshot at or below it, or if the disk is too full.
     pub fn truncate(
         &mut self,
         zxid: Zxid,
         relation: HistoryRelation,
     ) -> Result<Truncated, StorageError> {
-        self.roll()?;
-        let limit = self.options.record_limit;
-        match truncation::truncate(&self.disk, zxid, limit, relation, &mut self.watermark) {
+        self.sync()?;
+        match self.remove_after(zxid, relation) {
             Ok(truncated) => {
-                self.begin_at(truncated.last);
+                self.continue_after(truncated.last);
                 self.previous_zxids.prune(&self.disk).map_err(|error| self.poison(error))?;
                 Ok(truncated)
             }
             Err(error @ StorageError::CannotTruncate { .. }) => Err(error),
             Err(error) => Err(self.poison(error)),
         }
+    }
+
+    fn remove_after(
+        &mut self,
+        zxid: Zxid,
+        relation: HistoryRelation,
+    ) -> Result<Truncated, StorageError> {
+        self.preallocator.cancel(self.file.as_mut())?;
+        let (limit, near) = (self.options.record_limit, self.places.near(zxid));
+        let Some(tail) = truncation::routine_tail(&self.disk, zxid, near, limit, relation)? else {
+            self.end_file()?;
+            return truncation::truncate(&self.disk, zxid, limit, relation, &mut self.watermark);
+        };
+        let (truncated, is_in_place) =
+            truncation::remove_tail(&self.disk, zxid, &tail, limit, &mut self.watermark)?;
+        // Going on with the open file saves the fsyncs of a new one, for which clients would wait.
+        match &mut self.file {
+            Some(open) if is_in_place && self.file_zxid == tail.start.log => {
+                open.position = tail.start.offset;
+                open.zeroed = tail.start.offset;
+            }
+            file => *file = None,
+        }
+        Ok(truncated)
     }
 
     /// Publishes a leader's snapshot, and removes all other snapshots and logs. Queued records are
@@ -295,7 +361,7 @@ impl<D: Disk> TxnLog<D> {
         relation: HistoryRelation,
     ) -> Result<bool, StorageError> {
         // Close the current log: `set_aside` may hard-link it, after which it must not change.
-        self.close_file()?;
+        self.end_file()?;
         let replacement = Replacement {
             cause: Cause::Snap,
             zxid: snapshot.zxid(),
@@ -318,14 +384,15 @@ impl<D: Disk> TxnLog<D> {
         self.watermark.set(installation.zxid, self.watermark.watermark().epoch)?;
         installation.finish(&self.disk)?;
         self.previous_zxids = PreviousZxids::default();
-        self.begin_at(installation.zxid);
+        self.places = LogPlaces::default();
+        self.continue_after(installation.zxid);
         Ok(name)
     }
 
-    /// Resets the log so that the next record follows `last`, in a new file.
-    fn begin_at(&mut self, last: Zxid) {
+    /// Resets the log so that the next record follows `last`.
+    fn continue_after(&mut self, last: Zxid) {
         self.forget_batch();
-        self.file = None;
+        self.places.truncate(last);
         (self.batch_first, self.appended, self.synced) = (last, last, last);
     }
 
@@ -353,6 +420,7 @@ impl<D: Disk> TxnLog<D> {
             None => self.begin_file()?,
         };
         let open = self.file.insert(open);
+        self.places.note(self.batch_first, Place { log: self.file_zxid, offset: open.position });
         let mut took = Duration::ZERO;
         let (mut start, len) = (0, self.batch.len());
         self.preallocator.finish(open, open.position + len as u64)?;
@@ -380,9 +448,19 @@ impl<D: Disk> TxnLog<D> {
     /// Renames the preallocated spare file to `log.<zxid>`. One directory sync persists both the
     /// rename and the log's entry in the file `seams`, before any of its records is acknowledged.
     fn begin_file(&mut self) -> Result<OpenLog<D::File>, DiskError> {
-        let open = self.preallocator.take_spare()?;
+        self.is_paired = self.is_paired || pairing::pair(&self.disk)?;
+        let mut open = self.preallocator.take_spare()?;
         self.previous_zxids.begin_file(&self.disk, self.batch_first, self.synced)?;
-        self.disk.rename(Dir::Logs, SPARE, &names::log(self.batch_first))?;
+        let name = names::log(self.batch_first);
+        match self.disk.rename(Dir::Logs, SPARE, &name) {
+            // Another program has deleted the spare file.
+            Err(error) if error.is_not_found() => {
+                open = self.preallocator.take_spare()?;
+                self.disk.rename(Dir::Logs, SPARE, &name)?;
+            }
+            renamed => renamed?,
+        }
+        self.file_zxid = self.batch_first;
         self.disk.sync_dir(Dir::Logs)?;
         Ok(open)
     }

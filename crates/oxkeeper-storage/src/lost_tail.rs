@@ -12,6 +12,7 @@ use crate::load::{LoadOptions, OnLostTail};
 use crate::log_file::{BATCH_LIMIT, EndOfLog, RECORD_OVERHEAD};
 use crate::log_reader::{LogReader, sync_tail};
 use crate::names;
+use crate::pairing::MissingLogs;
 use crate::tail::{self, StrandedRecords};
 
 /// Describes transactions that were written, but are missing from the end of the history.
@@ -25,13 +26,17 @@ pub struct LostTail {
     pub found: String,
     /// The zxid of the last readable transaction.
     pub last: Zxid,
-    /// The last transaction that is known to have been written.
+    /// The last transaction that is known to have been written. If the whole log directory is
+    /// missing, this is the highest possible zxid of the server's epoch.
     pub to: Zxid,
 }
 
 impl fmt::Display for LostTail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let LostTail { file, offset, found, last, to } = self;
+        if to.counter() == Zxid::COUNTER_END {
+            return write!(f, "{file}: {found}. Any transactions after {last} are missing");
+        }
         write!(f, "{file}, byte {offset}: the last readable transaction is {last}; {found}. ")?;
         if last.epoch() == to.epoch() {
             match to.0 - last.0.max(-1) {
@@ -55,6 +60,8 @@ pub(crate) struct EndOfHistory<'a, D: Disk> {
     pub reader: LogReader<D>,
     /// The durable watermark. `None` if it is missing, damaged, or outdated by another program.
     pub watermark: Option<Watermark>,
+    /// Set if the log directory is not the one that this server has last written.
+    pub missing_logs: Option<MissingLogs>,
     /// currentEpoch.
     pub epoch: u32,
     /// Last zxid of the history.
@@ -97,7 +104,9 @@ impl<D: Disk> EndOfHistory<'_, D> {
             self.watermark.map(|watermark| watermark.zxid).filter(|zxid| last < *zxid);
         let stranded =
             stranded.filter(|stranded| acknowledged.is_some() || !self.is_torn(stranded));
-        acknowledged.max(stranded.map(|stranded| stranded.last))
+        let epoch_end = Zxid::new(self.epoch.max(last.epoch()), Zxid::COUNTER_END);
+        let unknown = self.missing_logs.map(|_| epoch_end);
+        acknowledged.max(stranded.map(|stranded| stranded.last)).max(unknown)
     }
 
     /// Whether the `stranded` records may belong to an unacknowledged batch that a power loss
@@ -166,6 +175,14 @@ impl<D: Disk> EndOfHistory<'_, D> {
 
     fn describe(&self, to: Zxid, stranded: Option<&StrandedRecords>) -> LostTail {
         let directory = (self.disk.path(Dir::Logs, ""), 0);
+        if to.counter() == Zxid::COUNTER_END {
+            let cause = self.missing_logs.map_or(
+                "an earlier start has found that this server's transaction logs are gone",
+                MissingLogs::describe,
+            );
+            let found = format!("{cause}. Check dataLogDir, and that its volume is mounted");
+            return LostTail { file: directory.0, offset: 0, found, last: self.last, to };
+        }
         let (file, offset) = match self.reader.newest_end() {
             Some((name, end)) => (self.disk.path(Dir::Logs, name), *end),
             None => directory,

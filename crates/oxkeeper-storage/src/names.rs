@@ -8,6 +8,7 @@ use crate::container::Compression;
 use crate::continuity::SEAMS;
 use crate::disk::Dir;
 use crate::installation::ADOPTING;
+use crate::pairing::{DATA_MARKER, LOG_MARKER};
 use crate::pinned_logs::BACKUP_HOLD;
 
 /// Name prefix of unfinished files. Both Oxkeeper and Apache ZooKeeper ignore them when loading.
@@ -23,6 +24,7 @@ pub const SET_ASIDE: &str = "set-aside.";
 pub fn is_common(name: &str) -> bool {
     !name.starts_with(TEMPORARY)
         && !name.starts_with(SET_ASIDE)
+        && ![DATA_MARKER, LOG_MARKER].contains(&name)
         && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble", "recover", BACKUP_HOLD, BACKUP_TIMELINE]
             .contains(&name)
 }

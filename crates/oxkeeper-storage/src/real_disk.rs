@@ -360,6 +360,13 @@ impl Disk for RealDisk {
         }
     }
 
+    fn check_access(&self, dir: Dir) -> Result<(), DiskError> {
+        use rustix::fs::{Access, access};
+        let directory = self.directory(dir);
+        access(directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)
+            .map_err(|error| DiskError::new("use", directory.display().to_string(), error.into()))
+    }
+
     fn space(&self, dir: Dir) -> Option<Space> {
         volume::space(self.directory(dir))
     }

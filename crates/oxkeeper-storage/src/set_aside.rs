@@ -11,9 +11,12 @@
 //! The files are hard links, so an entry needs no free space. An entry is complete and durable
 //! before any live file is changed. No server, purge or tool mistakes these files for logs or
 //! snapshots. [`extract`] turns an entry into a data directory.
+//!
+//! The uncommitted tail of a member of the same ensemble is copied instead; see `tail`.
 
 mod evidence;
 mod note;
+mod tail;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -24,8 +27,11 @@ pub(crate) use self::evidence::Replacement;
 use self::evidence::Survey;
 use self::note::Note;
 pub use self::note::{Cause, Evidence};
+pub(crate) use self::tail::{Place, RoutineTail};
 use crate::HistoryRelation;
-use crate::disk::{Dir, Disk, DiskError, DiskFile, copy_bytes, ignore_missing, sync_both};
+use crate::disk::{
+    Dir, Disk, DiskError, DiskFile, copy_bytes, ignore_missing, remove_durably, sync_both,
+};
 use crate::error::StorageError;
 use crate::log_reader::{files_from, log_files};
 use crate::names::{self, SET_ASIDE, TEMPORARY, dir_of};
@@ -33,8 +39,9 @@ use crate::real_disk::RealDisk;
 use crate::snapshot_reader::{looks_valid, snapshot_files};
 
 const NOTE: &str = "note";
+const TAIL: &str = "tail";
 const INCOMPLETE: &str = "incomplete";
-/// Maximum number of TRUNC entries with no sign of lost writes. They share most of their files.
+/// Maximum number of TRUNC entries with no sign of lost writes.
 const MAX_ROUTINE_TRUNCS: usize = 2;
 /// Maximum number of SNAP entries with no sign of lost writes. Each holds a whole tree.
 const MAX_ROUTINE_SNAPS: usize = 1;
@@ -49,9 +56,9 @@ const ROUTINE_SNAPSHOTS: usize = 2;
 pub struct Entry {
     /// Identifies the entry in its directory. A later entry has a higher number.
     pub number: u64,
-    /// Path of the entry's note, in the snapshot directory.
+    /// Path of the file with the entry's note.
     pub path: String,
-    /// Zxid of the oldest snapshot in the entry.
+    /// Zxid of the oldest snapshot in the entry, or the zxid that a tail follows.
     pub first: Zxid,
     /// Last zxid of the history. The entry holds the effect of every write up to it.
     pub last: Zxid,
@@ -67,6 +74,8 @@ pub struct Entry {
     pub relation: HistoryRelation,
     /// Why the new history probably lacks committed writes, or `None` if nothing suggests that.
     pub evidence: Option<Evidence>,
+    /// Whether the entry has only the transactions after `replaced_by`.
+    pub is_tail: bool,
     /// A checksum of the history, so that a retried TRUNC or SNAP does not create a second entry.
     fingerprint: u32,
 }
@@ -89,6 +98,10 @@ pub fn list<D: Disk>(disk: &D) -> Result<Vec<Entry>, StorageError> {
     let complete = names.numbers().into_iter().filter(|number| !names.has(*number, INCOMPLETE));
     let mut entries = Vec::new();
     for number in complete {
+        if names.has(number, TAIL) {
+            entries.extend(tail_entry(disk, number)?);
+            continue;
+        }
         match Note::read(disk, &name_of(number, NOTE))? {
             Some(note) => entries.push(note.entry(number, note_path(disk, number))),
             None => entries.extend(without_note(disk, number)?),
@@ -104,8 +117,17 @@ pub fn list_in(data_dir: &Path, log_dir: &Path) -> Result<Vec<Entry>, StorageErr
 
 /// Copies an entry's snapshots and logs to `target` under their original names. If `target` was
 /// empty, it is then a data directory that [`load`](crate::load::load) opens.
-pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<(), StorageError> {
-    let mut files = Names::read(disk)?.data_files(number);
+///
+/// A tail is completed from the live files. Returns false if they no longer have the history before
+/// it, so that `target` has only a log.
+pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<bool, StorageError> {
+    let names = Names::read(disk)?;
+    if names.has(number, TAIL) {
+        let is_whole = tail::extract(disk, number, target)?;
+        sync_both(target)?;
+        return Ok(is_whole);
+    }
+    let mut files = names.data_files(number);
     if let Some(note) = Note::read(disk, &name_of(number, NOTE))? {
         // Prefer the note's list, so that a missing file causes an error.
         files = note.files.into_iter().map(|(name, _)| name).collect();
@@ -117,7 +139,8 @@ pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<()
         copy_bytes(&source, &target.create(dir, &temporary)?, 0..source.len()?)?;
         target.rename(dir, &temporary, &name)?;
     }
-    Ok(sync_both(target)?)
+    sync_both(target)?;
+    Ok(true)
 }
 
 /// Returns the paths of the files that entry `number` should have but lacks.
@@ -130,6 +153,9 @@ pub fn missing_files<D: Disk>(disk: &D, number: u64) -> Result<Vec<String>, Stor
 
 /// Permanently removes an entry. After a crash, the entry is either complete or not listed.
 pub fn remove<D: Disk>(disk: &D, number: u64) -> Result<(), StorageError> {
+    if Names::read(disk)?.has(number, TAIL) {
+        return Ok(remove_durably(disk, Dir::Logs, &name_of(number, TAIL))?);
+    }
     let (note, incomplete) = (name_of(number, NOTE), name_of(number, INCOMPLETE));
     ignore_missing(disk.rename(Dir::Snapshots, &note, &incomplete))?;
     disk.sync_dir(Dir::Snapshots)?;
@@ -168,9 +194,10 @@ pub(crate) fn keep<D: Disk>(
     let has_it_already = |entry: &&Entry| {
         // The leader repeats a TRUNC or SNAP if this server crashed just after making the entry.
         let repeated = (entry.last, entry.fingerprint) == (last, fingerprint);
-        // A SNAP follows each TRUNC. The TRUNC's entry already has what that SNAP replaces.
+        // A SNAP may follow a TRUNC. The TRUNC's entry already has what that SNAP replaces.
         let truncated = entry.cause == Some(Cause::Trunc) && entry.replaced_by == last;
         (repeated || truncated && cause == Cause::Snap)
+            && !entry.is_tail
             && (entry.needs_attention() || evidence.is_none())
     };
     if let Some(entry) = entries.last().filter(has_it_already) {
@@ -180,7 +207,7 @@ pub(crate) fn keep<D: Disk>(
     let files = files_to_keep(disk, evidence.is_some())?;
     let time_ms = disk.now_ms();
     let note = Note { cause, zxid, relation, evidence, last, fingerprint, time_ms, files };
-    let number = Names::read(disk)?.numbers().last().map_or(1, |last| last.saturating_add(1));
+    let number = next_number(disk)?;
     let incomplete = name_of(number, INCOMPLETE);
     note.write(disk, &incomplete)?;
     disk.sync_dir(Dir::Snapshots)?;
@@ -195,6 +222,10 @@ pub(crate) fn keep<D: Disk>(
     log_new(disk, &entry);
     prune(disk, &[entries, vec![entry.clone()]].concat())?;
     Ok(Some(entry))
+}
+
+fn next_number<D: Disk>(disk: &D) -> Result<u64, DiskError> {
+    Ok(Names::read(disk)?.numbers().last().map_or(1, |last| last.saturating_add(1)))
 }
 
 /// Returns the names and lengths of the files to set aside. Unless `all` is set, these are only the
@@ -223,6 +254,13 @@ fn files_to_keep<D: Disk>(disk: &D, all: bool) -> Result<Vec<(String, u64)>, Sto
 
 fn log_new<D: Disk>(disk: &D, entry: &Entry) {
     let Entry { number, path, last, replaced_by, .. } = entry;
+    if entry.is_tail {
+        return tracing::info!(
+            "The leader does not have this server's transactions after {replaced_by}, up to {last}. \
+             They are removed from the log and set aside as entry {number} ({path}): {}",
+            entry.reason()
+        );
+    }
     let kept = format!(
         "This server's history (its logs and snapshots) up to {last} is being replaced by one \
          that ends at {replaced_by}. The old history is set aside as entry {number} ({path}): {}",
@@ -253,7 +291,11 @@ fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
     for (cause, kept) in [(Cause::Trunc, MAX_ROUTINE_TRUNCS), (Cause::Snap, MAX_ROUTINE_SNAPS)] {
         let routine = entries.iter().filter(is_routine).filter(|entry| entry.cause == Some(cause));
         for entry in routine.rev().skip(kept) {
-            remove(disk, entry.number)?;
+            match entry.is_tail {
+                // Clients wait for this TRUNC, and a tail that returns after a crash does no harm.
+                true => ignore_missing(disk.remove(Dir::Logs, &name_of(entry.number, TAIL)))?,
+                false => remove(disk, entry.number)?,
+            }
         }
     }
     let attention: Vec<&Entry> = entries.iter().filter(|entry| entry.needs_attention()).collect();
@@ -271,6 +313,19 @@ fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
     Ok(())
 }
 
+/// Describes a tail. `None` if another process has just removed it.
+fn tail_entry<D: Disk>(disk: &D, number: u64) -> Result<Option<Entry>, StorageError> {
+    match tail::read_note(disk, number) {
+        Ok(Some(note)) => Ok(Some(tail::entry(disk, number, &note))),
+        Ok(None) => {
+            let path = disk.path(Dir::Logs, &name_of(number, TAIL));
+            Ok(Some(Entry { is_tail: true, ..unreadable(number, path) }))
+        }
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// Describes an entry whose note is missing or unreadable, from the names of its files. `None` if
 /// the entry is being removed by another process.
 fn without_note<D: Disk>(disk: &D, number: u64) -> Result<Option<Entry>, StorageError> {
@@ -283,18 +338,29 @@ fn without_note<D: Disk>(disk: &D, number: u64) -> Result<Option<Entry>, Storage
     let zxids =
         files.iter().filter_map(|name| names::snapshot_zxid(name).or(names::log_zxid(name)));
     Ok(Some(Entry {
-        number,
-        path: note_path(disk, number),
         first: zxids.clone().min().unwrap_or_default(),
         last: zxids.max().unwrap_or_default(),
         bytes: files.iter().filter_map(|name| len(name).ok()).sum(),
+        ..unreadable(number, note_path(disk, number))
+    }))
+}
+
+/// An entry of which nothing is known.
+fn unreadable(number: u64, path: String) -> Entry {
+    Entry {
+        number,
+        path,
+        first: Zxid::ZERO,
+        last: Zxid::ZERO,
+        bytes: 0,
+        is_tail: false,
         time_ms: None,
         cause: None,
         replaced_by: Zxid::ZERO,
         relation: HistoryRelation::Unknown,
         evidence: Some(Evidence::UnreadableNote),
         fingerprint: 0,
-    }))
+    }
 }
 
 /// The files of all entries. Each `set-aside.<number>.<name>` is stored as `(number, name)`.

@@ -170,6 +170,7 @@ impl<D: Disk> SnapshotWriter<D> {
 
     fn publish(&mut self) -> Result<String, DiskError> {
         let name = names::snapshot(self.zxid, self.compression);
+        crate::pairing::expect_snapshot(&self.disk, &name)?;
         self.disk.rename(Dir::Snapshots, &self.temporary, &name)?;
         self.file = None;
         self.disk.sync_dir(Dir::Snapshots)?;

@@ -27,6 +27,11 @@ pub fn write<D: Disk>(
     title: &str,
     lines: &[String],
 ) -> Result<(), DiskError> {
+    replace_file(disk, dir, &format!("{TEMPORARY}{name}"), name, seal(title, lines).as_bytes())
+}
+
+/// Returns the text of a file with these lines.
+pub fn seal(title: &str, lines: &[String]) -> String {
     let mut text = format!("{title}\n");
     for line in lines {
         text.push_str(line);
@@ -34,7 +39,7 @@ pub fn write<D: Disk>(
     }
     let crc = crc32fast::hash(text.as_bytes());
     text.push_str(&format!("{CHECKSUM}{crc:08x}\n"));
-    replace_file(disk, dir, &format!("{TEMPORARY}{name}"), name, text.as_bytes())
+    text
 }
 
 /// Reads the file. An I/O error is returned as an error, not as [`Content::Damaged`].
@@ -48,7 +53,8 @@ pub fn read<D: Disk>(disk: &D, dir: Dir, name: &str, title: &str) -> Result<Cont
     Ok(parse(&bytes, title).map_or(Content::Damaged, Content::Lines))
 }
 
-fn parse(bytes: &[u8], title: &str) -> Option<Vec<String>> {
+/// Returns the lines of a text from [`seal`], or `None` if it is damaged or has another title.
+pub fn parse(bytes: &[u8], title: &str) -> Option<Vec<String>> {
     let text = std::str::from_utf8(bytes).ok()?;
     let sealed = text.rfind(CHECKSUM)?;
     let crc = text[sealed..].strip_prefix(CHECKSUM)?.strip_suffix('\n')?;

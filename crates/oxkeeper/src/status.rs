@@ -174,8 +174,8 @@ fn set_aside_notes(row: &Row) -> Vec<String> {
     if !routine.is_empty() {
         let bytes = size(routine.iter().map(|history| history.bytes).sum());
         notes.push(format!(
-            "Server {id} has set aside {bytes} of replaced history as a precaution; no action \
-                 is needed."
+            "Server {id} has set aside {bytes} of replaced history as a precaution. Keep it if \
+             several members have lost data, because it may then hold acknowledged writes."
         ));
     }
     notes

@@ -14,6 +14,7 @@ use oxkeeper_data_files::log;
 use oxkeeper_data_files::progress::NoProgress;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
+use oxkeeper_storage::{MAX_RECORD_BYTES, ReadOnlyDisk, pairing};
 
 use crate::Finding;
 use crate::text::quote;
@@ -105,17 +106,41 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
              may not have written a snapshot, set snapshot.trust.empty=true for the first start",
         ));
     }
-    lost_tail(config, last.unwrap_or(Zxid::ZERO), acknowledged).map_or(Ok(logs.len() - first), Err)
+    let loss = missing_logs(config).or_else(|| lost_tail(config, last, acknowledged));
+    loss.and_then(|what| judge_loss(config, what)).map_or(Ok(logs.len() - first), Err)
 }
 
-/// Reports transactions that the server has acknowledged after `last`, where its files end.
-fn lost_tail(config: &ServerConfig, last: Zxid, acknowledged: Option<Zxid>) -> Option<Finding> {
+/// Describes a log directory that is not the one which the server has written.
+fn missing_logs(config: &ServerConfig) -> Option<String> {
+    let (data, log_dir) = (&config.data, config.data.txn_log_dir());
+    // A start creates a missing directory, and then finds it empty.
+    let existing = if log_dir.is_dir() { &data.log_dir } else { &data.data_dir };
+    let disk = ReadOnlyDisk::open(&data.data_dir, existing).ok()?;
+    let missing = pairing::missing_logs(&disk, MAX_RECORD_BYTES).ok()??;
+    Some(format!("{}: {}", log_dir.display(), missing.describe()))
+}
+
+/// Describes transactions that the server has acknowledged after `last`, where its files end.
+fn lost_tail(
+    config: &ServerConfig,
+    last: Option<Zxid>,
+    acknowledged: Option<Zxid>,
+) -> Option<String> {
+    let last = last.unwrap_or(Zxid::ZERO);
     let acknowledged = acknowledged.filter(|zxid| last < *zxid)?;
-    let what = format!(
-        "the server has acknowledged transactions up to {acknowledged}, but its snapshots and the \
-         logs in {} end at {last}",
+    let extent = match acknowledged.counter() {
+        Zxid::COUNTER_END => "in another log directory".to_owned(),
+        _ => format!("up to {acknowledged}"),
+    };
+    Some(format!(
+        "the server has acknowledged transactions {extent}, but its snapshots and the logs in {} \
+         end at {last}",
         config.data.txn_log_dir().display()
-    );
+    ))
+}
+
+/// Says what the next start does about the loss that `what` describes.
+fn judge_loss(config: &ServerConfig, what: String) -> Option<Finding> {
     Some(match &config.quorum {
         // With syncEnabled=false, an observer keeps its transactions in memory only.
         Some(quorum) if !quorum.observers.sync_enabled => return None,

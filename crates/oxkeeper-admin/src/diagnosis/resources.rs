@@ -1,6 +1,7 @@
 //! Findings about the memory and the disks of one server.
 
-use oxkeeper_host::units::size;
+use oxkeeper_config::report::DataFiles;
+use oxkeeper_host::units::{duration, size};
 
 use crate::ensemble::Server;
 use crate::problem::thresholds::{
@@ -10,9 +11,14 @@ use crate::problem::thresholds::{
 use crate::problem::{Kind, Problem, Severity};
 use crate::report::Usage;
 
-/// Reports memory and disks that are nearly full, and a disk that does not answer.
+/// A warning says for this long that deleted files were saved again, because a daily clean-up job
+/// will delete them again.
+const SAVED_AGAIN_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// Reports memory and disks that are nearly full, a disk that does not answer, and deleted files.
 pub(super) fn problems(server: &Server) -> Vec<Problem> {
     let mut found = Vec::from_iter(stalled_disk(server));
+    found.extend(data_files(server));
     found.extend(memory(server));
     found.extend(inodes(server));
     let [data, log] = disks(server);
@@ -24,6 +30,34 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
         found.extend(on("data disk", data).into_iter().chain(on("log disk", log)));
     }
     found
+}
+
+fn data_files(server: &Server) -> Option<Problem> {
+    let evidence = server.evidence()?;
+    let Some(reason) = evidence.data_files else {
+        let age_ms = evidence.data_files_saved_again_ms.filter(|ms| *ms < SAVED_AGAIN_MS)?;
+        let text = format!(
+            "its data files were deleted, and it saved its data again {} ago. Find the program \
+             that deletes files in dataDir or dataLogDir",
+            duration(age_ms)
+        );
+        return Some(Problem::of(server, Kind::DataFilesMissing, text).rated(Severity::Warning));
+    };
+    let (cause, remedy) = match reason {
+        DataFiles::Deleted => ("its data files were deleted", "It is saving its data again"),
+        DataFiles::MissingDirectory => (
+            "a version-2 directory of its dataDir or dataLogDir is missing",
+            "Mount its volume or create the directory, and it saves its data there",
+        ),
+        DataFiles::NoAccess => (
+            "it may not write its dataDir or dataLogDir, or read a file there",
+            "Correct the owner, the permissions or the mount",
+        ),
+        _ => ("it cannot use its data files", "Its log names the cause"),
+    };
+    let text =
+        format!("{cause}, so a restart would fail or lose its data. Keep it running. {remedy}");
+    Some(Problem::of(server, Kind::DataFilesMissing, text))
 }
 
 fn memory(server: &Server) -> Option<Problem> {

@@ -51,6 +51,7 @@ kinds! {
     EmptyMembers        "empty-members"         BLOCKS "A majority has lost its data";
     RecoveryPending     "recovery-pending"      BLOCKS "A majority has lost its data";
     LostTail            "lost-tail"             BLOCKS "A member does not come back";
+    DataFilesMissing    "data-files-missing"    BLOCKS "Data files are missing";
     DigestMismatch      "digest-mismatch"       BLOCKS "Digests do not match";
     UnrecoverableError  "unrecoverable-error"   BLOCKS "A member does not come back";
     RepeatedElections   "repeated-elections"    BLOCKS "The leader keeps changing";

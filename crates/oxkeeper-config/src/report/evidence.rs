@@ -28,6 +28,12 @@ pub struct Evidence {
     /// For how long a log write or a measurement of the disks has been waiting, if a second or
     /// more.
     pub disk_stalled_ms: Option<u64>,
+    /// Why the next start would not find the server's data. The key is absent if it would.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_files: Option<DataFiles>,
+    /// The time since the server last saved its data again, because its files had been deleted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_files_saved_again_ms: Option<u64>,
     /// The new epochs that this voter entered after it had lost its leader or its quorum without
     /// notice. Several members count the same election.
     pub unplanned_elections: Recent,
@@ -61,6 +67,22 @@ pub struct Evidence {
     /// The effective values of the settings that should be equal on all members, by their names in
     /// `zoo.cfg`. Only a setting that two members report can be compared between them.
     pub settings: BTreeMap<String, String>,
+}
+
+/// A reason why a running server has its data only in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum DataFiles {
+    /// Files were deleted, and the server is saving its data again.
+    Deleted,
+    /// A `version-2` directory does not exist.
+    MissingDirectory,
+    /// The server may not write a directory, or may not read one of its files.
+    NoAccess,
+    /// A reason that only a later release knows.
+    #[serde(other)]
+    Other,
 }
 
 /// How full the memory or a disk is.

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "a failure in a test helper fails the test")]
 
 mod common;
+mod deleted_files;
 mod gaps;
 mod node;
 mod restore;

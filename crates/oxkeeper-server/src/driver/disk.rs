@@ -5,6 +5,7 @@
 //! is unknown, and only a restart reads it back. Source: `docs/spec/operations.md` 9.3.
 
 mod events;
+mod files;
 mod hold;
 mod pacing;
 mod purge;
@@ -13,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use oxkeeper_node::{Done, Milestone, OldProposals, Op, SnapshotJob, Store};
+use oxkeeper_node::{Done, Inventory, Milestone, OldProposals, Op, SnapshotJob, Store};
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Histogram, Input, Summary};
 use oxkeeper_storage::identity::read_request;
@@ -24,6 +25,7 @@ use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
 
 pub use self::events::DiskEvents;
+use self::files::FilesReport;
 use self::hold::LongestHold;
 use self::pacing::Pacer;
 use crate::base::clock::Clock;
@@ -56,6 +58,8 @@ pub struct DiskStats {
     pub fsync: Histogram,
     /// The longest time for which the log thread could not take new work.
     pub log_thread_hold: LongestHold,
+    /// Whether the next start would find the data files.
+    pub files: Mutex<FilesReport>,
     /// Time to write a snapshot, in ms.
     pub snapshottime: Summary,
     /// Transactions made durable by one sync.
@@ -142,6 +146,8 @@ pub enum Job {
     Members(Box<Membership>),
     /// Check the free disk space. The value is that of the snapshot directory.
     PollSpace(Option<Space>),
+    /// Check that no data file is missing.
+    CheckFiles(Box<Inventory>),
     /// End the thread, after all earlier jobs.
     Stop,
 }
@@ -182,6 +188,7 @@ impl DiskThread {
         let (old_proposals, purger) = (store.old_proposals(), store.purger());
         sync_mark(&store, &lifecycle)?;
         watch_directory(store.disk(), mailbox.clone(), queue.clone(), &lifecycle)?;
+        files::watch(store.disk(), queue.clone(), &lifecycle)?;
         let (purge_due, due) = mpsc::sync_channel(1);
         let worker = LogThread {
             store,
@@ -363,10 +370,10 @@ impl LogThread {
                 break;
             }
             let _hold = stats.log_thread_hold.begin();
-            if !matches!(jobs[..], [Job::PollSpace(_)]) {
+            if !jobs.iter().all(|job| matches!(job, Job::PollSpace(_) | Job::CheckFiles(_))) {
                 self.out.stats.sync_processor_queue_size.record(jobs.len() as u64);
             }
-            let mut polled = None;
+            let (mut polled, mut listed) = (None, None);
             self.out.file_len = self.store.log_file_len();
             let (note_members, asked) = (&mut self.note_members, self.out.asked.clone());
             let ops = jobs.drain(..).take_while(|job| {
@@ -387,10 +394,17 @@ impl LogThread {
                     polled = Some(data);
                     None
                 }
+                Job::CheckFiles(inventory) => {
+                    listed = Some(inventory);
+                    None
+                }
                 Job::Stop => None,
             });
             let out = &mut self.out;
             self.store.execute(ops, &mut |done| out.done(done))?;
+            if going && let Some(inventory) = listed {
+                self.store.check_files(&inventory, &mut |done| out.done(done))?;
+            }
             if let Some(data) = polled.filter(|_| going) {
                 self.store.poll_space(data, &mut |done| out.done(done))?;
             }
@@ -447,6 +461,7 @@ impl Answers {
                 self.take_snapshot(job);
             }
             Done::Outdated => self.answer(None),
+            Done::Files(state) => self.stats.files.lock().change(state),
             Done::SnapshotBegun => self.snapshot_begun = Some(Instant::now()),
             Done::Published { zxid, name } => {
                 self.answer(Some((zxid, name)));

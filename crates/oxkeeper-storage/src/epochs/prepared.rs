@@ -2,13 +2,13 @@
 //!
 //! Saving an epoch takes two fsyncs: one of the new file, and one of the directory after the
 //! rename. The next epoch is almost always the present one plus one, so its files are written and
-//! synced in advance, as `tmp-acceptedEpoch.<epoch>` and `tmp-currentEpoch.<epoch>`. A prepared
+//! synced in advance, as `tmp-<name>.<epoch>`. A prepared
 //! file gets that name only once its content is durable, and never changes afterwards. No server
 //! reads it as an epoch file, and startup removes it. Source: `docs/spec/storage-formats.md` 10.1.
 
 use oxkeeper_proto::Epoch;
 
-use super::{ACCEPTED, CURRENT, EpochFiles, LIMIT, text};
+use super::{ACCEPTED, CURRENT, CURRENT_TMP, EpochFiles, LIMIT, text};
 use crate::disk::{Dir, Disk, DiskError, DiskFile, ignore_missing, read_small};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
@@ -59,7 +59,7 @@ impl<D: Disk> EpochPreparer<D> {
     pub fn prepare(&mut self) -> Result<(), StorageError> {
         let Some(next) = self.next_epoch() else { return Ok(()) };
         let earlier = self.prepared.replace(next).filter(|earlier| *earlier != next);
-        for name in [ACCEPTED, CURRENT] {
+        for name in [ACCEPTED, CURRENT, CURRENT_TMP] {
             if let Some(earlier) = earlier {
                 // If epoch `earlier` was skipped, its file is left. Startup retries the removal.
                 let _ = self.files.disk.remove(Dir::Snapshots, &prepared_name(name, earlier));

@@ -57,15 +57,13 @@ impl Survey {
         if new.cause == Cause::Trunc && last <= new.zxid && !foreign {
             return Ok(None);
         }
-        let old_epoch = last.max(Zxid::ZERO).epoch().max(current_epoch(disk)?.unwrap_or(0));
-        let new_epoch = new.zxid.max(Zxid::ZERO).epoch().max(accepted_epoch(disk)?);
         // A snapshot whose zxid has counter 0 holds no transaction of that epoch, so it may be
         // ahead of the new history in name only.
         let only_named_later = old.snapshot.counter() == 0
             && (new.relation == HistoryRelation::Same || old.snapshot_changed <= new.zxid);
         let evidence = if foreign {
             Some(Evidence::Foreign)
-        } else if new_epoch.saturating_sub(old_epoch) >= RECOVERY_EPOCH_GAP && last != new.zxid {
+        } else if follows_recovery(disk, last, new.zxid)? && last != new.zxid {
             Some(Evidence::Recovered)
         } else if old.tail.looks_committed || new.zxid < old.snapshot && !only_named_later {
             // An old snapshot beyond `new.zxid` counts, as snapshots hold only committed writes.
@@ -84,6 +82,17 @@ impl Survey {
         let fingerprint = std::mem::take(&mut old.fingerprint).finalize();
         Ok(Some(Survey { last, evidence, fingerprint }))
     }
+}
+
+/// Whether the history that ends at `new` replaces the one that ends at `old` after a recovery.
+pub(super) fn follows_recovery<D: Disk>(
+    disk: &D,
+    old: Zxid,
+    new: Zxid,
+) -> Result<bool, StorageError> {
+    let old_epoch = old.max(Zxid::ZERO).epoch().max(current_epoch(disk)?.unwrap_or(0));
+    let new_epoch = new.max(Zxid::ZERO).epoch().max(accepted_epoch(disk)?);
+    Ok(new_epoch.saturating_sub(old_epoch) >= RECOVERY_EPOCH_GAP)
 }
 
 /// Reads acceptedEpoch, the epoch of the leader that sent the TRUNC or SNAP. Returns 0 if unknown.
@@ -218,16 +227,16 @@ impl OldHistory {
 
 /// A summary of the old log's transactions that lie after the last zxid of the new history.
 #[derive(Default)]
-struct Tail {
+pub(super) struct Tail {
     /// The epoch and the timestamp (ms) of the first transaction in the tail.
     first: Option<(Epoch, i64)>,
     /// The sessions that were created in the tail and have no other transaction yet.
     new_sessions: BTreeSet<i64>,
-    looks_committed: bool,
+    pub looks_committed: bool,
 }
 
 impl Tail {
-    fn add(&mut self, zxid: Zxid, payload: &Payload<'_>) {
+    pub fn add(&mut self, zxid: Zxid, payload: &Payload<'_>) {
         if self.looks_committed {
             return;
         }

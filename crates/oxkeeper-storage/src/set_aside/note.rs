@@ -85,6 +85,10 @@ pub(super) struct Note {
 impl Note {
     /// Writes the note. Its name is durable after the next sync of the directory.
     pub fn write<D: Disk>(&self, disk: &D, name: &str) -> Result<(), DiskError> {
+        text_file::write(disk, Dir::Snapshots, name, TITLE, &self.lines())
+    }
+
+    pub fn lines(&self) -> Vec<String> {
         let mut lines = vec![
             format!("cause {}", self.cause.as_str()),
             format!("replaced-by {:x}", self.zxid.0),
@@ -95,7 +99,7 @@ impl Note {
         ];
         lines.extend(self.time_ms.map(|time| format!("time {time}")));
         lines.extend(self.files.iter().map(|(name, len)| format!("file {len} {name}")));
-        text_file::write(disk, Dir::Snapshots, name, TITLE, &lines)
+        lines
     }
 
     /// Reads a note; `None` if it is missing, damaged or of another version.
@@ -106,7 +110,7 @@ impl Note {
         })
     }
 
-    fn parse(lines: &[String]) -> Option<Note> {
+    pub fn parse(lines: &[String]) -> Option<Note> {
         let values = |key: &'static str| {
             lines.iter().filter_map(move |line| line.strip_prefix(key)?.strip_prefix(' '))
         };
@@ -152,6 +156,7 @@ impl Note {
             replaced_by: self.zxid,
             relation: self.relation,
             evidence: self.evidence,
+            is_tail: false,
             fingerprint: self.fingerprint,
         }
     }

@@ -14,6 +14,7 @@ mod large;
 mod lost_tail;
 mod many_logs;
 mod mem_disk;
+mod pairing;
 mod preallocation;
 mod prepared_epochs;
 mod purge;

@@ -61,7 +61,8 @@ fn the_files_of_a_skipped_epoch_are_not_used_and_are_removed() {
     member.preparer.prepare().unwrap();
     member.enter(12).unwrap();
     member.preparer.prepare().unwrap();
-    assert_eq!(member.temporary_files(), ["tmp-acceptedEpoch.13", "tmp-currentEpoch.13"]);
+    let prepared = ["tmp-acceptedEpoch.13", "tmp-currentEpoch.13", "tmp-currentEpoch.tmp.13"];
+    assert_eq!(member.temporary_files(), prepared);
     member.assert_durably_in("12");
 }
 
@@ -88,7 +89,7 @@ fn nothing_is_prepared_during_an_election_or_without_epoch_files() {
 
 #[test]
 fn a_loss_of_power_leaves_the_old_epoch_or_the_new_one() {
-    for (nth, seed) in (1..22).flat_map(|nth| (0..30).map(move |seed| (nth, seed))) {
+    for (nth, seed) in (1..27).flat_map(|nth| (0..30).map(move |seed| (nth, seed))) {
         let (mut member, mut rng) = (Member::new(), Rng(seed));
         member.disk.lose_power_at(nth);
         let prepared = member.preparer.prepare().is_ok();

@@ -145,13 +145,83 @@ fn a_later_truncation_or_purge_does_not_change_an_entry() {
     let mut kept = Vec::new();
     for zxid in [z(1, 5), z(1, 2)] {
         kept.push(content(&disk));
-        log_of(&disk).truncate(zxid, Same).unwrap();
+        log_of(&disk).truncate(zxid, Unknown).unwrap();
         assert_eq!(content(&disk).0, zxid);
     }
     (1..=4).for_each(|n| put_snapshot(&disk, z(2, n)));
     purge(&disk, 3).unwrap();
     let entries = set_aside::list(&disk).unwrap();
     assert_eq!(entries.iter().map(|entry| opened(&disk, entry)).collect::<Vec<_>>(), kept);
+}
+
+#[test]
+fn dropping_a_routine_tail_costs_only_that_tail() {
+    let disk = old_history(true);
+    let mut log = log_of(&disk);
+    for counter in 7..=2000 {
+        let txn = encode(z(1, counter), Txn::Error(-101));
+        log.append(z(1, counter), &txn).unwrap();
+    }
+    log.sync().unwrap();
+    let (old, before) = (content(&disk.copy()), disk.counters());
+    log.truncate(z(1, 1998), Same).unwrap();
+    log.append(z(2, 1), &encode(z(2, 1), Txn::Error(-101))).unwrap();
+    log.sync().unwrap();
+    let after = disk.counters();
+    assert!(after.bytes - before.bytes < 2000, "{before:?} {after:?}");
+    assert_eq!(
+        after.syncs - before.syncs,
+        5,
+        "the copy, its name, the watermark, the cut, the write"
+    );
+    disk.put(Dir::Snapshots, "currentEpoch", b"2");
+    assert_eq!(content(&disk).0, z(2, 1));
+    let entries = set_aside::list(&disk).unwrap();
+    assert!(entries[0].is_tail && !entries[0].needs_attention());
+    assert_eq!(opened(&disk, &entries[0]), old);
+}
+
+#[test]
+fn a_crash_anywhere_leaves_a_routine_tail_in_the_log_or_set_aside() {
+    for (two, zxid) in [(false, z(1, 2)), (true, z(1, 3)), (true, z(1, 5))] {
+        let base = old_history(two);
+        let old = content(&base);
+        for nth in 1.. {
+            let (mut disk, mut rng) = (base.copy(), Rng(nth));
+            let mut log = log_of(&disk);
+            disk.lose_power_at(nth);
+            let done = log.truncate(zxid, Same).is_ok();
+            disk.crash(|n| rng.below(n));
+            // The leader asks again.
+            log_of(&disk).truncate(zxid, Same).unwrap();
+            assert_eq!(content(&disk).0, zxid);
+            assert_eq!(opened(&disk, &set_aside::list(&disk).unwrap()[0]), old, "{nth}");
+            if done {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_routine_tail_is_not_cut_from_a_file_that_an_entry_links() {
+    let disk = old_history(false);
+    let old = content(&disk);
+    log_of(&disk).truncate(z(1, 5), Foreign).unwrap();
+    log_of(&disk).truncate(z(1, 2), Same).unwrap();
+    assert_eq!(content(&disk).0, z(1, 2));
+    assert_eq!(opened(&disk, &set_aside::list(&disk).unwrap()[0]), old);
+}
+
+#[test]
+fn a_tail_is_still_readable_after_the_history_before_it_is_purged() {
+    let disk = old_history(false);
+    log_of(&disk).truncate(z(1, 4), Same).unwrap();
+    (1..=4).for_each(|n| put_snapshot(&disk, z(2, n)));
+    purge(&disk, 3).unwrap();
+    let target = MemDisk::new("extracted");
+    assert!(!set_aside::extract(&disk, 1, &target).unwrap());
+    assert_eq!(data_files(&target), ["log.100000005"]);
 }
 
 #[test]

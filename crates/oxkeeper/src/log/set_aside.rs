@@ -16,7 +16,8 @@ use super::print_json_line;
 
 const AFTER_HELP: &str = "\
 A server's history is its transaction logs and snapshots. When a leader, a recovery or a restore \
-replaces it, the server keeps the old files as a numbered entry in its data directories. An entry \
+replaces it, the server keeps the old files as a numbered entry in its data directories. Of an \
+uncommitted tail, it keeps only those transactions, in dataLogDir. An entry \
 that needs attention may be the last copy of committed writes. The server may be running while \
 you use these commands.
 
@@ -148,6 +149,7 @@ fn list(directories: &Directories, output: OutputArgs) -> Result<Verdict, Failur
                 "replaced_by": replaced_by.to_string(),
                 "lineage": entry.relation.as_str(),
                 "evidence": entry.evidence.map(Evidence::as_str),
+                "only_tail": entry.is_tail,
                 "needs_attention": entry.needs_attention(),
             }));
             continue;
@@ -155,7 +157,8 @@ fn list(directories: &Directories, output: OutputArgs) -> Result<Verdict, Failur
         let kind = if entry.needs_attention() { "NEEDS ATTENTION" } else { "routine" };
         let when = entry.time_ms.map(|ms| format!(", set aside {}", time::iso(ms)));
         let (when, bytes) = (when.unwrap_or_default(), size(entry.bytes));
-        outln!("Entry {number}: history up to {last}, {bytes}{when}");
+        let start = if entry.is_tail { format!(" after {replaced_by}") } else { String::new() };
+        outln!("Entry {number}: history{start} up to {last}, {bytes}{when}");
         outln!("  {kind}: {}. To open it:", entry.reason());
         let arguments = directories.arguments();
         outln!("    oxkeeper log set-aside extract {arguments} {number} --to set-aside-{number}");
@@ -176,13 +179,24 @@ fn extract(
     }
     let activity = Activity::start(format!("Copying entry {number} to {}", to.display()));
     let target = RealDisk::open(to, to, true).map_err(failed)?;
-    set_aside::extract(&disk, number, &target).map_err(|error| {
+    let is_whole = set_aside::extract(&disk, number, &target).map_err(|error| {
         failed(error).hint(format!(
             "The entry is unchanged, and the copy in {} is incomplete. Remove the copy before you \
              try again.",
             to.display()
         ))
     })?;
+    if !is_whole {
+        return Err(Failure::new(format!(
+            "entry {number} has only the transactions after {}, and the server no longer has the \
+             history before them",
+            entry.replaced_by
+        ))
+        .hint(format!(
+            "They were copied to a log file. Read them with `oxkeeper log dump {}`.",
+            shell_word(to)
+        )));
+    }
     activity.set_message("Checking that the copy loads");
     let loaded = directory::load_copy(&target).map_err(|error| {
         Failure::new(format!("the files were copied to {}, but do not load: {error}", to.display()))

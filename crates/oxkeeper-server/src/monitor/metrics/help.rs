@@ -220,6 +220,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("memory_limit_bytes", Gauge, "bytes", "Current memory limit of the control group in bytes, or the memory of the machine if that is lower.").own(),
         entry("unplanned_elections_total", Counter, "elections", "Number of new epochs that this voter entered after it had lost its leader or its quorum without notice.").own(),
         entry("unplanned_rejoins_total", Counter, "rejoins", "Number of times that this voter dropped out of the quorum, and returned to the same leader.").own(),
+        entry("data_files_missing", Gauge, "0 or 1", "Whether this server would not find its data after a restart, because its files were deleted or it cannot use their directory (1 or 0).").own(),
         entry("unplanned_restarts_last_hour", Gauge, "restarts", "Number of starts of this server in the last hour that followed a crash, a kill or a fatal error.").own(),
         entry("unreachable_voters", Gauge, "servers", "Number of other voters whose election port or quorum port this voter cannot reach, including those that are down.").own(),
         entry("sessions_expired_total", Counter, "sessions", "Number of sessions that expired while this server was serving. Every member counts each global session.").own(),

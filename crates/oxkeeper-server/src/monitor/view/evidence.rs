@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_config::report::{Evidence, UnreachableVoter, Usage};
+use oxkeeper_config::report::{DataFiles, Evidence, UnreachableVoter, Usage};
 use oxkeeper_host::memory;
+use oxkeeper_node::FileState;
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_replica::{large_lists, usage};
 
@@ -30,6 +31,15 @@ impl View<'_> {
         evidence.free_inodes = inodes.min().map(round_down);
         let stalled = disks.pending.max(inspector.disk.log_thread_hold.in_progress());
         evidence.disk_stalled_ms = (stalled.as_secs() > 0).then_some(stalled.as_millis() as u64);
+        let files = *inspector.disk.files.lock();
+        evidence.data_files = match files.state {
+            FileState::Intact => None,
+            FileState::Deleted => Some(DataFiles::Deleted),
+            FileState::MissingDirectory => Some(DataFiles::MissingDirectory),
+            FileState::NoAccess => Some(DataFiles::NoAccess),
+        };
+        evidence.data_files_saved_again_ms =
+            files.saved_again.map(|at| at.elapsed().as_millis() as u64);
 
         let (list_ratio, sequence) = self.extremes();
         evidence.child_list_percent = list_ratio.map(|ratio| (100.0 * ratio) as u64);
@@ -61,6 +71,8 @@ impl View<'_> {
             push("memory_used_bytes", used as i64);
             push("memory_limit_bytes", limit as i64);
         }
+        let file_state = self.inspector.disk.files.lock().state;
+        push("data_files_missing", i64::from(file_state != FileState::Intact));
         let restarts = self.inspector.restarts.read(self.inspector.now().wall_ms);
         push("unplanned_restarts_last_hour", restarts.last_hour as i64);
         push("unreachable_voters", self.unreachable_voters().len() as i64);

@@ -1,0 +1,112 @@
+//! A running server notices that its files were deleted, and saves its data again.
+
+use oxkeeper_node::{Done, FileState, Inventory, Op, SnapshotStep, Started, load_state};
+use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
+use oxkeeper_proto::{OpCode, Zxid};
+use oxkeeper_storage::{Dir, Disk, MemDisk};
+use oxkeeper_zab::{DiskRequest, Proposal};
+
+use crate::common::{standalone, store_settings};
+
+struct Server {
+    started: Started<MemDisk>,
+    disk: MemDisk,
+    /// The changes that the server has reported.
+    states: Vec<FileState>,
+}
+
+impl Server {
+    fn with_writes(count: usize) -> Server {
+        let disk = MemDisk::with_two_directories("server");
+        let mut server = Server { started: standalone(&disk), disk, states: Vec::new() };
+        (0..count).for_each(|_| server.write());
+        server
+    }
+
+    fn execute(&mut self, op: Op<MemDisk>) -> Vec<Done<MemDisk>> {
+        let mut all = Vec::new();
+        self.started.store.execute([op], &mut |done| all.push(done)).unwrap();
+        all
+    }
+
+    fn handle(&mut self, all: Vec<Done<MemDisk>>) {
+        for done in all {
+            match done {
+                Done::Files(state) => self.states.push(state),
+                Done::TakeSnapshot(job) => {
+                    let history = job.history();
+                    let SnapshotStep::Complete(complete) = job.run().unwrap() else {
+                        panic!("the snapshot was abandoned")
+                    };
+                    self.execute(Op::Publish { history, complete: Some(complete) });
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn write(&mut self) {
+        let (zxid, op) = (self.started.store.appended().0.max(0) + 1, OpCode::SetData);
+        let header = TxnHeader { client_id: 7, cxid: 1, zxid, time_ms: 1, kind: op.code() };
+        let txn = Txn::SetData { op, path: "/".into(), data: Some(b"x"), version: zxid as i32 };
+        let (payload, mut bytes) = (Payload { header, txn, digest: None }, Vec::new());
+        payload.encode(&mut bytes);
+        let append = DiskRequest::Append(Proposal { zxid: Zxid(zxid), payload: bytes.into() });
+        let all = self.execute(Op::Request(append));
+        self.started.shared.state.write().apply(&payload, &mut (), false);
+        self.handle(all);
+    }
+
+    fn check(&mut self) {
+        let (inventory, mut all) = (Inventory::take(&self.disk).unwrap(), Vec::new());
+        self.started.store.check_files(&inventory, &mut |done| all.push(done)).unwrap();
+        self.handle(all);
+    }
+
+    fn delete(&self, prefix: &str) {
+        for dir in [Dir::Snapshots, Dir::Logs] {
+            for name in self.disk.list(dir).unwrap().iter().filter(|it| it.starts_with(prefix)) {
+                self.disk.vanish(dir, name);
+            }
+        }
+    }
+
+    fn last_after_a_loss_of_power(&self) -> i64 {
+        let mut disk = self.disk.copy();
+        disk.crash(|_| 0);
+        load_state(&disk, &store_settings().load, &|_| {}).unwrap().history.last_zxid.0
+    }
+}
+
+#[test]
+fn rolls_and_snapshots_raise_no_alarm() {
+    let mut server = Server::with_writes(0);
+    for _ in 0..20 {
+        server.check();
+        server.write();
+    }
+    assert_eq!(server.states, []);
+}
+
+#[test]
+fn deleted_files_are_reported_and_saved_again() {
+    for prefix in ["", "log.", "snapshot.", "acknowledged"] {
+        let mut server = Server::with_writes(1);
+        server.delete(prefix);
+        server.check();
+        server.check();
+        assert_eq!(server.states, [FileState::Deleted, FileState::Intact], "{prefix:?}");
+        assert_eq!(server.last_after_a_loss_of_power(), 1, "{prefix:?}");
+        server.write();
+        assert_eq!(server.last_after_a_loss_of_power(), 2, "{prefix:?}");
+    }
+}
+
+#[test]
+fn files_that_no_start_needs_may_be_deleted() {
+    let mut server = Server::with_writes(20);
+    assert!(server.disk.vanish(Dir::Snapshots, "snapshot.0"));
+    assert!(server.disk.vanish(Dir::Logs, "log.1"));
+    server.check();
+    assert_eq!(server.states, []);
+}

@@ -1,0 +1,144 @@
+//! The snapshot directory notices that its log directory is missing, and raises no false alarm.
+
+use oxkeeper_proto::Zxid;
+use oxkeeper_storage::pairing::{DATA_MARKER, LOG_MARKER};
+use oxkeeper_storage::{Dir, Disk, LoadOptions, MemDisk, OnLostTail, StorageError, WatermarkSync};
+
+use crate::common::{Rng, append, load_state, load_with, open_log, put_snapshot, try_snapshot};
+
+/// A server with two directories, which has acknowledged the transactions up to 9.
+fn server() -> MemDisk {
+    let disk = MemDisk::with_two_directories("server");
+    put_snapshot(&disk, Zxid::ZERO);
+    write(&disk, 0, 9);
+    disk
+}
+
+fn write(disk: &MemDisk, after: i64, last: i64) {
+    append(disk, Zxid(after), (after + 1..=last).map(Zxid));
+    WatermarkSync::open(disk).unwrap().sync().unwrap();
+}
+
+type Volume = Vec<(String, Vec<u8>)>;
+
+/// Replaces the files of the log directory, and returns the previous ones.
+fn mount(disk: &MemDisk, volume: &[(String, Vec<u8>)]) -> Volume {
+    let mut previous = Volume::new();
+    for name in disk.list(Dir::Logs).unwrap() {
+        previous.push((name.clone(), disk.bytes(Dir::Logs, &name).unwrap()));
+        disk.vanish(Dir::Logs, &name);
+    }
+    volume.iter().for_each(|(name, bytes)| disk.put(Dir::Logs, name, bytes));
+    previous
+}
+
+fn is_refused(disk: &MemDisk) -> bool {
+    matches!(load_state(&disk.copy()), Err(StorageError::LostTail(_)))
+}
+
+fn last(disk: &MemDisk) -> i64 {
+    load_state(disk).unwrap().1.last_zxid.0
+}
+
+/// Starts a server, and returns whether it knows of a loss.
+fn start(disk: &MemDisk, on_lost_tail: OnLostTail) -> bool {
+    let options = LoadOptions { on_lost_tail, ..LoadOptions::default() };
+    let (_, loaded) = load_with(disk, &options).unwrap();
+    open_log(disk, loaded.last_zxid);
+    loaded.lost_tail.is_some()
+}
+
+#[test]
+fn an_empty_log_directory_is_refused_until_the_volume_returns() {
+    let disk = server();
+    let volume = mount(&disk, &[]);
+    let text = load_state(&disk).err().unwrap().to_string();
+    for word in ["has none", "volume is mounted", "oxkeeper.acceptLostTail=true"] {
+        assert!(text.contains(word), "{text:?} lacks {word:?}");
+    }
+    mount(&disk, &volume);
+    assert_eq!(last(&disk), 9);
+}
+
+#[test]
+fn a_member_knows_of_the_loss_after_every_restart_until_the_volume_returns() {
+    let disk = server();
+    let volume = mount(&disk, &[]);
+    assert!(start(&disk, OnLostTail::Report) && start(&disk, OnLostTail::Report));
+    mount(&disk, &volume);
+    assert_eq!(last(&disk), 9);
+}
+
+#[test]
+fn an_accepted_loss_ends_with_the_first_write() {
+    let disk = server();
+    mount(&disk, &[]);
+    start(&disk, OnLostTail::Accept);
+    write(&disk, 0, 2);
+    assert_eq!(last(&disk), 2);
+}
+
+#[test]
+fn a_volume_that_returns_after_the_server_has_used_another_is_refused() {
+    let disk = server();
+    let first = mount(&disk, &[]);
+    start(&disk, OnLostTail::Accept);
+    write(&disk, 0, 20);
+    mount(&disk, &first);
+    assert!(is_refused(&disk));
+}
+
+#[test]
+fn logs_may_be_moved_without_the_other_files() {
+    let disk = server();
+    let mut logs = mount(&disk, &[]);
+    logs.retain(|(name, _)| name.starts_with("log."));
+    mount(&disk, &logs);
+    assert_eq!(last(&disk), 9);
+    write(&disk, 9, 12);
+    mount(&disk, &[]);
+    assert!(is_refused(&disk), "the new directory is the partner now");
+}
+
+#[test]
+fn a_server_that_has_never_logged_needs_no_log_directory() {
+    let disk = MemDisk::with_two_directories("server");
+    put_snapshot(&disk, Zxid::ZERO);
+    open_log(&disk, Zxid::ZERO);
+    mount(&disk, &[]);
+    assert_eq!(last(&disk), 0);
+}
+
+#[test]
+fn the_marker_lapses_when_another_release_writes_a_snapshot() {
+    let (disk, other) = (server(), MemDisk::new("other"));
+    put_snapshot(&other, Zxid(9));
+    disk.put(Dir::Snapshots, "snapshot.9", &other.bytes(Dir::Snapshots, "snapshot.9").unwrap());
+    mount(&disk, &[]);
+    assert_eq!(last(&disk), 9);
+}
+
+#[test]
+fn a_damaged_marker_does_not_stop_a_server() {
+    for (dir, name) in [(Dir::Snapshots, DATA_MARKER), (Dir::Logs, LOG_MARKER)] {
+        let disk = server();
+        disk.flip(dir, name, 20, 1);
+        assert_eq!(last(&disk), 9);
+        open_log(&disk, Zxid(9));
+        mount(&disk, &[]);
+        assert!(is_refused(&disk), "the start has written {name} again");
+    }
+}
+
+#[test]
+fn a_loss_of_power_during_a_snapshot_keeps_the_pair() {
+    for (nth, seed) in (1..20).flat_map(|nth| (0..10).map(move |seed| (nth, seed))) {
+        let (mut disk, mut rng) = (server(), Rng(seed));
+        disk.lose_power_at(nth);
+        let _ = try_snapshot(&disk, Zxid(5)).and_then(|snapshot| snapshot.publish());
+        disk.crash(|n| rng.below(n));
+        assert_eq!(last(&disk), 9);
+        mount(&disk, &[]);
+        assert!(is_refused(&disk), "{nth}");
+    }
+}
