@@ -5,4 +5,3 @@
 
 pub mod faults;
 pub mod plan;
-mod watchdog;

@@ -18,7 +18,7 @@ use crate::shape::Shape;
 use crate::uploads;
 
 /// What an election takes, in µs.
-const ELECTION: u64 = 1_000_000;
+pub const ELECTION: u64 = 1_000_000;
 /// The usual `initLimit`, in ticks.
 pub const INIT_LIMIT: u64 = 10;
 /// Ticks.
@@ -123,6 +123,11 @@ impl Plan {
     /// syncLimit in µs.
     pub fn sync_limit_us(&self) -> u64 {
         SYNC_LIMIT * self.tick_ms * 1000
+    }
+
+    /// The longest pause of a leader that Apache ZooKeeper is certain to sit out, in µs.
+    pub fn short_pause_us(&self) -> u64 {
+        self.sync_limit_us() * 3 / 5
     }
 
     /// When nothing is wrong, somebody leads after this many µs. What it takes at worst: a server follows one

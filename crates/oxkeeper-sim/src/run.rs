@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use oxkeeper_zab::SyncCounts;
 
+use crate::check::armed::Armed;
 use crate::overheard::Listener;
 use crate::plan::Wishes;
 use crate::trace::Trace;
@@ -29,6 +30,8 @@ pub struct Summary {
     pub features: BTreeMap<&'static str, u64>,
     /// How often the situations occurred that the features are there to produce.
     pub events: BTreeMap<&'static str, u64>,
+    /// For how much of the time with faults each liveness rule was armed.
+    pub armed: Armed,
     pub longest_without_leader: u64,
     pub longest_without_service: u64,
     /// What disks did, and what came of it.
@@ -117,6 +120,7 @@ impl AddAssign<&Summary> for Summary {
         for (what, count) in &other.events {
             *self.events.entry(what).or_default() += count;
         }
+        self.armed += &other.armed;
         self.purged += other.purged;
         self.elections += other.elections;
         self.longest_without_leader = self.longest_without_leader.max(other.longest_without_leader);
@@ -197,6 +201,7 @@ impl std::fmt::Display for Summary {
             "longest in a calm, in ticks: without leader {}, without service of a server {}",
             self.longest_without_leader, self.longest_without_service
         )?;
+        writeln!(f, "armed during the faults: {}", self.armed)?;
         writeln!(f, "requests: {}", Counts(&self.requests))?;
         writeln!(f, "transactions: {}", Counts(&self.transactions))?;
         write!(f, "traces {:016x}", self.traces)

@@ -20,6 +20,7 @@ use crate::clients::port::Accepted;
 use crate::clock::Clock;
 use crate::dice::Dice;
 use crate::disk::apache::Attic;
+use crate::disk::deleted::CHECK_INTERVAL;
 use crate::disk::{Aims, DiskPlan, FuseDisk, Phase, Trust};
 use crate::members::MemberFiles;
 use crate::net::ConnId;
@@ -56,8 +57,6 @@ pub struct Process {
     pub seen: Seen,
     /// When `seen` last changed, in µs.
     pub changed_at: u64,
-    /// When the watchdog last saw data waiting on one of its links, in µs.
-    pub transferred_at: u64,
     /// The current step has asked the disk to save a tree that replaces the history.
     pub installs: bool,
     /// Whether it held its clients through an election after its last step.
@@ -122,6 +121,10 @@ pub struct Server {
     pub durable: Zxid,
     /// Factor of disk latency.
     pub disk_slow: u64,
+    /// The time of each fsync in µs while they are slow, or else 0.
+    pub slow_fsync_us: u64,
+    /// When the last operation with slow fsyncs ends, which can be after the fault.
+    pub slow_operation_until: u64,
     /// What it relies on of its disk.
     pub trust: Trust,
     /// Who the members are, by its configuration.
@@ -153,6 +156,8 @@ impl Server {
             process: None,
             durable: Zxid::ZERO,
             disk_slow: 1,
+            slow_fsync_us: 0,
+            slow_operation_until: 0,
             trust: Trust::default(),
             files: MemberFiles::default(),
             attic: Attic::default(),
@@ -307,7 +312,6 @@ impl World<'_> {
             wake_at: None,
             stopping: false,
             changed_at: self.now,
-            transferred_at: 0,
             installs: false,
             holds_clients: false,
             uncommitted_since: None,
@@ -326,6 +330,7 @@ impl World<'_> {
             self.after_for(server, 1_000, Due::PollSpace);
         }
         self.after_for(server, delay % 1_000_000, Due::SyncMark);
+        self.after_for(server, CHECK_INTERVAL, Due::CheckFiles);
         self.after_verification(server);
         // Performs what the start has left to do.
         self.wake_within(server, 0);
@@ -435,6 +440,7 @@ impl World<'_> {
             self.summary.add_syncs(counts);
             self.summary.elections += elections;
         }
+        self.checks.leader_roles.end_role(server);
         self.forget_votes(server);
         self.forget_election_conns(server);
         let ids = self.conns.iter().filter(|(_, conn)| conn.nodes.contains(&server));
@@ -536,6 +542,7 @@ impl oxkeeper_node::Driver for Surroundings<'_, '_> {
         world.tell(|world| world.tell_output(server, output));
         if matches!(output, Output::Port(PortRequest::StopListening)) {
             world.streams_go_on(server);
+            world.checks.leader_roles.end_role(server);
         }
         let result = match output {
             Output::Disk(request) => world.check_request(server, request),

@@ -140,6 +140,11 @@ pub struct Shape {
 }
 
 impl Shape {
+    /// Whether an epoch can run out of zxids within the run.
+    pub fn has_few_zxids(&self) -> bool {
+        self.limits.last_counter != Limits::default().last_counter
+    }
+
     /// No protocol between servers?
     pub fn is_standalone(&self) -> bool {
         self.cast == STANDALONE

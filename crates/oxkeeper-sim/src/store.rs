@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_node::{
-    Done, LoadSettings, LoadedState, Op, SnapshotJob, SnapshotSettings, SnapshotStep, StepSize,
-    Store, StoreSettings, load_state,
+    Done, FileState, Inventory, LoadSettings, LoadedState, Op, SnapshotJob, SnapshotSettings,
+    SnapshotStep, StepSize, Store, StoreSettings, load_state,
 };
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::guard::Level;
@@ -41,6 +41,14 @@ enum Job {
     Members(Membership),
 }
 
+/// The rest of an operation, which takes as long as its fsyncs and bytes.
+#[derive(Debug)]
+struct Finishing {
+    is_append: bool,
+    /// The inputs that the replica gets afterwards.
+    answers: Vec<Input>,
+}
+
 /// The store, and what waits for it.
 #[derive(Debug)]
 pub struct Queue {
@@ -50,6 +58,8 @@ pub struct Queue {
     waiting: VecDeque<Job>,
     /// Being carried out.
     busy: Vec<Op<FuseDisk>>,
+    /// The operation that has changed the files, but whose time has not passed yet.
+    finishing: Option<Finishing>,
     /// Since when what is being carried out was, in ms of the monotonic clock.
     busy_since: u64,
     /// A periodic snapshot being written while transactions go on.
@@ -76,6 +86,7 @@ impl Queue {
             mark,
             waiting: VecDeque::new(),
             busy: Vec::new(),
+            finishing: None,
             busy_since: 0,
             snapshot: None,
             preallocation: None,
@@ -93,12 +104,14 @@ impl Queue {
 
     /// Since when an append is being carried out, in ms of the monotonic clock.
     pub fn append_since(&self) -> Option<u64> {
-        self.busy.first().filter(|op| is_append(op)).map(|_| self.busy_since)
+        let appends = self.busy.first().is_some_and(is_append)
+            || self.finishing.as_ref().is_some_and(|it| it.is_append);
+        appends.then_some(self.busy_since)
     }
 
     /// Nothing queued and nothing under way.
     pub fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.busy.is_empty()
+        self.waiting.is_empty() && self.busy.is_empty() && self.finishing.is_none()
     }
 }
 
@@ -189,7 +202,7 @@ impl World<'_> {
         let most = self.dice.between(1, 40) as usize;
         let Server { process, files, .. } = &mut self.servers[server];
         let Some(queue) = process.as_mut().map(|process| &mut process.queue) else { return };
-        if !queue.busy.is_empty() {
+        if !queue.busy.is_empty() || queue.finishing.is_some() {
             return;
         }
         let first = loop {
@@ -209,17 +222,19 @@ impl World<'_> {
         {
             queue.busy.push(next);
         }
-        let delay = self.dice.between(100, 3_000) * slow;
+        let delay = self.dice.between(100, 1_500) * slow;
         self.after_for(server, delay, Due::Disk);
     }
 
-    /// The disk has done what it was busy with.
+    /// The disk changes its files as its operation demands. The replica learns of that later.
     pub fn disk_due(&mut self, server: usize) -> Result<(), Violation> {
         if self.hangs(server, Due::Disk) {
             return Ok(());
         }
         let Some(queue) = self.queue(server) else { return Ok(()) };
         let busy = std::mem::take(&mut queue.busy);
+        queue.finishing =
+            Some(Finishing { is_append: busy.iter().all(is_append), answers: Vec::new() });
         for op in &busy {
             if !is_append(op) {
                 self.note(|| format!("s{} disk: {op:?}", server + 1));
@@ -230,7 +245,15 @@ impl World<'_> {
         let files = busy.iter().all(is_append).then(|| self.history_files(server));
         let publishes = busy.iter().any(|op| matches!(op, Op::Publish { .. }));
         let snapshots = publishes.then(|| self.snapshots_on_disk(server));
+        let Server { disk, disk_slow, slow_fsync_us, .. } = &self.servers[server];
+        let slow = *disk_slow;
+        disk.start_meter((self.plan.disk.fsync_us * slow).max(*slow_fsync_us));
         let result = self.carry_out(server, busy);
+        let took_us = self.servers[server].disk.metered_us(slow);
+        if self.servers[server].slow_fsync_us > 0 {
+            self.servers[server].slow_operation_until = self.now + took_us;
+        }
+        self.after_for(server, took_us, Due::DiskDone);
         self.follow_new_snapshots(server, snapshots);
         // Checked now, or a warning would be blamed on the next server that takes a step.
         self.check_overheard(server)?;
@@ -244,8 +267,44 @@ impl World<'_> {
         if let Some((state, name)) = self.queue(server).and_then(|queue| queue.published.take()) {
             self.backup_published(server, state, &name)?;
         }
+        Ok(())
+    }
+
+    /// Gives the replica the answers of the disk's last operation, and begins the next.
+    pub fn disk_done(&mut self, server: usize) -> Result<(), Violation> {
+        if self.hangs(server, Due::DiskDone) {
+            return Ok(());
+        }
+        let finishing = self.queue(server).and_then(|queue| queue.finishing.take());
+        for input in finishing.into_iter().flat_map(|it| it.answers) {
+            self.mail(server, Mail::Input(input));
+        }
         self.start_disk(server);
         self.begin_preallocation(server)
+    }
+
+    /// Lets the store compare its files with an inventory. Returns their state if it has changed.
+    pub fn check_inventory(
+        &mut self,
+        server: usize,
+        inventory: &Inventory,
+    ) -> Result<Option<FileState>, Violation> {
+        let (Some(queue), mut all) = (self.queue(server), Vec::new()) else { return Ok(None) };
+        // The log thread does this between two operations.
+        if queue.finishing.is_some() {
+            return Ok(None);
+        }
+        let result = queue.store.check_files(inventory, &mut |done| all.push(done));
+        self.check_overheard(server)?;
+        if !self.survives(server, result, "check of the files")? {
+            return Ok(None);
+        }
+        let state = all.iter().find_map(|done| match done {
+            Done::Files(state) => Some(*state),
+            _ => None,
+        });
+        all.into_iter().for_each(|done| self.done(server, done));
+        Ok(state)
     }
 
     /// Asks the store for a preallocation, which then races with the following operations.
@@ -321,6 +380,7 @@ impl World<'_> {
         {
             // No snapshot is this old, so the store refuses the truncation.
             *zxid = Zxid(i64::MIN);
+            self.end_pause();
         } else if let Some(op) = ops.first() {
             self.servers[server].disk.enter(phase(op));
             self.changes_history(server, op);
@@ -385,7 +445,10 @@ impl World<'_> {
             }
             Done::Input(input) => {
                 self.note_durable(server, &input);
-                self.mail(server, Mail::Input(input));
+                match self.queue(server).and_then(|queue| queue.finishing.as_mut()) {
+                    Some(finishing) => finishing.answers.push(input),
+                    None => self.mail(server, Mail::Input(input)),
+                }
             }
             Done::TakeSnapshot(mut job) => {
                 let fuzzy = self.imitates_fuzzy();
@@ -404,6 +467,7 @@ impl World<'_> {
                 self.servers[server].trust.misleading |= !committed;
             }
             Done::PurgeDue
+            | Done::Files(_)
             | Done::Synced(_)
             | Done::SnapshotBegun
             | Done::Outdated

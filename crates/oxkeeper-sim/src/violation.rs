@@ -75,6 +75,11 @@ pub enum Rule {
     Sessions,
     /// A session does not expire while its client is at a member that reaches the leader.
     LiveSession,
+    /// A well-behaved client that could reach a working quorum throughout does not expire.
+    ReachableQuorum,
+    /// After a pause of the leader that Apache ZooKeeper would sit out, no client whose timeout is
+    /// at least four times the pause is disconnected.
+    ShortPause,
     /// A dead client's session ends within a bound that does not depend on `initLimit`.
     DeadSession,
     /// A slow minority or a stalled client does not delay the writes of a healthy client.

@@ -102,6 +102,9 @@ pub enum Event {
     SlowDiskEnds {
         server: usize,
     },
+    SlowFsyncsEnd {
+        server: usize,
+    },
     /// A disk works again, has space again, keeps its word again.
     DiskHeals {
         server: usize,
@@ -118,6 +121,9 @@ pub enum Event {
 pub enum Due {
     Wake,
     Disk,
+    /// The time has passed that the fsyncs and bytes of the disk's last operation take.
+    DiskDone,
+    CheckFiles,
     /// The thread that prepares space for the log runs.
     Preallocate,
     SnapshotStep,
@@ -400,6 +406,7 @@ impl<'t> World<'t> {
             }
             Event::Calm => return self.check_calm(),
             Event::SlowDiskEnds { server } => self.servers[server].disk_slow = 1,
+            Event::SlowFsyncsEnd { server } => self.servers[server].slow_fsync_us = 0,
             Event::DiskHeals { server, from } => self.disk_heals(server, from),
             Event::LastHang => return self.check_last_hang(),
             Event::Backup(event) => return self.upload_event(event),
@@ -411,6 +418,8 @@ impl<'t> World<'t> {
         match due {
             Due::Wake => return self.wake(server),
             Due::Disk => return self.disk_due(server),
+            Due::DiskDone => return self.disk_done(server),
+            Due::CheckFiles => return self.check_files(server),
             Due::SnapshotStep => return self.snapshot_step(server),
             Due::SyncMark => return self.sync_mark(server),
             Due::LogRead { read } => self.log_read(server, read),

@@ -2,19 +2,19 @@
 //! connections.
 
 use oxkeeper_node::PortEvent;
+use oxkeeper_proto::extensions::DEADLINES;
 use oxkeeper_proto::failover::CONFIRMATION;
 use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateReply, RevalidateRequest};
 use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{Decode, Epoch, OpCode, Reader, Zxid};
 use oxkeeper_replica::Input;
-use oxkeeper_zab::{DEADLINES, Proposal, Zab};
+use oxkeeper_zab::{Proposal, Zab};
 
 use crate::check::leases::is_probe;
 use crate::check::output::{frames, op_of};
 use crate::check::tree;
 use crate::net::ConnId;
-use crate::plan::SYNC_LIMIT;
 use crate::server::{Mail, Seen};
 use crate::tell;
 use crate::violation::{Rule, Violation};
@@ -35,6 +35,8 @@ impl World<'_> {
             checks.commit(entry.zxid, &self.checks.members)?;
         }
         self.follow_expiries();
+        let delay_ms =
+            if seen.leads() && !before.leads() { self.allowed_expiry_delay_ms() } else { 0 };
         let checks = &mut self.checks.clients;
         if before.serving && !seen.serving {
             checks.lives.serves_no_more(server);
@@ -51,10 +53,9 @@ impl World<'_> {
             if let Some(process) = &self.servers[server].process {
                 let earliest_ms =
                     now_ms + process.lease.apache_elects_at.saturating_sub(self.now) / 1000;
-                let planned_ms = process.replica().zab().map_or(0, Zab::expiry_start_ms);
-                let latest_ms = planned_ms.min(now_ms + (SYNC_LIMIT + 1) * self.plan.tick_ms);
-                checks.lives.delay_inherited(server, earliest_ms, latest_ms);
-                if process.replica().zab().and_then(Zab::epochs_since_leadership) == Some(1) {
+                checks.lives.delay_inherited(server, earliest_ms, now_ms + delay_ms);
+                let me = (server, self.servers[server].incarnation);
+                if self.checks.leaders.get(&epoch.wrapping_sub(1)) == Some(&me) {
                     checks.lives.continue_timeouts((server, now_ms), (server, now_ms));
                 }
                 if now_ms < earliest_ms {
@@ -110,20 +111,26 @@ impl World<'_> {
         let applied = process.shared.state.read().last_zxid();
         let replica = process.replica();
         let drains = replica.is_transferring() || replica.zab().is_some_and(Zab::is_restoring);
+        if replica.has_parked_requests() {
+            self.summary.count_event("steps with parked requests");
+        }
         let checks = &mut self.checks.clients;
         checks.stood.insert(server, applied.0);
-        if let Some(zab) = replica.zab() {
-            let followed_ms = zab.quorum_followed_ms(None).unwrap_or(0);
-            checks.lives.quorum_followed(server, now_ms, followed_ms, self.plan.tick_ms);
-        }
         for accepted in process.clients.values().filter(|it| it.client.heard_ms() == now_ms) {
             checks.lives.answered(server, now_ms, accepted.client.session());
         }
-        let has_parked = replica.has_parked_requests();
-        checks.lives.congestion(server, now_ms, replica.is_congested() || has_parked);
-        if has_parked {
-            self.summary.count_event("steps with parked requests");
+        if !self.runs_standalone(server) {
+            let followed_ms = self.quorum_followed_ms(server);
+            self.checks.clients.lives.quorum_followed(
+                server,
+                now_ms,
+                followed_ms,
+                self.plan.tick_ms,
+            );
         }
+        let may_hold_back = self.may_hold_back(server, now_ms, applied);
+        let checks = &mut self.checks.clients;
+        checks.lives.congestion(server, now_ms, may_hold_back);
         if drains {
             // It proposes nothing any more, and no end of a session.
             return Ok(());
@@ -213,9 +220,12 @@ impl World<'_> {
         if let Some(session) = checks.lives.last_expiry
             && !self.controls.banned.contains(&session)
         {
-            self.check_not_live(server, session)?;
+            self.check_expiry(server, session)?;
         }
         self.follow_proposed_bytes(proposal.queued_bytes());
+        let closes = matches!(txn, Txn::CloseSession { .. } | Txn::CreateSession { timeout_ms: 0 });
+        let (zxid, bytes) = (proposal.zxid, proposal.queued_bytes());
+        self.checks.leader_roles.proposes(server, zxid, now.mono_ms, bytes, closes);
         self.note(|| {
             let (zxid, session) = (tell::zxid(proposal.zxid), header.client_id);
             let (xid, kind) = (header.cxid, OpCode::from_code(header.kind));
@@ -265,6 +275,9 @@ impl World<'_> {
         let mut pings = 0;
         let mut former = None;
         for mail in mails {
+            if let Mail::Port { event: PortEvent::FromLearner(link, packets), .. } = mail {
+                packets.iter().for_each(|it| self.checks.leader_roles.receives(server, *link, it));
+            }
             match mail {
                 Mail::Port { event: PortEvent::FromLeader(packets), .. } => {
                     pings += packets.iter().filter(|packet| is_ping(packet)).count();

@@ -4,6 +4,8 @@ use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_zab::{Lost, Misbehaved, Zab};
 
 use crate::faults::leader_of;
+use crate::features::Feature;
+use crate::net::{ConnId, Kind};
 use crate::plan::Plan;
 use crate::server::Server;
 use crate::violation::{Rule, Violation};
@@ -22,6 +24,7 @@ impl World<'_> {
             && self.faults.stalled_reader.1 <= self.now
             && !self.awaits_operator()
             && !self.awaits_survivor()
+            && !self.waits_for_vanished_peer()
             && self.can_agree(|id| {
                 let server = (id - 1) as usize;
                 self.is_there(server) && !self.is_blank(server)
@@ -32,11 +35,43 @@ impl World<'_> {
             })
     }
 
+    /// Whether a member has a link to a peer that has died during a synchronization, and no close has
+    /// reached it. It may then wait for `initLimit`, as Apache ZooKeeper does.
+    fn waits_for_vanished_peer(&self) -> bool {
+        let waits = |server: usize, link| {
+            self.servers[server].process.as_ref().is_some_and(|it| match it.seen.state {
+                ServerState::Leading => !self.checks.leader_roles.is_up_to_date(server, link),
+                _ => !it.seen.serving,
+            })
+        };
+        let is_waited_on = |id: &ConnId| {
+            let link = self.conns.get(id).filter(|link| link.kind == Kind::Quorum);
+            link.is_some_and(|link| (0..2).any(|end| link.open[end] && waits(link.nodes[end], *id)))
+        };
+        self.plan.features.has(Feature::LongInitLimit)
+            && self.faults.silent.iter().any(is_waited_on)
+    }
+
+    /// Whether the first fault has struck, and the last has not ended.
+    pub(super) fn is_during_faults(&self) -> bool {
+        0 < self.faults.strikes && self.now < self.plan.faults_end
+    }
+
     fn is_there(&self, server: usize) -> bool {
         self.servers[server].is_up()
     }
 
     pub(super) fn is_fit(&self, server: usize) -> bool {
+        self.has_sound_machine(server) && !self.has_slow_fsyncs(server)
+    }
+
+    pub(super) fn has_slow_fsyncs(&self, server: usize) -> bool {
+        let Server { slow_fsync_us, slow_operation_until, .. } = &self.servers[server];
+        0 < *slow_fsync_us || self.now < *slow_operation_until
+    }
+
+    /// Whether nothing is wrong with a server's machine and disk, other than slow fsyncs.
+    pub(super) fn has_sound_machine(&self, server: usize) -> bool {
         let Server { disk_slow, hangs_until, trust, paused_until, frozen_until, .. } =
             &self.servers[server];
         *disk_slow == 1
@@ -64,11 +99,16 @@ impl World<'_> {
         self.after(LOOK, Event::Calm);
         let now = self.now;
         self.faults.served.resize(self.servers.len(), now);
-        self.run_watchdog();
         let calm = self.is_calm();
         if !calm {
             self.faults.disturbed = now;
         }
+        if self.is_during_faults() {
+            let (calm_us, armed) = (now - self.faults.disturbed, &mut self.summary.armed);
+            armed.count("Liveness", self.plan.leader_within_us() < calm_us);
+            armed.count("Answered", self.plan.answer_within_us() < calm_us);
+        }
+        self.follow_silence();
         self.check_grey()?;
         self.check_answered()?;
         self.follow_contact();

@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 
+use crate::features::Feature;
 use crate::net::{ConnId, Kind};
-use crate::server::Process;
+use crate::server::{Process, Server};
 use crate::violation::{Rule, Violation};
 use crate::world::World;
 
@@ -24,10 +25,19 @@ pub struct LeaseChecks {
     apache_elects_at: BTreeMap<ConnId, u64>,
     /// When the servers were last not all in contact.
     divided_at: u64,
+    /// When a fault could last have kept a server from hearing another that had not closed its link.
+    silent_at: Option<u64>,
     /// When a replaced leader with `oxkeeper.leaderTimeout=0` was last serving.
     replaced_leader_at: u64,
     /// The connections of applications whose close could not have reached the client.
     blocked: BTreeMap<ConnId, BlockedClose>,
+}
+
+impl LeaseChecks {
+    /// Whether an expiry of the session was committed.
+    pub fn has_expired(&self, session: i64) -> bool {
+        self.expired.contains_key(&session)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -88,6 +98,37 @@ impl World<'_> {
         if let Some(process) = self.servers[server].process.as_mut().filter(|it| !it.seen.serving) {
             process.lease.apache_elects_at = process.lease.apache_elects_at.max(at);
         }
+    }
+
+    /// Notes whether a fault is in force that can make a leader seem silent.
+    pub(super) fn follow_silence(&mut self) {
+        let is_paused = |server: &Server| self.now < server.paused_until.max(server.frozen_until);
+        let is_sound =
+            (0..self.servers.len()).all(|a| (0..a).all(|b| self.net.lines.is_sound(a, b)));
+        if !is_sound
+            || self.servers.iter().any(is_paused)
+            || self.net.slow > 0
+            || self.now < self.net.delayed_until
+            || !self.faults.silent.is_empty()
+            || self.faults.slow_stream.is_some_and(|link| self.conns.contains_key(&link))
+        {
+            self.checks.leases.silent_at = Some(self.now);
+        }
+    }
+
+    /// For how many ms a leader that begins now may delay the expiry of inherited sessions.
+    pub(super) fn allowed_expiry_delay_ms(&self) -> u64 {
+        if !self.plan.features.has(Feature::LeaderTimeout) {
+            return 0;
+        }
+        let longest = self.plan.sync_limit_us() + self.plan.tick_us();
+        let timeout_ms = |at| self.plan.features.failover(at, self.plan.tick_ms).leader_timeout_ms;
+        let timeout = 1000 * u64::from((0..self.servers.len()).map(timeout_ms).max().unwrap_or(0));
+        // The usual delays of a healthy network can exceed a very short leader timeout.
+        let silent_at =
+            if timeout < NETWORK_SLACK { Some(self.now) } else { self.checks.leases.silent_at };
+        let until = silent_at.map_or(0, |at| at + longest * 5 / 4 + NETWORK_SLACK);
+        until.saturating_sub(self.now).min(longest) / 1000
     }
 
     /// Notes the time of the expiries that have just been committed.

@@ -46,8 +46,10 @@ struct Life {
     closing: bool,
     /// It is being closed in steps, and its closeSession is still to come.
     in_steps: bool,
-    /// Its timeout ended while the leader held proposals back, so its expiry may come late.
+    /// Its timeout has ended, and its expiry may still be waiting to be proposed.
     overdue: bool,
+    /// The number of the leader's steps without congestion after which that is no longer so.
+    overdue_steps: usize,
 }
 
 /// A client's connection to a learner.
@@ -107,7 +109,7 @@ pub struct Lives {
     pub newly_touched: BTreeSet<i64>,
     /// The shortest and the longest timeout with which each session was resumed, in ms.
     renegotiated: BTreeMap<i64, (u64, u64)>,
-    /// Leaders that held proposals back after their last step.
+    /// Leaders that had a reason to hold proposals back after their last step.
     congested: BTreeSet<usize>,
     /// For each leader, the milliseconds in a row in which it ran and had an overdue session.
     late_at: BTreeMap<usize, BTreeSet<u64>>,
@@ -467,6 +469,7 @@ impl Lives {
     pub fn may_end(&mut self, server: usize, session: i64) {
         if let Some(life) = self.leaders.get_mut(&server).and_then(|it| it.get_mut(&session)) {
             life.overdue = true;
+            life.overdue_steps = usize::MAX;
             self.ending.insert(session);
         } else {
             self.early_ends.insert((server, session));
@@ -482,29 +485,34 @@ impl Lives {
             .for_each(|it| it.in_steps = true);
     }
 
-    /// Notes after each step of a leader whether it holds proposals back. Expiries and
-    /// revalidations then wait with the requests.
-    pub fn congestion(&mut self, server: usize, now_ms: u64, congested: bool) {
-        let before = self.congested.remove(&server);
-        if congested {
-            self.congested.insert(server);
-        } else if !before {
-            return;
-        }
+    /// Whether this leader is closing a session in steps.
+    pub fn closes_in_steps(&self, server: usize) -> bool {
+        self.leaders.get(&server).is_some_and(|lives| lives.values().any(|life| life.in_steps))
+    }
+
+    /// Notes after each step of a leader whether it has a reason to hold proposals back. Expiries
+    /// and revalidations then wait with the requests. Without one, an expiry takes only a few steps.
+    pub fn congestion(&mut self, server: usize, now_ms: u64, is_congested: bool) {
+        let was_congested = self.congested.remove(&server);
+        self.congested.extend(is_congested.then_some(server));
         for (session, life) in self.leaders.get_mut(&server).into_iter().flatten() {
-            if life.known_ms + life.timeout_ms < now_ms {
-                life.overdue = true;
+            if life.has_timed_out(now_ms) {
+                life.overdue_steps = life.overdue_steps.max(MAX_EXPIRY_STEPS);
                 self.ending.insert(*session);
             }
-            life.perhaps_ms = life.perhaps_ms.max(now_ms);
+            if is_congested || was_congested {
+                life.perhaps_ms = life.perhaps_ms.max(now_ms);
+            } else {
+                life.overdue_steps = life.overdue_steps.saturating_sub(1);
+            }
+            life.overdue = life.overdue_steps > 0;
         }
     }
 
-    /// Whether the timeout of a session has ended while this leader held proposals back.
+    /// Whether this leader may have decided on the expiry of a session.
     pub fn is_overdue(&self, server: usize, now_ms: u64, session: i64) -> bool {
-        let ends_now = |life: &Life| life.known_ms + life.timeout_ms < now_ms;
         let life = self.leaders.get(&server).and_then(|lives| lives.get(&session));
-        life.is_some_and(|life| life.overdue || self.congested.contains(&server) && ends_now(life))
+        life.is_some_and(|life| life.overdue || life.has_timed_out(now_ms))
     }
 
     /// As [`Self::none_is_late`], for a leader that checks only one session in each millisecond.
@@ -548,6 +556,10 @@ impl Lives {
 }
 
 impl Life {
+    fn has_timed_out(&self, now_ms: u64) -> bool {
+        self.known_ms.max(self.inherited_ms) + self.timeout_ms < now_ms
+    }
+
     /// Widens the range of timeouts that the leader may use.
     fn allow(&mut self, range_ms: Option<&(u64, u64)>) {
         if let Some((shortest_ms, longest_ms)) = range_ms {
@@ -570,6 +582,7 @@ impl Life {
             closing: false,
             in_steps: false,
             overdue: false,
+            overdue_steps: 0,
         }
     }
 }

@@ -3,6 +3,7 @@
 //! [`clients`] is about what clients see: the committed [`history`], the [`model`] of the tree that it makes,
 //! and the replies, [`watches`] and sessions ([`lives`]) that follow from it.
 
+pub mod armed;
 pub mod attempt;
 pub mod clients;
 mod delivery;
@@ -16,6 +17,7 @@ pub mod history;
 pub mod image;
 mod kept;
 mod last;
+mod leaders;
 pub mod leases;
 pub mod lives;
 pub mod members;
@@ -63,6 +65,8 @@ pub struct Checks {
     recipes_checked_at: usize,
     /// The observations for the rules about leases.
     leases: leases::LeaseChecks,
+    /// The observations of the packets and proposals of each leader.
+    pub leader_roles: leaders::Leaders,
     /// The observations for the rules about slow members and clients.
     grey: grey::GreyChecks,
     /// Tree digest by zxid.
@@ -210,7 +214,15 @@ impl World<'_> {
     ) -> Result<(), Violation> {
         let process = self.servers[server].process.as_ref();
         let master = process.is_some_and(|process| process.port.is_master());
-        if packet.known_kind() == Some(PacketKind::UpToDate) {
+        let serves = process.is_some_and(|process| process.seen.serving);
+        if packet.known_kind() == Some(PacketKind::Ping) {
+            self.checks.leader_roles.pings(server, link, self.clocks(server).mono_ms);
+        } else if packet.known_kind() == Some(PacketKind::UpToDate) {
+            if !master && let Some(conn) = self.conns.get(&link) {
+                let (learner, now_ms) =
+                    (conn.nodes[0] as ServerId + 1, self.clocks(server).mono_ms);
+                self.checks.leader_roles.up_to_date(server, link, learner, now_ms);
+            }
             self.follow_up_to_date(server, link, master);
         } else if packet.known_kind() == Some(PacketKind::NewLeader) {
             self.follow_new_leader(server, link);
@@ -218,6 +230,10 @@ impl World<'_> {
         }
         if self.servers[server].foreign {
             return Ok(());
+        }
+        if packet.known_kind() == Some(PacketKind::NewLeader) && !master && !serves {
+            // The learners may save the epoch before their leader does.
+            self.note_base(server, packet.zxid.epoch());
         }
         let deliveries = &mut self.checks.deliveries;
         match packet.known_kind() {
@@ -272,10 +288,7 @@ impl World<'_> {
             return Ok(());
         }
         if leading {
-            // Counter 0 is no transaction: the history is the one that epoch began with.
-            let begin = self.checks.bases.get(&durable.epoch()).filter(|_| durable.counter() == 0);
-            let base = begin.copied().unwrap_or(durable);
-            self.checks.bases.insert(epoch, base);
+            self.note_base(server, epoch);
             return Ok(());
         }
         match self.checks.bases.get(&epoch) {
@@ -286,6 +299,14 @@ impl World<'_> {
             ))),
             _ => Ok(()),
         }
+    }
+
+    /// Notes that the history of `epoch` begins where that of its leader `server` ends.
+    fn note_base(&mut self, server: usize, epoch: Epoch) {
+        let durable = self.servers[server].durable;
+        // Counter 0 is no transaction: the history is the one that epoch began with.
+        let begin = self.checks.bases.get(&durable.epoch()).filter(|_| durable.counter() == 0);
+        self.checks.bases.insert(epoch, begin.copied().unwrap_or(durable));
     }
 
     /// After each run of a replica task.

@@ -1,8 +1,9 @@
-//! Clients that behave like kazoo with one server in its connect string.
+//! Clients that keep a session with the timers of real client libraries.
 //!
 //! A bystander pings after a third of its negotiated timeout, gives up a silent connection after
-//! two thirds, and waits for a handshake for its whole timeout. It stays with its member for as long
-//! as that member accepts clients, however slow the member is.
+//! two thirds. Most behave like kazoo with one server in its connect string: they wait for a
+//! handshake for their whole timeout, and stay with their member for as long as it accepts clients.
+//! A roaming one behaves like the Java client, which tries all members within one timeout.
 
 use oxkeeper_replica::Service;
 
@@ -16,6 +17,8 @@ use crate::world::{Event, World};
 
 /// The time between two steps of a bystander, in µs.
 const STEP: u64 = 100_000;
+/// The time between two steps of a roaming bystander that has no session, in µs.
+const ROAMING_STEP: u64 = 20_000;
 /// The znode that bulk traffic writes and reads.
 const BULK_PATH: &str = "/bulk";
 
@@ -55,10 +58,16 @@ fn set_data(path: &str, bytes: usize) -> Op {
 impl World<'_> {
     /// Lets a bystander do what is due.
     pub(super) fn bystander_step(&mut self, client: usize) {
-        self.after(STEP, Event::Client { client });
+        let roams = self.clients[client].as_bystander().activity == Activity::Roaming;
+        let is_searching = roams && self.clients[client].working().is_none();
+        self.after(if is_searching { ROAMING_STEP } else { STEP }, Event::Client { client });
         let me = &self.clients[client];
         let Some(link) = me.link(Purpose::Work) else { return self.connect_bystander(client) };
-        let patience = if link.established { me.timeout_us() * 2 / 3 } else { me.timeout_us() };
+        let patience = match (link.established, roams) {
+            (true, _) => me.timeout_us() * 2 / 3,
+            (false, true) => me.timeout_us() / self.servers.len() as u64,
+            (false, false) => me.timeout_us(),
+        };
         if link.heard + patience <= self.now {
             self.hang_up_all(client);
         } else if link.established {
@@ -72,11 +81,13 @@ impl World<'_> {
     }
 
     fn connect_bystander(&mut self, client: usize) {
-        let mut member = self.clients[client].as_bystander().member;
-        if !self.accepts_clients(member) {
+        let Bystander { mut member, activity, .. } = *self.clients[client].as_bystander();
+        if activity == Activity::Roaming {
+            member = (member + 1) % self.servers.len();
+        } else if !self.accepts_clients(member) {
             member = self.clients[client].dice.below(self.servers.len() as u64) as usize;
-            self.clients[client].as_bystander().member = member;
         }
+        self.clients[client].as_bystander().member = member;
         self.dial_to(client, member, Purpose::Work, Some(false));
     }
 

@@ -1,7 +1,7 @@
 //! Clients: they connect, pipeline requests, check replies, move, come back, fall silent, or go for good.
 
 pub mod aimed;
-mod bystander;
+pub mod bystander;
 pub mod keeper;
 pub mod library;
 pub mod ops;

@@ -1,11 +1,14 @@
 //! A disk with a fuse: after a number of operations the power is lost, in the middle of whatever the
-//! storage was doing.
+//! storage was doing. It also adds up the time that its fsyncs and its bytes would take.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use oxkeeper_storage::{Dir, Disk, DiskError, DiskFile, MemDisk};
+
+/// A healthy disk reads or writes a byte in this many ns, which is 200 MB/s.
+const NS_PER_BYTE: u64 = 5;
 
 /// What the storage is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,6 +97,11 @@ struct Fuse {
     /// Operations left; 0: no fuse set.
     left: AtomicU64,
     blown: AtomicBool,
+    /// The time of one fsync, in µs.
+    fsync_us: AtomicU64,
+    /// The fsyncs and the bytes since the last [`FuseDisk::start_meter`].
+    fsyncs: AtomicU64,
+    bytes: AtomicU64,
 }
 
 impl Default for Fuse {
@@ -102,11 +110,23 @@ impl Default for Fuse {
             phase: Mutex::new(Phase::Start),
             left: AtomicU64::new(0),
             blown: AtomicBool::new(false),
+            fsync_us: AtomicU64::new(0),
+            fsyncs: AtomicU64::new(0),
+            bytes: AtomicU64::new(0),
         }
     }
 }
 
 impl Fuse {
+    fn charge_fsync(&self) -> Duration {
+        self.fsyncs.fetch_add(1, Ordering::Relaxed);
+        Duration::from_micros(self.fsync_us.load(Ordering::Relaxed))
+    }
+
+    fn charge_bytes(&self, bytes: usize) {
+        self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
     fn spend(&self, op: &'static str, path: &str) -> Result<(), DiskError> {
         let left = self.left.load(Ordering::Relaxed);
         if left > 0 {
@@ -151,6 +171,21 @@ impl FuseDisk {
         self.fuse.left.store(nth, Ordering::Relaxed);
     }
 
+    /// Begins to count fsyncs and bytes. From now on, each fsync takes `fsync_us`.
+    pub fn start_meter(&self, fsync_us: u64) {
+        self.fuse.fsync_us.store(fsync_us, Ordering::Relaxed);
+        self.fuse.fsyncs.store(0, Ordering::Relaxed);
+        self.fuse.bytes.store(0, Ordering::Relaxed);
+    }
+
+    /// The µs that the operations since [`Self::start_meter`] have taken, if each byte takes
+    /// `byte_factor` times as long as on a healthy disk.
+    pub fn metered_us(&self, byte_factor: u64) -> u64 {
+        let [fsync_us, fsyncs, bytes] = [&self.fuse.fsync_us, &self.fuse.fsyncs, &self.fuse.bytes]
+            .map(|number| number.load(Ordering::Relaxed));
+        fsyncs * fsync_us + bytes * NS_PER_BYTE * byte_factor / 1000
+    }
+
     /// Has the power gone?
     pub fn is_blown(&self) -> bool {
         self.fuse.blown.load(Ordering::Relaxed)
@@ -178,19 +213,21 @@ impl<F: DiskFile> DiskFile for FuseFile<F> {
         self.file.len()
     }
     fn read_at(&self, buf: &mut [u8], offset: u64) -> Result<usize, DiskError> {
-        self.file.read_at(buf, offset)
+        self.file.read_at(buf, offset).inspect(|read| self.fuse.charge_bytes(*read))
     }
     fn write_at(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         // Written first: the crash tears what was not synced.
         if !self.fuse.blown.load(Ordering::Relaxed) {
             self.file.write_at(bytes, offset)?;
         }
+        self.fuse.charge_bytes(bytes.len());
         self.fuse.spend("write", self.file.path())
     }
     fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         if !self.fuse.blown.load(Ordering::Relaxed) {
             self.file.write_direct(bytes, offset)?;
         }
+        self.fuse.charge_bytes(bytes.len());
         self.fuse.spend("write", self.file.path())
     }
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
@@ -203,7 +240,7 @@ impl<F: DiskFile> DiskFile for FuseFile<F> {
     }
     fn sync(&self) -> Result<Duration, DiskError> {
         self.fuse.spend("sync", self.file.path())?;
-        self.file.sync()
+        self.file.sync().map(|_| self.fuse.charge_fsync())
     }
 }
 
@@ -247,6 +284,7 @@ impl Disk for FuseDisk {
     }
     fn sync_dir(&self, place: Dir) -> Result<(), DiskError> {
         self.fuse.spend("sync directory", "")?;
+        self.fuse.charge_fsync();
         self.mem.sync_dir(place)
     }
     fn space(&self, dir: Dir) -> Option<oxkeeper_storage::Space> {

@@ -10,9 +10,11 @@
 //! | [`hang`] | disks that do nothing |
 //! | [`loaded`] | what a start must find |
 //! | [`space`] | disks that fill up |
+//! | [`deleted`] | files and log directories that are deleted |
 //! | [`rot`] | damage to files |
 
 pub mod apache;
+pub mod deleted;
 pub mod fuse;
 pub mod hang;
 pub mod heritage;

@@ -28,6 +28,8 @@ pub struct DiskPlan {
     pub apache: bool,
     /// Disks also break their promises, at a minority of the voters at a time.
     pub harm: bool,
+    /// The time of one fsync on a healthy disk, in µs.
+    pub fsync_us: u64,
     /// The size of the disks, if the run gives them one.
     pub space: SpacePlan,
 }
@@ -53,6 +55,7 @@ impl DiskPlan {
             ]),
             apache: dice.one_in(3),
             harm: force_sync && dice.one_in(2),
+            fsync_us: dice.pick(&[50, 200, 600]),
         }
     }
 

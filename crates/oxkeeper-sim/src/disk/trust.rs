@@ -265,6 +265,7 @@ impl World<'_> {
         warning.contains("have voted before")
             || may_lose_history && warning.contains("is set aside as entry")
             || harmed && warning.contains("is damaged")
+            || harmed && warning.contains("were deleted while it was running")
             // A damaged directory may hold parts of two histories. Other rules check that the
             // server does not go on with such a tree.
             || harmed && warning.contains("Digest mismatch")

@@ -42,6 +42,10 @@ pub enum DiskFault {
     Rot { server: usize, rot: Rot, killed: bool },
     /// An empty disk takes the place of the old one.
     Replace { server: usize },
+    /// Only the separate log directory is emptied.
+    LoseLogs { server: usize },
+    /// The files of a running server are deleted.
+    DeleteFiles { server: usize },
     /// The directory is as another server leaves it.
     Apache { server: usize, pick: u64 },
 }
@@ -73,7 +77,7 @@ impl DiskFault {
     /// Draws one of the others. Those that a run does not allow find nothing to do when they strike.
     pub fn draw_special(dice: &mut Dice, plan: &Plan) -> DiskFault {
         let server = dice.below(plan.servers() as u64) as usize;
-        match dice.below(17) {
+        match dice.below(20) {
             0..5 => {
                 let (phase, most) = dice.pick(&Phase::AIMS);
                 DiskFault::Aim { phase, nth: dice.between(1, most) }
@@ -100,6 +104,8 @@ impl DiskFault {
             11 => DiskFault::TearSectors { server, nth: dice.between(1, 40) },
             12..15 => DiskFault::Rot { server, rot: Rot::draw(dice), killed: !dice.one_in(3) },
             15 => DiskFault::Replace { server },
+            16 | 17 => DiskFault::LoseLogs { server },
+            18 => DiskFault::DeleteFiles { server },
             _ => DiskFault::Apache { server, pick: dice.any() },
         }
     }
@@ -120,6 +126,8 @@ impl DiskFault {
             DiskFault::TearSectors { .. } => "torn sector",
             DiskFault::Rot { .. } => "rot",
             DiskFault::Replace { .. } => "replaced disk",
+            DiskFault::LoseLogs { .. } => "lost log directory",
+            DiskFault::DeleteFiles { .. } => "deleted data files",
             DiskFault::Apache { .. } => "other server's directory",
         }
     }
@@ -167,6 +175,8 @@ impl World<'_> {
                 self.servers[server].disk.set_fuse(nth);
                 self.harm(server, HarmKind::Damaged, Vec::new());
             }
+            DiskFault::LoseLogs { server } => self.lose_log_directory(server),
+            DiskFault::DeleteFiles { server } => self.delete_data_files(server),
             DiskFault::Rot { server, rot, killed } => self.rot(server, rot, killed),
             DiskFault::Replace { server } if self.may_harm(server) && self.may_forget(server) => {
                 if self.servers[server].is_up() {

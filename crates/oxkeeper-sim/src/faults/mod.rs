@@ -82,8 +82,8 @@ pub struct FaultState {
     pub stall_join: Option<u64>,
     /// The connection whose client reads nothing, and the time at which it reads again.
     pub stalled_reader: (ConnId, u64),
-    /// How often the run was extended because the watchdog restarted a member.
-    pub watchdog_extensions: u64,
+    /// The number of faults that have struck.
+    pub strikes: u64,
     /// When a client was last sent to a server whose tree is not exact.
     pub visited: u64,
     /// Whether any wall clock has jumped.
@@ -132,6 +132,8 @@ impl World<'_> {
 
     fn perform_fault(&mut self, fault: Fault) {
         self.faults.disturbed = self.now;
+        self.faults.strikes += 1;
+        self.end_pause();
         self.excuse_outage();
         match fault {
             Fault::Process(fault) => self.strike_process(fault),
@@ -160,7 +162,7 @@ impl World<'_> {
     /// All is well again; what is down starts.
     pub fn end_faults(&mut self) {
         self.note(|| "the faults end".to_owned());
-        self.break_silence();
+        self.end_pause();
         self.net.slow = 0;
         self.heal_all();
         self.faults.to_damage.clear();
@@ -171,8 +173,10 @@ impl World<'_> {
         self.faults.disturbed = self.now;
         for server in &mut self.servers {
             server.disk_slow = 1;
+            server.slow_fsync_us = 0;
         }
         self.end_disk_faults();
+        self.break_silence();
         for server in 0..self.servers.len() {
             self.after(10_000, Event::Restart { server });
         }

@@ -10,12 +10,28 @@ use crate::world::{Event, World};
 /// A narrow link carries this many bulk values in a tick.
 const VALUES_PER_TICK: u64 = 10;
 
+/// Fsyncs are slow for this many ticks before the leader pauses, so that the members notice it.
+pub const SLOW_BEFORE_PAUSE_TICKS: u64 = 4;
+
+/// The members whose fsyncs are slow.
+#[derive(Clone, Copy, Debug)]
+#[allow(missing_docs)]
+pub enum SlowDisks {
+    Leader,
+    Learner,
+    All,
+}
+
 /// One grey fault. Durations are in µs.
 #[derive(Clone, Copy, Debug)]
 #[allow(missing_docs)]
 pub enum GreyFault {
     /// A client dies, and the leader of the moment pauses, once or repeatedly.
     PauseLeader { us: u64, times: u64, every: u64 },
+    /// Fsyncs become slow, and some ticks later the leader pauses.
+    PauseOnSlowDisks { us: u64, slow: SlowDisks, fsync_us: u64 },
+    /// The leader pauses, and the disk of an idle client's member hangs, so that it joins late.
+    PauseWithHungDisk { us: u64, hang_us: u64 },
     /// A learner freezes, or its disk hangs, while a client of the leader writes in bulk.
     StallLearner { us: u64, only_disk: bool },
     /// The leader or a learner loses this share of its packets to and from the other servers.
@@ -38,10 +54,11 @@ impl GreyFault {
     pub fn draw(dice: &mut Dice, plan: &Plan) -> GreyFault {
         let (tick, sync_limit) = (plan.tick_us(), plan.sync_limit_us());
         let us = dice.between(tick / 4, sync_limit * 6 / 5);
-        match dice.below(14) {
+        let short_us = dice.between(1_100_000, 2_500_000).min(plan.short_pause_us());
+        match dice.below(17) {
             0 => GreyFault::PauseLeader { us, times: 1, every: 0 },
             1 | 2 => GreyFault::PauseLeader {
-                us: dice.between(1_100_000, 2_500_000).min(sync_limit * 3 / 5),
+                us: short_us,
                 times: dice.between(3, 6),
                 every: dice.between(sync_limit, sync_limit * 3 / 2),
             },
@@ -54,6 +71,12 @@ impl GreyFault {
             8..11 => GreyFault::FillLink { is_upload: dice.one_in(2), ticks: dice.between(2, 10) },
             11 => GreyFault::StallJoin { us },
             12 => GreyFault::StallReader { us },
+            13 | 14 => GreyFault::PauseOnSlowDisks {
+                us: short_us,
+                slow: dice.pick(&[SlowDisks::Leader, SlowDisks::Learner, SlowDisks::All]),
+                fsync_us: dice.pick(&[10_000, 60_000, 400_000, 1_000_000]).min(tick / 2),
+            },
+            15 => GreyFault::PauseWithHungDisk { us: short_us, hang_us: sync_limit * 4 / 5 },
             _ => GreyFault::KillClient,
         }
     }
@@ -63,6 +86,8 @@ impl GreyFault {
         match self {
             GreyFault::PauseLeader { times: 1, .. } => "paused leader",
             GreyFault::PauseLeader { .. } => "repeatedly paused leaders",
+            GreyFault::PauseOnSlowDisks { .. } => "paused leader with slow fsyncs",
+            GreyFault::PauseWithHungDisk { .. } => "paused leader and a member that joins late",
             GreyFault::StallLearner { .. } => "stalled learner under bulk writes",
             GreyFault::LosePackets { .. } => "packet loss",
             GreyFault::FillLink { is_upload: true, .. } => "bulk upload on a narrow link",
@@ -85,11 +110,30 @@ impl World<'_> {
         match fault {
             GreyFault::PauseLeader { us, times, every } => {
                 self.strike_grey(GreyFault::KillClient);
-                self.follow_leader_pause(us);
-                self.strike_process(ProcessFault::Freeze { server: leader, us, stands: false });
+                self.pause_leader(leader, us, None);
                 if times > 1 {
                     self.grey_after(every, GreyFault::PauseLeader { us, times: times - 1, every });
                 }
+            }
+            GreyFault::PauseOnSlowDisks { us, slow, fsync_us } => {
+                let before = SLOW_BEFORE_PAUSE_TICKS * self.plan.tick_us();
+                let servers = match slow {
+                    SlowDisks::Leader => leader..leader + 1,
+                    SlowDisks::Learner => learner..learner + 1,
+                    SlowDisks::All => 0..servers,
+                };
+                for server in servers {
+                    self.servers[server].slow_fsync_us = fsync_us;
+                    self.after(before + self.plan.sync_limit_us(), Event::SlowFsyncsEnd { server });
+                }
+                self.grey_after(before, GreyFault::PauseLeader { us, times: 1, every: 0 });
+            }
+            GreyFault::PauseWithHungDisk { us, hang_us } => {
+                let client = self.bystanders(Activity::Idle)[0];
+                let member = self.clients[client].bystander.as_ref().map(|it| it.member);
+                let hung = member.filter(|member| *member != leader).unwrap_or(learner);
+                self.pause_leader(leader, us, Some(hung));
+                self.hang_disk(hung, hang_us, false);
             }
             GreyFault::StallLearner { us, only_disk } => {
                 let freeze = ProcessFault::Freeze { server: learner, us, stands: false };
@@ -124,6 +168,11 @@ impl World<'_> {
                 self.hang_up_all(client);
             }
         }
+    }
+
+    fn pause_leader(&mut self, leader: usize, us: u64, hung: Option<usize>) {
+        self.follow_leader_pause(leader, us, hung);
+        self.strike_process(ProcessFault::Freeze { server: leader, us, stands: false });
     }
 
     fn grey_after(&mut self, us: u64, fault: GreyFault) {

@@ -3,8 +3,8 @@
 use crate::dice::Dice;
 use crate::faults::{Fault, ProcessFault, Strike};
 use crate::features::Feature;
-use crate::grey::faults::GreyFault;
-use crate::plan::Plan;
+use crate::grey::faults::{GreyFault, SLOW_BEFORE_PAUSE_TICKS};
+use crate::plan::{Plan, SYNC_LIMIT};
 
 /// Selects an RNG stream of its own.
 const STREAM: u64 = 0x6772_6579_5f70_6c6e;
@@ -16,6 +16,8 @@ const LONG_INIT_LIMIT: u64 = 30_000;
 pub enum Activity {
     /// It only pings.
     Idle,
+    /// It only pings, and tries all members in turn, as the Java client does.
+    Roaming,
     /// It sends one small write at a time.
     SmallWrites,
     /// It sends bulk traffic or stops reading when a fault tells it to.
@@ -62,6 +64,8 @@ pub fn adjust_plan(seed: u64, plan: &mut Plan) {
         (Activity::Idle, dice.pick(&[5, 10, 20])),
         (Activity::SmallWrites, dice.pick(&[5, 10])),
         (Activity::Bulk, 20),
+        (Activity::Roaming, dice.pick(&[4, 5, 6])),
+        (Activity::Roaming, dice.pick(&[5, 10, 20])),
     ] {
         plan.bystanders.push(BystanderPlan { activity, timeout_ms: ticks * tick_ms });
     }
@@ -93,9 +97,12 @@ pub fn add_strikes(seed: u64, plan: &mut Plan) {
         let fault = GreyFault::draw(&mut dice, plan);
         plan.strikes.push(Strike { at, fault: Fault::Grey(fault) });
         at += dice.between(tick, 12 * tick);
-        if let GreyFault::PauseLeader { times, every, .. } = fault {
-            at += (times - 1) * every;
-        }
+        at += match fault {
+            GreyFault::PauseLeader { times, every, .. } => (times - 1) * every,
+            GreyFault::PauseOnSlowDisks { .. } => (SLOW_BEFORE_PAUSE_TICKS + SYNC_LIMIT) * tick,
+            GreyFault::PauseWithHungDisk { hang_us, .. } => hang_us,
+            _ => 0,
+        };
     }
     if let Some(TimeoutChange { at, .. }) = plan.timeout_change {
         plan.strikes.push(Strike { at, fault: Fault::Process(ProcessFault::ROLLING_RESTART) });

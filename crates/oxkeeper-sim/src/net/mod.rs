@@ -104,11 +104,6 @@ impl Conn {
             && !self.broken
             && self.pipes.iter().all(|pipe| pipe.last_at <= now + LONGEST_USUAL_DELAY)
     }
-
-    /// Whether both ends are open, and bytes wait for room in a socket.
-    pub fn has_backlog(&self) -> bool {
-        self.open == [true; 2] && self.pipes.iter().any(|pipe| !pipe.outbox.is_empty())
-    }
 }
 
 /// Who reaches whom, how fast.

@@ -172,6 +172,7 @@ impl World<'_> {
             history: 0,
             alone: clone.plan.standalone,
             sync_limit_ms: self.plan.sync_limit_us() / 1000,
+            reconfigured: None,
             digest: clone.state.digests_enabled().then(|| clone.state.digest()),
             znodes: Some(znode_count(&clone.state)),
         };

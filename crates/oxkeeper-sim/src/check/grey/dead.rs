@@ -31,10 +31,10 @@ pub(super) struct DeadSessions {
 }
 
 impl World<'_> {
-    /// Notes that the leader is about to pause for `us`.
-    pub fn follow_leader_pause(&mut self, us: u64) {
+    /// Keeps the counts running through a pause of the leader for `us`, if that is short.
+    pub(super) fn count_through_pause(&mut self, us: u64) {
         let sync_limit = self.plan.sync_limit_us();
-        let is_short = us <= sync_limit * 3 / 5
+        let is_short = us <= self.plan.short_pause_us()
             && self.view_contact().members.iter().all(|it| *it == Contact::Healthy)
             && self.are_servers_in_contact();
         self.checks.grey.dead.short_pause_until = if is_short { self.now + sync_limit } else { 0 };
@@ -53,11 +53,15 @@ impl World<'_> {
             self.checks.grey.dead.since.clear();
         }
         self.excuse_outage();
+        self.end_pause();
     }
 
     pub(super) fn check_dead_sessions(&mut self, view: &View) -> Result<(), Violation> {
         let works = self.has_working_leader(view)
             && self.is_quorum(|server| view.members[server] == Contact::Healthy);
+        if self.is_during_faults() {
+            self.summary.armed.count("DeadSession", works);
+        }
         let leader = view.leader.filter(|_| works);
         let dead = &mut self.checks.grey.dead;
         let elapsed = self.now - std::mem::replace(&mut dead.sampled_at, self.now);

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use crate::check::grey::contact::{Contact, View};
 use crate::check::leases::NETWORK_SLACK;
 use crate::clients::SimClient;
+use crate::clients::bystander::Bystander;
 use crate::clients::session::Purpose;
+use crate::grey::plan::Activity;
 use crate::net::Kind;
 use crate::violation::{Rule, Violation};
 use crate::world::World;
@@ -38,6 +40,13 @@ struct Path {
     leader: usize,
 }
 
+impl LiveSessions {
+    /// Whether the rule covers the session of this client now.
+    pub fn covers(&self, client: usize) -> bool {
+        self.0.get(&client).is_some_and(|live| live.is_known)
+    }
+}
+
 impl World<'_> {
     /// Notes which sessions are live, and since when.
     pub(super) fn follow_live_sessions(&mut self, view: &View) {
@@ -47,8 +56,11 @@ impl World<'_> {
                 continue;
             };
             // A congested leader proposes an expiry some time after it has decided on it.
-            let now_ms = self.clocks(path.leader).mono_ms;
-            let is_late = self.checks.clients.lives.is_overdue(path.leader, now_ms, path.session);
+            let is_late = self.checks.clients.lives.is_overdue(
+                path.leader,
+                self.clocks(path.leader).mono_ms,
+                path.session,
+            );
             let new = Live { path, since: self.now, is_known: false };
             let live = self.checks.grey.live.0.entry(index).or_insert(new);
             if live.path != path {
@@ -95,7 +107,9 @@ impl World<'_> {
                 return (is_punctual && !ignores_close).then_some(link.server);
             }
         }
-        let dialed = client.bystander.as_ref().filter(|_| self.now < self.plan.work_end);
+        let stays =
+            |it: &&Bystander| it.activity != Activity::Roaming && self.now < self.plan.work_end;
+        let dialed = client.bystander.as_ref().filter(stays);
         let member = link.map(|link| link.server).or(dialed.map(|it| it.member))?;
         // A member must refuse a client that has seen more than it has.
         let applied = self.servers[member].process.as_ref()?.shared.state.read().last_zxid();
@@ -103,7 +117,7 @@ impl World<'_> {
     }
 
     /// Checks a session whose expiry `leader` has just proposed.
-    pub fn check_not_live(&self, leader: usize, session: i64) -> Result<(), Violation> {
+    pub(super) fn check_not_live(&self, leader: usize, session: i64) -> Result<(), Violation> {
         for (index, Live { path, since, is_known }) in &self.checks.grey.live.0 {
             if !is_known || (path.session, path.leader) != (session, leader) {
                 continue;

@@ -42,17 +42,22 @@ impl World<'_> {
         for client in self.bystanders(Activity::SmallWrites) {
             self.follow_health(view, self.clients[client].node);
             let link = self.clients[client].link(Purpose::Work).filter(|link| link.established);
+            let is_long_ago = |at: u64| at + WRITE_WITHIN < self.now;
+            let was_healthy =
+                |server: usize| is_long_ago(self.checks.grey.writes.unhealthy_at[server]);
+            let is_armed = link.is_some_and(|link| was_healthy(link.server))
+                && is_long_ago(self.checks.grey.writes.flooded_at)
+                && self.is_quorum(was_healthy);
+            if self.is_during_faults() {
+                self.summary.armed.count("Minority", is_armed);
+            }
             let Some((link, oldest)) = link.and_then(|link| Some((link, link.sent.front()?)))
             else {
                 continue;
             };
-            let is_long_ago = |at: u64| at + WRITE_WITHIN < self.now;
-            let was_healthy =
-                |server: usize| is_long_ago(self.checks.grey.writes.unhealthy_at[server]);
-            if is_long_ago(oldest.at.max(self.checks.grey.writes.flooded_at))
-                && was_healthy(link.server)
+            if is_armed
+                && oldest.at + WRITE_WITHIN < self.now
                 && self.conns.get(&link.conn).is_some_and(|conn| conn.open[1])
-                && self.is_quorum(was_healthy)
             {
                 return Err(Rule::Minority.broken(format!(
                     "{} of client {client} has waited for {} ms at s{}, although a quorum is \

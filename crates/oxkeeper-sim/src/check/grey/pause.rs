@@ -1,0 +1,158 @@
+//! A pause of the leader that Apache ZooKeeper would sit out costs no client its connection.
+//!
+//! The rule covers each client whose timeout is at least four times the pause, until another fault
+//! strikes. The opposite holds too: a first, long pause of the leader is not sat out.
+//! Source: `docs/spec/failover.md` 2 and 3.
+
+use oxkeeper_proto::{Epoch, ServerId};
+
+use crate::check::grey::contact::Contact;
+use crate::clients::SimClient;
+use crate::clients::session::Purpose;
+use crate::features::Feature;
+use crate::grey::plan::Activity;
+use crate::net::{ConnId, Kind};
+use crate::plan::ELECTION;
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// A client is covered if its timeout is at least this many times the pause.
+const TIMEOUT_PER_PAUSE: u64 = 4;
+
+/// The last pause of a leader, as long as no other fault has followed it. Times are in µs.
+#[derive(Debug)]
+pub(super) struct Pause {
+    since: u64,
+    us: u64,
+    /// The clients that must keep their connections.
+    connected: Vec<(usize, ConnId)>,
+    /// The sessions that must not expire, even if their members are slow to join the next leader.
+    pub sessions: Vec<i64>,
+    /// The epoch that must have ended by a certain time.
+    replaced_by: Option<(Epoch, u64)>,
+}
+
+impl World<'_> {
+    /// Notes that the leader is about to pause for `us`. The disk of the member `hung` hangs too.
+    pub(super) fn begin_pause(&mut self, leader: usize, us: u64, hung: Option<usize>) {
+        let view = self.view_contact();
+        let is_sound = self.is_only_fault() && !view.members.contains(&Contact::None);
+        let mut pause = Pause {
+            since: self.now,
+            us,
+            connected: Vec::new(),
+            sessions: Vec::new(),
+            replaced_by: None,
+        };
+        let is_sat_out = is_sound && us <= self.plan.short_pause_us();
+        let slow: Vec<_> = (0..self.servers.len())
+            .filter(|at| self.has_slow_fsyncs(*at) || hung == Some(*at))
+            .collect();
+        let (is_slow, has_slow_disk) = (|at: usize| slow.contains(&at), !slow.is_empty());
+        let are_held = self.holds_all_clients();
+        for (index, client) in self.clients.iter().enumerate() {
+            let Some((conn, member)) = self.bystander_at_rest(client) else { continue };
+            if is_sat_out && member != leader {
+                pause.sessions.push(client.session.id);
+            }
+            if client.timeout_us() < TIMEOUT_PER_PAUSE * us || self.plan.short_pause_us() < us {
+                continue;
+            }
+            let writes =
+                client.bystander.as_ref().is_some_and(|it| it.activity == Activity::SmallWrites);
+            // A slow disk delays a write, and the next leader, if healthy members can elect one.
+            let waits_for_disk = has_slow_disk && (writes || hung.is_some())
+                || self.depends_on_slow_member(member, leader, is_slow);
+            let is_armed = is_sat_out && are_held && !waits_for_disk;
+            self.summary.armed.count("ShortPause", is_armed);
+            pause.connected.extend(is_armed.then_some((index, conn)));
+        }
+        if is_sound && !has_slow_disk && self.faults.strikes == 1 {
+            pause.replaced_by = view.leader.map(|(_, epoch)| epoch).zip(self.failover_due(leader));
+        }
+        self.checks.grey.pause = Some(pause);
+    }
+
+    /// Whether nothing but slow fsyncs is wrong, and no operator changes the ensemble.
+    fn is_only_fault(&self) -> bool {
+        let shape = &self.plan.shape;
+        self.are_servers_in_contact()
+            && self.net.slow == 0
+            && self.faults.stalled_reader.1 <= self.now
+            && self.faults.stall_join.is_none()
+            && self.disaster.is_none()
+            && shape.joiners.is_none()
+            && shape.growth.is_none()
+            && (0..self.servers.len()).all(|server| self.has_sound_machine(server))
+    }
+
+    /// Whether the run's settings let every member keep its clients through an election, or rule a
+    /// quick failover out.
+    fn holds_all_clients(&self) -> bool {
+        let (features, shape) = (&self.plan.features, &self.plan.shape);
+        let keeps_clients = features.has(Feature::ElectionHold)
+            && shape.leader_serves
+            && !shape.force_snapshot_sync
+            && !features.has(Feature::KeeperMixed);
+        // An operator disconnects clients, and an epoch with few zxids ends by itself.
+        let is_undisturbed = !features.has(Feature::Controls) && !shape.has_few_zxids();
+        is_undisturbed && (keeps_clients || !features.has(Feature::LeaderTimeout))
+    }
+
+    /// The connection and the member of a bystander that is connected, and sends no bulk traffic.
+    fn bystander_at_rest(&self, client: &SimClient) -> Option<(ConnId, usize)> {
+        client.bystander.as_ref().filter(|it| it.activity != Activity::Bulk)?;
+        let link = client.link(Purpose::Work).filter(|link| link.established && !link.read_only)?;
+        let is_open = self.conns.get(&link.conn)?.is_flowing(self.now)
+            && !self.is_blocked(client.node, link.server, Kind::Client);
+        is_open.then_some((link.conn, link.server))
+    }
+
+    /// Whether `member` has a slow disk, or its observer master may have one, and the members with
+    /// fast disks are a quorum without the leader.
+    fn depends_on_slow_member(
+        &self,
+        member: usize,
+        leader: usize,
+        is_slow: impl Fn(usize) -> bool,
+    ) -> bool {
+        let has_master = self.plan.features.has(Feature::ObserverMasters)
+            && !self.checks.members.newest().is_voter(member as ServerId + 1);
+        (is_slow(member) || has_master && (0..self.servers.len()).any(&is_slow))
+            && !is_slow(leader)
+            && self.is_quorum(|server| server != leader && !is_slow(server))
+    }
+
+    /// When the other members must have replaced a `leader` that goes silent now, if they can.
+    fn failover_due(&self, leader: usize) -> Option<u64> {
+        let timeout_ms = |at| self.plan.features.failover(at, self.plan.tick_ms).leader_timeout_ms;
+        let timeout_us = 1000 * u64::from((0..self.servers.len()).map(timeout_ms).min()?);
+        let can_elect = self.is_quorum(|server| server != leader && !self.is_blank(server));
+        (0 < timeout_us && can_elect).then_some(self.now + timeout_us * 3 / 2 + ELECTION)
+    }
+
+    /// Checks the clients and the election of the last pause.
+    pub(super) fn check_pause(&mut self) -> Result<(), Violation> {
+        let Some(pause) = &self.checks.grey.pause else { return Ok(()) };
+        let (ago_ms, pause_ms) = ((self.now - pause.since) / 1000, pause.us / 1000);
+        if let Some((epoch, due)) = pause.replaced_by
+            && (due..pause.since + pause.us).contains(&self.now)
+            && self.checks.leaders.keys().next_back() == Some(&epoch)
+        {
+            return Err(Rule::Liveness.broken(format!(
+                "the leader has been silent for {ago_ms} ms, and the healthy others have not \
+                 replaced it: {}",
+                self.describe()
+            )));
+        }
+        let is_lost =
+            |(client, conn): &&(usize, ConnId)| self.clients[*client].working() != Some(*conn);
+        let Some((client, _)) = pause.connected.iter().find(is_lost) else { return Ok(()) };
+        Err(Rule::ShortPause.broken(format!(
+            "client {client} with a timeout of {} ms has lost its connection {ago_ms} ms after the \
+             leader began to pause for {pause_ms} ms: {}",
+            self.clients[*client].timeout_us() / 1000,
+            self.describe()
+        )))
+    }
+}

@@ -1,0 +1,89 @@
+//! Files that are deleted under a running server, and log directories that are lost on their own.
+
+use oxkeeper_node::{FileState, Inventory};
+use oxkeeper_storage::pairing::DATA_MARKER;
+use oxkeeper_storage::snapshot_reader::snapshot_files;
+use oxkeeper_storage::{Dir, Disk};
+
+use crate::disk::Phase;
+use crate::disk::trust::HarmKind;
+use crate::server::Death;
+use crate::violation::{Rule, Violation};
+use crate::world::{Due, World};
+
+/// The time between two checks of a server's files, in µs.
+pub const CHECK_INTERVAL: u64 = 700_000;
+
+impl World<'_> {
+    /// Kills a server, and empties its separate log directory.
+    pub fn lose_log_directory(&mut self, server: usize) {
+        if !self.plan.disk.two_directories || !self.may_harm(server) {
+            return;
+        }
+        if self.servers[server].is_up() {
+            self.crash(server, Death::Kill);
+        }
+        let leaves_trace = self.has_current_marker(server);
+        if !leaves_trace && !self.vouched(server) {
+            return;
+        }
+        self.summary.count_disk("lost log directory");
+        self.delete_files(server, Dir::Logs);
+        let kind = if leaves_trace { HarmKind::Damaged } else { HarmKind::Forgot };
+        self.harm(server, kind, Vec::new());
+    }
+
+    /// Whether `pair-data` names the newest snapshot. A full disk or another release ends that.
+    fn has_current_marker(&self, server: usize) -> bool {
+        let disk = self.servers[server].disk.mem.copy();
+        let marker = disk.bytes(Dir::Snapshots, DATA_MARKER).unwrap_or_default();
+        let newest = snapshot_files(&disk).unwrap_or_default().into_iter().next();
+        newest.is_some_and(|(_, name)| {
+            String::from_utf8_lossy(&marker).contains(&format!(" {name}\n"))
+        })
+    }
+
+    /// Deletes all files of a running server, as a clean-up job would.
+    pub fn delete_data_files(&mut self, server: usize) {
+        // The server goes on acknowledging, so a restart must be as safe as one with an empty disk.
+        if self.servers[server].is_up() && self.may_harm(server) && self.is_remembered(server) {
+            self.summary.count_disk("deleted data files");
+            self.delete_files(server, Dir::Snapshots);
+            self.delete_files(server, Dir::Logs);
+            self.harm(server, HarmKind::Forgot, Vec::new());
+        }
+    }
+
+    /// Temporary files stay, because a server ends if a file vanishes that it is about to rename.
+    fn delete_files(&mut self, server: usize, dir: Dir) {
+        let disk = &self.servers[server].disk.mem;
+        for name in disk.list(dir).unwrap_or_default().iter().filter(|it| !it.starts_with("tmp-")) {
+            disk.vanish(dir, name);
+        }
+    }
+
+    /// Lets a server check its files. If it says that they are complete again, they must be.
+    pub fn check_files(&mut self, server: usize) -> Result<(), Violation> {
+        if self.hangs(server, Due::CheckFiles) {
+            return Ok(());
+        }
+        self.after_for(server, CHECK_INTERVAL, Due::CheckFiles);
+        self.servers[server].disk.enter(Phase::Mark);
+        let Some(inventory) = Inventory::take(&self.servers[server].disk) else { return Ok(()) };
+        if self.check_inventory(server, &inventory)? != Some(FileState::Intact) {
+            return Ok(());
+        }
+        self.summary.count_event("deleted files saved again");
+        let harm = self.servers[server].trust.harm.as_ref();
+        let is_only_deleted =
+            harm.is_some_and(|it| it.kind == HarmKind::Forgot && it.files.is_empty());
+        if is_only_deleted && !self.loads_whole(server)? {
+            let found = self.load_copy(server).map(|loaded| loaded.history.last_zxid);
+            return Err(Rule::Storage.broken(format!(
+                "s{} calls its files complete, but a start would find {found:?}",
+                server + 1
+            )));
+        }
+        Ok(())
+    }
+}
