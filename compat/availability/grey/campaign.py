@@ -21,7 +21,7 @@ from compat.availability.grey.results import Run
 from compat.availability.grey.scene import archive_classes
 from compat.availability.grey.verdict import Comparison, measures
 from compat.availability.servers import APACHE
-from compat.support import harness
+from compat.support import harness, testbed
 from compat.support.report import progress
 
 #: How often a run is tried if it proves nothing.
@@ -144,7 +144,9 @@ def run(args: argparse.Namespace, directory: Path) -> None:
     if args.list:
         print("\n".join(names))
         return
-    if reason := network.unavailable() or harness.unavailable(APACHE):
+    needs_volumes = any(CELLS[name].configuration.device_latency_ms for name in names)
+    reason = testbed.unavailable("ext4") if needs_volumes else None
+    if reason := reason or network.unavailable() or harness.unavailable(APACHE):
         if not args.sample:
             sys.exit(f"The campaign cannot run: {reason}.")
         print(f"skipped: {reason}")

@@ -67,6 +67,8 @@ DOCKER = Configuration("syncLimit=2", {"initLimit": 5, "syncLimit": 2})
 CLICKHOUSE = Configuration("initLimit=30000", {"initLimit": 30_000, "syncLimit": 10})
 FAST_TICK = Configuration("tickTime=500", {"tickTime": 500})
 SMALL = Configuration("256MiB", memory_mib=256)
+LARGE_LOG = Configuration("large-log", device_latency_ms=3, log_mb=300)
+SLOW_FSYNCS = Configuration("slow-fsyncs", device_latency_ms=60)
 
 #: At this pace, the leader restarts shortly after a ping of the 40 s sessions that the previous restart has moved.
 _LONGER_SESSIONS = RollingRestart("maxSessionTimeout", 6000, 40_000, every_s=15)
@@ -86,6 +88,13 @@ _CELLS = [
     Cell("pause-8s", Pause(8), FOLLOWER, DOCKER),
     Cell("pause-8s-loaded", Pause(8, megabytes_per_s=10), FOLLOWER, SMALL),
     Cell("pause-8s-loaded", Pause(8, megabytes_per_s=10), OBSERVER, SMALL),
+    Cell("pause-1.6s", Pause(1.6), LEADER, LARGE_LOG),
+    Cell("pause-1.6s", Pause(1.6), LEADER, SLOW_FSYNCS),
+    Cell("pause-1.6s-x4", Pause(1.6, times=4), LEADER, LARGE_LOG),
+    Cell("pause-1.6s-x4", Pause(1.6, times=4), LEADER, SLOW_FSYNCS),
+    Cell("pause-3s-x3", Pause(3, times=3), FOLLOWER, SLOW_FSYNCS),
+    Cell("pause-4s", Pause(4), LEADER, LARGE_LOG),
+    Cell("pause-4s", Pause(4), LEADER, SLOW_FSYNCS),
     Cell("loss-0.8s-x3", Loss(0.8, times=3), LEADER, DEFAULTS),
     Cell("loss-0.8s-x3", Loss(0.8, times=3), LEADER, FAST_TICK),
     Cell("loss-2s", Loss(2), LEADER, CLICKHOUSE),

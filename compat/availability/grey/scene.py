@@ -49,6 +49,10 @@ class Configuration:
     settings: Mapping[str, int] = field(default_factory=dict)
     #: Limits the whole process of Oxkeeper, but only the heap of Apache ZooKeeper, which favours the latter.
     memory_mib: int | None = None
+    #: Puts each member's data on a volume of its own, whose device has this latency.
+    device_latency_ms: int | None = None
+    #: The size of the log before the clients start.
+    log_mb: int = 0
 
     @property
     def tick_s(self) -> float:
@@ -144,6 +148,10 @@ class Scene:
         assert self.leader().sid == LEADER, "the wrong member leads"
         if "observerMasterPort" in self.victim.settings:
             assert network.is_connected(OBSERVER, OBSERVER_MASTER_PORT), "the observer uses no observer master"
+
+    def fill_log(self, megabytes: int) -> None:
+        """Makes the log large, and leaves the tree small."""
+        self.call(ops.create("/filler"), *[ops.set_data("/filler", bytes(1_000_000))] * megabytes)
 
     def start_clients(self) -> None:
         self.call(ops.create(LOCKS), ops.create("/small"), ops.create("/large"))

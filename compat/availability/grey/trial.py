@@ -26,6 +26,7 @@ from compat.availability.grey.results import Run
 from compat.availability.grey.scene import WRITE, Scene, wait_for
 from compat.availability.servers import LIMIT_S, is_apache
 from compat.support import harness
+from compat.support.testbed import Volume
 
 #: The clients go on writing for this long after the fault, because its harm can come late.
 AFTERMATH_S = 15
@@ -35,6 +36,8 @@ LOCK_LIMIT_S = 30
 LAST_WRITE_LIMIT_S = 10
 #: A run proves nothing if the machine has kept its clients from running for this long.
 MAX_STARVATION_S = 0.5
+#: The throughput of a member's volume.
+VOLUME_BYTES_PER_S = 250_000_000
 
 
 def _watch_machine(run: Run) -> None:
@@ -109,6 +112,13 @@ def _limit_memory(scene: Scene, mebibytes: int, directory: Path) -> contextlib.A
     return memory_limit.limited(group, parent, mebibytes)
 
 
+def _mount_volumes(scene: Scene, stack: contextlib.ExitStack) -> list[Volume]:
+    volumes = [stack.enter_context(Volume(member.data, "ext4")) for member in scene.members]
+    # The servers must end before their volumes.
+    stack.callback(harness.end_all)
+    return volumes
+
+
 @contextlib.contextmanager
 def _turn_to_start(scratch: Path, kind: str) -> Iterator[None]:
     """Lets one ensemble of a kind start for each core, because many starting JVMs would starve the other runs."""
@@ -140,8 +150,14 @@ def main() -> None:
             cell.fault.prepare(scene)
             if mebibytes:
                 stack.enter_context(_limit_memory(scene, mebibytes, directory))
+            latency_ms = cell.configuration.device_latency_ms
+            volumes = _mount_volumes(scene, stack) if latency_ms else []
             with _turn_to_start(directory.parent, kind):
                 scene.start_members()
+                if cell.configuration.log_mb:
+                    scene.fill_log(cell.configuration.log_mb)
+            for volume in volumes:
+                volume.set_speed(latency_ms or 0, bytes_per_s=VOLUME_BYTES_PER_S)
             _measure(cell, scene, run)
         except Exception as error:
             traceback.print_exc()
