@@ -9,6 +9,8 @@ from compat.lost_disks.site import LIMIT_S, Site, has_in_files, paths, report, w
 from compat.support import harness
 from compat.support.harness import until
 from compat.support.manual import blocks
+from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 ACCEPT = "-Doxkeeper.acceptLostTail=true"
 (MOVE_AWAY,) = blocks("operations.md", "Replacing a member's data")
@@ -138,3 +140,19 @@ def test_a_missing_directory_is_reported_and_not_created(site, name):
     for server in site:
         server.start()
     site.wait_for_data(["/precious", "/later"])
+
+
+def test_a_server_does_not_go_on_with_its_deleted_log_after_a_copy_is_put_back(tmp_path):
+    server = harness.standalone("oxkeeper", tmp_path)
+    server.settings["dataLogDir"] = logs(server)
+    write(server.start().wait_serving(), "/first")
+    copy = shutil.copytree(logs(server) / "version-2", tmp_path / "copy")
+    shutil.rmtree(logs(server) / "version-2")
+    until(lambda: report(server)["evidence"].get("data_files"), LIMIT_S, "the server notices it")
+    with connect(server) as client:
+        client.call(*ops.create("/meanwhile")).ok()
+    copy.rename(logs(server) / "version-2")
+    until(lambda: "data_files" not in report(server)["evidence"], LIMIT_S, "the server has saved its data")
+    write(server, "/later")
+    server.kill()
+    assert {"/first", "/meanwhile", "/later"} <= paths(server.start().wait_serving())

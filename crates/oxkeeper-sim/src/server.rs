@@ -391,6 +391,7 @@ impl World<'_> {
     pub fn crash(&mut self, server: usize, death: Death) {
         self.summary.crashes += 1;
         self.excuse_lost_member();
+        self.end_pause();
         self.faults.disturbed = self.now;
         self.note(|| format!("s{} ends: {death:?}", server + 1));
         let Some(conns) = self.end_process(server) else {
@@ -399,7 +400,7 @@ impl World<'_> {
             return;
         };
         self.power_off(server, death == Death::Power);
-        let silent = death != Death::Stop && self.dice.one_in(3);
+        let silent = death != Death::Stop && self.now < self.plan.faults_end && self.dice.one_in(3);
         for id in conns {
             let Some(conn) = self.conns.get_mut(&id) else { continue };
             let end = usize::from(conn.nodes[1] == server);

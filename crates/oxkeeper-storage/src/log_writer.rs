@@ -24,12 +24,12 @@ use crate::error::StorageError;
 use crate::installation::Installation;
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, RECORD_OVERHEAD, put_record};
 use crate::log_places::LogPlaces;
-use crate::log_reader::log_files;
+use crate::names;
+use crate::pairing::Pairing;
 use crate::preallocation::{OpenLog, Preallocation, Preallocator, SPARE};
 use crate::set_aside::{self, Cause, Place, Replacement};
 use crate::snapshot_writer::CompleteSnapshot;
 use crate::truncation::{self, Truncated};
-use crate::{names, pairing};
 
 /// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does
 /// not pin memory. Writing such a batch takes far longer than allocating it again.
@@ -76,8 +76,7 @@ pub struct TxnLog<D: Disk> {
     /// See [`TxnLog::keep_file_open`].
     keeps_file: bool,
     places: LogPlaces,
-    /// Whether the snapshot directory is known to be [paired](pairing) with the log directory.
-    is_paired: bool,
+    pairing: Pairing,
     preallocator: Preallocator<D>,
     /// Records not yet written, encoded.
     batch: Vec<u8>,
@@ -106,9 +105,7 @@ impl<D: Disk> TxnLog<D> {
         set_aside::remove_incomplete(&disk)?;
         let durable = if options.force_sync { last } else { Zxid::ZERO };
         let watermark = WatermarkWriter::open(&disk, durable, current_epoch(&disk)?.unwrap_or(0))?;
-        // An empty directory is paired only with its first log: the right volume may still return.
-        let is_paired =
-            pairing::is_paired(&disk)? || !log_files(&disk)?.is_empty() && pairing::pair(&disk)?;
+        let pairing = Pairing::open(&disk, last, options.record_limit)?;
         // Zeros only shorten syncs, so a log without syncs needs none.
         let zeros_kib = if options.force_sync { options.preallocate_kib } else { 0 };
         let zeros = u64::try_from(zeros_kib).unwrap_or(0).saturating_mul(1024);
@@ -120,7 +117,7 @@ impl<D: Disk> TxnLog<D> {
             file_zxid: last,
             keeps_file: false,
             places: LogPlaces::default(),
-            is_paired,
+            pairing,
             batch: Vec::new(),
             parts: Vec::new(),
             batch_records: 0,
@@ -262,8 +259,10 @@ impl<D: Disk> TxnLog<D> {
         self.roll()?;
         let Watermark { zxid, epoch, .. } = self.watermark.watermark();
         self.watermark = WatermarkWriter::open(&self.disk, zxid, epoch)?;
-        self.is_paired = pairing::pair(&self.disk)?;
-        Ok(())
+        // The spare file may have been replaced by a copy, which the next log would then not be.
+        self.preallocator.discard_spare();
+        self.pairing = Pairing::Lost;
+        Ok(self.pairing.pair(&self.disk, None)?)
     }
 
     fn end_file(&mut self) -> Result<(), StorageError> {
@@ -281,6 +280,9 @@ impl<D: Disk> TxnLog<D> {
     /// counts as acknowledged afterwards.
     pub(crate) fn enter_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
         self.sync()?;
+        if self.pairing == Pairing::Lost {
+            self.pairing.pair(&self.disk, None).map_err(|error| self.poison(error.into()))?;
+        }
         let known = self.watermark.watermark().zxid.min(self.synced);
         let durable = if self.options.force_sync { self.synced } else { known };
         self.watermark.set(durable, epoch).map_err(|error| self.poison(error.into()))
@@ -362,6 +364,10 @@ impl<D: Disk> TxnLog<D> {
     ) -> Result<bool, StorageError> {
         // Close the current log: `set_aside` may hard-link it, after which it must not change.
         self.end_file()?;
+        if self.pairing == Pairing::Moved {
+            // Without its logs and without a marker, the directory would look like a new one.
+            self.pairing.pair(&self.disk, None)?;
+        }
         let replacement = Replacement {
             cause: Cause::Snap,
             zxid: snapshot.zxid(),
@@ -448,7 +454,7 @@ impl<D: Disk> TxnLog<D> {
     /// Renames the preallocated spare file to `log.<zxid>`. One directory sync persists both the
     /// rename and the log's entry in the file `seams`, before any of its records is acknowledged.
     fn begin_file(&mut self) -> Result<OpenLog<D::File>, DiskError> {
-        self.is_paired = self.is_paired || pairing::pair(&self.disk)?;
+        self.pairing.pair(&self.disk, Some(self.batch_first))?;
         let mut open = self.preallocator.take_spare()?;
         self.previous_zxids.begin_file(&self.disk, self.batch_first, self.synced)?;
         let name = names::log(self.batch_first);

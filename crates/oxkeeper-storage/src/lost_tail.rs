@@ -12,7 +12,7 @@ use crate::load::{LoadOptions, OnLostTail};
 use crate::log_file::{BATCH_LIMIT, EndOfLog, RECORD_OVERHEAD};
 use crate::log_reader::{LogReader, sync_tail};
 use crate::names;
-use crate::pairing::MissingLogs;
+use crate::pairing::{self, MissingLogs};
 use crate::tail::{self, StrandedRecords};
 
 /// Describes transactions that were written, but are missing from the end of the history.
@@ -141,6 +141,9 @@ impl<D: Disk> EndOfHistory<'_, D> {
         });
         if self.options.on_lost_tail == OnLostTail::Accept {
             self.set_watermark(self.last)?;
+            if self.missing_logs.is_some() {
+                pairing::pair(self.disk, None)?;
+            }
             warnings.push(format!(
                 "{lost}. Starting anyway, because oxkeeper.acceptLostTail=true is set. Clients \
                  may have been told that the missing writes succeeded. Remove the setting before \

@@ -7,7 +7,8 @@
 //! pair-data, with the snapshots         pair-logs, with the logs
 //!   oxkeeper pair 1                       oxkeeper pair 1
 //!   generation <n>                        generation <n>
-//!   snapshot <name>    (once or twice)    crc32 <8 hex digits>
+//!   reaches <zxid>     (optional)         crc32 <8 hex digits>
+//!   snapshot <name>    (once or twice)
 //!   crc32 <8 hex digits>
 //! ```
 //!
@@ -56,6 +57,9 @@ impl MissingLogs {
 struct Marker {
     /// Increases whenever the snapshot directory is paired with a log directory.
     generation: u64,
+    /// A directory of an older generation has this generation's logs if it has this transaction.
+    /// `None` if those logs do not continue the older ones.
+    reaches: Option<Zxid>,
     snapshots: Vec<String>,
 }
 
@@ -68,11 +72,13 @@ impl Marker {
         let values = |key| lines.iter().filter_map(move |line| line.strip_prefix(key));
         let generation = values("generation ").next().and_then(|it| it.parse().ok());
         let snapshots = values("snapshot ").map(str::to_owned).collect();
-        Ok(generation.map(|generation| Marker { generation, snapshots }))
+        let reaches = values("reaches ").find_map(|it| i64::from_str_radix(it, 16).ok()).map(Zxid);
+        Ok(generation.map(|generation| Marker { generation, reaches, snapshots }))
     }
 
     fn write<D: Disk>(&self, disk: &D, dir: Dir, name: &str) -> Result<(), DiskError> {
         let mut lines = vec![format!("generation {}", self.generation)];
+        lines.extend(self.reaches.map(|zxid| format!("reaches {:x}", zxid.0)));
         lines.extend(self.snapshots.iter().map(|name| format!("snapshot {name}")));
         text_file::write(disk, dir, name, TITLE, &lines)
     }
@@ -101,50 +107,86 @@ pub fn missing_logs<D: Disk>(
     record_limit: usize,
 ) -> Result<Option<MissingLogs>, StorageError> {
     let Some(data) = Marker::of_data(disk)? else { return Ok(None) };
-    let newest_log = log_files(disk)?.pop().map(|(first, _)| first);
-    let watermark = acknowledged::read(disk)?;
+    let has_logs = !log_files(disk)?.is_empty();
     let Some(logs) = Marker::read(disk, Dir::Logs, LOG_MARKER)? else {
-        // A watermark shows by itself whether transactions are missing.
-        let is_empty = newest_log.is_none() && watermark == Found::Missing;
-        return Ok(is_empty.then_some(MissingLogs::Empty));
-    };
-    let Found::Intact(watermark) = watermark else {
-        return Ok(newest_log.is_none().then_some(MissingLogs::Empty));
+        // A watermark proves nothing here. An earlier start may have left it below the mount point.
+        return Ok((!has_logs).then_some(MissingLogs::Empty));
     };
     if data.generation <= logs.generation {
-        return Ok(None);
+        let is_empty = !has_logs && !matches!(acknowledged::read(disk)?, Found::Intact(_));
+        return Ok(is_empty.then_some(MissingLogs::Empty));
     }
-    // Transactions that this directory's watermark does not know were moved back here.
-    let after = Zxid(watermark.zxid.0.saturating_add(1));
-    let was_moved = LogReader::new(disk.clone(), after, record_limit)?.next_record()?.is_some();
-    Ok((!was_moved).then_some(MissingLogs::Outdated))
+    let were_moved_back = match data.reaches {
+        Some(zxid) => LogReader::new(disk.clone(), zxid, record_limit)?.next_record()?.is_some(),
+        None => false,
+    };
+    Ok((!were_moved_back).then_some(MissingLogs::Outdated))
 }
 
-/// Whether a log may be written without calling [`pair`] first.
-pub(crate) fn is_paired<D: Disk>(disk: &D) -> Result<bool, DiskError> {
-    let data = Marker::of_data(disk)?.map(|it| it.generation);
-    if disk.one_directory() {
-        return Ok(data.is_none());
+/// How the directories of an open log relate to each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pairing {
+    /// The markers match.
+    Paired,
+    /// The snapshot directory expects no logs yet.
+    Unmarked,
+    /// The logs were moved here. Until one is written, their previous directory is just as good.
+    Moved,
+    /// The logs are missing. Until the history is replaced, the right volume may still return.
+    Lost,
+}
+
+impl Pairing {
+    /// Reads the markers. Existing logs up to `last` are paired at once if no marker protects them.
+    pub fn open<D: Disk>(disk: &D, last: Zxid, record_limit: usize) -> Result<Self, StorageError> {
+        let Some(data) = Marker::of_data(disk)? else {
+            let mut pairing = Pairing::Unmarked;
+            if !log_files(disk)?.is_empty() {
+                pairing.pair(disk, Some(last))?;
+            }
+            return Ok(pairing);
+        };
+        let logs = Marker::read(disk, Dir::Logs, LOG_MARKER)?;
+        Ok(if missing_logs(disk, record_limit)?.is_some() {
+            Pairing::Lost
+        } else if !disk.one_directory() && logs.is_some_and(|it| it.generation == data.generation) {
+            Pairing::Paired
+        } else {
+            Pairing::Moved
+        })
     }
-    let logs = Marker::read(disk, Dir::Logs, LOG_MARKER)?.map(|it| it.generation);
-    Ok(data.is_some() && data == logs)
+
+    /// Pairs the directories unless they are paired. `reaches` is a transaction that no earlier
+    /// directory can have, or else the last one.
+    pub fn pair<D: Disk>(&mut self, disk: &D, reaches: Option<Zxid>) -> Result<(), DiskError> {
+        let reaches = reaches.filter(|_| *self != Pairing::Lost);
+        if *self != Pairing::Paired && pair(disk, reaches)? {
+            *self = Pairing::Paired;
+        }
+        Ok(())
+    }
 }
 
 /// Durably makes the present log directory the partner of the snapshot directory. Returns false if
 /// a disk is full, which must not keep the server from starting or from logging a cleanup.
-pub(crate) fn pair<D: Disk>(disk: &D) -> Result<bool, DiskError> {
+pub(crate) fn pair<D: Disk>(disk: &D, reaches: Option<Zxid>) -> Result<bool, DiskError> {
     if disk.one_directory() {
-        return remove_durably(disk, Dir::Snapshots, DATA_MARKER).map(|()| true);
+        if disk.list(Dir::Snapshots)?.iter().any(|name| name == DATA_MARKER) {
+            remove_durably(disk, Dir::Snapshots, DATA_MARKER)?;
+        }
+        return Ok(true);
     }
-    let files = [(Dir::Logs, LOG_MARKER), (Dir::Snapshots, DATA_MARKER)];
     let mut generation = 1;
-    for (dir, name) in files {
+    for (dir, name) in [(Dir::Logs, LOG_MARKER), (Dir::Snapshots, DATA_MARKER)] {
         let last = Marker::read(disk, dir, name)?.map_or(0, |it| it.generation);
         generation = generation.max(last.saturating_add(1));
     }
+    let logs = Marker { generation, reaches: None, snapshots: Vec::new() };
+    let data = Marker { generation, reaches, snapshots: vec![newest_snapshot(disk)?] };
     // The log directory comes first, so that a crash cannot make it look outdated.
-    for ((dir, name), snapshots) in files.into_iter().zip([vec![], vec![newest_snapshot(disk)?]]) {
-        match (Marker { generation, snapshots }).write(disk, dir, name) {
+    for (marker, dir, name) in [(logs, Dir::Logs, LOG_MARKER), (data, Dir::Snapshots, DATA_MARKER)]
+    {
+        match marker.write(disk, dir, name) {
             Err(error) if is_disk_full(&error) => return Ok(false),
             written => written.and_then(|()| disk.sync_dir(dir))?,
         }

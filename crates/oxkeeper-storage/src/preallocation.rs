@@ -229,6 +229,11 @@ impl<D: Disk> Preallocator<D> {
         Ok(())
     }
 
+    /// Forgets the spare file, so that the next log creates it again. No job may be running.
+    pub fn discard_spare(&mut self) {
+        self.spare = None;
+    }
+
     /// Returns the file [`SPARE`], and creates it if no job has.
     pub fn take_spare(&mut self) -> Result<OpenLog<D::File>, DiskError> {
         self.cancel(None)?;

@@ -22,6 +22,8 @@ pub(super) struct Files {
     pub identity: Option<Identity>,
     state: FileState,
     is_data_dir_unusable: bool,
+    /// Only a snapshot from this zxid on counts. A directory that has come back may be an old copy.
+    snapshot_from: Option<Zxid>,
 }
 
 impl Files {
@@ -65,11 +67,18 @@ impl<D: Disk> Store<D> {
         let is_unusable = |dir| inventory.unusable.iter().any(|(unusable, _)| *unusable == dir);
         self.files.is_data_dir_unusable = is_unusable(Dir::Snapshots);
         self.log.keep_file_open(is_unusable(Dir::Logs));
+        if self.files.state == FileState::MissingDirectory && inventory.unusable.is_empty() {
+            self.files.snapshot_from = Some(self.log.synced());
+            self.restore_small_files(&inventory)?;
+        }
         let state = self.judge(&inventory);
         let is_news = std::mem::replace(&mut self.files.state, state) != state;
         if is_news {
             log_state(state, &inventory);
             done(Done::Files(state));
+        }
+        if state == FileState::Intact {
+            self.files.snapshot_from = None;
         }
         if state != FileState::Deleted {
             return Ok(());
@@ -99,6 +108,7 @@ impl<D: Disk> Store<D> {
 
     fn has_history(&self, inventory: &Inventory) -> bool {
         match inventory.snapshot {
+            Some(snapshot) if Some(snapshot) < self.files.snapshot_from => false,
             Some(snapshot) => self.log.has_logs_after(snapshot, &inventory.logs),
             None => self.log.synced() <= Zxid::ZERO,
         }

@@ -314,6 +314,7 @@ impl World<'_> {
             self.aim_changes(20_000);
         }
         let Some(us) = self.faults.strand_stream.take() else { return };
+        self.end_pause();
         self.note(|| {
             format!("s{} is on its own with s{}, which gets its tree", leader + 1, learner + 1)
         });

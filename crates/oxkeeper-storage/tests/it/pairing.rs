@@ -2,7 +2,9 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::pairing::{DATA_MARKER, LOG_MARKER};
-use oxkeeper_storage::{Dir, Disk, LoadOptions, MemDisk, OnLostTail, StorageError, WatermarkSync};
+use oxkeeper_storage::{
+    Dir, Disk, EpochFiles, LoadOptions, MemDisk, OnLostTail, StorageError, WatermarkSync,
+};
 
 use crate::common::{Rng, append, load_state, load_with, open_log, put_snapshot, try_snapshot};
 
@@ -70,10 +72,11 @@ fn a_member_knows_of_the_loss_after_every_restart_until_the_volume_returns() {
 }
 
 #[test]
-fn an_accepted_loss_ends_with_the_first_write() {
+fn an_accepted_loss_is_not_reported_again() {
     let disk = server();
     mount(&disk, &[]);
     start(&disk, OnLostTail::Accept);
+    assert_eq!(last(&disk), 0);
     write(&disk, 0, 2);
     assert_eq!(last(&disk), 2);
 }
@@ -86,6 +89,49 @@ fn a_volume_that_returns_after_the_server_has_used_another_is_refused() {
     write(&disk, 0, 20);
     mount(&disk, &first);
     assert!(is_refused(&disk));
+}
+
+#[test]
+fn a_watermark_below_the_mount_point_does_not_hide_the_next_missing_mount() {
+    let disk = server();
+    let volume = mount(&disk, &[]);
+    start(&disk, OnLostTail::Report);
+    let mount_point = mount(&disk, &volume);
+    disk.put(Dir::Snapshots, "currentEpoch", b"2");
+    mount(&disk, &mount_point);
+    assert!(start(&disk, OnLostTail::Report));
+}
+
+#[test]
+fn a_volume_that_returns_to_a_synchronized_member_is_refused_at_every_start() {
+    let disk = server();
+    let mut volume = mount(&disk, &[]);
+    start(&disk, OnLostTail::Report);
+    let mut log = open_log(&disk, Zxid::ZERO);
+    EpochFiles::new(disk.clone()).save_current(1, &mut log).unwrap();
+    assert!(!is_refused(&disk));
+    volume.retain(|(name, _)| name != "acknowledged");
+    mount(&disk, &volume);
+    assert!(load_state(&disk).is_err() && load_state(&disk).is_err());
+}
+
+#[test]
+fn a_move_of_the_logs_can_be_undone_with_all_logs() {
+    let only_logs = |volume: &Volume| -> Volume {
+        volume.iter().filter(|(name, _)| name.starts_with("log.")).cloned().collect()
+    };
+    let disk = server();
+    let first = mount(&disk, &[]);
+    mount(&disk, &only_logs(&first));
+    start(&disk, OnLostTail::Refuse);
+    let second = mount(&disk, &first);
+    assert!(!is_refused(&disk), "nothing was written to the second directory");
+    mount(&disk, &second);
+    write(&disk, 9, 12);
+    let second = mount(&disk, &first);
+    assert!(is_refused(&disk));
+    mount(&disk, &[first, only_logs(&second)].concat());
+    assert_eq!(last(&disk), 12);
 }
 
 #[test]

@@ -171,6 +171,7 @@ impl Leader {
         if open && current != -1 {
             let theirs = HistorySummary { epoch: i64::from(current as u32), last: packet.zxid };
             if self.summary < theirs {
+                self.waits.has_refused = true;
                 return Err(Misbehaved::NewerThanLeader { server, theirs, ours: self.summary });
             }
             if core.current > 0 {

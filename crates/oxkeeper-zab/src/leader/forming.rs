@@ -24,6 +24,8 @@ pub(super) struct Waits {
     stage_ms: u64,
     /// The end of the wait for more voters. `None` while the connected ones can suffice.
     others_ms: Option<u64>,
+    /// Whether this stage has refused a learner with a newer history.
+    pub has_refused: bool,
     /// When the epoch file that this server has last begun to write must be durable.
     disk_ms: u64,
     /// How long such a write may take.
@@ -46,7 +48,7 @@ impl Waits {
     /// Gives the next stage `initLimit`.
     pub fn restart(&mut self, core: &Core) {
         self.stage_ms = core.now_ms + core.ticks_ms(core.config.init_limit);
-        self.others_ms = None;
+        (self.others_ms, self.has_refused) = (None, false);
     }
 }
 
@@ -95,7 +97,10 @@ impl Leader {
             id == core.config.me
                 || self.links.values().any(|link| link.server == Some(id) && is_wanted(link))
         };
-        if !core.members.is_quorum(|id| has_link(id, |_| true)) {
+        // A replaced leader may connect before the voters do, and be refused for its uncommitted
+        // tail. Giving up then would waste the epoch, and with it the clients that are being held.
+        let awaits_voters = self.wait == Wait::EpochAcks && self.waits.has_refused;
+        if !awaits_voters && !core.members.is_quorum(|id| has_link(id, |_| true)) {
             return Err(Lost::NoQuorum);
         }
         let may_count = |id| {

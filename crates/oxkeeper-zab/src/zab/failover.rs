@@ -101,7 +101,7 @@ impl Zab {
         if !was_silent {
             let outlook = match suspects {
                 true => "It will be replaced if a majority of the members confirms that",
-                false => "This server's disk is slow, so it waits for the leader until syncLimit",
+                false => "While this server's disk is slow or busy, it waits until syncLimit",
             };
             tracing::info!(
                 "Leader {} has been silent for {} ms (oxkeeper.leaderTimeout). {outlook}",

@@ -75,6 +75,22 @@ fn a_follower_that_had_accepted_the_epoch_before_cannot_keep_the_leader_waiting(
 }
 
 #[test]
+fn a_replaced_leader_that_connects_first_does_not_waste_the_epoch() {
+    let refusing = || {
+        let mut server = after_steps(1);
+        server.ack_epoch(1, Zxid::new(1, 2), Some(1));
+        server
+    };
+    assert!(!leads_after(&mut refusing(), SOON_MS));
+    let mut server = refusing();
+    server.info(2, 1, 1);
+    server.ack_epoch(2, Zxid::new(1, 1), Some(1));
+    server.input(Input::CurrentEpochSaved(2));
+    server.ack(2, Zxid::new(2, 0));
+    assert!(server.zab.serving());
+}
+
+#[test]
 fn the_role_ends_when_an_epoch_file_hangs() {
     for count in [0, 2] {
         assert!(!leads_after(&mut after_steps(count), SOON_MS), "after {count} steps");

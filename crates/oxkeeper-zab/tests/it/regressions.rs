@@ -485,10 +485,10 @@ fn a_leader_of_an_older_epoch_is_left() {
 fn a_newer_learner_is_refused_until_a_quorum_has_acknowledged_the_epoch() {
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
     leader.info(1, 2, 1);
-    leader.info(2, 1, 1);
     leader.input(Input::AcceptedEpochSaved(2));
     let out = leader.ack_epoch(1, Zxid::new(1, 2), Some(1));
     assert!(closes(&out, 1));
+    leader.info(2, 1, 1);
     leader.ack_epoch(2, Zxid::new(1, 1), Some(1));
     leader.input(Input::CurrentEpochSaved(2));
     leader.info(3, 2, 1);

@@ -80,6 +80,7 @@ impl World<'_> {
             && self.net.slow == 0
             && self.faults.stalled_reader.1 <= self.now
             && self.faults.stall_join.is_none()
+            && self.faults.isolate_after_snap.is_none()
             && self.disaster.is_none()
             && shape.joiners.is_none()
             && shape.growth.is_none()
@@ -94,8 +95,11 @@ impl World<'_> {
             && shape.leader_serves
             && !shape.force_snapshot_sync
             && !features.has(Feature::KeeperMixed);
-        // An operator disconnects clients, and an epoch with few zxids ends by itself.
-        let is_undisturbed = !features.has(Feature::Controls) && !shape.has_few_zxids();
+        // An operator disconnects clients, a full disk has no room to set a tail aside, and an epoch
+        // with few zxids ends by itself.
+        let is_undisturbed = !features.has(Feature::Controls)
+            && !features.has(Feature::SmallDisks)
+            && !shape.has_few_zxids();
         is_undisturbed && (keeps_clients || !features.has(Feature::LeaderTimeout))
     }
 
