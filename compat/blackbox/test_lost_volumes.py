@@ -135,7 +135,8 @@ def test_a_missing_directory_is_reported_and_not_created(site, name):
     directory.mkdir()
     until(lambda: "data-files-missing" not in dict(problems(site)), LIMIT_S, "the member has saved its data")
     member.kill()
-    site.lose_all_but(member)
+    for server in site.lose_all_but(member):
+        lose_logs(server)
     site.recover(member)
     for server in site:
         server.start()

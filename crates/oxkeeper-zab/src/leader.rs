@@ -111,8 +111,8 @@ pub struct Leader {
 
 impl Leader {
     /// Starts to lead: opens the quorum port and reports its own epoch.
-    /// `failures` counts the roles in a row that have ended before they served.
-    pub fn new(core: &mut Core, failures: u64, out: &mut Vec<Output>) -> Leader {
+    /// `expired_waits` counts the waits for a quorum that have expired since this server served.
+    pub fn new(core: &mut Core, expired_waits: u64, out: &mut Vec<Output>) -> Leader {
         out.push(Output::Port(PortRequest::Listen));
         let mut leader = Leader {
             wait: Wait::Epoch,
@@ -122,7 +122,7 @@ impl Leader {
             identity: Self::first_identity(core),
             proposed: core.marks.applied(),
             committed: core.marks.applied(),
-            waits: Waits::new(core, failures),
+            waits: Waits::new(core, expired_waits),
             next_ping_ms: core.next_ping_ms(),
             ..Leader::default()
         };

@@ -54,6 +54,8 @@ pub struct Zab {
     elections: u64,
     /// The number of consecutive roles that ended before they served.
     failures: u64,
+    /// How many of them were leaderships whose wait for a quorum has expired.
+    expired_waits: u64,
     /// How often this observer has tried to connect to an observer master.
     masters_tried: u64,
     /// The leader under which this server has last served.
@@ -83,6 +85,7 @@ impl Hash for Zab {
             sync_counts: _,
             elections: _,
             failures: _,
+            expired_waits: _,
             previous_leader: _,
             election_at_ms: _,
             idle_since_ms: _,
@@ -136,6 +139,7 @@ impl Zab {
             sync_counts: SyncCounts::default(),
             elections: 0,
             failures: 0,
+            expired_waits: 0,
             masters_tried: 0,
             previous_leader: None,
             election_at_ms: now_ms,
@@ -370,7 +374,7 @@ impl Zab {
             self.vote.peer_epoch = i64::from(self.core.current);
         }
         if self.serving() {
-            self.failures = 0;
+            (self.failures, self.expired_waits) = (0, 0);
             self.abstain_until_ms = None;
             if self.core.identities.is_recovery() {
                 self.end_recovery(out);

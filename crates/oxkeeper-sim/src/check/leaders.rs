@@ -64,6 +64,11 @@ impl Leaders {
         self.0.get(&server).is_some_and(|leader| leader.links.contains_key(&link))
     }
 
+    /// When a leader made its oldest proposal after `applied`.
+    pub fn oldest_proposal_ms(&self, server: usize, applied: Zxid) -> Option<u64> {
+        self.0.get(&server)?.proposals.iter().find(|it| applied < it.zxid).map(|it| it.at_ms)
+    }
+
     /// A server sends a PING to a learner.
     pub fn pings(&mut self, server: usize, link: ConnId, now_ms: u64) {
         if let Some(pings) = self.0.get_mut(&server).and_then(|it| it.links.get_mut(&link)) {

@@ -35,9 +35,9 @@ pub(super) struct Waits {
 impl Waits {
     /// The first wait for a quorum is short: the voters may have elected another leader meanwhile,
     /// and that leader needs the followers that wait here. For slow networks and disks, the waits
-    /// double with each of the consecutive `failures`, up to `initLimit`.
-    pub fn new(core: &Core, failures: u64) -> Waits {
-        let first_ms = core.ticks_ms(2).max(FIRST_WAIT_MS) << failures.min(10);
+    /// double with each of the `expired_waits`, up to `initLimit`.
+    pub fn new(core: &Core, expired_waits: u64) -> Waits {
+        let first_ms = core.ticks_ms(2).max(FIRST_WAIT_MS) << expired_waits.min(10);
         Waits {
             stage_ms: core.now_ms + first_ms.min(core.ticks_ms(core.config.init_limit)),
             disk_limit_ms: first_ms.max(core.ticks_ms(core.config.sync_limit)),

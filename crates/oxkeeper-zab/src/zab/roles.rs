@@ -93,7 +93,7 @@ impl Zab {
         if vote.leader == config.me {
             assert!(self.core.lost_tail.is_none(), "a server with a lost tail does not lead");
             self.core.leader = LeaderCapabilities::own(config);
-            let leader = Leader::new(&mut self.core, self.failures, out);
+            let leader = Leader::new(&mut self.core, self.expired_waits, out);
             self.role = Role::Leading(Box::new(leader));
         } else {
             self.core.leader = LeaderCapabilities::default();
@@ -212,6 +212,7 @@ impl Zab {
     /// Closes the links of the current role, keeps its statistics, and enters [`Role::Stopping`].
     fn close_role(&mut self, lost: &Lost, out: &mut Vec<Output>) -> EndedRole {
         (self.last_sync, self.sync_counts) = (self.last_sync_kind(), self.sync_counts());
+        self.expired_waits += u64::from(matches!(lost, Lost::NoQuorumInTime { .. }));
         match std::mem::replace(&mut self.role, Role::Stopping) {
             Role::Learning(learner) => {
                 if learner.observers.is_some() {

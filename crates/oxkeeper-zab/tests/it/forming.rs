@@ -4,7 +4,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::quorum::{PacketKind, ServerState};
 use oxkeeper_zab::{Config, Input};
 
-use crate::common::alone::{Alone, config, to_learner};
+use crate::common::alone::{Alone, config, to_learner, vote};
 
 /// With this `initLimit`, a wait for it lasts for hours.
 const INIT_LIMIT: u64 = 30_000;
@@ -47,6 +47,25 @@ fn the_role_ends_at_every_stage_when_the_only_follower_leaves() {
         server.input(Input::LearnerClosed(1));
         assert!(!leads_after(&mut server, 0), "after {count} steps");
     }
+}
+
+#[test]
+fn failures_as_a_follower_do_not_lengthen_the_first_wait() {
+    let config = Config { init_limit: INIT_LIMIT, ..config(3, 3, 0) };
+    let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
+    for _ in 0..10 {
+        for (from, state) in [(1, ServerState::Following), (2, ServerState::Leading)] {
+            server.notify(from, vote(state, 2, Zxid::new(1, 1), 1, 1));
+        }
+        assert_eq!(server.zab.leader(), Some(2));
+        server.input(Input::LeaderConnected);
+        server.input(Input::LeaderClosed);
+        server.timeout();
+    }
+    server.notify(2, vote(ServerState::Looking, 3, Zxid::new(1, 1), 99, 1));
+    server.timeout();
+    assert!(leads_after(&mut server, 0));
+    assert!(!leads_after(&mut server, SOON_MS));
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! Source: `docs/spec/failover.md` 2 and 3.
 
 use oxkeeper_proto::{Epoch, ServerId};
+use oxkeeper_zab::Zab;
 
 use crate::check::grey::contact::Contact;
 use crate::clients::SimClient;
@@ -44,7 +45,10 @@ impl World<'_> {
             sessions: Vec::new(),
             replaced_by: None,
         };
-        let is_sat_out = is_sound && us <= self.plan.short_pause_us();
+        // Apache ZooKeeper's leader also gives up if a proposal waits for syncLimit.
+        let is_sat_out = is_sound
+            && us <= self.plan.short_pause_us()
+            && self.commit_delay_us(leader) + us < self.plan.sync_limit_us() * 4 / 5;
         let slow: Vec<_> = (0..self.servers.len())
             .filter(|at| self.has_slow_fsyncs(*at) || hung == Some(*at))
             .collect();
@@ -71,6 +75,13 @@ impl World<'_> {
             pause.replaced_by = view.leader.map(|(_, epoch)| epoch).zip(self.failover_due(leader));
         }
         self.checks.grey.pause = Some(pause);
+    }
+
+    /// For how long the oldest uncommitted proposal of `leader` has been waiting.
+    fn commit_delay_us(&self, leader: usize) -> u64 {
+        let zab = self.servers[leader].process.as_ref().and_then(|it| it.replica().zab());
+        let oldest = |zab: &Zab| self.checks.leader_roles.oldest_proposal_ms(leader, zab.applied());
+        zab.and_then(oldest).map_or(0, |ms| 1000 * self.clocks(leader).mono_ms.saturating_sub(ms))
     }
 
     /// Whether nothing but slow fsyncs is wrong, and no operator changes the ensemble.
