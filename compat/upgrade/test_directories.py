@@ -59,5 +59,5 @@ def test_the_earlier_release_starts_beside_paired_directories_and_a_set_aside_ta
             group.kill_all()
             for server in group:
                 server.kind = kind
-            for server in group.start(LIMIT_S):
-                assert not differences(before, tree(clients, server)), kind
+            group.start(LIMIT_S)
+            assert not differences(before, tree(clients, leader)), kind

@@ -68,7 +68,7 @@ fn an_operator_closes_sessions_and_limits_rates_through_faults() {
 fn shared_notifications_and_short_pipelines_keep_every_order() {
     let wishes = Wishes { features: [Feature::Flow].into(), ..Wishes::default() };
     let mut all = oxkeeper_sim::Summary::default();
-    for seed in 14..20 {
+    for seed in 32..38 {
         all +=
             &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
     }

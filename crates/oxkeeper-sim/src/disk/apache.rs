@@ -6,6 +6,8 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::log_file::HEADER;
+use oxkeeper_storage::log_reader::log_files;
+use oxkeeper_storage::pairing::DATA_MARKER;
 use oxkeeper_storage::{Dir, Disk, LogReader, MemDisk, names};
 
 use crate::dice::Dice;
@@ -95,6 +97,10 @@ impl World<'_> {
         // What Apache ignores is not changed by it; but here it may have been another's.
         for name in ["acknowledged", "seams"] {
             disk.vanish(Dir::Logs, name);
+        }
+        // Without a watermark and without a log, our own directory would look emptied.
+        if log_files(&disk).is_ok_and(|logs| logs.is_empty()) {
+            disk.vanish(Dir::Snapshots, DATA_MARKER);
         }
         let older = self.servers[server].attic.restore(&disk);
         if older {
