@@ -40,6 +40,7 @@ class AcceptedLoss:
 
 _LEASE = AcceptedLoss(("disconnects",), "The lease ends, so that no lock can be held twice.")
 _TIME_TO_RECONNECT = AcceptedLoss(("lock delay",), "A live client would have needed that time to reconnect.")
+_SLOW_ELECTION = "The paused leader is replaced, and the election and its return wait for slow fsyncs."
 
 #: The cells that may be worse, by name. Either Apache ZooKeeper's behaviour is unsafe there, or the loss is the price
 #: of a larger gain that a setting can give up. docs/limits.md must name each of them.
@@ -49,6 +50,8 @@ ACCEPTED_LOSSES: dict[str, AcceptedLoss] = {
     "pause-3s-x3/leader/initLimit=30000": AcceptedLoss(
         ("disconnects", "lock delay"), "Each pause hits another leader, whose clients get time to reconnect."
     ),
+    "pause-1.6s-x4/leader/slow-fsyncs": AcceptedLoss(("disconnects", "gap elsewhere"), _SLOW_ELECTION),
+    "pause-4s/leader/slow-fsyncs": AcceptedLoss(("gap at the victim",), _SLOW_ELECTION),
     "pause-8s/leader/defaults": _TIME_TO_RECONNECT,
     "loss-0.8s-x3/leader/tickTime=500": _TIME_TO_RECONNECT,
     "loss-5s/observer/defaults": AcceptedLoss(("lock delay",), "A delayed heartbeat counts from its arrival."),
