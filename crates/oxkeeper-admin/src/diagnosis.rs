@@ -231,7 +231,7 @@ mod tests {
             (metrics("zk_p99_fsynctime 400\nzk_cnt_fsynctime 0"), ""),
             (
                 metrics("zk_p99_fsynctime 400\nzk_cnt_fsynctime 9"),
-                "server 2 its disk is slow: the p99 fsync latency is 400 ms",
+                "server 2 its disk has been slow: the p99 fsync latency is 400 ms",
             ),
             (metrics("zk_lost_tail 0\nzk_digest_mismatches_count 0.0"), ""),
             (metrics("zk_log_thread_hold_seconds_max 9.5\nzk_disk_probe_pending_seconds 0"), ""),

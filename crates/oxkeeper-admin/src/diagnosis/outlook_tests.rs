@@ -202,7 +202,9 @@ fn without_evidence_the_growth_of_counters_gives_the_findings() {
         (700, "connection_rejected 99,cnt_fsynctime 900,sum_fsynctime 900", ""),
         (702, "cnt_fsynctime 905,sum_fsynctime 2400", "slow-disk!!"),
         (730, "cnt_fsynctime 915,sum_fsynctime 2410,p99_fsynctime 300", "slow-disk"),
-        (732, "log_disk_free_bytes 3000,log_disk_used_bytes 97000", "disk-full!"),
+        (750, "cnt_fsynctime 915,sum_fsynctime 2410,p99_fsynctime 300", "slow-disk"),
+        (752, "cnt_fsynctime 916,sum_fsynctime 2610,p99_fsynctime 300", "slow-disk!!"),
+        (754, "log_disk_free_bytes 3000,log_disk_used_bytes 97000", "disk-full!"),
     ] {
         let mntr = format!("zk_{mntr}").replace(',', "\nzk_").replace(' ', "\t");
         seen.servers[0].metrics = Metrics::of_text(&mntr);

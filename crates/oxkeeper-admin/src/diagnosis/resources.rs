@@ -143,20 +143,19 @@ fn stalled_disk(server: &Server) -> Option<Problem> {
     Some(Problem::of(server, Kind::StalledDisk, text).rated(Severity::problem_if(!is_over)))
 }
 
-/// Judges the fsync latency. The p99 may cover all the time since the start, so it is slow both to
-/// rise and to fall, and the recent fsyncs decide if there were enough.
+/// Judges the fsync latency. The p99 may cover all the time since the start, and on an idle member
+/// it never falls. The disk is therefore a problem only while its recent fsyncs are slow too.
 pub(super) fn slow_disk(server: &Server) -> Option<Problem> {
-    let recent = server
-        .tracked
-        .mean_fsync_ms
-        .filter(|ms| server.tracked.fsyncs >= MIN_FSYNCS || *ms >= VERY_SLOW_FSYNC_MS);
-    let is_urgent = recent.is_none_or(|ms| SLOW_FSYNC_MS < ms);
+    let recent = server.tracked.mean_fsync_ms;
+    let is_urgent = recent > Some(SLOW_FSYNC_MS);
+    let is_certain = server.tracked.fsyncs >= MIN_FSYNCS || recent >= Some(VERY_SLOW_FSYNC_MS);
     let finding = match (fsync_p99(server).filter(|ms| SLOW_FSYNC_MS < *ms), recent) {
-        (Some(p99), Some(ms)) if !is_urgent => format!(
+        (Some(p99), _) if is_urgent => format!("is slow: the p99 fsync latency is {p99:.0} ms"),
+        (Some(p99), Some(ms)) => format!(
             "has been slow: the p99 fsync latency is {p99:.0} ms, and the recent mean {ms:.0} ms"
         ),
-        (Some(p99), _) => format!("is slow: the p99 fsync latency is {p99:.0} ms"),
-        (None, Some(ms)) if is_urgent => {
+        (Some(p99), None) => format!("has been slow: the p99 fsync latency is {p99:.0} ms"),
+        (None, Some(ms)) if is_urgent && is_certain => {
             format!("is slow: an fsync now takes {ms:.0} ms on average")
         }
         (None, _) => return None,
