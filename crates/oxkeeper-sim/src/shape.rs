@@ -166,7 +166,7 @@ impl Shape {
         let growth = Growth::of(seed, wishes);
         let cast = match wishes.servers {
             Some(1) => STANDALONE,
-            Some(voters) => Cast { voters, ..THREE },
+            Some(voters) => majority("as many voters as requested", voters, 0),
             None if growth == Some(Growth::OneToThree) => ONE,
             None if growth.is_some() => THREE,
             None => dice.pick(&CASTS),

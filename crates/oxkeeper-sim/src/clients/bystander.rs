@@ -29,6 +29,8 @@ pub struct Bystander {
     pub activity: Activity,
     /// The member to which it connects.
     pub member: usize,
+    /// Until this time, in µs, it tries no other member, even if its own accepts no clients.
+    pub stays_until: u64,
     /// The last session in which it has asked for an ephemeral znode.
     registered: i64,
     /// The requests that it sends as soon as it is connected.
@@ -41,8 +43,13 @@ impl SimClient {
         let mut client = SimClient::new(index, node, plan);
         (client.timeout_ms, client.granted_ms) = (it.timeout_ms, it.timeout_ms);
         let member = client.dice.below(plan.servers() as u64) as usize;
-        client.bystander =
-            Some(Bystander { activity: it.activity, member, registered: 0, queued: Vec::new() });
+        client.bystander = Some(Bystander {
+            activity: it.activity,
+            member,
+            stays_until: 0,
+            registered: 0,
+            queued: Vec::new(),
+        });
         client
     }
 
@@ -81,10 +88,11 @@ impl World<'_> {
     }
 
     fn connect_bystander(&mut self, client: usize) {
-        let Bystander { mut member, activity, .. } = *self.clients[client].as_bystander();
+        let Bystander { mut member, activity, stays_until, .. } =
+            *self.clients[client].as_bystander();
         if activity == Activity::Roaming {
             member = (member + 1) % self.servers.len();
-        } else if !self.accepts_clients(member) {
+        } else if stays_until <= self.now && !self.accepts_clients(member) {
             member = self.clients[client].dice.below(self.servers.len() as u64) as usize;
         }
         self.clients[client].as_bystander().member = member;

@@ -31,6 +31,7 @@ pub enum GreyFault {
     /// Fsyncs become slow, and some ticks later the leader pauses.
     PauseOnSlowDisks { us: u64, slow: SlowDisks, fsync_us: u64 },
     /// The leader pauses, and the disk of an idle client's member hangs, so that it joins late.
+    /// The client waits for that member, as if it knew no other.
     PauseWithHungDisk { us: u64, hang_us: u64 },
     /// A learner freezes, or its disk hangs, while a client of the leader writes in bulk.
     StallLearner { us: u64, only_disk: bool },
@@ -55,7 +56,8 @@ impl GreyFault {
         let (tick, sync_limit) = (plan.tick_us(), plan.sync_limit_us());
         let us = dice.between(tick / 4, sync_limit * 6 / 5);
         let short_us = dice.between(1_100_000, 2_500_000).min(plan.short_pause_us());
-        match dice.below(17) {
+        // With up to three servers, a hung disk only prevents the election.
+        match dice.below(if plan.servers() > 3 { 20 } else { 17 }) {
             0 => GreyFault::PauseLeader { us, times: 1, every: 0 },
             1 | 2 => GreyFault::PauseLeader {
                 us: short_us,
@@ -76,8 +78,8 @@ impl GreyFault {
                 slow: dice.pick(&[SlowDisks::Leader, SlowDisks::Learner, SlowDisks::All]),
                 fsync_us: dice.pick(&[10_000, 60_000, 400_000, 1_000_000]).min(tick / 2),
             },
-            15 => GreyFault::PauseWithHungDisk { us: short_us, hang_us: sync_limit * 4 / 5 },
-            _ => GreyFault::KillClient,
+            15 => GreyFault::KillClient,
+            _ => GreyFault::PauseWithHungDisk { us: short_us, hang_us: sync_limit * 4 / 5 },
         }
     }
 
@@ -129,9 +131,12 @@ impl World<'_> {
                 self.grey_after(before, GreyFault::PauseLeader { us, times: 1, every: 0 });
             }
             GreyFault::PauseWithHungDisk { us, hang_us } => {
-                let client = self.bystanders(Activity::Idle)[0];
-                let member = self.clients[client].bystander.as_ref().map(|it| it.member);
-                let hung = member.filter(|member| *member != leader).unwrap_or(learner);
+                let bystanders = self.clients.iter_mut().filter_map(|it| it.bystander.as_mut());
+                let mut idle = bystanders.filter(|it| it.activity == Activity::Idle);
+                let hung = idle.find(|it| it.member != leader).map_or(learner, |it| {
+                    it.stays_until = self.now + hang_us;
+                    it.member
+                });
                 self.pause_leader(leader, us, Some(hung));
                 self.hang_disk(hung, hang_us, false);
             }

@@ -95,6 +95,13 @@ pub fn add_strikes(seed: u64, plan: &mut Plan) {
     let mut at = dice.between(2_000_000, 4_000_000);
     while at < end {
         let fault = GreyFault::draw(&mut dice, plan);
+        if let GreyFault::PauseWithHungDisk { hang_us, .. } = fault {
+            // A further fault would excuse the expiry that this one may cause.
+            plan.strikes.retain(|strike| {
+                !(at..at + hang_us).contains(&strike.at)
+                    || matches!(strike.fault, Fault::LoseMajority)
+            });
+        }
         plan.strikes.push(Strike { at, fault: Fault::Grey(fault) });
         at += dice.between(tick, 12 * tick);
         at += match fault {

@@ -59,8 +59,11 @@ impl World<'_> {
     pub(super) fn check_dead_sessions(&mut self, view: &View) -> Result<(), Violation> {
         let works = self.has_working_leader(view)
             && self.is_quorum(|server| view.members[server] == Contact::Healthy);
+        // An expiry is a write, so it waits behind a flood that a slow member paces.
+        let is_paced =
+            self.is_flooded() && view.members.iter().any(|it| matches!(it, Contact::Slow(_)));
         if self.is_during_faults() {
-            self.summary.armed.count("DeadSession", works);
+            self.summary.armed.count("DeadSession", works && !is_paced);
         }
         let leader = view.leader.filter(|_| works);
         let dead = &mut self.checks.grey.dead;
@@ -70,7 +73,7 @@ impl World<'_> {
             dead.since.clear();
         }
         let Some((leader, epoch)) = leader else { return Ok(()) };
-        (dead.epoch, dead.served) = (epoch, dead.served + elapsed);
+        (dead.epoch, dead.served) = (epoch, dead.served + if is_paced { 0 } else { elapsed });
         let (served, earlier) = (dead.served, std::mem::take(&mut dead.since));
         let touched = std::mem::take(&mut self.checks.clients.lives.newly_touched);
         for (session, timeout_ms) in self.checks.clients.lives.open_sessions(leader) {

@@ -36,6 +36,11 @@ impl World<'_> {
         }
     }
 
+    /// Whether writes may be waiting behind such a flood.
+    pub(super) fn is_flooded(&self) -> bool {
+        self.now <= self.checks.grey.writes.flooded_at + WRITE_WITHIN
+    }
+
     /// Checks that no small write has waited too long while its member, the leader and a quorum
     /// were healthy.
     pub(super) fn check_healthy_writes(&mut self, view: &View) -> Result<(), Violation> {
@@ -46,7 +51,7 @@ impl World<'_> {
             let was_healthy =
                 |server: usize| is_long_ago(self.checks.grey.writes.unhealthy_at[server]);
             let is_armed = link.is_some_and(|link| was_healthy(link.server))
-                && is_long_ago(self.checks.grey.writes.flooded_at)
+                && !self.is_flooded()
                 && self.is_quorum(was_healthy);
             if self.is_during_faults() {
                 self.summary.armed.count("Minority", is_armed);

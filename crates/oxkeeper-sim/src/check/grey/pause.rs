@@ -102,7 +102,11 @@ impl World<'_> {
     /// quick failover out.
     fn holds_all_clients(&self) -> bool {
         let (features, shape) = (&self.plan.features, &self.plan.shape);
+        // Only simulated members wait 200 ms for further votes. Two such waits outlast a hold if
+        // the tick is very short.
+        let elects_in_time = shape.fast_election || ELECTION <= self.plan.sync_limit_us();
         let keeps_clients = features.has(Feature::ElectionHold)
+            && elects_in_time
             && shape.leader_serves
             && !shape.force_snapshot_sync
             && !features.has(Feature::KeeperMixed);
