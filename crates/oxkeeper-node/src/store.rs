@@ -359,15 +359,18 @@ impl<D: Disk> Store<D> {
                 answer(Z::CurrentEpochSaved(epoch));
             }
             DiskRequest::SaveSnapshot => self.save_snapshot(done)?,
-            DiskRequest::Truncate(zxid) => match self.log.truncate(zxid, self.relation) {
-                Ok(_) => self.reload(done)?,
-                Err(error @ StorageError::CannotTruncate { .. }) => {
-                    tracing::warn!("{error}. Asking the leader for a snapshot instead");
-                    self.replacing = false;
-                    answer(Z::TruncateFailed);
+            DiskRequest::Truncate(zxid) => {
+                let lost = self.lost_by_deletion(zxid);
+                match self.log.truncate(zxid, self.relation) {
+                    Ok(_) => self.reload(lost, done)?,
+                    Err(error @ StorageError::CannotTruncate { .. }) => {
+                        tracing::warn!("{error}. Asking the leader for a snapshot instead");
+                        self.replacing = false;
+                        answer(Z::TruncateFailed);
+                    }
+                    Err(error) => return Err(error),
                 }
-                Err(error) => return Err(error),
-            },
+            }
             DiskRequest::TruncateLog(zxid) => self.truncate_log(zxid, done)?,
             DiskRequest::SaveIdentity(identity) => {
                 identity::save(&self.disk, &identity)?;
@@ -379,7 +382,7 @@ impl<D: Disk> Store<D> {
                 self.replacing = true;
             }
             DiskRequest::EndRecovery => identity::remove_request(&self.disk)?,
-            DiskRequest::Reload => self.reload(done)?,
+            DiskRequest::Reload => self.reload(self.lost_by_deletion(self.log.appended()), done)?,
         }
         Ok(())
     }
@@ -392,6 +395,7 @@ impl<D: Disk> Store<D> {
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
         let is_log = |name: &String| names::log_zxid(name).is_some();
+        let lost = self.lost_by_deletion(zxid);
         match self.log.truncate(zxid, self.relation) {
             Ok(truncated) if truncated.last == zxid && truncated.removed.iter().all(is_log) => {
                 self.history.0 += 1;
@@ -399,7 +403,7 @@ impl<D: Disk> Store<D> {
                 done(Done::Input(Input::Zab(Z::LogTruncated(zxid))));
                 Ok(())
             }
-            Ok(_) | Err(StorageError::CannotTruncate { .. }) => self.reload(done),
+            Ok(_) | Err(StorageError::CannotTruncate { .. }) => self.reload(lost, done),
             Err(error) => Err(error),
         }
     }
@@ -428,18 +432,25 @@ impl<D: Disk> Store<D> {
         SnapshotJob::new(disk, shared, self.settings.snapshot, self.history, purpose)
     }
 
-    fn reload(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
+    /// Replaces the tree by the one in the files. If they end before `lost`, the server has a lost
+    /// tail, and does not vote until it is synchronized.
+    fn reload(
+        &mut self,
+        lost: Option<Zxid>,
+        done: &mut impl FnMut(Done<D>),
+    ) -> Result<(), StorageError> {
         self.history.0 += 1;
         self.replacing = false;
         self.reloaded = true;
         // A load removes temporary files, and may shorten the newest log.
         self.log.roll()?;
-        let loaded = {
+        let mut loaded = {
             let done = std::cell::RefCell::new(&mut *done);
             let reached = |milestone| (done.borrow_mut())(Done::Reached(milestone));
             load_state(&self.disk, &self.settings.load, &reached)?
         };
         let last = loaded.history.last_zxid;
+        loaded.history.lost_tail = loaded.history.lost_tail.max(lost.filter(|zxid| last < *zxid));
         self.log = TxnLog::open(self.disk.clone(), self.settings.log.clone(), last)?;
         self.old_proposals.prove_from(loaded.contiguous_from);
         done(Done::Input(Input::Reloaded(Box::new(loaded.state), loaded.history)));

@@ -92,6 +92,11 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
+    /// Returns `zxid` if a load would not reach it, because history files were deleted.
+    pub(super) fn lost_by_deletion(&self, zxid: Zxid) -> Option<Zxid> {
+        (!self.has_history(&Inventory::take(&self.disk)?)).then_some(zxid)
+    }
+
     fn judge(&self, inventory: &Inventory) -> FileState {
         if inventory.unusable.iter().any(|(_, error)| error.is_not_found()) {
             FileState::MissingDirectory

@@ -3,6 +3,7 @@
 use oxkeeper_node::{Done, FileState, Inventory, Op, SnapshotStep, Started, load_state};
 use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
 use oxkeeper_proto::{OpCode, Zxid};
+use oxkeeper_replica::Input;
 use oxkeeper_storage::{Dir, Disk, MemDisk};
 use oxkeeper_zab::{DiskRequest, Proposal};
 
@@ -109,4 +110,16 @@ fn files_that_no_start_needs_may_be_deleted() {
     assert!(server.disk.vanish(Dir::Logs, "log.1"));
     server.check();
     assert_eq!(server.states, []);
+}
+
+#[test]
+fn a_truncation_that_finds_the_files_deleted_leaves_a_lost_tail() {
+    let mut server = Server::with_writes(2);
+    server.delete("");
+    let all = server.execute(Op::Request(DiskRequest::TruncateLog(Zxid(1))));
+    let reloaded = all.into_iter().find_map(|done| match done {
+        Done::Input(Input::Reloaded(_, history)) => Some((history.last_zxid, history.lost_tail)),
+        _ => None,
+    });
+    assert_eq!(reloaded, Some((Zxid::ZERO, Some(Zxid(1)))));
 }
