@@ -21,6 +21,12 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         match packet.known_kind() {
+            // A leader without any transaction takes the request for a snapshot for an empty
+            // history. The next attempt asks in a way that it understands.
+            Some(PacketKind::Diff) if core.needs_snapshot && packet.zxid == Zxid::ZERO => {
+                let (epoch, ours) = (core.current, core.marks.applied());
+                return Err(Misbehaved::BehindLearner { epoch, theirs: Zxid::ZERO, ours });
+            }
             Some(PacketKind::Diff | PacketKind::Trunc) if core.wants_snapshot() => {
                 return Err(unexpected("waiting for SNAP", packet));
             }
