@@ -90,6 +90,8 @@ pub struct Agent {
     pub problems: Problems,
     /// The last time at which the process was paused or had no quorum, in µs.
     pub hindered_at: u64,
+    /// The last time at which the uploader had not found its timeline, in µs.
+    pub searched_at: u64,
     /// The uploader between two steps, and when the next one is due in µs.
     idle: Option<(Box<Uploader>, u64)>,
     step: Option<Task<(Box<Uploader>, u64)>>,
@@ -113,6 +115,7 @@ impl Agent {
             status: Status::default(),
             problems: Problems::new(),
             hindered_at: now,
+            searched_at: now,
             idle: Some((Box::new(Uploader::new(settings)), now)),
             step: None,
         }
@@ -141,6 +144,9 @@ impl Agent {
         drop(window);
         if position.is_none() {
             self.hindered_at = now;
+        }
+        if self.status.timeline.is_none() {
+            self.searched_at = now;
         }
         // A step that asks for no pause is followed by the next one at once.
         for _ in 0..100 {

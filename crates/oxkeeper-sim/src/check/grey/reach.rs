@@ -73,7 +73,15 @@ impl World<'_> {
             |at: usize| working.contains(&at) && !self.is_blocked(client.node, at, Kind::Client);
         // The last third of the timeout must cover a ping interval and a reconnect.
         let has_time = self.plan.tick_us() / 2 + NETWORK_SLACK <= client.timeout_us() / 3;
+        // Without the quick failover, a leader that wakes up may expire sessions before it reads
+        // their pings, as in Apache ZooKeeper.
+        let leader = self.checks.leaders.values().next_back().map(|(leader, _)| *leader);
+        let waits_for_leader = !self.plan.features.has(Feature::LeaderTimeout)
+            && leader
+                .map(|at| &self.servers[at])
+                .is_some_and(|it| self.now < it.paused_until.max(it.frozen_until));
         has_time
+            && !waits_for_leader
             && self.now < self.plan.work_end
             && self.net.slow == 0
             && self.disaster.is_none()

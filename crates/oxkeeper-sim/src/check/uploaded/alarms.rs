@@ -51,9 +51,10 @@ impl World<'_> {
         }
         let catalog = Catalog::read(&uploads.objects).unwrap_or_default();
         let end = catalog.timeline(1).and_then(|it| it.ranges.last()).map(|range| range.end);
+        let is_long_ago = |at: u64| at + CONTINUED_WITHIN_ROUNDS * uploads.round_us() < self.now;
         let has_proof = |agent: &Agent| {
-            agent.hindered_at + CONTINUED_WITHIN_ROUNDS * uploads.round_us() < self.now
-                && (agent.status.timeline == Some(1)
+            is_long_ago(agent.hindered_at)
+                && (agent.status.timeline == Some(1) && is_long_ago(agent.searched_at)
                     || end.is_some_and(|end| {
                         end.fingerprint.is_some() && has_logged(agent, end) == Some(true)
                     }))
