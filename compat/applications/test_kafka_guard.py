@@ -1,4 +1,4 @@
-"""Kafka keeps working beside a leak, and recovers after the guard has refused its own writes."""
+"""Kafka keeps working beside a leak, also one below its own chroot."""
 
 import pytest
 
@@ -21,7 +21,7 @@ def group(tmp_path):
         yield group.start()
 
 
-def test_kafka_works_beside_a_leak_and_recovers_from_refusals(launch, group, summary):
+def test_kafka_works_beside_a_leak(launch, group, summary):
     kafka = launch(Kafka)
     kafka.create("stage-first")
     with leaks.Leak(group, leaks.values) as other:
@@ -34,8 +34,8 @@ def test_kafka_works_beside_a_leak_and_recovers_from_refusals(launch, group, sum
 
     with leaks.Leak(group, leaks.values, "/kafka/leak") as own:
         own.wait_until_refused(100)
-        answers = [kafka.load.ask(f"attempt refused-{number}").strip() for number in range(10)]
-        assert any(answer != "created" for answer in answers)
+        answers = [kafka.load.ask(f"attempt beside-{number}").strip() for number in range(10)]
+        assert set(answers) == {"created"}
         wait_for_writes(kafka.load)
         old = kafka.controller()
         old.end()
@@ -52,4 +52,4 @@ def test_kafka_works_beside_a_leak_and_recovers_from_refusals(launch, group, sum
     wait_for_writes(kafka.load)
     figures, problems = kafka.end()
     assert problems == []
-    summary(f"Refused Kafka: new topics gave {set(answers)}; {figures}")
+    summary(f"Kafka beside a leak: {figures}")

@@ -272,3 +272,7 @@ def test_listing_a_leak_kills_no_member(start):
     assert client.call(*wire.get_children("/junk")).err == REFUSED
     assert "refused a read" in server.log_text()
     assert_others_work(server)
+    count = client.call(*wire.exists("/junk")).ok().numChildren
+    assert len(oxkeeper("shell", "-c", server.address, "ls", "/junk").ok().text.split()) == count
+    oxkeeper("shell", "-c", server.address, "deleteall", "/junk").ok()
+    wait_level(server, "normal")

@@ -60,6 +60,20 @@ def version(server):
         return client.call(*wire.exists("/0")).ok().version
 
 
+def is_disconnected_by(client, request):
+    """Whether the guard closes the connection for this write. A bystander never gets an error."""
+    try:
+        assert client.call(*request).err != REFUSED
+    except wire.Closed:
+        return True
+    return False
+
+
+def takes_writes(server):
+    with connect(server) as client:
+        return not is_disconnected_by(client, wire.set_data("/0"))
+
+
 def fill_up(path):
     with contextlib.suppress(OSError), path.open("ab", buffering=0) as file:
         while True:
@@ -134,8 +148,7 @@ def test_without_purging_writes_are_refused_until_there_is_room(on_disks, member
     start(group)
     for server in group:
         (server.data / "foreign").unlink()
-    with connect(group[0]) as client:
-        harness.until(lambda: client.call(*wire.set_data("/0")).err == wire.OK, LIMIT_S, "writes pass")
+    harness.until(lambda: takes_writes(group[0]), LIMIT_S, "writes pass")
 
 
 @pytest.mark.parametrize("members", [1, 3])
@@ -150,15 +163,14 @@ def test_a_disk_that_another_program_fills_serves_reads_and_restarts(on_disks, m
             server.pause()
             fill_up(server.data / "foreign")
             server.resume()
-        harness.until(lambda: client.call(*wire.set_data("/0")).err == REFUSED, LIMIT_S, "writes are refused")
+        harness.until(lambda: is_disconnected_by(client, wire.set_data("/0")), LIMIT_S, "writes are stopped")
     before = version(group[0])
     group.kill_all()
     start(group)
     assert version(group[0]) == before
     for server in group:
         (server.data / "foreign").unlink()
-    with connect(group[0]) as client:
-        harness.until(lambda: client.call(*wire.set_data("/0")).err == wire.OK, LIMIT_S, "writes pass")
+    harness.until(lambda: takes_writes(group[0]), LIMIT_S, "writes pass")
 
 
 def leave_free(server, kibibytes):
@@ -220,7 +232,7 @@ def test_root_does_not_count_on_the_blocks_that_ext4_keeps_for_itself(tmp_path):
         stack.callback(server.start().kill)
         server.wait_serving(LIMIT_S)
         with connect(server) as client:
-            harness.until(lambda: client.call(*wire.create("/lock")).err == REFUSED, 20, "locks are refused")
+            harness.until(lambda: is_disconnected_by(client, wire.create("/lock")), 20, "locks are stopped")
 
 
 def test_a_restart_remembers_how_well_the_snapshots_compress(on_disks):

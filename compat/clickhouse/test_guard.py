@@ -1,4 +1,4 @@
-"""ClickHouse keeps working beside a leak, and recovers after the guard has refused its own writes."""
+"""ClickHouse keeps working beside a leak, also one below its own top-level znode."""
 
 import itertools
 
@@ -12,7 +12,7 @@ from compat.hostile import leaks, limited
 pytestmark = pytest.mark.limit(900)
 
 
-def test_clickhouse_works_beside_a_leak_and_recovers_from_refusals(tmp_path, summary):
+def test_clickhouse_works_beside_a_leak(tmp_path):
     if not memory_limit.own_cgroup():
         pytest.skip(limited.NEEDS_CGROUP)
     if not VERSIONS["25.8"].exists():
@@ -35,10 +35,8 @@ def test_clickhouse_works_beside_a_leak_and_recovers_from_refusals(tmp_path, sum
             assert other.root in finding and "/clickhouse" not in finding
         with leaks.Leak(group, leaks.values, "/clickhouse/leak") as own:
             own.wait_until_refused(100)
-            results = insert(30)
-            assert any(results)
-            read_only = cluster.on_both("SELECT is_readonly, is_session_expired FROM system.replicas")
-            rows = 200 + results.count(None)
+            assert insert(30) == [None] * 30
+            rows = 230
             assert cluster.first.query("SELECT count() FROM events") == [[rows]]
         for leak in (own, other):
             limited.prune(group, leak.root)
@@ -46,4 +44,3 @@ def test_clickhouse_works_beside_a_leak_and_recovers_from_refusals(tmp_path, sum
         cluster.wait_until_writable()
         assert insert(10) == [None] * 10
         assert cluster.totals("events") == [[rows + 10, rows + 10]] * 2
-    summary(f"Refused ClickHouse: the inserts gave {set(results)}; read-only and expired: {read_only}")

@@ -30,21 +30,34 @@ pub fn own_memory() -> Option<GroupMemory> {
     memory_in(Path::new("/proc/self"))
 }
 
+/// Returns every visible limit of this process.
+pub(crate) fn own_limits() -> Vec<GroupMemory> {
+    limits_in(Path::new("/proc/self")).unwrap_or_default()
+}
+
 fn memory_in(process: &Path) -> Option<GroupMemory> {
+    lowest(limits_in(process)?)
+}
+
+fn limits_in(process: &Path) -> Option<Vec<GroupMemory>> {
     let read = |path: &Path| Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned());
-    lowest_limit(&read(&process.join("cgroup"))?, &read(Path::new("/proc/self/mountinfo"))?)
+    Some(limits(&read(&process.join("cgroup"))?, &read(Path::new("/proc/self/mountinfo"))?))
+}
+
+fn lowest(limits: Vec<GroupMemory>) -> Option<GroupMemory> {
+    // Of equal limits, the outermost group has the usage that counts.
+    limits.into_iter().rev().min_by_key(|memory| memory.limit)
 }
 
 /// `groups` is the text of `/proc/PID/cgroup`, and `mounts` that of `/proc/self/mountinfo`.
-fn lowest_limit(groups: &str, mounts: &str) -> Option<GroupMemory> {
+fn limits(groups: &str, mounts: &str) -> Vec<GroupMemory> {
     let mut limits = Vec::new();
     for mount in mounts.lines().filter_map(Mount::parse) {
         let Some(own) = mount.directory_of(groups) else { continue };
         let visible = own.ancestors().take_while(|directory| directory.starts_with(&mount.point));
         limits.extend(visible.filter_map(|directory| mount.limit_in(directory)));
     }
-    // Of equal limits, the outermost group has the usage that counts.
-    limits.into_iter().rev().min_by_key(|memory| memory.limit)
+    limits
 }
 
 /// A mounted hierarchy that can have the memory controller.
@@ -131,7 +144,7 @@ mod tests {
             "1 0 0:1 / / rw - ext4 /dev/vda rw\n2 1 0:2 {root} {} rw shared:9 - {kind}\n",
             dir.path().display()
         );
-        lowest_limit(groups, &mounts).map(|memory| (memory.limit, memory.used))
+        lowest(limits(groups, &mounts)).map(|memory| (memory.limit, memory.used))
     }
 
     #[test]

@@ -32,6 +32,34 @@ pub fn current_limit() -> Option<(u64, bool)> {
     group.into_iter().chain(machine::total_memory().map(|total| (total, false))).min()
 }
 
+/// How large the anonymous memory of this process may become, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Headroom {
+    /// The present size, as in [`anonymous_bytes`].
+    pub resident: u64,
+    /// The least that a control group leaves to this process. The group's other processes, its
+    /// sockets and its tmpfs files take from its limit.
+    pub in_groups: Option<u64>,
+    /// `resident` plus the available memory of the machine.
+    pub on_machine: Option<u64>,
+}
+
+/// Measures the headroom. Unlike the use, it changes only if others grow or a limit changes.
+pub fn headroom() -> Headroom {
+    let before = anonymous_bytes().unwrap_or(0);
+    let groups = control_group::own_limits().into_iter().map(|group| {
+        let stat = std::fs::read_to_string(group.directory.join("memory.stat"));
+        (group.limit, unreclaimable_bytes(&stat.unwrap_or_default()))
+    });
+    let (groups, available) = (Vec::from_iter(groups), machine::available_memory());
+    // What this process takes or frees between the readings must not count as used by others.
+    let resident = anonymous_bytes().unwrap_or(0);
+    let own = resident.max(before);
+    let left = |(limit, used): (u64, u64)| limit.saturating_sub(used.saturating_sub(own));
+    let in_groups = groups.into_iter().map(left).min();
+    Headroom { resident, in_groups, on_machine: available.map(|bytes| own + bytes) }
+}
+
 /// Returns the resident bytes of this process without mapped files, which the kernel can drop.
 pub fn anonymous_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;

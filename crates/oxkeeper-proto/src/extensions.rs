@@ -1,4 +1,4 @@
-//! The messages and reserved numbers that Oxkeeper adds to the protocols between servers.
+//! The messages and reserved numbers that Oxkeeper adds to the protocols.
 //!
 //! Apache ZooKeeper and earlier releases ignore each of them. This module is internal, and may
 //! change in any release, but its bytes may not. Source: `docs/spec/failover.md` 1.
@@ -15,6 +15,7 @@
 //!
 //! [`PacketKind`]: crate::quorum::PacketKind
 
+mod child_pages;
 mod deadlines;
 pub mod frames;
 mod lease;
@@ -22,6 +23,7 @@ mod notice;
 #[cfg(test)]
 mod tests;
 
+pub use self::child_pages::{PageEnd, PageRequest};
 pub use self::deadlines::{Deadlines, SessionDeadline};
 pub use self::lease::{Grant, Probe, ProbeReply};
 pub use self::notice::Notice;

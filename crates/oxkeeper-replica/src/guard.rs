@@ -7,7 +7,9 @@
 //! |---|---|
 //! | `budget` | divides the memory into a budget and a reserve, and finds the level |
 //! | `writes` | decides whether a write passes |
-//! | `hosts` | counts the new sessions of each host |
+//! | `allowances` | limits what each session may log on a short disk |
+//! | `hosts` | keeps an account of the new sessions of each host |
+//! | `recovery` | times the disconnection of refused clients after a shortage |
 //! | `members` | exchanges thresholds and levels with the other members |
 //!
 //! `replica/guarding.rs` connects them. The watch table decides about watches and identities.
@@ -16,6 +18,7 @@ pub(crate) mod allowances;
 pub(crate) mod budget;
 pub(crate) mod hosts;
 pub(crate) mod members;
+pub(crate) mod recovery;
 pub(crate) mod writes;
 
 use std::net::IpAddr;
@@ -63,9 +66,9 @@ pub enum Level {
     Normal,
     /// The server warns, and refuses nothing.
     Low,
-    /// Memory: those that have grown most may not grow. Disk: only deletes, sessions and locks pass.
+    /// The sessions that have grown or logged much are refused.
     Short,
-    /// Memory: only sessions and locks may grow. Disk: only deletes and sessions pass.
+    /// Memory: only allowances are left. Disk: only deletes and sessions pass.
     Full,
 }
 
@@ -87,7 +90,9 @@ pub struct Status {
     pub memory: Shortage,
     /// How short the disks are.
     pub disk: Shortage,
-    /// The last measurement; `None` if the memory is unknown.
+    /// Whether the allowances are used up, so that a write may close its connection.
+    pub is_exhausted: bool,
+    /// The last measurement with the lower of its limits; `None` if the memory is unknown.
     pub sample: Option<MemorySample>,
     /// The use of this server's budget.
     pub used: MemoryUse,
@@ -96,7 +101,7 @@ pub struct Status {
 /// Something that the guard attributes growth to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum User {
-    /// The path of a top-level znode, or `/` for all new top-level znodes.
+    /// The deepest path that explains the growth of a top-level znode, or `/` for all new ones.
     Subtree(String),
     /// The znodes of a session, with its address if it is connected to this server.
     Writer(SessionId, Option<IpAddr>),
@@ -123,6 +128,7 @@ pub struct Guard {
     mode: Mutex<Mode>,
     status: Mutex<Status>,
     is_refusing: AtomicBool,
+    is_exhausted: AtomicBool,
     /// The sixteenths of the memory for buffers that the data has taken.
     taken: AtomicUsize,
 }
@@ -148,6 +154,11 @@ impl Guard {
         self.is_refusing.load(Ordering::Relaxed)
     }
 
+    /// See [`Status::is_exhausted`]. It is false unless the guard is enforced.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.is_exhausted.load(Ordering::Relaxed)
+    }
+
     /// Shrinks the `limit` of a buffer in proportion to the memory that the data has taken.
     pub fn fit(&self, limit: usize) -> usize {
         limit - limit / 16 * self.taken.load(Ordering::Relaxed)
@@ -163,7 +174,9 @@ impl Guard {
 
     pub(crate) fn publish(&self, status: Status, is_enforced: bool) {
         *self.status.lock() = status;
-        let is_short = Level::Short <= status.memory.level.max(status.disk.level);
+        let memory = status.memory.level.max(status.memory.own_level);
+        let is_short = Level::Short <= memory.max(status.disk.level);
+        self.is_exhausted.store(is_enforced && status.is_exhausted, Ordering::Relaxed);
         self.is_refusing.store(is_enforced && is_short, Ordering::Relaxed);
         let sample = status.sample.filter(|_| is_enforced);
         let taken = sample.map_or(0, |sample| sample.sixteenths_taken(status.used.live()));

@@ -2,19 +2,22 @@
 //!
 //! A server says in its trace which writes it refuses. The other checkers then require that such a
 //! write is never committed, and that its error keeps its place among the replies. A refused read
-//! must leave no watch, and a run does not end before the guard has lifted everywhere.
+//! must leave no watch, a lock is never refused, and a run does not end before the guard has lifted
+//! everywhere. The trace also names the connections that the guard closes.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use oxkeeper_proto::client::MultiHeader;
 use oxkeeper_proto::{Encode, ErrorCode};
 use oxkeeper_replica::Input;
 use oxkeeper_replica::guard::{Level, MemorySample};
+use oxkeeper_state::watch::CONNECTION_LOSS;
 use tracing::field::{Field, Visit};
 
 use crate::clients::keeper::{KeeperWrite, List};
-use crate::clients::ops::{Mode, Op};
+use crate::clients::ops::Op;
 use crate::features::Feature;
 use crate::net::ConnId;
 use crate::server::Mail;
@@ -23,23 +26,28 @@ use crate::world::{Event, World};
 
 /// The target of the trace events about refused writes.
 pub const TARGET: &str = "guard";
-const PLENTY: MemorySample = MemorySample { limit: 256 << 20, is_limited: true, resident: 0 };
+const PLENTY: MemorySample = MemorySample::with_limit(256 << 20);
+/// With this limit, a session's allowance is 4 KiB, so that some become culprits.
+const SMALL_LIMIT: i64 = 2 << 20;
 
 thread_local! {
     static REFUSALS: RefCell<Vec<Refusal>> = const { RefCell::new(Vec::new()) };
+    static CLOSED: RefCell<BTreeSet<ConnId>> = const { RefCell::new(BTreeSet::new()) };
 }
 
 /// A refusal of a client's write, or of a forwarded write that fails as the transaction `zxid`.
 #[derive(Default)]
 struct Refusal {
+    /// A connection that was closed instead.
+    closed: Option<ConnId>,
     connection: Option<ConnId>,
     xid: i32,
     zxid: Option<i64>,
 }
 
 impl Visit for Refusal {
-    fn record_u64(&mut self, _: &Field, connection: u64) {
-        self.connection = Some(connection);
+    fn record_u64(&mut self, field: &Field, id: u64) {
+        if field.name() == "closed" { self.closed = Some(id) } else { self.connection = Some(id) }
     }
 
     fn record_i64(&mut self, field: &Field, value: i64) {
@@ -53,7 +61,10 @@ impl Visit for Refusal {
 pub fn overhear(event: &tracing::Event<'_>) {
     let mut refusal = Refusal::default();
     event.record(&mut refusal);
-    REFUSALS.with_borrow_mut(|all| all.push(refusal));
+    match refusal.closed {
+        Some(conn) => CLOSED.with_borrow_mut(|all| _ = all.insert(conn)),
+        None => REFUSALS.with_borrow_mut(|all| all.push(refusal)),
+    }
 }
 
 /// The worst levels that any server has had so far.
@@ -64,13 +75,18 @@ pub struct Shortages {
 }
 
 impl Shortages {
+    /// Whether the guard has closed this connection, and there has been a shortage.
+    pub fn explain_close(self, conn: ConnId) -> bool {
+        Level::Short <= self.memory.max(self.disk) && CLOSED.with_borrow(|all| all.contains(&conn))
+    }
+
     /// Whether the guard may refuse this write.
     pub fn may_refuse(self, op: &Op) -> bool {
         let is_short = Level::Short <= self.memory.max(self.disk);
         match op {
-            // Only the recipes create such znodes, and their sessions have few.
-            Op::Create(it) if it.mode == Mode::Ephemeral && it.sequential && it.data.is_empty() => {
-                self.disk == Level::Full
+            // The sessions of the recipes are no culprits.
+            Op::Create(it) if it.path.starts_with("/lock") || it.path.starts_with("/latch") => {
+                false
             }
             op if only_checks(op) => self.disk == Level::Full,
             Op::Multi(ops) => is_short && ops.iter().any(stores),
@@ -80,7 +96,8 @@ impl Shortages {
 
     /// Whether `err` may be the guard's answer to this read.
     pub fn may_refuse_watch(self, op: &Op, err: i32) -> bool {
-        Level::Short <= self.memory && err == ErrorCode::BadArguments.code() && sets_watch(op)
+        let codes = [ErrorCode::BadArguments.code(), CONNECTION_LOSS];
+        Level::Short <= self.memory && codes.contains(&err) && sets_watch(op)
     }
 }
 
@@ -114,8 +131,11 @@ fn sets_watch(op: &Op) -> bool {
     }
 }
 
-/// The error and the body of the reply to a refused request.
-pub fn refusal_of(op: &Op) -> (i32, Vec<u8>) {
+/// The error and the body of the reply to a refused request, whose reply has the error `got`.
+pub fn refusal_of(op: &Op, got: i32) -> (i32, Vec<u8>) {
+    if sets_watch(op) {
+        return (got, Vec::new());
+    }
     let (mut err, mut body) = (ErrorCode::BadArguments.code(), Vec::new());
     let Op::Multi(ops) = op else { return (err, body) };
     for _ in ops {
@@ -132,6 +152,7 @@ impl World<'_> {
     pub fn start_shortages(&mut self) {
         // Refusals are left over if the last run of this thread has panicked.
         REFUSALS.take();
+        CLOSED.take();
         if self.plan.features.has(Feature::Guard) {
             self.after(2_000_000, Event::Shortage);
         }
@@ -151,8 +172,14 @@ impl World<'_> {
                 } else {
                     // Overhead takes the whole budget except for `room` bytes.
                     let room = self.dice.pick(&[-1, 500, 5_000, 50_000, 20 << 20]);
+                    if room < SMALL_LIMIT / 2 && self.dice.one_in(2) {
+                        sample.limit = SMALL_LIMIT;
+                    }
                     sample.resident = sample.limit;
                     sample.resident -= sample.overhead(0) - (sample.thresholds().full - room);
+                    if self.dice.one_in(3) {
+                        sample.machine_limit = std::mem::replace(&mut sample.limit, 1 << 40);
+                    }
                     seen.memory = Level::Full;
                 }
                 self.note(|| format!("s{} has {sample:?}, and its disk is {disk:?}", server + 1));
@@ -176,7 +203,7 @@ impl World<'_> {
             let level = process.shared.guard.status().disk.own_level;
             checks.shortages.disk = checks.shortages.disk.max(level);
         }
-        for Refusal { connection, xid, zxid } in REFUSALS.take() {
+        for Refusal { connection, xid, zxid, .. } in REFUSALS.take() {
             let Some(connection) = connection else {
                 self.summary.count_event("forwarded write refused by the guard");
                 // An ensemble of emptied servers uses the same zxids for other writes.

@@ -10,7 +10,7 @@ use oxkeeper_proto::txn::{CreateTxn, DIGEST_VERSION, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, ErrorCode, OpCode, SessionId, Stat, Zxid};
 
 use crate::digest::node_digest;
-use crate::memory::{subtree_of, subtree_of_parent};
+use crate::memory::parent_of;
 use crate::state::State;
 use crate::tree::{NewNode, NodeId, PathBuffer};
 
@@ -151,6 +151,7 @@ impl State {
         let outcome = self.apply_txn(&payload.txn, &mut context);
         // Advance the zxid only now: a snapshot named after it must have all effects of a multi.
         self.last_zxid = self.last_zxid.max(zxid);
+        self.zxid_times.note(header.time_ms, zxid);
         let digest = payload.digest.filter(|digest| digest.version == DIGEST_VERSION);
         if let Some(digest) = digest {
             self.match_ttl_format(payload, digest.tree as u64);
@@ -164,9 +165,13 @@ impl State {
         let Some(before) = self.bytes_before_change() else { return self.change(txn, context) };
         let (outcome, writer) = (self.change(txn, context), context.header.client_id);
         match txn {
-            Txn::Create(it) => self.record_growth(before, subtree_of_parent(&it.path), writer),
+            Txn::Create(it) => self.record_growth(before, parent_of(&it.path), writer),
             Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => {
-                self.record_growth(before, subtree_of(path), writer);
+                self.record_growth(before, path, writer);
+            }
+            // A repeated createSession adds no bytes.
+            Txn::CreateSession { .. } if before < self.live_bytes() => {
+                self.ledger.iter_mut().for_each(|it| it.note_new_session(writer, context.zxid));
             }
             Txn::CloseSession { .. } => {
                 self.ledger.iter_mut().for_each(|ledger| ledger.forget_writer(writer));
@@ -320,7 +325,7 @@ impl State {
         self.forget(node, path);
         self.tree.remove(node);
         if let Some(before) = before {
-            self.record_growth(before, subtree_of(parent_path), 0);
+            self.record_growth(before, parent_path, 0);
         }
     }
 

@@ -60,6 +60,7 @@ mod ttl_formats;
 pub mod walk;
 pub mod watch;
 mod x500;
+mod zxid_times;
 
 pub use acl_table::{AclId, AclTable, OPEN_ACL};
 pub use apply::{Change, Changes, Outcome};

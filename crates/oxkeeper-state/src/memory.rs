@@ -40,8 +40,7 @@ pub(crate) fn acl_bytes(list: &[Acl]) -> usize {
 /// The numbers of live bytes at which the guard's levels begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Thresholds {
-    /// From here on, only sessions and locks may grow. It is negative if others use the whole
-    /// budget.
+    /// From here on, no share is left. It is negative if others use the whole budget.
     pub full: i64,
     /// The distance from [`Self::short`] to `full`.
     pub margin: i64,
@@ -70,6 +69,21 @@ impl Thresholds {
     /// leak thus ends by itself, and leaves most of the rest to the others.
     pub fn share(self, used: i64) -> i64 {
         (self.full - used).max(0) / 4
+    }
+
+    /// How much every session may grow, however small the share is.
+    pub fn allowance(self) -> i64 {
+        self.margin / 64
+    }
+
+    /// The growth above which a session is a culprit while `used` bytes are live.
+    pub fn culprit_bytes(self, used: i64) -> i64 {
+        self.share(used).max(self.allowance())
+    }
+
+    /// The thresholds that are reached first.
+    pub fn min(self, other: Thresholds) -> Thresholds {
+        if other.short() < self.short() { other } else { self }
     }
 }
 
@@ -103,14 +117,15 @@ impl State {
         self.ledger.is_some().then(|| self.live_bytes())
     }
 
-    /// Attributes the change of the live bytes since `before` to a subtree and a session.
+    /// Attributes the change of the live bytes since `before` to a session, and to the znode at
+    /// `path`, whose data or children have changed.
     #[cold]
-    pub(crate) fn record_growth(&mut self, before: i64, subtree: &str, writer: SessionId) {
+    pub(crate) fn record_growth(&mut self, before: i64, path: &str, writer: SessionId) {
         let bytes = self.live_bytes() - before;
-        let top = self.tree.child(Tree::ROOT, subtree);
+        let top = self.tree.child(Tree::ROOT, subtree_of(path));
         let czxid = top.map(|top| self.tree.persisted(top).czxid);
         if let Some(ledger) = self.ledger.as_mut().filter(|_| bytes != 0) {
-            ledger.record(subtree, czxid, writer, bytes);
+            ledger.record(path, czxid, writer, bytes);
         }
     }
 }
@@ -120,7 +135,7 @@ pub(crate) fn subtree_of(path: &str) -> &str {
     path.split('/').nth(1).unwrap_or(NEW_SUBTREES)
 }
 
-/// Like `subtree_of`, for a create or a delete, which is attributed to the parent.
-pub(crate) fn subtree_of_parent(path: &str) -> &str {
-    subtree_of(path.rsplit_once('/').map_or("", |(parent, _)| parent))
+/// The path to which a create or a delete is attributed. It is empty for the root.
+pub(crate) fn parent_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }

@@ -9,6 +9,7 @@
 //! calls.
 //! Source: `docs/spec/client-protocol.md` 3, 8 to 10.
 
+mod child_pages;
 mod keeper;
 mod keeper_stream;
 mod listing;
@@ -21,13 +22,17 @@ use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 
 use oxkeeper_proto::client::{Id, ReadRequest, ReplyHeader, RequestHeader, XID_PING, perms};
+use oxkeeper_proto::extensions::PageRequest;
 use oxkeeper_proto::jute::{put_buffer, put_int, put_string};
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader, SessionId, Stat, Zxid};
 use parking_lot::Mutex;
 
 use crate::auth::{AuthSettings, user_name};
 use crate::tree::Source;
-use crate::watch::{Addition, Modes, NULL_PATH, WatchKind, WatchTable, WatcherId, watch_bytes};
+use crate::watch::{
+    Addition, CONNECTION_LOSS, LOSE_CONNECTION, Modes, NULL_PATH, WatchKind, WatchTable, WatcherId,
+    watch_bytes,
+};
 use crate::{NodeId, State, Tree, acl, path};
 pub use keeper::Dialect;
 pub use keeper_stream::{KeeperStream, StreamLimits, StreamPart};
@@ -158,7 +163,8 @@ fn put_reply(
     let header_end = out.len();
     if let Err(code) = body(out) {
         out.truncate(header_end);
-        out[header_end - 4..].copy_from_slice(&code.code().to_be_bytes());
+        let code = if code == LOSE_CONNECTION { CONNECTION_LOSS } else { code.code() };
+        out[header_end - 4..].copy_from_slice(&code.to_be_bytes());
     }
     let len = (out.len() - start - 4) as i32;
     out[start..start + 4].copy_from_slice(&len.to_be_bytes());
@@ -265,6 +271,11 @@ impl<'a> Read<'a> {
             }
             OpCode::GetChildren | OpCode::GetChildren2 => {
                 let ReadRequest { path, watch } = decode(r)?;
+                if op == OpCode::GetChildren2
+                    && let Some(request) = PageRequest::of(&path)
+                {
+                    return self.child_page(request, out);
+                }
                 let node = self.put_children(&path, out)?;
                 if op == OpCode::GetChildren2 {
                     self.stat(node).encode(out);
@@ -315,14 +326,14 @@ impl<'a> Read<'a> {
         if wanted { self.watch(Addition::Watches, path, modes) } else { Ok(()) }
     }
 
-    /// Sets a watch. Fails with `BadArguments` if the guard refuses it.
+    /// Sets a watch. Fails with the error of [`WatchTable::admit`].
     fn watch(&self, addition: Addition, path: &str, modes: Modes) -> Result<(), ErrorCode> {
         let (watcher, mut watches) = (self.context.watcher, self.watches.lock());
         let is_watched = |table: &WatchTable| table.modes(watcher, path) != Modes::NONE;
-        if !watches.admits(watcher, addition, watch_bytes(path), is_watched) {
+        if let Err(code) = watches.admit(watcher, addition, watch_bytes(path), is_watched) {
             // The error replaces the body, for which a long read may have left gaps.
             self.gaps.iter().for_each(|gaps| gaps.borrow_mut().clear());
-            return Err(ErrorCode::BadArguments);
+            return Err(code);
         }
         self.add_admitted_watch(&mut watches, path, modes);
         Ok(())

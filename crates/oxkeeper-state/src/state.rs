@@ -16,6 +16,7 @@ use crate::memory::Ledger;
 use crate::owner::{OwnerKind, OwnerRules};
 use crate::quota::Quotas;
 use crate::tree::{NewNode, NodeId, Tree};
+use crate::zxid_times::ZxidTimes;
 
 /// Path of the node that holds the ensemble's configuration.
 pub const CONFIG_NODE: &str = "/zookeeper/config";
@@ -97,6 +98,7 @@ pub struct State {
     pub(crate) path_bytes: u64,
     /// See [`State::keep_ledger`].
     pub(crate) ledger: Option<Box<Ledger>>,
+    pub(crate) zxid_times: ZxidTimes,
 }
 
 impl State {
@@ -152,6 +154,7 @@ impl State {
             highest_earlier_zxid: Zxid(i64::MIN),
             path_bytes: 0,
             ledger: None,
+            zxid_times: ZxidTimes::default(),
         }
     }
 

@@ -12,6 +12,8 @@
 //! memory are read many at a time (`siblings`), with the help of `shortcuts`.
 
 mod blobs;
+mod child_pages;
+mod compaction;
 mod extremes;
 mod frozen;
 mod index;
@@ -99,6 +101,10 @@ pub struct Tree {
     /// The views of the long reads in progress.
     read_views: ReadViews,
     extremes: Extremes,
+    /// The number of slots that the compaction in progress has visited.
+    compacted_slots: Option<u32>,
+    /// See [`Tree::new`].
+    seed: u64,
 }
 
 impl Tree {
@@ -127,6 +133,8 @@ impl Tree {
             views: Views::default(),
             read_views: ReadViews::default(),
             extremes: Extremes::default(),
+            compacted_slots: None,
+            seed,
         };
         let root = NewNode {
             name: "",
@@ -504,6 +512,7 @@ impl Tree {
         self.shortcuts.remove(parent, node.0);
         self.data_bytes -= self.data(node).map_or(0, <[u8]>::len) as u64;
         self.len -= 1;
+        let freed_bytes = self.blobs.paged_size(blob);
         self.blobs.release(blob);
         match stamp.record() {
             Some(record) => {
@@ -514,6 +523,7 @@ impl Tree {
         }
         self.nodes.get_mut(node.0).blob = Blob::NONE;
         self.nodes.release(node.0);
+        self.compact_after_freeing(freed_bytes);
     }
 
     /// Replaces the data; the stat is not touched.
@@ -522,11 +532,16 @@ impl Tree {
         self.note_set_data(node);
         self.data_bytes -= self.data(node).map_or(0, <[u8]>::len) as u64;
         self.data_bytes += data.map_or(0, <[u8]>::len) as u64;
-        let blob = self.blobs.replace(self.node(node).blob, data);
+        let old = self.node(node).blob;
+        let freed_bytes = self.blobs.paged_size(old);
+        let blob = self.blobs.replace(old, data);
         let slot = self.nodes.get_mut(node.0);
         slot.blob = blob;
         if let Some(record) = slot.stamp.record() {
             self.records.get_mut(record).digests = None;
+        }
+        if blob != old {
+            self.compact_after_freeing(freed_bytes);
         }
     }
 

@@ -25,6 +25,11 @@ fn guard_of(server: &Server) -> Option<&Guard> {
     server.tracked.guard.as_ref().or_else(|| server.evidence()?.guard.as_ref())
 }
 
+/// Whether the server's guard acts before the memory or a disk ends.
+pub(super) fn is_enforced(server: &Server) -> bool {
+    guard_of(server).is_some_and(enforces)
+}
+
 fn enforces(guard: &Guard) -> bool {
     guard.mode == "enforce"
 }
@@ -47,13 +52,15 @@ pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
 fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
     let (server, guard) = guards.iter().max_by_key(|(_, it)| (it.memory.level, it.used_percent))?;
     let effect = match guard.memory.level {
-        GuardLevel::Normal => return None,
+        GuardLevel::Normal => return machines(guards),
         _ if !enforces(guard) => {
             "the memory is running out, and oxkeeper.guard=warn refuses nothing"
         }
         GuardLevel::Low => "the memory is running out, and the guard will soon refuse growth",
-        GuardLevel::Short => "the memory is short, so the guard refuses those that have grown most",
-        _ => "the memory is full, so the guard refuses all growth except for sessions and locks",
+        GuardLevel::Short => {
+            "the memory is short, so the guard refuses the sessions that have grown much"
+        }
+        _ => "the memory is full, so the guard refuses all growth beyond a small allowance",
     };
     let usage = match (guard.memory.member, guard.used_percent) {
         (Some(member), _) if guard.memory.own_level < guard.memory.level => {
@@ -76,6 +83,21 @@ fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
     let text = format!("{effect}{usage}. {advice}");
     let severity = Severity::problem_if(guard.memory.level >= GuardLevel::Short);
     Some(Problem::of_ensemble(Kind::GuardMemory, text).rated(severity))
+}
+
+/// Reports the members whose machines lack memory, while a quorum has enough.
+fn machines(guards: &[(&Server, &Guard)]) -> Option<Problem> {
+    let short = guards.iter().filter(|(_, guard)| guard.memory.own_level != GuardLevel::Normal);
+    let short = Vec::from_iter(short.map(|(server, _)| *server));
+    if short.is_empty() {
+        return None;
+    }
+    let text = format!(
+        "little memory is available on the machine of {}. A quorum has enough, so no write is \
+         refused. Find the programs that use it with `ps aux --sort=-rss`",
+        name_list(&short)
+    );
+    Some(Problem::of_ensemble(Kind::GuardMemory, text).rated(Severity::Warning))
 }
 
 fn largest_use(bytes: GuardMemory) -> String {
@@ -109,11 +131,17 @@ fn users(guards: &[(&Server, &Guard)]) -> String {
     if !sentences.is_empty() {
         return format!("Since the memory became low, {}", sentences.join("; "));
     }
-    let is_hidden = guards.iter().all(|(server, _)| server.tracked.guard.is_none());
-    format!(
-        "Raise the limit, or find the cause with `oxkeeper sizes` and `oxkeeper sessions --by-host`{}",
-        if is_hidden { ". With the super user's --auth, this finding names it" } else { "" }
-    )
+    let advice = match guards.iter().all(|(server, _)| server.tracked.guard.is_none()) {
+        true => {
+            "Raise the limit, or find the cause with `oxkeeper sizes` and `oxkeeper sessions \
+             --by-host`. With the super user's --auth, this finding names it"
+        }
+        false => {
+            "No session has grown much, so the limit is too small for the data, or other programs \
+             use the memory. Raise the limit, or find old data with `oxkeeper sizes`"
+        }
+    };
+    advice.to_owned()
 }
 
 /// Returns the beginning of a sentence about a user's growth, and the command for the next step.
@@ -150,9 +178,7 @@ fn disk(guards: &[(&Server, &Guard)]) -> Option<Problem> {
     let effect = match guard.disk.level {
         GuardLevel::Normal | GuardLevel::Low => return None,
         _ if !enforces(guard) => "and oxkeeper.guard=warn refuses nothing",
-        GuardLevel::Short => {
-            "so the guard refuses all writes except for deletes, sessions and locks"
-        }
+        GuardLevel::Short => "so the guard refuses the sessions that write much",
         _ => "so the guard refuses all writes except for deletes and sessions",
     };
     let name = guard.disk.member.map_or_else(|| server.name(), |id| format!("server {id}"));

@@ -62,8 +62,12 @@ fn data_files(server: &Server) -> Option<Problem> {
 
 fn memory(server: &Server) -> Option<Problem> {
     let usage = server.evidence()?.memory.filter(|it| it.used_percent >= MEMORY_PERCENT)?;
+    let effect = match super::guard::is_enforced(server) {
+        true => "Shortly before the limit, the guard refuses growth",
+        false => "At the limit, the process is killed",
+    };
     let text = format!(
-        "its memory is nearly full: {}. At the limit, the process is killed. Raise the limit, or \
+        "its memory is nearly full: {}. {effect}. Raise the limit, or \
          find what grows with `oxkeeper sizes` and `oxkeeper watches`",
         figures(usage)
     );
@@ -86,8 +90,15 @@ fn space(server: &Server, disk: &str, usage: Usage) -> Option<Problem> {
         return None;
     }
     let is_urgent = is_full && free_bytes < DISK_AMPLE_BYTES && used_percent >= DISK_AMPLE_PERCENT;
+    let effect = match super::guard::is_enforced(server) {
+        true => {
+            "The guard refuses writes once no quorum has space, and a single member with a \
+                 full disk exits"
+        }
+        false => "A server exits if it cannot write",
+    };
     let text = format!(
-        "its {disk} is {}: {}. A server exits if it cannot write. Remove old files with `oxkeeper \
+        "its {disk} is {}: {}. {effect}. Remove old files with `oxkeeper \
          purge`, or enlarge the disk",
         if is_urgent { "nearly full" } else { "low on space" },
         figures(usage)

@@ -162,6 +162,10 @@ section! {
         "With `enforce`, the server refuses growth with BadArguments shortly before its memory or \
          its disk ends. With `warn`, it only reports what it would refuse, and with `off` it does \
          neither. `oxkeeper reload` applies a change. Apache ZooKeeper does not have this setting.";
+    "oxkeeper.memoryLimit" Process Word "" "" Used
+        "The most memory that the server should use, such as `2GiB`. The guard and the buffers \
+         treat it like the limit of a container. Set it on a shared host, in place of `-Xmx`. \
+         Apache ZooKeeper does not have this setting.";
     "readonlymode.enabled" Process Switch "false" "" Used
         "If true, a member without a quorum keeps serving reads to clients that allow read-only \
          mode. The data may be stale.";

@@ -18,8 +18,8 @@ pub struct Guard {
     pub memory: GuardResource,
     /// How short the disks are.
     pub disk: GuardResource,
-    /// Whether a control group limits the memory. Otherwise the budget follows from the machine's
-    /// memory, which other processes may use up first.
+    /// Whether a control group or `oxkeeper.memoryLimit` limits the memory. Otherwise the budget
+    /// follows from what other processes leave of the machine's memory.
     pub has_memory_limit: bool,
     /// The used part of this server's budget, which may exceed 100. It is `None` if the size of the
     /// memory is unknown, so that the memory is not guarded.
@@ -44,8 +44,8 @@ pub struct Guard {
 #[serde(default)]
 #[non_exhaustive]
 pub struct GuardResource {
-    /// The level by which this server treats writes. For the memory, it is the worst of its own and
-    /// those of the voters. For the disks, it is the best that a quorum has.
+    /// The level by which this server treats writes. For memory limits, it is the worst of its own
+    /// and those of the voters. For machines and disks, it is the best that a quorum has.
     pub level: GuardLevel,
     /// The level of this server alone.
     pub own_level: GuardLevel,
@@ -63,10 +63,9 @@ pub enum GuardLevel {
     Normal,
     /// The server warns, and refuses nothing.
     Low,
-    /// Memory: those that have grown most may not grow. Disk: only deletes, sessions and locks
-    /// pass.
+    /// The sessions that have grown or logged much are refused.
     Short,
-    /// Memory: only sessions and locks may grow. Disk: only deletes and sessions pass.
+    /// Memory: only allowances are left. Disk: only deletes and sessions pass.
     Full,
 }
 
@@ -75,7 +74,7 @@ pub enum GuardLevel {
 #[serde(default)]
 #[non_exhaustive]
 pub struct GuardMemory {
-    /// The limit of the control group, or else the machine's memory.
+    /// The least that the control groups, `oxkeeper.memoryLimit` and the machine leave to the server.
     pub limit: u64,
     /// The limit without the reserve for the program and its buffers.
     pub budget: u64,
@@ -105,8 +104,8 @@ pub struct GuardUser {
     /// `subtree`, `writer` (the znodes of a session), `watcher` (its watches and identities), or
     /// `host` (its new sessions).
     pub kind: String,
-    /// The top-level znode of a subtree; `/` stands for all new top-level znodes together. A client
-    /// has chosen it, so it may contain any character.
+    /// The deepest path that explains a subtree's growth; `/` stands for all new top-level znodes.
+    /// A client has chosen it, so it may contain any character.
     pub path: Option<String>,
     /// The session of a writer or watcher, such as `0x100000a3b2c0001`.
     pub session: Option<String>,

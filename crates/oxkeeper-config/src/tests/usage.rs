@@ -13,10 +13,11 @@ use crate::catalog::{KEYS, Key, Kind, State};
 pub(super) fn fingerprint(config: ServerConfig) -> String {
     let (level, ipv4) = (config.log_level(), config.prefers_ipv4_stack());
     format!(
-        "{level:?} {ipv4} {:?} {:?} {} {:?}",
+        "{level:?} {ipv4} {:?} {:?} {} {:?} {:?}",
         config.network_threads(),
         crate::rate_limits::of(&config),
         config.guard(),
+        config.memory_limit(),
         ServerConfig { text: String::new(), properties: BTreeMap::new(), ..config }
     )
 }
@@ -67,6 +68,7 @@ pub(super) fn samples(key: &Key) -> (&'static str, &'static [&'static str]) {
         ("oxkeeper.logLevel", _) => &["debug"],
         ("oxkeeper.networkThreads", _) => &["7"],
         ("oxkeeper.guard", _) => &["warn"],
+        ("oxkeeper.memoryLimit", _) => &["2GiB"],
         ("oxkeeper.compat", _) => &["3.10"],
         ("oxkeeper.rateLimits", _) => &["10.0.0.7=100"],
         ("oxkeeper.backup.url", _) => &["/other"],

@@ -28,6 +28,9 @@ pub struct Notice {
     pub subtrees: Vec<(String, i64)>,
     /// The sessions that have grown most, with their growth in bytes.
     pub writers: Vec<(SessionId, i64)>,
+    /// A member, and the full and margin bytes that follow from the available memory of its
+    /// machine. Oxkeeper 0.4.0 neither sends nor reads them.
+    pub machine: Option<(ServerId, i64, i64)>,
 }
 
 fn put_list<T>(data: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
@@ -42,6 +45,14 @@ fn read_list<T>(r: &mut Reader<'_>, read: impl Fn(&mut Reader<'_>) -> Option<T>)
 
 fn read_size(r: &mut Reader<'_>) -> Option<i64> {
     r.long().ok().filter(|bytes| (0..=MAX_SIZE).contains(bytes))
+}
+
+fn read_full(r: &mut Reader<'_>) -> Option<i64> {
+    Some(r.long().ok()?.clamp(-MAX_FULL, MAX_FULL))
+}
+
+fn read_machine(r: &mut Reader<'_>) -> Option<(ServerId, i64, i64)> {
+    Some((r.long().ok()?, read_full(r)?, read_size(r)?))
 }
 
 impl Notice {
@@ -63,6 +74,9 @@ impl Notice {
             session.encode(data);
             bytes.encode(data);
         });
+        if let Some((member, full_bytes, margin_bytes)) = self.machine {
+            [member, full_bytes, margin_bytes].iter().for_each(|number| number.encode(data));
+        }
     }
 
     /// Decodes a notice. Returns `None` if it is missing, malformed or of another version.
@@ -71,12 +85,13 @@ impl Notice {
         r.int().ok().filter(|version| *version == VERSION)?;
         Some(Notice {
             memory_member: r.long().ok()?,
-            full_bytes: r.long().ok()?.clamp(-MAX_FULL, MAX_FULL),
+            full_bytes: read_full(r)?,
             margin_bytes: read_size(r)?,
             disk_member: r.long().ok()?,
             disk_level: u8::try_from(r.int().ok()?).ok().filter(|it| *it <= MAX_DISK_LEVEL)?,
             subtrees: read_list(r, |r| Some((r.string().ok()?.into_owned(), read_size(r)?)))?,
             writers: read_list(r, |r| Some((r.long().ok()?, read_size(r)?)))?,
+            machine: read_machine(r),
         })
     }
 }

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use oxkeeper_proto::OpCode;
 use oxkeeper_proto::client::{ReplyHeader, XID_PING};
+use oxkeeper_proto::{OpClass, OpCode};
 
 use super::pause::{Limit, Pause};
 use super::request::{Batch, next_frame, split_request};
@@ -21,6 +21,8 @@ const EXEMPT: [OpCode; 6] = {
 };
 /// A request waits for at most the session timeout divided by this.
 const DELAYS_PER_TIMEOUT: u64 = 6;
+/// While the guard closes connections, a new one waits this many µs with its first write.
+const FIRST_WRITE_US: u64 = 1_000_000;
 /// With this many bytes behind the delayed request, the driver may have left a ping in the socket.
 const DEEP_PIPELINE_BYTES: usize = 32 << 10;
 /// Such a connection gets up to this many replies to unseen pings in one session timeout.
@@ -53,6 +55,12 @@ impl Batch<'_> {
             self.client.keep_alive(self.now_us / 1000);
             return Some(Pause::Delay { limit: Limit::Guard, until_us });
         }
+        if self.shared.guard.is_exhausted()
+            && let Some(until_us) = self.first_write_us(inner, frame)
+        {
+            self.client.keep_alive(self.now_us / 1000);
+            return Some(Pause::Delay { limit: Limit::Guard, until_us });
+        }
         match self.shared.rate_limits.generation() {
             0 => None,
             generation => {
@@ -60,6 +68,17 @@ impl Batch<'_> {
                 Some(Pause::Delay { limit: Limit::Rate, until_us })
             }
         }
+    }
+
+    /// Returns until when a write on a new connection waits, in µs. The guard may close the
+    /// connection for it, and a client that returned at once would loop and fill the log.
+    #[cold]
+    fn first_write_us(&self, inner: &Inner, frame: &[u8]) -> Option<u64> {
+        let is_write = inner.phase == ConnectionPhase::Established
+            && opcode(inner, frame).is_some_and(|op| op.class() == OpClass::Write);
+        let delay_us = FIRST_WRITE_US.min(self.timeout_us() / DELAYS_PER_TIMEOUT);
+        let until_us = inner.stats.established_ms * 1000 + delay_us;
+        (is_write && self.now_us < until_us).then_some(until_us)
     }
 
     #[cold]

@@ -179,7 +179,9 @@ impl Inner {
         });
         if bytes == REPLY_HEAD {
             let out = self.out.frames();
-            self.meter.note_read(request.shared, request.header.op, &out[out.len() - bytes..]);
+            if self.meter.note_read(request.shared, request.header.op, &out[out.len() - bytes..]) {
+                self.close_for_guard(request.client);
+            }
         }
         if served == Served::TooCostly {
             self.out.cancel_reservation();
@@ -301,7 +303,9 @@ impl Inner {
         if lacks_memory {
             super::refusals::report_refused_read(request);
         }
-        self.meter.note_read(request.shared, request.header.op, reply);
+        if self.meter.note_read(request.shared, request.header.op, reply) {
+            self.close_for_guard(request.client);
+        }
         self.note_large_reply(request, reply.len());
         self.stats.read_bytes += reply.len() as u64;
     }

@@ -7,8 +7,8 @@ use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::memory::identity_bytes;
 use oxkeeper_state::watch::{Addition, WatcherId};
 
-use super::Inner;
 use super::reads::ReadRequest;
+use super::{Client, ConnectionPhase, Inner};
 use crate::shared::Shared;
 
 /// Every connection may have identities of this many bytes, so that ordinary logins always work.
@@ -42,7 +42,11 @@ pub(super) fn admit_identities(
 ) -> Result<(), String> {
     let [had, added] = [ids, new].map(|ids| ids.iter().map(identity_bytes).sum::<usize>());
     if had + added <= FREE_IDENTITY_BYTES
-        || shared.watches.lock().admits(connection, Addition::Identities, added as i64, |_| false)
+        || shared
+            .watches
+            .lock()
+            .admit(connection, Addition::Identities, added as i64, |_| false)
+            .is_ok()
     {
         return Ok(());
     }
@@ -54,11 +58,29 @@ pub(super) fn report_refused_read(ReadRequest { client, shared, .. }: ReadReques
     shared.metrics.guard_refused_watches_total.fetch_add(1, Ordering::Relaxed);
     tracing::warn!(
         "The guard refused a read of {client:?}, because its reply does not fit into the memory. \
-         `oxkeeper shell prune` can still list and delete many children"
+         `ls`, `deleteall` and `prune` of `oxkeeper shell` list many children in pages"
     );
 }
 
+impl Client {
+    /// Whether the guard may ever have refused a request of this connection.
+    pub(crate) fn was_refused(&self) -> bool {
+        self.inner.lock().meter.was_refused
+    }
+
+    pub(crate) fn note_refusal(&self) {
+        self.inner.lock().meter.was_refused = true;
+    }
+}
+
 impl Inner {
+    /// Closes the connection, because there is no memory for its watch and it is no culprit.
+    #[cold]
+    pub(super) fn close_for_guard(&mut self, client: &Client) {
+        tracing::trace!(target: "guard", closed = client.id, "Closed a connection");
+        self.phase = ConnectionPhase::Closing;
+    }
+
     /// Returns until when a request of `bytes` must wait because of earlier refusals, in µs.
     #[cold]
     pub(super) fn penalty_end_us(&mut self, now_us: u64, bytes: usize) -> Option<u64> {
@@ -88,6 +110,7 @@ impl Inner {
                  (oxkeeper.guard)",
                 request.client
             );
+            self.close_for_guard(request.client);
             // The reply's zxid would make the client skip the missed events of its other watches.
             self.cut_off();
         }

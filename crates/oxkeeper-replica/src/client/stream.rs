@@ -57,8 +57,8 @@ impl Inner {
         turn.spend(part.work);
         let bytes = part.bytes.len();
         self.stats.read_bytes += bytes as u64;
-        if !self.out.is_in_frame() {
-            self.meter.note_read(shared, request.header.op, &part.bytes);
+        if !self.out.is_in_frame() && self.meter.note_read(shared, request.header.op, &part.bytes) {
+            self.close_for_guard(client);
         }
         self.out.put_part(shared, part.bytes);
         self.out.hold(shared, part.notifications);

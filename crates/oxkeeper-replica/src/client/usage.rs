@@ -2,6 +2,7 @@
 
 use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::Outcome;
+use oxkeeper_state::watch::CONNECTION_LOSS;
 
 use super::output::REPLY_HEAD;
 use super::refusals::Penalty;
@@ -16,6 +17,8 @@ pub(super) struct Meter {
     pub reset_requests: u64,
     /// Present if the guard has refused requests recently.
     pub penalty: Option<Box<Penalty>>,
+    /// Whether the guard may ever have refused a request of this connection.
+    pub was_refused: bool,
     failures: Failures,
     /// An error code, and its occurrences in the current batch that are not in `failures` yet.
     recent: (i32, u32),
@@ -32,20 +35,27 @@ impl Meter {
             self.recent.0 = code;
         }
         self.recent.1 += 1;
-        if code == ErrorCode::BadArguments.code() && shared.guard.is_refusing() {
-            self.penalty.get_or_insert_default().refusals += 1;
+        if code == ErrorCode::BadArguments.code() {
+            // The leader may refuse a write before this server knows of the shortage.
+            self.was_refused = true;
+            if shared.guard.is_refusing() {
+                self.penalty.get_or_insert_default().refusals += 1;
+            }
         }
     }
 
-    /// Counts a read with the opcode `op` as failed if its whole `reply` is an error.
+    /// Counts a read with the opcode `op` as failed if its whole `reply` is an error. Returns whether
+    /// the guard wants the connection closed.
     #[inline]
-    pub fn note_read(&mut self, shared: &Shared, op: i32, reply: &[u8]) {
+    #[must_use]
+    pub fn note_read(&mut self, shared: &Shared, op: i32, reply: &[u8]) -> bool {
         // An error has no body, and its code ends the header.
-        let Ok(&[.., a, b, c, d]) = <&[u8; REPLY_HEAD]>::try_from(reply) else { return };
+        let Ok(&[.., a, b, c, d]) = <&[u8; REPLY_HEAD]>::try_from(reply) else { return false };
         let code = i32::from_be_bytes([a, b, c, d]);
         if code != 0 && (op, code) != (OpCode::Exists.code(), ErrorCode::NoNode.code()) {
             self.failed(shared, code);
         }
+        code == CONNECTION_LOSS
     }
 
     /// Counts a write as failed if its `outcome` is an error.

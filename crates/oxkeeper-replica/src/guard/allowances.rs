@@ -1,6 +1,6 @@
 //! Keeps one client from using up the reserve of a short disk with the requests that still pass.
 //!
-//! Locks, new sessions and failing deletes all take log space. Source: `docs/spec/guard.md` 3.
+//! Writes, new sessions and failing deletes all take log space. Source: `docs/spec/guard.md` 3.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use oxkeeper_proto::SessionId;
 
 /// The bytes that one spender may log at once.
 const BURST_BYTES: u64 = 128 << 10;
-/// After its burst, a spender may log one byte in this many ms, which allows a few locks a second.
+/// After its burst, a spender may log one byte in this many ms, which allows a few small writes a second.
 const MS_PER_BYTE: u64 = 2;
 /// The bytes of a log record in addition to those of its request.
 const RECORD_BYTES: u64 = 80;
@@ -28,14 +28,19 @@ pub enum Spender {
 pub struct Allowances(BTreeMap<Spender, u64>);
 
 impl Allowances {
-    /// Pays for a request of `len` bytes. Returns false if the allowance was already used up.
-    pub fn spend(&mut self, spender: Spender, len: usize, now_ms: u64) -> bool {
-        let paid_ms = self.0.entry(spender).or_default();
-        let is_allowed = *paid_ms <= now_ms + BURST_BYTES * MS_PER_BYTE;
-        if is_allowed {
-            *paid_ms = now_ms.max(*paid_ms) + (len as u64 + RECORD_BYTES) * MS_PER_BYTE;
-        }
-        is_allowed
+    /// Whether the allowance covers a request of `len` bytes.
+    pub fn covers(&self, spender: Spender, len: usize, now_ms: u64) -> bool {
+        self.paid_ms(spender, len, now_ms) <= now_ms + BURST_BYTES * MS_PER_BYTE
+    }
+
+    /// Pays for a request of `len` bytes.
+    pub fn spend(&mut self, spender: Spender, len: usize, now_ms: u64) {
+        self.0.insert(spender, self.paid_ms(spender, len, now_ms));
+    }
+
+    fn paid_ms(&self, spender: Spender, len: usize, now_ms: u64) -> u64 {
+        let earlier_ms = self.0.get(&spender).copied().unwrap_or(0);
+        now_ms.max(earlier_ms) + (len as u64 + RECORD_BYTES) * MS_PER_BYTE
     }
 
     /// Forgets the spenders that have their whole burst again.

@@ -12,15 +12,32 @@ const FULL_BUFFERS: i64 = 2048 * MIB;
 /// The driver's measurement of this server's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemorySample {
-    /// The bytes that the process may use.
+    /// The bytes that the process may use by its own limits, without what others use of them.
     pub limit: i64,
-    /// Whether `limit` is that of a control group, and not the memory of the machine.
+    /// The resident bytes of the process, plus the available memory of the machine.
+    pub machine_limit: i64,
+    /// Whether `limit` is that of a control group or a setting, and not the size of the machine.
     pub is_limited: bool,
     /// The resident bytes of the process that the kernel cannot drop.
     pub resident: i64,
 }
 
 impl MemorySample {
+    /// A sample of a process without resident memory, on a machine that has more than `limit`.
+    pub const fn with_limit(limit: i64) -> MemorySample {
+        MemorySample { limit, machine_limit: 1 << 50, is_limited: true, resident: 0 }
+    }
+
+    /// The same sample, with what the machine has left as its limit.
+    pub fn of_machine(self) -> MemorySample {
+        MemorySample { limit: self.machine_limit, is_limited: false, ..self }
+    }
+
+    /// The same sample, with the lower of its two limits.
+    pub fn tightest(self) -> MemorySample {
+        if self.machine_limit < self.limit { self.of_machine() } else { self }
+    }
+
     fn reserve(self) -> i64 {
         (40 * MIB + self.limit / 16).min(self.limit / 16 * 5)
     }
@@ -96,7 +113,7 @@ mod tests {
     use super::*;
 
     fn with_limit(mebibytes: i64) -> MemorySample {
-        MemorySample { limit: mebibytes * MIB, is_limited: true, resident: 0 }
+        MemorySample::with_limit(mebibytes * MIB)
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! Apache ZooKeeper and earlier releases ignore these bytes. Source: `docs/spec/guard.md` 5.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use oxkeeper_proto::ServerId;
@@ -21,8 +22,10 @@ const MEMORY_TICKS: u64 = 30;
 /// The memory and the disk level of a member or of the ensemble, each with the member that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resources {
-    /// The thresholds are those for the live bytes of the state.
+    /// The thresholds for the live bytes of the state that follow from a member's own limit.
     pub memory: (ServerId, Thresholds),
+    /// The same for the available memory of a machine. Oxkeeper 0.4.0 does not report it.
+    pub machine: Option<(ServerId, Thresholds)>,
     pub disk: (ServerId, Level),
 }
 
@@ -32,6 +35,7 @@ impl Resources {
         let thresholds = Thresholds { full: notice.full_bytes, margin: notice.margin_bytes };
         Resources {
             memory: (notice.memory_member, thresholds),
+            machine: notice.machine.map(|(id, full, margin)| (id, Thresholds { full, margin })),
             disk: (notice.disk_member, LEVELS[usize::from(notice.disk_level)]),
         }
     }
@@ -50,6 +54,7 @@ impl Resources {
             margin_bytes: self.memory.1.margin,
             disk_member: self.disk.0,
             disk_level: self.disk.1 as u8,
+            machine: self.machine.map(|(member, it)| (member, it.full, it.margin)),
             subtrees: subtrees.collect(),
             writers: ledger.map(|it| it.largest_writers(Notice::MAX_ACCOUNTS)).unwrap_or_default(),
         }
@@ -62,10 +67,10 @@ pub struct Voters {
     /// Their thresholds, each with the time of its notice in ms. A new leader begins with those that
     /// it had from the last one.
     memory: BTreeMap<ServerId, (Thresholds, u64)>,
-    /// Leader: their disk levels.
-    disks: BTreeMap<ServerId, Level>,
-    /// Learner: the ensemble's disk level, if the leader has a guard.
-    ensemble_disk: Option<(ServerId, Level)>,
+    /// Leader: the last notice of each.
+    learners: BTreeMap<ServerId, Resources>,
+    /// Learner: the resources of the ensemble, if the leader has a guard.
+    ensemble: Option<Resources>,
 }
 
 impl Voters {
@@ -74,11 +79,11 @@ impl Voters {
     pub fn update(&mut self, learner: Option<ServerId>, resources: Option<Resources>, now_ms: u64) {
         let is_other = |member: &ServerId| learner.is_some_and(|learner| learner != *member);
         self.memory.retain(|member, _| is_other(member));
-        self.disks.retain(|member, _| is_other(member));
-        self.ensemble_disk = resources.filter(|_| learner.is_none()).map(|it| it.disk);
-        if let Some(Resources { memory: (smallest, thresholds), disk: (_, level) }) = resources {
+        self.learners.retain(|member, _| is_other(member));
+        self.ensemble = if learner.is_none() { resources } else { None };
+        if let Some(resources @ Resources { memory: (smallest, thresholds), .. }) = resources {
             self.memory.insert(learner.unwrap_or(smallest), (thresholds, now_ms));
-            self.disks.extend(learner.map(|learner| (learner, level)));
+            self.learners.extend(learner.map(|learner| (learner, resources)));
         }
     }
 
@@ -87,7 +92,7 @@ impl Voters {
         self.memory.retain(|member, (_, at_ms)| {
             now_ms <= *at_ms + MEMORY_TICKS * tick_ms && is_other_voter(*member)
         });
-        self.disks.retain(|member, _| self.memory.contains_key(member));
+        self.learners.retain(|member, _| self.memory.contains_key(member));
     }
 
     /// The resources by which a server with the resources `own` judges writes. `leader` is its
@@ -95,20 +100,35 @@ impl Voters {
     pub fn deciding(&self, own: Resources, leader: Option<&Zab>) -> Resources {
         let others = self.memory.iter().map(|(member, (thresholds, _))| (*member, *thresholds));
         let memory = [own.memory].into_iter().chain(others).min_by_key(|(_, it)| it.short());
-        let disk = leader.map_or(self.ensemble_disk, |zab| self.disk_of_quorum(own.disk, zab));
-        Resources { memory: memory.unwrap_or(own.memory), disk: disk.unwrap_or(own.disk) }
+        let (machine, disk) = match leader {
+            None => (self.ensemble.and_then(|it| it.machine), self.ensemble.map(|it| it.disk)),
+            Some(zab) => (
+                self.of_quorum(own, zab, |it| it.machine, |it| Reverse(it.short())),
+                self.of_quorum(own, zab, |it| Some(it.disk), |level| level),
+            ),
+        };
+        let (memory, disk) = (memory.unwrap_or(own.memory), disk.unwrap_or(own.disk));
+        Resources { memory, machine: machine.or(own.machine), disk }
     }
 
-    /// The best level that a quorum of the connected voters has. Other programs can fill a single
-    /// disk, and the ensemble serves on without that member. An unknown disk counts as the leader's.
-    fn disk_of_quorum(&self, own: (ServerId, Level), zab: &Zab) -> Option<(ServerId, Level)> {
-        let level_of = |member| self.disks.get(&member).copied().unwrap_or(own.1);
-        let is_enough =
-            |level| zab.members().is_quorum(|it| zab.follows_now(it) && level_of(it) <= level);
-        let all =
-            [own].into_iter().chain(self.disks.iter().map(|(member, level)| (*member, *level)));
-        all.filter(|(member, level)| zab.follows_now(*member) && is_enough(*level))
-            .min_by_key(|(_, level)| *level)
+    /// The best `value` that a quorum of the connected voters has, by its lowest `rank`. Other
+    /// programs can fill a single disk or machine, and the ensemble serves on without that member.
+    /// An unknown value counts as the leader's.
+    fn of_quorum<T: Copy, R: Ord>(
+        &self,
+        own: Resources,
+        zab: &Zab,
+        value: impl Fn(Resources) -> Option<(ServerId, T)>,
+        rank: impl Fn(T) -> R,
+    ) -> Option<(ServerId, T)> {
+        let own = value(own)?;
+        let of = |member| self.learners.get(&member).and_then(|it| value(*it)).unwrap_or(own);
+        let is_enough = |best| {
+            zab.members().is_quorum(|it| zab.follows_now(it) && rank(of(it).1) <= rank(best))
+        };
+        let all = [own].into_iter().chain(self.learners.values().filter_map(|it| value(*it)));
+        all.filter(|(member, it)| zab.follows_now(*member) && is_enough(*it))
+            .min_by_key(|(_, it)| rank(*it))
     }
 }
 
@@ -116,12 +136,17 @@ impl Voters {
 mod tests {
     use super::*;
 
-    const SMALL: Resources =
-        Resources { memory: (2, Thresholds { full: -5, margin: 9 }), disk: (2, Level::Full) };
+    const SMALL: Resources = Resources {
+        memory: (2, Thresholds { full: -5, margin: 9 }),
+        machine: Some((3, Thresholds { full: 70, margin: 8 })),
+        disk: (2, Level::Full),
+    };
 
     #[test]
     fn a_notice_carries_the_resources_of_a_member_with_or_without_a_memory_limit() {
-        for resources in [SMALL, Resources { memory: (2, Thresholds::NONE), ..SMALL }] {
+        for resources in
+            [SMALL, Resources { memory: (2, Thresholds::NONE), machine: None, ..SMALL }]
+        {
             let mut data = Vec::new();
             resources.notice(None).encode(&mut data);
             assert_eq!(Notice::of(&data).as_ref().map(Resources::of), Some(resources));
@@ -130,7 +155,7 @@ mod tests {
 
     #[test]
     fn the_memory_of_a_dead_voter_counts_only_for_a_while() {
-        let own = Resources { memory: (1, Thresholds::NONE), disk: (1, Level::Normal) };
+        let own = Resources { memory: (1, Thresholds::NONE), ..SMALL };
         let mut voters = Voters::default();
         voters.update(Some(2), Some(SMALL), 0);
         let smallest = [MEMORY_TICKS, MEMORY_TICKS + 1].map(|now_ms| {

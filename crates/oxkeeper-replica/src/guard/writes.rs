@@ -2,30 +2,41 @@
 //!
 //! Source: `docs/spec/guard.md` 3.
 
-use oxkeeper_proto::SessionId;
-use oxkeeper_state::State;
-use oxkeeper_state::memory::{NEW_SUBTREES, Thresholds};
+use oxkeeper_state::memory::Thresholds;
 use oxkeeper_state::prepare::Growth;
 
 use super::Level;
 
-/// A request of a lock recipe has at most this many bytes, and adds at most as many.
-const MAX_LOCK_BYTES: i64 = 2 << 10;
-/// A session may take locks while it has fewer ephemerals than this, however much it has grown.
-const FEW_EPHEMERALS: usize = 32;
-/// A session may take locks and create their parents until it has grown by this many bytes.
-const LITTLE_GROWTH: i64 = 32 << 10;
+/// The error for a forwarded write of up to this many bytes would take nearly as much log space.
+const SMALL_WRITE_BYTES: usize = 2 << 10;
 
-/// The reason why a write is refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Cause {
-    Disk,
-    /// The top-level znode with this name has had its share of the memory.
-    Subtree(String),
-    /// The session has had its share of the memory.
-    Writer,
-    /// Nearly the whole budget is used.
+/// The resource that a write does not get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource {
     Memory,
+    Disk,
+}
+
+/// What happens to a write that does not pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The write fails with BadArguments, from which many clients do not recover.
+    Refuse(Resource),
+    /// The connection is closed, from which all clients recover. Its session is no culprit.
+    Close(Resource),
+}
+
+/// The accounts of the session that writes.
+#[derive(Clone, Copy, Debug)]
+pub struct Writer {
+    /// Its growth in bytes since the memory became low.
+    pub grown: i64,
+    /// If the session began while the memory was short, the allowances that its host has used.
+    pub host_grown: Option<i64>,
+    /// Whether its allowance of log space covers this write.
+    pub may_log: bool,
+    /// Whether a learner has forwarded the write. The leader cannot close such a connection.
+    pub is_forwarded: bool,
 }
 
 /// The levels and thresholds by which writes are judged.
@@ -33,17 +44,20 @@ pub enum Cause {
 pub struct Rules {
     pub memory: Level,
     pub disk: Level,
-    /// The thresholds for the live bytes of the state.
+    /// The thresholds for the live bytes of the state: the lower of `limit`, and of those that
+    /// follow from the available memory of a quorum's machines.
     pub thresholds: Thresholds,
-    /// The live bytes when the level became full. The reserve for locks begins there, so that they
-    /// also work on a server that has started with too little memory.
+    /// The thresholds of the voter with the smallest limit.
+    pub limit: Thresholds,
+    /// The live bytes when `limit` became full. The bound on all allowances counts from there, so
+    /// that they also work on a server that has started with too little memory.
     pub full_since: Option<i64>,
 }
 
 impl Default for Rules {
     fn default() -> Rules {
-        let (memory, disk) = Default::default();
-        Rules { memory, disk, thresholds: Thresholds::NONE, full_since: None }
+        let ((memory, disk), none) = (Default::default(), Thresholds::NONE);
+        Rules { memory, disk, thresholds: none, limit: none, full_since: None }
     }
 }
 
@@ -54,57 +68,53 @@ impl Rules {
         Level::Short <= self.memory.max(self.disk)
     }
 
-    /// Returns why a request of `len` bytes with the effect `growth` must be refused, if it must.
-    pub fn refusal(
+    /// Whether the allowances of all sessions together have reached their bound, `times` over.
+    pub fn are_allowances_spent(&self, used: i64, times: i64) -> bool {
+        self.full_since.is_some_and(|since| times * (self.limit.margin / 4) <= used - since)
+    }
+
+    /// Whether a host that has grown by `bytes` has had its share.
+    pub fn is_above_host_share(&self, bytes: i64, used: i64) -> bool {
+        let share = self.thresholds.share(used).max(8 * self.thresholds.allowance());
+        Level::Short <= self.memory && share <= bytes
+    }
+
+    /// Judges a request of `len` bytes with the effect `growth`, while `used` bytes are live.
+    pub fn verdict(
         &self,
-        state: &State,
-        session: SessionId,
+        used: i64,
+        writer: Writer,
         len: usize,
         growth: &Growth,
-    ) -> Option<Cause> {
-        if !growth.stores {
-            // Checks are logged too, and the holders of locks send them for as long as they run.
-            return (growth.only_checks && self.disk == Level::Full).then_some(Cause::Disk);
+    ) -> Option<Verdict> {
+        // A check changes nothing, and the holder of a lock knows what its failure means.
+        if !writer.may_log || self.disk == Level::Full && growth.only_checks {
+            return Some(Verdict::Refuse(Resource::Disk));
         }
-        let of_subtree = |name| state.ledger().map_or(0, |ledger| ledger.of_subtree(name));
-        let of_writer = state.ledger().map_or(0, |ledger| ledger.of_writer(session));
-        let has_few =
-            !growth.adds_persistent && state.ephemerals_count_of(session) < FEW_EPHEMERALS;
-        let is_little = growth.bytes().max(len as i64) <= MAX_LOCK_BYTES;
-        let is_lock = is_little && !growth.stores_data && (has_few || of_writer < LITTLE_GROWTH);
-        if self.disk == Level::Full || self.disk == Level::Short && !is_lock {
-            return Some(Cause::Disk);
+        // Even a culprit may rewrite its znodes while some budget is left for their stats.
+        let bytes = growth.bytes + if self.memory == Level::Full { growth.stat_bytes } else { 0 };
+        let grows = Level::Short <= self.memory && 0 < bytes;
+        let max_bytes = match writer.host_grown {
+            Some(_) => self.thresholds.allowance(),
+            None => self.thresholds.culprit_bytes(used),
+        };
+        if grows && max_bytes < writer.grown + bytes {
+            return Some(Verdict::Refuse(Resource::Memory));
         }
-        if self.memory < Level::Short {
-            return None;
+        let lacks_disk = self.disk == Level::Full && growth.stores;
+        if writer.is_forwarded {
+            // A learner with this guard closes the connection long before these limits.
+            if lacks_disk && SMALL_WRITE_BYTES < len {
+                return Some(Verdict::Refuse(Resource::Disk));
+            }
+            let lacks_memory = grows && self.are_allowances_spent(used, 2);
+            return lacks_memory.then_some(Verdict::Refuse(Resource::Memory));
         }
-
-        let (Thresholds { full, margin }, used) = (self.thresholds, state.live_bytes());
-        let share = self.thresholds.share(used);
-        let has_room = margin / 3 < full - used;
-        let reserve_used = self.full_since.map_or(0, |since| used - since);
-        let has_reserve = reserve_used < margin / 4;
-        if growth.bytes() <= 0 {
-            let passes = !growth.expands_stat
-                || has_room
-                || has_reserve && of_writer < share.max(LITTLE_GROWTH);
-            return (!passes).then_some(Cause::Memory);
+        if lacks_disk {
+            return Some(Verdict::Close(Resource::Disk));
         }
-        let mut growing = growth.subtrees.iter().filter(|(_, bytes)| **bytes > 0);
-        // A leak can look like locks. Its subtree loses them before the others lose their room.
-        let small = if reserve_used < margin / 8 { margin / 16 } else { margin / 1024 };
-        let is_small = growing.clone().all(|(name, _)| of_subtree(name) < small);
-        // A leak directly below the root must not keep other applications from starting.
-        let starts_subtree = is_little
-            && of_writer < share / 4
-            && growing.clone().all(|(name, _)| name == NEW_SUBTREES);
-        if (is_lock || starts_subtree) && has_room || is_lock && is_small && has_reserve {
-            return None;
-        }
-        match growing.find(|(name, bytes)| share < of_subtree(name) + **bytes) {
-            _ if self.memory == Level::Full => Some(Cause::Memory),
-            Some((name, _)) => Some(Cause::Subtree(name.clone())),
-            None => (share < of_writer + growth.bytes()).then_some(Cause::Writer),
-        }
+        let is_spent = self.are_allowances_spent(used, 1)
+            || writer.host_grown.is_some_and(|bytes| self.is_above_host_share(bytes, used));
+        (grows && is_spent).then_some(Verdict::Close(Resource::Memory))
     }
 }

@@ -1,22 +1,21 @@
-//! Keeps the [guard](crate::guard)'s levels up to date, and asks it about writes and new sessions.
+//! Keeps the [guard](crate::guard)'s levels up to date, and exchanges them with the other members.
 
+mod decisions;
 mod reporting;
 
 use oxkeeper_proto::extensions::{Notice, UNSOLICITED};
-use oxkeeper_proto::{OpCode, ServerId, SessionId};
+use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::memory::{SESSION_BYTES, Thresholds};
-use oxkeeper_state::prepare::Growth;
 use oxkeeper_zab::Zab;
 
-use super::proposals::Requester;
 use super::{Now, Output, Replica};
-use crate::client::Client;
-use crate::guard::allowances::{Allowances, Spender};
+use crate::guard::allowances::Allowances;
 use crate::guard::budget::proposal_window;
-use crate::guard::hosts::{self, Hosts};
+use crate::guard::hosts::Hosts;
 use crate::guard::members::{Resources, Voters};
-use crate::guard::writes::{Cause, Rules};
+use crate::guard::recovery::Recovery;
+use crate::guard::writes::Rules;
 use crate::guard::{Level, MemorySample, MemoryUse, Mode, Shortage, Status};
 
 /// The number of counted sessions that one measurement checks for their end.
@@ -26,7 +25,14 @@ const SESSION_CHECKS: usize = 4096;
 #[derive(Debug, Default)]
 pub(super) struct Guarding {
     status: Status,
+    /// The last measurement, by this server's own limit and by its machine, each with its overhead.
+    samples: Option<[(MemorySample, i64); 2]>,
     rules: Rules,
+    /// The level by the voters' own limits alone.
+    limit_level: Level,
+    /// The last applied zxid when the memory became short, for as long as it is.
+    short_since: Option<Zxid>,
+    recovery: Recovery,
     voters: Voters,
     allowances: Allowances,
     /// Present while the memory is low.
@@ -54,19 +60,16 @@ impl Guarding {
         self.window.is_some_and(|window| window < bytes)
     }
 
-    /// Whether a request of `len` bytes may take log space. On a short disk, `spender` pays for it.
-    fn may_log(&mut self, spender: Spender, len: usize, now: Now) -> bool {
-        self.rules.disk < Level::Short || self.allowances.spend(spender, len, now.mono_ms)
-    }
-
-    /// This server's thresholds for one kind of use, which has `bytes` now.
-    fn own_thresholds(&self, bytes: i64) -> Thresholds {
-        let Status { sample, used, .. } = self.status;
-        sample.map_or(Thresholds::NONE, |it| it.thresholds().without(used.total() - bytes))
+    /// This server's thresholds by its own limit and by its machine, for one kind of use that has
+    /// `bytes` now.
+    fn own_thresholds(&self, bytes: i64) -> [Thresholds; 2] {
+        let others = self.status.used.live() - bytes;
+        self.samples.map_or([Thresholds::NONE; 2], |samples| {
+            samples.map(|(sample, overhead)| sample.thresholds().without(others + overhead))
+        })
     }
 }
 
-// Levels.
 impl Replica {
     pub(super) fn on_disk_level(&mut self, now: Now, level: Level, out: &mut Vec<Output>) {
         let earlier = std::mem::replace(&mut self.guarding.status.disk.own_level, level);
@@ -79,13 +82,17 @@ impl Replica {
 
     pub(super) fn on_memory_sample(&mut self, now: Now, sample: MemorySample) {
         // While a member synchronizes, its resident memory includes a tree that it does not count.
-        let overhead =
-            if self.is_serving() { sample.overhead(self.memory_use().live()) } else { 0 };
+        let (is_serving, live) = (self.is_serving(), self.memory_use().live());
+        let measured = |it: MemorySample| (it, if is_serving { it.overhead(live) } else { 0 });
+        self.guarding.samples = Some([sample, sample.of_machine()].map(measured));
+        let (tightest, overhead) = measured(sample.tightest());
         let status = &mut self.guarding.status;
-        (status.sample, status.used.overhead) = (Some(sample), overhead);
+        status.sample = Some(MemorySample { is_limited: sample.is_limited, ..tightest });
+        status.used.overhead = overhead;
         self.forget_ended_sessions(SESSION_CHECKS);
         self.guarding.allowances.forget_paid(now.mono_ms);
         self.update_guard(now);
+        self.disconnect_refused_clients(now);
     }
 
     #[inline]
@@ -97,23 +104,29 @@ impl Replica {
 
     /// Counts the memory, finds the levels, and passes them to all that act on them.
     pub(super) fn update_guard(&mut self, now: Now) {
+        self.charge_hosts();
         let (used, state_bytes) = (self.memory_use(), self.shared.state.read().live_bytes());
         (self.guarding.status.used, self.guarding.state_bytes) = (used, state_bytes);
         let (settings, zab) = (&self.shared.settings, self.sequencer.zab());
         let is_other_voter =
             |id| id != settings.server && zab.is_some_and(|it| it.members().is_voter(id));
         self.guarding.voters.expire(now.mono_ms, settings.tick_ms, is_other_voter);
-        let Resources { memory: (smallest, thresholds), disk: (shortest, disk) } =
+        let Resources { memory: limit, machine, disk: (shortest, disk) } =
             self.deciding_resources();
-        let (own_thresholds, sessions) =
-            (self.guarding.own_thresholds(state_bytes), self.session_count());
+        let (smallest, thresholds) =
+            machine.filter(|(_, it)| it.short() < limit.1.short()).unwrap_or(limit);
+        let [own_limit, own_machine] = self.guarding.own_thresholds(state_bytes);
+        let (limit, sessions) = (limit.1, self.session_count());
 
         let (guarding, shared) = (&mut self.guarding, &self.shared);
-        let Guarding { status, rules, .. } = guarding;
-        let own_level = status.memory.own_level.next(own_thresholds, state_bytes);
-        let level = rules.memory.next(thresholds, state_bytes).max(own_level);
-        let full_since = (level == Level::Full).then(|| rules.full_since.unwrap_or(state_bytes));
-        *rules = Rules { memory: level, disk, thresholds, full_since };
+        let Guarding { status, rules, limit_level, .. } = guarding;
+        let own_level = status.memory.own_level.next(own_limit.min(own_machine), state_bytes);
+        *limit_level = limit_level.next(limit, state_bytes);
+        let level = rules.memory.next(thresholds, state_bytes).max(*limit_level);
+        let full_since =
+            (*limit_level == Level::Full).then(|| rules.full_since.unwrap_or(state_bytes));
+        *rules = Rules { memory: level, disk, thresholds, limit, full_since };
+        status.is_exhausted = disk == Level::Full || rules.are_allowances_spent(state_bytes, 1);
         let shortage = |level, own_level, member| {
             let member = (Level::Normal < level && zab.is_some()).then_some(member);
             Shortage { level, own_level, member }
@@ -126,14 +139,20 @@ impl Replica {
         if shared.state.read().ledger().is_some() != needs_ledger {
             shared.state.write().keep_ledger(needs_ledger);
         }
+        guarding.short_since = (Level::Short <= level)
+            .then(|| guarding.short_since.unwrap_or_else(|| shared.state.read().last_zxid()));
         let hosts = guarding.hosts.take();
         guarding.hosts =
             (Level::Low <= level).then(|| hosts.unwrap_or_else(|| Hosts::new(sessions)));
         guarding.window = is_enforced.then(|| proposal_window(thresholds, state_bytes));
         guarding.is_outdated = false;
-        let for_watches = guarding.own_thresholds(used.watches + used.connections);
-        shared.watches.lock().set_thresholds(for_watches, is_enforced);
+        let [own, machine] = guarding.own_thresholds(used.watches + used.connections);
+        shared.watches.lock().set_thresholds(own, machine, is_enforced);
+        let was_refusing = shared.guard.is_refusing();
         shared.guard.publish(guarding.status, is_enforced);
+        if was_refusing || shared.guard.is_refusing() {
+            guarding.recovery.note_shortage(now.mono_ms);
+        }
         let output_bytes = shared.settings.limits.unsent_output_bytes;
         shared.output_budget.set_limit(shared.guard.fit(output_bytes));
         if !self.has_dropped_tree() {
@@ -161,8 +180,10 @@ impl Replica {
 
     fn own_resources(&self) -> Resources {
         let (me, guarding) = (self.shared.settings.server, &self.guarding);
+        let [own, machine] = guarding.own_thresholds(guarding.state_bytes);
         Resources {
-            memory: (me, guarding.own_thresholds(guarding.state_bytes)),
+            memory: (me, own),
+            machine: Some((me, machine)),
             disk: (me, guarding.status.disk.own_level),
         }
     }
@@ -195,100 +216,5 @@ impl Replica {
         {
             ledger.adopt(&subtrees, &writers);
         }
-    }
-}
-
-// Decisions.
-impl Replica {
-    /// Returns the effect of a write if the guard refuses it. A forwarded write has no `client`.
-    #[inline]
-    pub(super) fn refused_growth(
-        &mut self,
-        now: Now,
-        from: Requester<'_>,
-        client: Option<&Client>,
-        op: i32,
-        body: &[u8],
-    ) -> Option<Growth> {
-        if self.guarding.rules.apply() {
-            self.judge_write(now, from, client, op, body)
-        } else {
-            None
-        }
-    }
-
-    #[cold]
-    fn judge_write(
-        &mut self,
-        now: Now,
-        from: Requester<'_>,
-        client: Option<&Client>,
-        op: i32,
-        body: &[u8],
-    ) -> Option<Growth> {
-        let mode = self.shared.guard.mode();
-        if mode == Mode::Off || from.ids.iter().any(|id| id.scheme == "super") {
-            return None;
-        }
-        let state = self.shared.state.read();
-        let growth = Growth::of(&state, &self.shared.settings.auth, op, body, from.ids);
-        let cause = self.guarding.rules.refusal(&state, from.session, body.len(), &growth);
-        drop(state);
-        let cause = cause.or_else(|| {
-            let is_free = !growth.stores && !growth.may_fail && growth.bytes() < 0
-                || [OpCode::CloseSession, OpCode::CreateSession, OpCode::Reconfig]
-                    .map(OpCode::code)
-                    .contains(&op);
-            let spender = Spender::Session(from.session);
-            (!is_free && !self.guarding.may_log(spender, body.len(), now)).then_some(Cause::Disk)
-        })?;
-        self.report_refused_write(now, from.session, client, op, (&growth, cause));
-        (mode == Mode::Enforce).then_some(growth)
-    }
-
-    /// Whether the client's host may have the new `session`, which is then counted.
-    pub(super) fn admits_session(&mut self, now: Now, client: &Client, session: SessionId) -> bool {
-        if self.guarding.hosts.is_none() && !self.guarding.rules.apply() {
-            return true;
-        }
-        // Checking more sessions than are added keeps the ended ones few.
-        self.forget_ended_sessions(8);
-        let (host, mode) = (client.peer.ip(), self.shared.guard.mode());
-        let grown =
-            self.guarding.hosts.as_ref().map_or(0, |it| it.growth(host, self.session_count()));
-        let reason = if self.is_host_refused(grown) {
-            Some("the memory is short and its host has had its share")
-        } else {
-            let fits =
-                self.makes_local_sessions() || self.guarding.may_log(Spender::Host(host), 0, now);
-            (!fits).then_some("a disk is nearly full and its host opens many sessions")
-        };
-        if let Some(reason) = reason.filter(|_| mode != Mode::Off) {
-            self.report_refused_session(now, client, reason);
-            if mode == Mode::Enforce {
-                return false;
-            }
-        }
-        self.guarding.hosts.iter_mut().for_each(|hosts| hosts.add(session, host));
-        true
-    }
-
-    fn is_host_refused(&self, grown: i64) -> bool {
-        hosts::MIN_SHARE <= grown && self.is_above_share(grown)
-    }
-
-    fn is_above_share(&self, grown: i64) -> bool {
-        let Guarding { rules, state_bytes, .. } = self.guarding;
-        Level::Short <= rules.memory && rules.thresholds.share(state_bytes) <= grown
-    }
-
-    fn forget_ended_sessions(&mut self, count: usize) {
-        let Some(hosts) = &mut self.guarding.hosts else { return };
-        let state = self.shared.state.read();
-        hosts.forget_ended(count, |id| {
-            state.session(id).is_some()
-                || self.local_sessions.contains(id)
-                || self.in_flight.contains(id)
-        });
     }
 }

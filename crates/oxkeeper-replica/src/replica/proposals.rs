@@ -128,7 +128,7 @@ impl Replica {
         let mut from = Requester { session, cxid, ids: request.ids(), check };
         // The learner may have no guard, or may not have applied the latest writes yet.
         if check.any.is_ok()
-            && self.refused_growth(now, from, None, request.op, request.body()).is_some()
+            && self.guard_verdict(now, from, None, request.op, request.body()).is_some()
         {
             let zxid = self.sequencer.next_zxid().map(|zxid| zxid.0);
             tracing::trace!(target: "guard", zxid, "Refused a forwarded write");

@@ -15,6 +15,7 @@ use super::protocol::request_packet;
 use super::work::{Answer, ClientRequest, refused_outcome};
 use super::{Now, Output, Replica, Sequencer, Serving};
 use crate::client::Client;
+use crate::guard::writes::Verdict;
 
 impl Replica {
     /// Whether a write or sync of this connection may run. If not, the connection is closed, now or
@@ -49,9 +50,12 @@ impl Replica {
             return self.on_transfer_request(now, client, xid, &request, out);
         }
         let from = Requester { session, cxid: xid, ids: &request.ids, ..Requester::SERVER };
-        if let Some(Growth { operations, .. }) =
-            self.refused_growth(now, from, Some(&client), op, &request.body)
+        if let Some((verdict, Growth { operations, .. })) =
+            self.guard_verdict(now, from, Some(&client), op, &request.body)
         {
+            if let Verdict::Close(_) = verdict {
+                return self.close_for_guard(&client);
+            }
             tracing::trace!(target: "guard", connection = client.id, xid, "Refused a write");
             self.audit_write(session, &client, request, refused_outcome(operations));
             return self.decide(now, client, xid, Answer::Refused { operations });

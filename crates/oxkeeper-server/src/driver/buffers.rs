@@ -31,7 +31,8 @@ pub struct BufferLimits {
 impl BufferLimits {
     /// Returns the limits for a server in this process.
     pub fn of(config: &ServerConfig) -> BufferLimits {
-        let memory = MEMORY.and_then(|bytes| usize::try_from(bytes).ok());
+        let memory = MEMORY.iter().copied().chain(config.memory_limit()).min();
+        let memory = memory.and_then(|bytes| usize::try_from(bytes).ok());
         BufferLimits::within(memory.unwrap_or(usize::MAX), config.max_record())
     }
 

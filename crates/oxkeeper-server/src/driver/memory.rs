@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use oxkeeper_host::{heap, memory};
+use oxkeeper_host::{heap, machine, memory};
 use oxkeeper_replica::guard::{MemorySample, Mode};
 use oxkeeper_replica::{Input, Shared};
 use tokio::task::spawn_blocking;
@@ -23,11 +23,21 @@ const PAUSE_FACTOR: u32 = 100;
 /// With fewer bytes than this beside the data, large buffers are no longer kept for reuse. That is
 /// slower, but the heaps of all threads would otherwise keep tens of MiB.
 const SMALL_REST: i64 = 256 << 20;
+/// Maximum number of steps by which one reclaim continues the compaction of the tree.
+const COMPACTION_STEPS: usize = 256;
 
-/// Measures the memory. Returns `None` on a system that does not tell its size.
-pub fn sample() -> Option<MemorySample> {
-    let (limit, is_limited) = memory::current_limit()?;
-    Some(MemorySample { limit: limit.min(1 << 50) as i64, is_limited, resident: resident() })
+/// Measures the memory of a server whose `oxkeeper.memoryLimit` is `setting`. Returns `None` on a
+/// system that does not tell its size.
+pub fn sample(setting: Option<u64>) -> Option<MemorySample> {
+    let (headroom, total) = (memory::headroom(), machine::total_memory()?);
+    let limit = headroom.in_groups.into_iter().chain(setting).fold(total, u64::min);
+    let bytes = |bytes: u64| bytes.min(1 << 50) as i64;
+    Some(MemorySample {
+        limit: bytes(limit),
+        machine_limit: bytes(headroom.on_machine.unwrap_or(total)),
+        is_limited: limit < total,
+        resident: bytes(headroom.resident),
+    })
 }
 
 fn resident() -> i64 {
@@ -38,6 +48,7 @@ fn resident() -> i64 {
 /// calls `resize` with each one, for the buffers that the replica does not know.
 pub async fn measure(
     mut last: MemorySample,
+    setting: Option<u64>,
     shared: Arc<Shared>,
     mailbox: Arc<Mailbox<Event>>,
     resize: impl Fn(&Shared),
@@ -47,37 +58,42 @@ pub async fn measure(
     let mut remaining = 0;
     let mut unmaps = false;
     loop {
-        sleep(if last.resident < last.limit / 4 { INTERVAL } else { SHORT_INTERVAL }).await;
+        sleep(if last.resident < last.tightest().limit / 4 { INTERVAL } else { SHORT_INTERVAL })
+            .await;
         if INTERVAL <= limit_read_at.elapsed() {
-            (last, limit_read_at) = (sample().unwrap_or(last), Instant::now());
+            (last, limit_read_at) = (sample(setting).unwrap_or(last), Instant::now());
         } else {
             last.resident = resident();
         }
-        let live = shared.guard.status().used.live();
-        if !unmaps && last.limit - live < live.min(SMALL_REST) {
+        let (live, limit) = (shared.guard.status().used.live(), last.tightest().limit);
+        if !unmaps && limit - live < live.min(SMALL_REST) {
             unmaps = true;
             heap::unmap_blocks_from(128 << 10);
         }
-        let overhead = last.overhead(live);
+        let overhead = last.tightest().overhead(live);
         remaining = overhead.min(remaining);
-        let is_urgent =
-            last.limit / 3 * 2 < last.resident && remaining + last.limit / 32 < overhead;
-        let is_due =
-            overhead > 0 && last.limit / 3 < last.resident && pause_until <= Instant::now();
+        let is_urgent = limit / 3 * 2 < last.resident && remaining + limit / 32 < overhead;
+        let is_due = overhead > 0 && limit / 3 < last.resident && pause_until <= Instant::now();
         if (is_urgent || is_due) && shared.guard.mode() != Mode::Off {
             let (started, shared) = (Instant::now(), shared.clone());
             let _ = spawn_blocking(move || reclaim(&shared)).await;
             pause_until = Instant::now() + INTERVAL.max(started.elapsed() * PAUSE_FACTOR);
             last.resident = resident();
-            remaining = last.overhead(live);
+            remaining = last.tightest().overhead(live);
         }
         mailbox.push(Event::input(Input::Memory(last)));
         resize(&shared);
     }
 }
 
-/// Frees the slots of deleted znodes and watches, and the allocator's unused pages.
+/// Frees sparse pages, the slots of deleted znodes and watches, and the allocator's unused pages.
 fn reclaim(shared: &Shared) {
+    for _ in 0..COMPACTION_STEPS {
+        if !shared.state.write().tree.continue_compaction() {
+            break;
+        }
+        std::thread::yield_now();
+    }
     shared.state.write().tree.shrink();
     shared.watches.lock().shrink();
     heap::give_back_free_memory();

@@ -237,11 +237,12 @@ impl Prepared {
         let (limits, commands) = (config.clients.clone(), inspector.clone());
         let max_parked = BufferLimits::of(config).parked();
         let parked = Pool::new(max_parked);
-        if let Some(sample) = memory::sample() {
+        if let Some(sample) = memory::sample(config.memory_limit()) {
             mailbox.push(Event::input(Input::Memory(sample)));
             let parked = parked.clone();
             let resize = move |shared: &Shared| parked.set_limit(shared.guard.fit(max_parked));
-            tokio::spawn(memory::measure(sample, shared.clone(), mailbox.clone(), resize));
+            let setting = config.memory_limit();
+            tokio::spawn(memory::measure(sample, setting, shared.clone(), mailbox.clone(), resize));
         }
         let events = node.replica().events().clone();
         let port = ClientPort::new(

@@ -216,10 +216,10 @@ impl World<'_> {
         if served {
             self.follow_set_watches(server, id, &client);
             let mut resume_us = progress.pause.and_then(Pause::until_us);
-            if progress.pause.and_then(Pause::limit) == Some(Limit::Fairness)
+            if matches!(progress.pause.and_then(Pause::limit), Some(Limit::Fairness | Limit::Guard))
                 && let Some(at_us) = resume_us.take()
             {
-                // The checks of rate limits do not apply, because a reply also ends this pause.
+                // The checks of rate limits do not apply, because other events also end these pauses.
                 let delay = (at_us.div_ceil(1000) - mono_ms) * 1000;
                 self.after(delay, Event::ClientTask { conn: id });
             }
@@ -306,13 +306,17 @@ impl World<'_> {
             self.summary.count_event("pipelined read closed by an ending session");
             return Ok(());
         }
+        if self.checks.clients.shortages.explain_close(id) {
+            self.summary.count_event("connection closed by the guard");
+            return Ok(());
+        }
         let (session, checks) = (client.session(), &self.checks.clients);
         let silent_ms = self.clocks(server).mono_ms.saturating_sub(client.heard_ms());
         let has_reason = session == 0
             || *opened_at <= process.changed_at
             || process.shared.service() != Service::Full
-// `check_lease_disconnects` checks that the lease had a reason to end.
-|| *lease_disconnects < process.lease_disconnects()
+            // `check_lease_disconnects` checks that the lease had a reason to end.
+            || *lease_disconnects < process.lease_disconnects()
             || client.timeout_ms() as u64 <= silent_ms
             || self.controls.banned.contains(&session)
             || self.controls.sheddable.contains(&id)

@@ -278,7 +278,8 @@ impl World<'_> {
             Some(write) => checks.writes.is_refused(write),
             None => checks.shortages.may_refuse_watch(&sent.op, err),
         };
-        let (refusal, local_body) = is_refused.then(|| crate::guard::refusal_of(&sent.op)).unzip();
+        let (refusal, local_body) =
+            is_refused.then(|| crate::guard::refusal_of(&sent.op, err)).unzip();
         // The error of a request that the server answers without a transaction or a read.
         let local_error = match link.read_only && needs_quorum {
             true => Some(ErrorCode::NotReadOnly.code()),

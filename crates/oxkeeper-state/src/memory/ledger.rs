@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::{SessionId, Zxid};
 
+use super::subtree_of;
+
 /// The name of the account for the top-level znodes that are newer than the ledger, with all that
 /// is below them. It is the name of the root.
 pub const NEW_SUBTREES: &str = "";
@@ -14,13 +16,40 @@ pub const NEW_SUBTREES: &str = "";
 const MAX_ACCOUNTS: usize = 2048;
 /// Top-level znodes share an account if this many bytes of their names are equal.
 const MAX_NAME_BYTES: usize = 255;
+/// Growth is traced through this many levels below a top-level znode.
+const MAX_LEVELS: usize = 8;
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 struct Account {
     /// The growth since the subtree was smallest.
     bytes: i64,
     /// The highest value of `bytes`.
     peak: i64,
+    /// For each level below the top-level znode, the path that has grown most, and by how much more
+    /// than all others together. This is Boyer and Moore's majority vote.
+    leaders: Vec<(String, i64)>,
+}
+
+impl Account {
+    fn vote(&mut self, path: &str, bytes: i64) {
+        let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]).skip(2);
+        let mut prefixes = ends.take_while(|end| *end <= MAX_NAME_BYTES).map(|end| &path[..end]);
+        for level in 0..MAX_LEVELS {
+            let prefix = prefixes.next();
+            if self.leaders.len() == level {
+                let Some(prefix) = prefix else { return };
+                self.leaders.push((prefix.to_owned(), 0));
+            }
+            let (leader, lead) = &mut self.leaders[level];
+            *lead += if prefix == Some(leader.as_str()) { bytes } else { -bytes };
+            if let Some(prefix) = prefix
+                && *lead < 0
+                && 0 < bytes
+            {
+                (*leader, *lead) = (prefix.to_owned(), bytes.min(-*lead));
+            }
+        }
+    }
 }
 
 /// The growth of the state in bytes, by subtree and by session.
@@ -31,6 +60,10 @@ pub struct Ledger {
     /// A session is charged only for taking a subtree above its peak. Otherwise the producer of a
     /// steady queue would look like a leak.
     writers: BTreeMap<SessionId, i64>,
+    /// The zxid at which each session that is newer than the ledger began.
+    new_sessions: BTreeMap<SessionId, Zxid>,
+    /// See [`Ledger::take_charges`].
+    charges: Vec<(SessionId, i64)>,
     total: i64,
     has_adopted: bool,
 }
@@ -56,13 +89,36 @@ fn forget_smaller_half<K: Ord, V>(accounts: &mut BTreeMap<K, V>, bytes: impl Fn(
 
 impl Ledger {
     pub(super) fn new(since: Zxid) -> Ledger {
-        let (subtrees, writers) = Default::default();
-        Ledger { since, subtrees, writers, total: 0, has_adopted: false }
+        let (subtrees, writers, new_sessions, charges) = Default::default();
+        Ledger { since, subtrees, writers, new_sessions, charges, total: 0, has_adopted: false }
     }
 
     /// The growth below the top-level znode with this name.
     pub fn of_subtree(&self, name: &str) -> i64 {
         self.subtrees.get(key(name)).map_or(0, |account| account.bytes)
+    }
+
+    /// The deepest path that explains most of the growth below the top-level znode with this name.
+    pub fn deepest_path(&self, name: &str) -> String {
+        let deeper = self.subtrees.get(key(name)).and_then(|account| {
+            account.leaders.iter().take_while(|(_, lead)| account.bytes / 2 < *lead).last()
+        });
+        deeper.map_or_else(|| format!("/{name}"), |(path, _)| path.clone())
+    }
+
+    /// The growth of the whole tree.
+    pub fn total(&self) -> i64 {
+        self.total
+    }
+
+    /// Returns the growth that each session has caused since the last call, also if it has ended.
+    pub fn take_charges(&mut self) -> Vec<(SessionId, i64)> {
+        std::mem::take(&mut self.charges)
+    }
+
+    /// Whether [`Self::take_charges`] would return any.
+    pub fn has_charges(&self) -> bool {
+        !self.charges.is_empty()
     }
 
     /// The growth that a session has caused. Others may have deleted its znodes, so it is limited
@@ -98,20 +154,38 @@ impl Ledger {
         }
     }
 
-    /// Records a change below the top-level znode `name`, which was created at `czxid`.
-    pub(super) fn record(&mut self, name: &str, czxid: Option<i64>, writer: SessionId, bytes: i64) {
+    /// Records a change at `path`, whose top-level znode was created at `czxid`.
+    pub(super) fn record(&mut self, path: &str, czxid: Option<i64>, writer: SessionId, bytes: i64) {
+        let name = subtree_of(path);
         self.total = (self.total + bytes).max(0);
         let mut above_peak = self.add(name, bytes);
+        if let Some(account) = self.subtrees.get_mut(key(name)) {
+            account.vote(path, bytes);
+        }
         if czxid.is_some_and(|czxid| self.since.0 < czxid) {
             above_peak = above_peak.min(self.add(NEW_SUBTREES, bytes));
         }
         if above_peak > 0 {
             forget_smaller_half(&mut self.writers, |bytes| *bytes);
             *self.writers.entry(writer).or_default() += above_peak;
+            match self.charges.last_mut() {
+                Some((last, charged)) if *last == writer => *charged += above_peak,
+                _ => self.charges.push((writer, above_peak)),
+            }
         }
     }
 
+    /// The zxid at which a session began, if it is newer than the ledger.
+    pub fn beginning_of(&self, session: SessionId) -> Option<Zxid> {
+        self.new_sessions.get(&session).copied()
+    }
+
+    pub(crate) fn note_new_session(&mut self, session: SessionId, zxid: Zxid) {
+        self.new_sessions.insert(session, zxid);
+    }
+
     pub(crate) fn forget_writer(&mut self, session: SessionId) {
+        self.new_sessions.remove(&session);
         self.writers.remove(&session);
     }
 
@@ -137,19 +211,32 @@ mod tests {
     fn the_producer_of_a_steady_queue_does_not_grow() {
         let mut ledger = Ledger::new(Zxid(5));
         for _ in 0..100 {
-            ledger.record("queue", Some(1), 1, 100);
-            ledger.record("queue", Some(1), 2, -100);
-            ledger.record("leak", Some(2), 3, 10);
+            ledger.record("/queue", Some(1), 1, 100);
+            ledger.record("/queue", Some(1), 2, -100);
+            ledger.record("/leak", Some(2), 3, 10);
         }
         assert_eq!(ledger.largest_subtrees(9), [("leak", 1000)]);
         assert_eq!(ledger.largest_writers(9), [(3, 1000), (1, 100)]);
     }
 
     #[test]
+    fn the_deepest_path_that_explains_the_growth_is_named() {
+        let mut ledger = Ledger::new(Zxid(5));
+        for n in 0..100 {
+            ledger.record("/apps/billing/queue", Some(1), 1, 30);
+            ledger.record(&format!("/apps/reports/jobs/{n}"), Some(1), 2, 100);
+            ledger.record("/apps/billing/queue", Some(1), 1, -30);
+        }
+        assert_eq!(ledger.deepest_path("apps"), "/apps/reports/jobs");
+        (0..100).for_each(|n| ledger.record(&format!("/apps/{n}"), Some(1), 3, 100));
+        assert_eq!(ledger.deepest_path("apps"), "/apps");
+    }
+
+    #[test]
     fn endless_new_subtrees_add_up_and_do_not_displace_a_large_one() {
         let mut ledger = Ledger::new(Zxid(5));
-        ledger.record("leak", Some(1), 1, 500);
-        (10..10_010).for_each(|n| ledger.record(&n.to_string(), Some(n), n, 1));
+        ledger.record("/leak", Some(1), 1, 500);
+        (10..10_010).for_each(|n| ledger.record(&format!("/{n}"), Some(n), n, 1));
         assert_eq!(ledger.largest_subtrees(2), [(NEW_SUBTREES, 10_000), ("leak", 500)]);
         assert!(ledger.subtrees.len().max(ledger.writers.len()) <= MAX_ACCOUNTS);
     }

@@ -11,25 +11,22 @@ use oxkeeper_proto::keeper::KeeperWrite;
 
 use super::parse::{Operation, parse};
 use crate::auth::AuthSettings;
-use crate::memory::{subtree_of, subtree_of_parent};
+use crate::memory::{parent_of, subtree_of};
 use crate::{State, Tree, acl};
 
 /// The effect of one write request on the live bytes.
 #[derive(Debug, Default)]
 pub struct Growth {
-    /// The added bytes for each top-level znode, by its name. They are negative if it shrinks.
-    pub subtrees: BTreeMap<String, i64>,
+    /// The added bytes. They are negative if the state shrinks.
+    pub bytes: i64,
+    /// The further bytes of the stats that it expands, by changing znodes for the first time.
+    pub stat_bytes: i64,
+    /// The name of the top-level znode of its first change.
+    pub subtree: Option<String>,
     /// The number of operations, if the request is a multi.
     pub operations: Option<usize>,
     /// Whether it does more than to delete, to check, or to change sessions or members.
     pub stores: bool,
-    /// Whether it stores something that no lock recipe does. Those create only ephemerals and their
-    /// empty parents.
-    pub stores_data: bool,
-    /// Whether it adds a znode that outlives its session.
-    pub adds_persistent: bool,
-    /// Whether it is the first change of some znode, whose stat then takes more memory.
-    pub expands_stat: bool,
     /// Whether it deletes a znode that is missing, has another version, or has children left.
     pub may_fail: bool,
     /// Whether it consists only of checks, like the write with which a holder confirms its lock.
@@ -44,11 +41,6 @@ impl Growth {
         let mut estimate = Estimate { state, auth, ids, growth, changed, acl_bytes: 0 };
         estimate.operation(&operation);
         Growth { only_checks: only_checks(&operation), ..estimate.growth }
-    }
-
-    /// The added bytes of all subtrees together.
-    pub fn bytes(&self) -> i64 {
-        self.subtrees.values().sum()
     }
 }
 
@@ -130,10 +122,9 @@ impl<'a> Estimate<'a> {
         acl: Option<&[AclEntry<'_>]>,
         flags: i32,
     ) {
-        let (is_ephemeral, is_sequential) = (matches!(flags, 1 | 3), matches!(flags, 2 | 3 | 6));
+        let is_sequential = matches!(flags, 2 | 3 | 6);
         let len = data.map_or(0, <[u8]>::len);
         self.growth.stores = true;
-        self.growth.stores_data |= !is_ephemeral && (is_sequential || len > 0);
         if !is_sequential {
             // Applications rely on NodeExists when they make sure that a path exists.
             if self.data_len(path).is_some() {
@@ -141,9 +132,8 @@ impl<'a> Estimate<'a> {
             }
             self.changed.insert(path, Some(len));
         }
-        self.growth.adds_persistent |= !is_ephemeral;
         let added = znode_bytes(path, len) + self.added_acl_bytes(acl);
-        self.add(subtree_of_parent(path), added, 0);
+        self.add(parent_of(path), added, 0);
     }
 
     fn set_data(&mut self, path: &'a str, len: usize) {
@@ -154,9 +144,9 @@ impl<'a> Estimate<'a> {
 
     fn rewrite(&mut self, path: &str, added: usize, freed: usize) {
         let tree = &self.state.tree;
-        (self.growth.stores, self.growth.stores_data) = (true, true);
-        self.growth.expands_stat |= tree.lookup(path).is_some_and(|it| tree.has_short_stat(it));
-        self.add(subtree_of(path), added, freed);
+        self.growth.stores = true;
+        self.growth.stat_bytes += tree.lookup(path).map_or(0, |node| tree.stat_growth(node)) as i64;
+        self.add(path, added, freed);
     }
 
     fn can_delete(&self, path: &str, version: i32, max_children: usize) -> bool {
@@ -168,7 +158,7 @@ impl<'a> Estimate<'a> {
 
     fn delete(&mut self, path: &'a str) {
         let freed = self.data_len(path).map_or(0, |len| znode_bytes(path, len));
-        self.add(subtree_of_parent(path), 0, freed);
+        self.add(parent_of(path), 0, freed);
         self.changed.insert(path, None);
     }
 
@@ -196,7 +186,8 @@ impl<'a> Estimate<'a> {
         }
     }
 
-    fn add(&mut self, subtree: &str, added: usize, freed: usize) {
-        *self.growth.subtrees.entry(subtree.to_owned()).or_default() += added as i64 - freed as i64;
+    fn add(&mut self, path: &str, added: usize, freed: usize) {
+        self.growth.subtree.get_or_insert_with(|| subtree_of(path).to_owned());
+        self.growth.bytes += added as i64 - freed as i64;
     }
 }

@@ -82,9 +82,10 @@ impl Read<'_> {
     /// Asks the guard for all watches of a request together, so that a refused request sets none.
     pub(super) fn admit_watches(&self, bytes: i64) -> Result<(), ErrorCode> {
         let watcher = self.context.watcher;
-        let admits =
-            bytes == 0 || self.watches.lock().admits(watcher, Addition::Watches, bytes, |_| false);
-        if admits { Ok(()) } else { Err(ErrorCode::BadArguments) }
+        if bytes == 0 {
+            return Ok(());
+        }
+        self.watches.lock().admit(watcher, Addition::Watches, bytes, |_| false)
     }
 
     /// Sets the watch of a read for which [`sets_watch`] holds, after [`Self::admit_watches`].

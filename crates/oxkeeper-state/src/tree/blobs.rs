@@ -10,7 +10,9 @@
 //! ```
 //!
 //! Blocks above [`MAX_BLOCK`] are boxes of their own. A page whose last block is freed is given
-//! back.
+//! back. [Compaction](super::compaction) empties sparse pages.
+
+use std::cmp::Reverse;
 
 /// Bytes per page; at most `1 << BLOCK_BITS` blocks.
 const PAGE: usize = 64 << 10;
@@ -69,6 +71,8 @@ struct Page {
     free: u16,
     /// The position in its size class's list of pages with free blocks, or `NOT_LISTED`.
     listed: u32,
+    /// Whether its blocks are being moved to other pages. It then gets no new ones.
+    is_draining: bool,
 }
 
 /// All blocks.
@@ -231,6 +235,12 @@ impl Blobs {
         page.used -= 1;
         self.small_bytes -= block_size(page.class.into());
         let (class, empty) = (page.class as usize, page.used == 0);
+        if page.is_draining {
+            if empty {
+                self.free_page(index);
+            }
+            return;
+        }
         if page.listed == NOT_LISTED {
             page.listed = self.open[class].len() as u32;
             self.open[class].push(index);
@@ -238,9 +248,65 @@ impl Blobs {
         // Keep one page with free blocks, or a lone node would allocate a page for each change.
         if empty && self.open[class].len() > 1 {
             self.unlist(index);
-            self.pages[index as usize].bytes = Box::default();
-            self.free_pages.push(index);
+            self.free_page(index);
         }
+    }
+
+    fn free_page(&mut self, index: u32) {
+        self.pages[index as usize].bytes = Box::default();
+        self.free_pages.push(index);
+    }
+
+    /// The bytes of the blocks in pages.
+    pub(super) fn paged_bytes(&self) -> usize {
+        self.small_bytes
+    }
+
+    /// The size of a block in a page, or 0 for a box.
+    pub(super) fn paged_size(&self, blob: Blob) -> usize {
+        self.class(blob).map_or(0, block_size)
+    }
+
+    /// The unused bytes in pages, apart from one page for each size class.
+    pub(super) fn unused_bytes(&self) -> usize {
+        let pages = self.pages.len() - self.free_pages.len();
+        // The end of a page may be too short for a block.
+        (pages.saturating_sub(CLASSES) * (PAGE - MAX_BLOCK)).saturating_sub(self.small_bytes)
+    }
+
+    /// Selects the emptiest pages of each size class, as far as their blocks fit into the others.
+    /// The caller must then pass every block to [`Self::move_if_draining`].
+    pub(super) fn drain_sparse_pages(&mut self) {
+        for class in 0..CLASSES {
+            let mut open = std::mem::take(&mut self.open[class]);
+            let used = |index: &u32| usize::from(self.pages[*index as usize].used);
+            let blocks: usize = open.iter().map(used).sum();
+            open.sort_unstable_by_key(|index| (Reverse(used(index)), *index));
+            let kept = blocks.div_ceil(PAGE / block_size(class));
+            for (position, &index) in open.iter().enumerate() {
+                let page = &mut self.pages[index as usize];
+                page.is_draining = kept <= position;
+                page.listed = if page.is_draining { NOT_LISTED } else { position as u32 };
+                if page.is_draining && page.used == 0 {
+                    self.free_page(index);
+                }
+            }
+            open.truncate(kept);
+            self.open[class] = open;
+        }
+    }
+
+    /// Returns the new reference to a block that was in a draining page, or else `blob`.
+    pub(super) fn move_if_draining(&mut self, blob: Blob) -> Blob {
+        if blob.0 & LARGE != 0 || !self.pages[(blob.0 >> BLOCK_BITS) as usize].is_draining {
+            return blob;
+        }
+        let (mut copy, len) = ([0; MAX_BLOCK], self.block(blob).len());
+        copy[..len].copy_from_slice(self.block(blob));
+        let moved = self.allocate(len);
+        self.block_mut(moved, len).copy_from_slice(&copy[..len]);
+        self.release(blob);
+        moved
     }
 
     fn class(&self, blob: Blob) -> Option<usize> {
@@ -326,6 +392,7 @@ impl Blobs {
             touched: 0,
             free: NO_BLOCK,
             listed: self.open[class].len() as u32,
+            is_draining: false,
         };
         let index = match self.free_pages.pop() {
             Some(index) => {

@@ -14,9 +14,9 @@ impl Tree {
         self.len * Tree::NODE_BYTES + stats + self.blobs.live_bytes()
     }
 
-    /// Whether a znode has the short form of its stat, which its first change expands.
-    pub(crate) fn has_short_stat(&self, node: NodeId) -> bool {
-        self.node(node).stamp.record().is_none()
+    /// The bytes that the next change of a znode adds, because it expands the short form of its stat.
+    pub(crate) fn stat_growth(&self, node: NodeId) -> usize {
+        if self.node(node).stamp.record().is_none() { size_of::<Record>() } else { 0 }
     }
 
     /// Frees the memory that the deletion of very many znodes has left unused.

@@ -6,6 +6,7 @@
 
 use std::cmp::Reverse;
 
+use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::Id;
 
 use super::entries::PathEntry;
@@ -17,6 +18,11 @@ use crate::memory::{CONNECTION_BYTES, Thresholds, identity_bytes};
 const PATH_BYTES: usize = size_of::<PathEntry>() + 16;
 /// Every connection may grow by this many bytes, which is enough to log in and to wait for locks.
 const MIN_SHARE: i64 = 4 << 10;
+/// The code with which clients report a lost connection, and which they therefore all retry.
+pub const CONNECTION_LOSS: i32 = -4;
+/// Stands for [`CONNECTION_LOSS`] until the reply is encoded, because [`ErrorCode`] lacks it. No read
+/// of the state fails with this code otherwise.
+pub(crate) const LOSE_CONNECTION: ErrorCode = ErrorCode::ThrottledOp;
 
 /// The bytes that a watch on `path` adds to the account of its connection.
 pub fn watch_bytes(path: &str) -> i64 {
@@ -25,6 +31,12 @@ pub fn watch_bytes(path: &str) -> i64 {
 
 pub(super) fn connection_bytes(ids: &[Id]) -> usize {
     CONNECTION_BYTES + ids.iter().map(identity_bytes).sum::<usize>()
+}
+
+/// Whether the memory is not short if `bytes` are added to `used`. An ordinary watch may cross the
+/// threshold, so that the level says that some are refused.
+fn fits(thresholds: Thresholds, used: i64, bytes: i64) -> bool {
+    used + (bytes - MIN_SHARE).max(0) < thresholds.short()
 }
 
 /// The ways in which a connection grows.
@@ -46,7 +58,7 @@ pub(super) struct Account {
     bytes: i64,
     /// The [`Limit::period`] to which `bytes` belongs.
     period: u64,
-    /// Whether its last request to grow was above its share.
+    /// Whether it was a culprit at its last request to grow.
     is_refused: bool,
 }
 
@@ -66,10 +78,15 @@ impl Account {
 /// The guard's state in the watch table.
 #[derive(Debug)]
 pub(super) struct Limit {
+    /// The lower of `own` and the thresholds that follow from the machine's available memory.
     thresholds: Thresholds,
+    /// The thresholds that follow from this server's own limit.
+    own: Thresholds,
     is_enforced: bool,
     /// The live bytes of the table when the memory became low, for as long as it is low.
     low_since: Option<i64>,
+    /// The most live bytes that the table has had since then.
+    peak: i64,
     /// Increases when the memory is no longer low, which resets all accounts.
     period: u64,
     /// The refusals that are not reported yet: their number, and the last refused connection.
@@ -78,8 +95,33 @@ pub(super) struct Limit {
 
 impl Default for Limit {
     fn default() -> Limit {
-        let thresholds = Thresholds::NONE;
-        Limit { thresholds, is_enforced: false, low_since: None, period: 0, refusals: None }
+        let (thresholds, own) = (Thresholds::NONE, Thresholds::NONE);
+        Limit {
+            thresholds,
+            own,
+            is_enforced: false,
+            low_since: None,
+            peak: 0,
+            period: 0,
+            refusals: None,
+        }
+    }
+}
+
+impl Limit {
+    /// How much a connection may have grown by `thresholds`, while `used` bytes are live.
+    fn share(&self, thresholds: Thresholds, addition: Addition, used: i64) -> i64 {
+        let share = thresholds.share(used);
+        let share = match addition {
+            Addition::RestoredWatches => 2 * share,
+            // The growth of all connections counts twice. A leak with many connections would
+            // otherwise take nearly all that is left.
+            Addition::Watches | Addition::Identities => {
+                let grown = (used - self.low_since.unwrap_or(used)).max(0);
+                thresholds.share(used + grown).max(share / 64)
+            }
+        };
+        share.max(MIN_SHARE)
     }
 }
 
@@ -94,56 +136,67 @@ impl WatchTable {
         self.connection_bytes
     }
 
-    /// Sets the thresholds for the watches and connections. If they are not enforced, refusals are
-    /// only counted.
-    pub fn set_thresholds(&mut self, thresholds: Thresholds, is_enforced: bool) {
-        (self.limit.thresholds, self.limit.is_enforced) = (thresholds, is_enforced);
+    /// Sets the thresholds for the watches and connections, by this server's `own` limit and by its
+    /// `machine`. If they are not enforced, refusals are only counted.
+    pub fn set_thresholds(&mut self, own: Thresholds, machine: Thresholds, is_enforced: bool) {
+        self.limit.own = own;
+        self.limit.thresholds = own.min(machine);
+        self.limit.is_enforced = is_enforced;
         self.update_period();
     }
 
-    /// Whether a connection may grow by `bytes`. `is_needless` is asked before a refusal, and says
-    /// that the connection already has what it asks for.
+    /// Decides whether a connection may grow by `bytes`. `is_needless` is asked before a refusal,
+    /// and says that the connection already has what it asks for.
+    ///
+    /// # Errors
+    ///
+    /// A culprit gets `BadArguments`, and so do restored watches. Any other connection gets
+    /// `LOSE_CONNECTION`, and the caller must close it.
     #[inline]
-    pub fn admits(
+    pub fn admit(
         &mut self,
         watcher: WatcherId,
         addition: Addition,
         bytes: i64,
         is_needless: impl FnOnce(&WatchTable) -> bool,
-    ) -> bool {
+    ) -> Result<(), ErrorCode> {
         let used = self.update_period();
-        // An ordinary watch may cross the threshold, so that the level says that some are refused.
-        used + (bytes - MIN_SHARE).max(0) < self.limit.thresholds.short()
-            || is_needless(self)
-            || self.admits_when_short(watcher, addition, bytes, used)
+        if fits(self.limit.thresholds, used, bytes) || is_needless(self) {
+            return Ok(());
+        }
+        self.admit_when_short(watcher, addition, bytes, used)
     }
 
     #[cold]
-    fn admits_when_short(
+    fn admit_when_short(
         &mut self,
         id: WatcherId,
         addition: Addition,
         bytes: i64,
         used: i64,
-    ) -> bool {
-        let Some(&slot) = self.by_id.get(&id) else { return true };
+    ) -> Result<(), ErrorCode> {
+        let Some(&slot) = self.by_id.get(&id) else { return Ok(()) };
         let (who, limit) = (self.watchers.get_mut(slot), &mut self.limit);
-        let share = limit.thresholds.share(used);
-        let share = match addition {
-            Addition::RestoredWatches => 2 * share,
-            // The growth of all connections counts twice. A leak with many connections would
-            // otherwise take nearly all that is left.
-            Addition::Watches | Addition::Identities => {
-                let grown = (used - limit.low_since.unwrap_or(used)).max(0);
-                limit.thresholds.share(used + grown).max(share / 64)
-            }
-        };
-        who.account.is_refused = share.max(MIN_SHARE) < who.account.grown(limit) + bytes
-            && !who.ids.iter().any(|id| id.scheme == "super");
-        if who.account.is_refused {
-            limit.refusals = Some((limit.refusals.map_or(1, |(count, _)| count + 1), id));
+        if who.ids.iter().any(|id| id.scheme == "super") {
+            return Ok(());
         }
-        !(who.account.is_refused && limit.is_enforced)
+        let grown = who.account.grown(limit) + bytes;
+        let exceeds = |thresholds| limit.share(thresholds, addition, used) < grown;
+        // A client that was disconnected must get the watches back that it has had.
+        let returns = addition == Addition::RestoredWatches
+            && (used + bytes <= limit.peak || grown <= limit.own.allowance());
+        let lacks_room = !fits(limit.own, used, bytes) && exceeds(limit.own) && !returns;
+        who.account.is_refused = match addition {
+            Addition::RestoredWatches => lacks_room,
+            _ => exceeds(limit.thresholds) && limit.thresholds.allowance() < grown,
+        };
+        let code = match who.account.is_refused {
+            true => ErrorCode::BadArguments,
+            false if lacks_room => LOSE_CONNECTION,
+            false => return Ok(()),
+        };
+        limit.refusals = Some((limit.refusals.map_or(1, |(count, _)| count + 1), id));
+        if limit.is_enforced { Err(code) } else { Ok(()) }
     }
 
     /// Begins or ends a period of low memory if that is due. Returns the live bytes.
@@ -152,8 +205,10 @@ impl WatchTable {
         let used = (self.watch_bytes() + self.connection_bytes) as i64;
         if self.limit.thresholds.low() <= used {
             self.limit.low_since.get_or_insert(used);
+            self.limit.peak = self.limit.peak.max(used);
         } else if self.limit.low_since.take().is_some() {
             self.limit.period += 1;
+            self.limit.peak = 0;
         }
         used
     }

@@ -18,6 +18,7 @@ fn every_state_that_refuses_has_a_finding() {
         ("enforce", "memory", level("normal"), ""),
         ("enforce", "memory", level("low"), "guard-memory"),
         ("enforce", "memory", level("short"), "guard-memory!"),
+        ("enforce", "memory", json!({"level": "normal", "own_level": "full"}), "guard-memory"),
         ("warn", "memory", level("full"), "guard-memory!"),
         ("off", "memory", level("full"), ""),
         ("enforce", "disk", level("low"), ""),

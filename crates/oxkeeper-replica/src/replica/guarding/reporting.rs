@@ -9,7 +9,7 @@ use oxkeeper_state::prepare::Growth;
 
 use crate::client::Client;
 use crate::events::{Event, Kind, Subject};
-use crate::guard::writes::Cause;
+use crate::guard::writes::{Resource, Verdict};
 use crate::guard::{Level, Mode, Status, User, UserGrowth};
 use crate::replica::{Now, Replica};
 
@@ -23,9 +23,14 @@ impl Replica {
         let Some(hosts) = &self.guarding.hosts else { return Vec::new() };
         let (mut users, sessions) = (Vec::new(), self.session_count());
         let mut push = |user, bytes, is_refused| users.push(UserGrowth { user, bytes, is_refused });
+        let (rules, used, mut total) = (self.guarding.rules, self.guarding.state_bytes, 0);
         if let Some(ledger) = self.shared.state.read().ledger() {
+            total = ledger.total();
             // A leak stops up to one request short of its share.
-            let is_refused = |bytes| self.is_above_share(bytes + bytes / 4);
+            let is_refused = |bytes: i64| {
+                Level::Short <= rules.memory
+                    && rules.thresholds.culprit_bytes(used) <= bytes + bytes / 4
+            };
             let mut subtrees = ledger.largest_subtrees(MAX_USERS);
             // If the new top-level znodes are mostly a single one, only that one is named.
             let new = ledger.of_subtree(NEW_SUBTREES);
@@ -34,7 +39,7 @@ impl Replica {
                 subtrees.retain(|(name, _)| *name != NEW_SUBTREES);
             }
             for (name, bytes) in subtrees {
-                push(User::Subtree(format!("/{name}")), bytes, is_refused(bytes));
+                push(User::Subtree(ledger.deepest_path(name)), bytes, is_refused(bytes));
             }
             for (session, bytes) in ledger.largest_writers(MAX_USERS) {
                 let host = self.connections.current(session).map(|client| client.peer.ip());
@@ -52,8 +57,10 @@ impl Replica {
             }
         }
         for host in hosts.iter() {
-            let bytes = hosts.growth(host, sessions);
-            push(User::Host(host), bytes, self.is_host_refused(bytes));
+            let charged = hosts.charged(host).min(total);
+            let is_refused =
+                self.has_too_many_sessions(host) || rules.is_above_host_share(charged, used);
+            push(User::Host(host), hosts.session_bytes(host, sessions) + charged, is_refused);
         }
         users.retain(|user| user.bytes > 0);
         users.sort_by_key(|user| Reverse(user.bytes));
@@ -72,13 +79,13 @@ impl Replica {
             (
                 "memory",
                 memory,
-                "the growth of its largest users",
-                "all growth except sessions and locks",
+                "the sessions that have grown much",
+                "all growth beyond a small allowance",
             ),
             (
                 "disk space",
                 disk,
-                "all writes except deletes, sessions and locks",
+                "the sessions that write much",
                 "all writes except deletes and sessions",
             ),
         ];
@@ -112,18 +119,22 @@ impl Replica {
         session: SessionId,
         client: Option<&Client>,
         op: i32,
-        (growth, cause): (&Growth, Cause),
+        (growth, verdict): (&Growth, Verdict),
     ) {
-        let largest = growth.subtrees.iter().max_by_key(|(_, bytes)| **bytes).map(|(name, _)| name);
-        let (subtree, reason) = match &cause {
-            Cause::Disk => (largest, "a disk is nearly full"),
-            Cause::Subtree(name) => {
-                (Some(name), "the memory is short and its subtree has had its share")
+        let reason = match verdict {
+            Verdict::Refuse(Resource::Disk) => "a disk is nearly full",
+            Verdict::Refuse(Resource::Memory) => {
+                "the memory is short and its session has had its share"
             }
-            Cause::Writer => (largest, "the memory is short and its session has had its share"),
-            Cause::Memory => (largest, "the memory is nearly used up"),
+            Verdict::Close(Resource::Disk) => {
+                "a disk is full. Its connection is closed instead of an error"
+            }
+            Verdict::Close(Resource::Memory) => {
+                "the allowances of memory are used up. Its connection is closed instead of an error"
+            }
         };
-        let subject = subtree.map(|name| Subject::znode(format!("/{name}").as_bytes()));
+        let path = growth.subtree.as_ref().map(|name| format!("/{name}"));
+        let subject = path.map(|path| Subject::znode(path.as_bytes()));
         let subject = Subject {
             operation: OpCode::from_code(op)
                 .map(|op| if op == OpCode::KeeperMulti { OpCode::Multi } else { op }),
@@ -141,12 +152,20 @@ impl Replica {
     }
 
     /// Reports what the watch table has refused since the last call.
-    pub(super) fn report_refused_watches(&self, now: Now) {
+    pub(super) fn report_refused_watches(&mut self, now: Now) {
         let refusals = self.shared.watches.lock().take_refusals();
         let Some((count, id)) = refusals.filter(|_| self.shared.guard.mode() != Mode::Off) else {
             return;
         };
-        let client = self.connections.by_id(id).map(|client| (client.peer, client.session()));
+        let client = self.connections.by_id(id);
+        // The table may refuse a watch before the level says so.
+        if let Some(client) = client
+            && self.shared.guard.mode() == Mode::Enforce
+        {
+            client.note_refusal();
+            self.guarding.recovery.note_shortage(now.mono_ms);
+        }
+        let client = client.map(|client| (client.peer, client.session()));
         let subject = Subject { client, ..Subject::default() };
         let counter = &self.shared.metrics.guard_refused_watches_total;
         let reason = "the memory is short and its connection has had its share";

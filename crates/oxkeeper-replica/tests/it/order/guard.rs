@@ -1,4 +1,4 @@
-//! The guard refuses the largest user of the memory, in order, on whichever member it arrives.
+//! The guard refuses only the culprit, in order, on whichever member it arrives.
 
 use oxkeeper_replica::Input;
 use oxkeeper_replica::guard::{Level, MemorySample, Mode, User};
@@ -7,7 +7,8 @@ use super::{heard, run, start};
 use crate::world::World;
 
 /// With this limit, the memory is low at 1,024 KiB, short at 1,152 KiB and full at 1,408 KiB.
-const SMALL: MemorySample = MemorySample { limit: 2 << 20, is_limited: true, resident: 0 };
+/// The allowance is 4 KiB.
+const SMALL: MemorySample = MemorySample::with_limit(2 << 20);
 
 /// Starts a world in which the servers `small` have little memory. B has filled most of it below
 /// `/steady`, and A is about to leak.
@@ -19,9 +20,28 @@ fn guarded(rules: &str, small: &[i64]) -> World {
     world
 }
 
-fn passes(world: &mut World, client: &str, request: &str) -> bool {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fate {
+    Passes,
+    Refused,
+    Closed,
+}
+
+fn fate(world: &mut World, client: &str, request: &str) -> Fate {
+    heard(world, client);
     run(world, &format!("{client}: {request} | pass 1"));
-    !heard(world, client).last().expect("a reply").ends_with("BadArguments")
+    let lines = heard(world, client);
+    match lines.last().expect("a reply") {
+        line if line.ends_with("BadArguments") => Fate::Refused,
+        line if line.contains("->") && !line.ends_with("ConnectionLoss") => Fate::Passes,
+        _ => Fate::Closed,
+    }
+}
+
+fn passes(world: &mut World, client: &str, request: &str) -> bool {
+    let fate = fate(world, client, request);
+    assert_ne!(fate, Fate::Closed, "{request}");
+    fate == Fate::Passes
 }
 
 fn create(path: &str) -> String {
@@ -49,8 +69,9 @@ fn a_leak_is_refused_and_a_larger_steady_application_is_not() {
         let largest = &world.replica(1).largest_users()[0];
         assert_eq!((&largest.user, largest.is_refused), (&User::Subtree("/junk".into()), true));
         assert!(passes(&mut world, "B", &create("/steady/more")));
-        assert!(!passes(&mut world, "B", &create("/junk/more")));
-        for request in ["create /junk/lock x ephemeral", "fill /junk/0 4000", &create("/junk/1")] {
+        assert!(passes(&mut world, "B", &create("/junk/more")));
+        assert!(passes(&mut world, "B", "delete /junk/more"));
+        for request in ["fill /junk/0 4000", &create("/junk/1")] {
             assert!(passes(&mut world, "A", request), "{request}");
         }
         assert!((0..count).all(|n| passes(&mut world, "A", &format!("delete /junk/{n}"))));
@@ -101,10 +122,10 @@ fn a_rolling_restart_gives_the_leak_no_new_share() {
     for id in 1..=3 {
         run(&mut world, &format!("crash {id} | settle | start {id}"));
         world.input(id, Input::Memory(SMALL));
-        run(&mut world, "settle | pass 2000");
+        run(&mut world, "settle | A resumes 1 | B resumes 1 | pass 2000");
     }
     // The connections raise the use to what it was.
-    run(&mut world, "A connects 1 | B connects 1 | C connects 1 | pass 2000");
+    run(&mut world, "C connects 1 | pass 2000");
     assert!(!passes(&mut world, "A", &create("/junk/more")));
     assert!(passes(&mut world, "B", &create("/steady/more")));
 }
@@ -136,32 +157,38 @@ fn the_writes_in_flight_cannot_take_what_is_left() {
 }
 
 #[test]
-fn sessions_and_locks_work_with_far_too_little_memory() {
+fn sessions_and_small_writes_work_with_far_too_little_memory() {
     let mut world = guarded("standalone", &[]);
     world.input(1, Input::Memory(MemorySample { limit: 1 << 20, ..SMALL }));
     run(&mut world, "C connects 1");
-    assert!(!passes(&mut world, "C", "create /junk/data x"));
+    assert!(!passes(&mut world, "C", &create("/junk/large")));
+    assert!(passes(&mut world, "C", "create /junk/data x"));
     for request in ["create /junk/lock x ephemeral", "exists /junk/lock watch", "set /steady x"] {
         assert!(passes(&mut world, "C", request), "{request}");
     }
 }
 
 #[test]
-fn short_disks_let_only_deletes_and_locks_pass_once_no_quorum_has_space() {
+fn short_disks_refuse_only_those_that_log_much_once_no_quorum_has_space() {
+    use Fate::{Closed, Passes, Refused};
     let mut world = guarded("ensemble 3", &[]);
     world.input(1, Input::DiskLevel(Level::Full));
     for (level, expected) in [
-        (Level::Short, [false, true, true]),
-        (Level::Full, [false, false, true]),
-        (Level::Low, [true, true, true]),
+        (Level::Low, [Passes, Passes, Passes]),
+        (Level::Short, [Refused, Passes, Passes]),
+        (Level::Full, [Refused, Passes, Closed]),
     ] {
         world.input(2, Input::DiskLevel(level));
         run(&mut world, "pass 2000");
-        let requests = ["set /junk y", "create /lock x ephemeral", "delete /lock"];
-        assert_eq!(requests.map(|request| passes(&mut world, "A", request)), expected, "{level:?}");
+        let delete = if level == Level::Low { "get /junk" } else { "delete /junk/lock" };
+        let requests = ["fill /junk 200000", delete, "create /junk/lock x ephemeral"];
+        assert_eq!(requests.map(|request| fate(&mut world, "A", request)), expected, "{level:?}");
     }
+    world.input(2, Input::DiskLevel(Level::Low));
+    run(&mut world, "pass 2000 | A resumes 1");
+    assert_eq!(fate(&mut world, "A", "create /junk/lock x ephemeral"), Passes);
     run(&mut world, "crash 2 | pass 2000");
-    assert!(!passes(&mut world, "A", "set /junk y"));
+    assert_eq!(fate(&mut world, "A", "set /junk y"), Closed);
 }
 
 #[test]
@@ -179,18 +206,56 @@ fn a_loop_of_failing_writes_cannot_use_up_the_reserve_of_a_disk() {
 }
 
 #[test]
-fn a_leak_that_looks_like_locks_in_many_subtrees_leaves_room_for_real_ones() {
+fn a_leak_through_short_sessions_ends_without_an_error_for_anybody() {
     let mut world = guarded("standalone", &[1]);
-    (0..60).for_each(|n| run(&mut world, &format!("A: create /old{n} x")));
-    for job in 0..30 {
+    let last = (0..400).find_map(|job| {
         run(&mut world, &format!("C{job} connects 1"));
-        for n in job * 30..(job + 1) * 30 {
-            run(
-                &mut world,
-                &format!("C{job}: create /old{}/{n:01000} x ephemeral | pass 1", n % 60),
-            );
+        let fate = fate(&mut world, &format!("C{job}"), &format!("create /junk/{job:03000} x"));
+        if fate == Fate::Passes {
+            run(&mut world, &format!("C{job}: close"));
         }
+        (fate != Fate::Passes).then_some(fate)
+    });
+    assert_eq!((last, level(&world, 1)), (Some(Fate::Closed), Level::Short));
+    assert!(passes(&mut world, "B", &create("/steady/more")));
+}
+
+#[test]
+fn the_memory_of_machines_counts_once_no_quorum_has_enough() {
+    let crowded = MemorySample { machine_limit: 1 << 20, ..MemorySample::with_limit(1 << 30) };
+    let mut world = guarded("ensemble 3", &[]);
+    world.input(1, Input::Memory(crowded));
+    run(&mut world, "pass 2000");
+    assert!(passes(&mut world, "A", &create("/junk/first")));
+    world.input(2, Input::Memory(crowded));
+    run(&mut world, "pass 2000");
+    assert!(!passes(&mut world, "A", &create("/junk/second")));
+    assert!(passes(&mut world, "B", "create /steady/small x"));
+}
+
+#[test]
+fn only_a_refused_client_is_disconnected_once_there_has_been_room() {
+    let mut world = guarded("standalone", &[1]);
+    leak_junk(&mut world).expect("a refusal");
+    heard(&mut world, "A");
+    heard(&mut world, "B");
+    for second in 0..17 {
+        world.input(1, Input::Memory(MemorySample::with_limit(1 << 30)));
+        run(&mut world, "pass 1000");
+        assert!(10 <= second || heard(&mut world, "A").is_empty());
     }
-    assert_eq!(level(&world, 1), Level::Full);
-    assert!(passes(&mut world, "B", "create /steady/lock x ephemeral"));
+    assert_eq!([heard(&mut world, "A").len(), heard(&mut world, "B").len()], [1, 0]);
+    run(&mut world, "A resumes 1");
+    assert!(passes(&mut world, "A", &create("/junk/again")));
+}
+
+#[test]
+fn a_session_that_began_in_the_shortage_has_only_its_allowance_on_every_member() {
+    let mut world = guarded("ensemble 3", &[1, 2, 3]);
+    leak_junk(&mut world).expect("a refusal");
+    run(&mut world, "pass 2000 | C connects 1");
+    run(&mut world, "D resumes 2 as B | C resumes 2");
+    assert_eq!(level(&world, 2), Level::Short);
+    assert!(!passes(&mut world, "C", "fill /junk 9000"));
+    assert!(passes(&mut world, "D", "fill /junk 9000"));
 }

@@ -17,7 +17,7 @@ fn status(shared: &Shared) -> Status {
 
 /// Fills in all but the counts of refusals and the users.
 pub fn fill(report: &mut Guard, shared: &Shared, shows_bytes: bool) {
-    let Status { memory, disk, sample, used } = status(shared);
+    let Status { memory, disk, sample, used, .. } = status(shared);
     report.mode = shared.guard.mode().name().to_owned();
     [report.memory, report.disk] = [memory, disk].map(resource);
     let Some(sample) = sample else { return };
@@ -64,7 +64,7 @@ pub fn user(growth: UserGrowth) -> GuardUser {
 
 /// Adds the guard's gauges.
 pub fn metrics(shared: &Shared, metrics: &mut Vec<Metric>) {
-    let Status { memory, disk, sample, used } = status(shared);
+    let Status { memory, disk, sample, used, .. } = status(shared);
     let mut push = |name, value| metrics.push(Metric::integer(name, value));
     push("guard_enforcing", i64::from(shared.guard.mode() == Mode::Enforce));
     push("guard_memory_level", memory.level as i64);

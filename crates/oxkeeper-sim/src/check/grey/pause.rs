@@ -67,6 +67,8 @@ impl World<'_> {
             // A slow disk delays a write, and the next leader, if healthy members can elect one.
             let waits_for_disk = has_slow_disk && (writes || hung.is_some())
                 || self.depends_on_slow_member(member, leader, is_slow);
+            // With `forceSync=no`, a member cannot notice before an election that its fsyncs are slow.
+            let waits_for_disk = waits_for_disk || has_slow_disk && !self.plan.disk.force_sync;
             let is_armed = is_sat_out && are_held && !waits_for_disk;
             self.summary.armed.count("ShortPause", is_armed);
             pause.connected.extend(is_armed.then_some((index, conn)));
@@ -164,8 +166,10 @@ impl World<'_> {
                 self.describe()
             )));
         }
-        let is_lost =
-            |(client, conn): &&(usize, ConnId)| self.clients[*client].working() != Some(*conn);
+        let is_lost = |(client, conn): &&(usize, ConnId)| {
+            self.clients[*client].working() != Some(*conn)
+                && !self.checks.clients.shortages.explain_close(*conn)
+        };
         let Some((client, _)) = pause.connected.iter().find(is_lost) else { return Ok(()) };
         Err(Rule::ShortPause.broken(format!(
             "client {client} with a timeout of {} ms has lost its connection {ago_ms} ms after the \
