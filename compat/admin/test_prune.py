@@ -1,5 +1,6 @@
 """`prune` deletes only what its dry run has selected, and only if that has not changed."""
 
+import shlex
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,6 +9,7 @@ import pytest
 from compat.admin.controls import assert_recorded, run, start_one
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.commands import oxkeeper
 from compat.support.sessions import connect
 
 
@@ -61,3 +63,44 @@ def test_znodes_that_are_created_again_during_a_slow_deletion_stay(server):
         deletion.result().ok()
     assert time.monotonic() - began > 3
     assert paths(server) == set(names)
+
+
+def test_a_lock_in_use_stays_and_the_printed_command_needs_no_super_user(server):
+    client = connect(server, timeout_ms=60000)
+
+    def use(lock):
+        write(client, wire.create(f"/locks/{lock}/x"), wire.delete(f"/locks/{lock}/x"))
+
+    write(client, wire.create("/locks"), wire.create("/locks/forgotten"))
+    use("forgotten")
+    write(client, wire.create("/locks/busy"))
+    time.sleep(6)
+    use("busy")
+    flags = ["-c", server.address, "--auth", "digest:app:hidden"]
+    dry = oxkeeper("shell", *flags, "prune", "/locks", "--empty", "--older-than", "6s", "--list").ok()
+    assert "hidden" not in dry.output
+    program, *words = shlex.split(dry.text.splitlines()[-1])
+    assert program == str(harness.binary())
+    oxkeeper(*words).ok()
+    assert paths(server) == {"/locks", "/locks/busy"}
+
+
+def test_a_token_fits_no_other_ensemble(server, tmp_path):
+    other = start_one(tmp_path / "other", server.kind)
+    for each in server, other:
+        write(connect(each), wire.create("/jobs"), wire.create("/jobs/old"))
+    token = prune(server, "/jobs", "--empty").ok().json["token"]
+    assert "not from a dry run" in prune(other, "/jobs", "--empty", "--confirm", token).output
+
+
+def test_a_long_list_is_pruned_and_deleted_in_pages(tmp_path):
+    server = start_one(tmp_path)
+    client, names = connect(server, timeout_ms=60000), [f"/long/{n:01000}" for n in range(3000)]
+    write(client, wire.create("/long"), wire.create("/other"))
+    write(client, *(wire.create(name, b"x" * (n % 2)) for n, name in enumerate(names)))
+    write(client, wire.create(f"{names[1]}/a", b"x"), wire.create(f"{names[1]}/a/b", b"x"))
+    dry = prune(server, "/long", "--empty").ok().json
+    assert (dry["examined"], dry["selected"]) == (3002, 1500)
+    assert prune(server, "/long", "--empty", "--rate", 9999, "--confirm", dry["token"]).ok().json["deleted"] == 1500
+    run(server, "shell", "deleteall", "/long").ok()
+    assert paths(server) == {"/other"}

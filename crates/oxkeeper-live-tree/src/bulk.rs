@@ -5,6 +5,7 @@
 mod delete;
 pub mod import;
 mod list;
+mod pages;
 mod prefetch;
 mod prune;
 
@@ -15,6 +16,7 @@ use oxkeeper_client::{Client, Error, ErrorCode};
 use tokio::time::timeout;
 
 pub use self::list::{Sizes, Subtree};
+pub use self::pages::Page;
 pub use self::prefetch::Prefetch;
 pub use self::prune::{Criteria, Deleter, Selection};
 use crate::request::is_lost;

@@ -130,7 +130,7 @@ commands! {
          ours(flag("y", "Do not ask for confirmation when the path is / (also --yes)"))]
         ["deleteall /app"] Some("path [-b batch size]");
     "prune" "path" 1..1 "Delete old or empty znodes below a path, after a dry run"
-        [ours(value("-older-than", "time", "Select znodes whose data is older than this, such as 7d")),
+        [ours(value("-older-than", "time", "Select znodes that have not changed for this long, such as 7d")),
          ours(flag("-empty", "Select znodes without data. A parent needs all its children selected")),
          ours(flag("-list", "Show all selected paths in the dry run, and not only the first ten")),
          ours(value("-confirm", "token", "Delete what the dry run with this token has selected")),

@@ -99,6 +99,7 @@ async fn single(settings: Settings, options: Options, command: &[String]) -> u8 
     let show = Arc::new(Plain::new(options.json, None));
     let timeout = settings.timeout;
     let mut shell = new_shell(settings, options, &show);
+    shell.is_single_command = true;
     let code = interruptible(shell.words(command), show.as_ref()).await;
     if code == 0 && shell.has_ephemerals {
         // Closing the session would undo what was asked for.

@@ -161,7 +161,15 @@ impl Run<'_> {
             self.show(Answer::Subtree(&tree))?;
             return self.unless_refused(tree.refused());
         }
-        let (names, stat) = self.children_of(path, self.p.has("w")).await?;
+        let (names, stat) = match self.children_of(path, self.p.has("w")).await {
+            // The guard refuses a list that does not fit into the server's memory.
+            Err(fail @ Fail::Refused(Error::Refused(ErrorCode::BadArguments), _))
+                if !self.p.has("w") =>
+            {
+                self.bulk().all_pages(path).await?.ok_or(fail)?
+            }
+            listed => listed?,
+        };
         self.show(Answer::Children { path, names, stat })
     }
 

@@ -40,6 +40,11 @@ impl Servers {
         self.serving.iter().filter_map(|server| Some(server.summary.zxid?.0)).max()
     }
 
+    /// The id of the ensemble, if a server reports one.
+    pub fn ensemble_id(&self) -> Option<&str> {
+        self.serving.iter().filter_map(|server| server.reported().ensemble_id.as_deref()).min()
+    }
+
     /// Sends `control` to the first server that accepts it, and returns whether one did.
     pub async fn record(&self, control: &Control) -> bool {
         for server in &self.serving {

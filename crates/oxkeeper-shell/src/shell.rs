@@ -31,6 +31,8 @@ pub struct Shell {
     pub has_ephemerals: bool,
     /// Whether a person types the commands.
     pub is_interactive: bool,
+    /// Whether the only command came from the arguments of the process.
+    pub is_single_command: bool,
     /// Whether `--yes` has answered every request for confirmation.
     pub assumes_yes: bool,
     /// The znode that `cd` has selected, if any.
@@ -51,6 +53,7 @@ impl Shell {
             quit: false,
             has_ephemerals: false,
             is_interactive: false,
+            is_single_command: false,
             assumes_yes: false,
             directory: None,
             has_failed_cd: false,
@@ -273,7 +276,7 @@ impl Shell {
             "import" => bulk::import::run(&run).await,
             "listquota" => run.list_quota().await,
             "ls" => run.ls().await,
-            "prune" => bulk::prune::run(&run, &self.session.settings).await,
+            "prune" => bulk::prune::run(&run, &self.session.settings, self.is_single_command).await,
             "reconfig" => run.reconfig().await,
             "removewatches" => run.remove_watches().await,
             "set" => run.set().await,

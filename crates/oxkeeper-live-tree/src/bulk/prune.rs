@@ -23,6 +23,9 @@ pub struct Criteria {
     pub zxid: i64,
     /// Its data was last written before this time, in ms since 1970.
     pub before_ms: Option<i64>,
+    /// With `before_ms`, the newest zxid that is known to be older than that. A stat has no time for
+    /// the last change of the children, so this dates it.
+    pub old_zxid: i64,
     /// Whether it must have no data.
     pub is_empty: bool,
 }
@@ -33,19 +36,40 @@ impl Criteria {
         stat.czxid != 0
             && !is_ephemeral(stat)
             && stat.mzxid.max(stat.pzxid) <= self.zxid
-            && self.before_ms.is_none_or(|before_ms| stat.mtime < before_ms)
+            && self.before_ms.is_none_or(|before_ms| {
+                stat.mtime < before_ms && stat.pzxid <= self.old_zxid.max(stat.mzxid)
+            })
             && (!self.is_empty || stat.data_length == 0)
     }
 }
 
-/// A walk that yields the selected znodes, children first. It keeps only the children of the znodes
-/// on its current branch.
+impl Bulk<'_> {
+    /// Finds [`Criteria::old_zxid`]. If the server does not know it, the stats below `top` tell it.
+    pub async fn old_zxid(&self, top: &str, before_ms: i64) -> Result<i64, Failed> {
+        if let Some(page) = self.page(top, 0, before_ms).await?
+            && page.end.old_zxid != 0
+        {
+            return Ok(page.end.old_zxid);
+        }
+        // No znode is as old as the zxid 0, so this walk selects none.
+        let criteria =
+            Criteria { zxid: 0, before_ms: Some(before_ms), old_zxid: 0, is_empty: false };
+        let mut selection = Selection::below(self, top, criteria).await?;
+        while selection.next().await?.is_some() {}
+        Ok(selection.old_zxid)
+    }
+}
+
+/// A walk that yields the selected znodes, children first. It keeps only some children of the znodes
+/// on its current branch, or all if the server has no pages.
 pub struct Selection<'a> {
     bulk: &'a Bulk<'a>,
     criteria: Criteria,
     branch: Vec<Parent>,
     /// The number of znodes that were examined so far.
     pub examined: u64,
+    /// The newest zxid that one of them shows to be older than [`Criteria::before_ms`].
+    old_zxid: i64,
 }
 
 struct Parent {
@@ -53,6 +77,8 @@ struct Parent {
     stat: Stat,
     /// The children whose stats were not read yet.
     names: Vec<String>,
+    /// The cursor of the page that follows `names`, or 0.
+    cursor: u64,
     /// The children that are examined next.
     next: Vec<(String, Stat)>,
     selected_children: i32,
@@ -61,7 +87,8 @@ struct Parent {
 impl<'a> Selection<'a> {
     /// Begins below `top`, which is never selected itself.
     pub async fn below(bulk: &'a Bulk<'a>, top: &str, criteria: Criteria) -> Result<Self, Failed> {
-        let mut selection = Selection { bulk, criteria, branch: Vec::new(), examined: 0 };
+        let mut selection =
+            Selection { bulk, criteria, branch: Vec::new(), examined: 0, old_zxid: 0 };
         selection.descend(top.to_owned(), Stat::default()).await?;
         Ok(selection)
     }
@@ -75,6 +102,10 @@ impl<'a> Selection<'a> {
                     Ok(()) | Err((_, Error::Refused(ErrorCode::NoNode))) => continue,
                     Err(failed) => return Err(failed),
                 },
+                None if parent.names.is_empty() && parent.cursor != 0 => {
+                    (parent.names, parent.cursor) = next_page(self.bulk, parent).await?;
+                    continue;
+                }
                 None if parent.names.is_empty() => {
                     let done = self.branch.pop().expect("the loop has found a parent");
                     (done.path, done.stat, done.selected_children)
@@ -85,6 +116,10 @@ impl<'a> Selection<'a> {
                     let paths = paths.filter(|path| !is_system(&graft(self.bulk.chroot, path)));
                     parent.next = stats(self.bulk, paths.collect()).await?;
                     self.examined += parent.next.len() as u64;
+                    let times = parent.next.iter().map(|(_, stat)| stat);
+                    let times = times.flat_map(|it| [(it.ctime, it.czxid), (it.mtime, it.mzxid)]);
+                    let old = times.filter(|(ms, _)| Some(*ms) < self.criteria.before_ms);
+                    self.old_zxid = old.map(|(_, zxid)| zxid).fold(self.old_zxid, i64::max);
                     (self.bulk.progress)(&format!("Examined {} znodes", self.examined));
                     continue;
                 }
@@ -102,7 +137,7 @@ impl<'a> Selection<'a> {
 
     async fn descend(&mut self, path: String, stat: Stat) -> Result<(), Failed> {
         let client = self.bulk.client;
-        // A server sends Keeper's list in parts, but builds the standard one in memory.
+        // Oxkeeper 0.4.0 sends Keeper's list in parts, but builds the standard one in memory.
         let list = || async {
             match client.list_filtered(&path, ChildFilter::All, false).await {
                 Err(Error::Refused(ErrorCode::Unimplemented)) => {
@@ -111,9 +146,34 @@ impl<'a> Selection<'a> {
                 listed => listed.map(|(names, _)| names),
             }
         };
-        let names = self.bulk.retry(list(), list).await.map_err(|error| (path.clone(), error))?;
-        self.branch.push(Parent { path, stat, names, next: Vec::new(), selected_children: 0 });
+        let (names, cursor) = match self.bulk.page(&path, 0, 0).await? {
+            Some(page) => (page.names, page.end.next),
+            None => {
+                (self.bulk.retry(list(), list).await.map_err(|error| (path.clone(), error))?, 0)
+            }
+        };
+        self.branch.push(Parent {
+            path,
+            stat,
+            names,
+            cursor,
+            next: Vec::new(),
+            selected_children: 0,
+        });
         Ok(())
+    }
+}
+
+/// Returns the names and the cursor of the page that follows those of `parent`.
+async fn next_page(bulk: &Bulk<'_>, parent: &Parent) -> Result<(Vec<String>, u64), Failed> {
+    match bulk.page(&parent.path, parent.cursor, 0).await? {
+        Some(page) if page.end.is_continued => Ok((page.names, page.end.next)),
+        None if stats(bulk, vec![parent.path.clone()]).await?.is_empty() => Ok(Default::default()),
+        // Beginning again would count children twice.
+        _ => {
+            let cause = "a long list of children cannot be continued on a new connection";
+            Err((parent.path.clone(), Error::ConnectionLoss(cause.to_owned())))
+        }
     }
 }
 
@@ -164,7 +224,7 @@ impl<'a> Deleter<'a> {
 
     /// Deletes the added znodes, except those that have changed.
     pub async fn flush(&mut self) -> Result<(), Failed> {
-        let (bulk, batch) = (self.bulk, std::mem::take(&mut self.batch));
+        let (bulk, mut batch) = (self.bulk, std::mem::take(&mut self.batch));
         sleep_until(self.next_batch).await;
         self.next_batch =
             Instant::now() + Duration::from_secs(batch.len() as u64) / self.rate.get();
@@ -175,7 +235,22 @@ impl<'a> Deleter<'a> {
             let delete = Operation::Delete { path, version: stat.version };
             bulk.client.keeper_multi(&[keeper::Operation::CheckStat { path, stat }, delete.into()])
         };
-        bulk.each(None, batch, delete, |(path, _), answer| self.count(path, answer.map(drop))).await
+        // On a short disk, the guard may refuse a delete until those of its children are applied.
+        while !batch.is_empty() {
+            let (mut refused, mut is_first) = (Vec::new(), true);
+            let take = |znode: (String, Stat), answer: Result<_, Error>| {
+                let is_refused =
+                    matches!(answer, Err(Error::Multi { code: ErrorCode::BadArguments, .. }));
+                if !std::mem::take(&mut is_first) && is_refused {
+                    refused.push(znode);
+                    return Ok(());
+                }
+                self.count(znode.0, answer.map(drop))
+            };
+            bulk.each(None, batch, delete, take).await?;
+            batch = refused;
+        }
+        Ok(())
     }
 
     /// A standard delete checks only the version, which a recreated znode may have too. So each stat

@@ -34,6 +34,8 @@ struct Options {
 struct Moment {
     zxid: i64,
     time_ms: i64,
+    /// See [`Criteria::old_zxid`].
+    old_zxid: i64,
 }
 
 impl Options {
@@ -52,46 +54,63 @@ impl Options {
         Ok(Options { top: graft(run.chroot, run.p.path()), age_ms, is_empty })
     }
 
-    fn criteria(&self, Moment { zxid, time_ms }: Moment) -> Criteria {
-        let before_ms = self.age_ms.map(|age_ms| time_ms.saturating_sub(age_ms));
-        Criteria { zxid, before_ms, is_empty: self.is_empty }
+    fn before_ms(&self, time_ms: i64) -> Option<i64> {
+        self.age_ms.map(|age_ms| time_ms.saturating_sub(age_ms))
     }
 
-    /// Returns the value for `--confirm`. Its checksum ties it to these options.
-    fn token(&self, Moment { zxid, time_ms }: Moment) -> String {
+    fn criteria(&self, Moment { zxid, time_ms, old_zxid }: Moment) -> Criteria {
+        Criteria { zxid, before_ms: self.before_ms(time_ms), old_zxid, is_empty: self.is_empty }
+    }
+
+    /// Returns the value for `--confirm`. Its checksum ties it to these options and to `ensemble`.
+    fn token(&self, Moment { zxid, time_ms, old_zxid }: Moment, ensemble: &str) -> String {
+        let numbers = format!("{zxid:x}-{time_ms:x}-{old_zxid:x}");
         let mut checksum = flate2::Crc::new();
-        checksum.update(format!("{zxid} {time_ms} {self:?}").as_bytes());
-        format!("{zxid:x}-{time_ms:x}-{:x}", checksum.sum())
+        checksum.update(format!("{numbers} {ensemble} {self:?}").as_bytes());
+        format!("{numbers}-{:x}", checksum.sum())
     }
 
-    fn moment_of(&self, token: &str) -> Option<Moment> {
+    fn moment_of(&self, token: &str, ensemble: &str) -> Option<Moment> {
         let mut numbers = token.split('-').map(|part| i64::from_str_radix(part, 16).ok());
-        let moment = Moment { zxid: numbers.next()??, time_ms: numbers.next()?? };
-        (self.token(moment) == token).then_some(moment)
+        let (zxid, time_ms) = (numbers.next()??, numbers.next()??);
+        let moment = Moment { zxid, time_ms, old_zxid: numbers.next()?? };
+        (self.token(moment, ensemble) == token).then_some(moment)
     }
 }
 
-/// Makes the dry run, or with `--confirm` the deletion.
-pub async fn run(run: &Run<'_>, settings: &Settings) -> Done {
+/// Makes the dry run, or with `--confirm` the deletion. `is_single_command` says that the command
+/// came from the arguments of the process.
+pub async fn run(run: &Run<'_>, settings: &Settings, is_single_command: bool) -> Done {
     let (options, top) = (Options::read(run)?, run.p.path());
     let rate = run.p.value("-rate").unwrap_or(DEFAULT_RATE).parse::<NonZeroU32>();
     let rate = rate.map_err(|_| "--rate takes a whole number greater than zero")?;
-    if !run.wait(top, run.client.who_am_i()).await?.iter().any(|id| id.scheme == "super") {
-        let hint = "Pass its credentials with --auth, --jaas or --cert.";
-        return Err(Fail::advice("prune needs the super user", hint));
+    let is_super =
+        run.wait(top, run.client.who_am_i()).await?.iter().any(|it| it.scheme == "super");
+    if options.top == "/" && !is_super {
+        let hint =
+            "Name one application's path, or pass credentials with --auth, --jaas or --cert.";
+        return Err(Fail::advice("pruning the whole tree needs the super user", hint));
     }
     run.wait(top, run.client.sync(top)).await?;
     let (bulk, servers) = (run.bulk(), Servers::ask(settings).await?);
+    // Apache ZooKeeper has no ensemble id, but the creation of the path tells ensembles apart too.
+    let stat = run.existing(top, false).await?;
+    let ensemble = format!("{:?} {} {}", servers.ensemble_id(), stat.czxid, stat.ctime);
     let moment = match run.p.value("-confirm") {
-        Some(token) => options.moment_of(token).ok_or_else(|| {
-            let what = "the token is not from a dry run with this path and these options";
+        Some(token) => options.moment_of(token, &ensemble).ok_or_else(|| {
+            let what = "the token is not from a dry run with this ensemble, path and options";
             Fail::advice(what, "Run the command without --confirm first.")
         })?,
         None => {
             let zxid = servers.zxid().ok_or("no server has reported its zxid in answer to srvr")?;
             // The session's server must not be behind the one that has reported the zxid.
             run.wait(top, run.client.sync(top)).await?;
-            Moment { zxid, time_ms: now_ms() }
+            let time_ms = now_ms();
+            let old_zxid = match options.before_ms(time_ms) {
+                Some(before_ms) => bulk.old_zxid(top, before_ms).await?,
+                None => 0,
+            };
+            Moment { zxid, time_ms, old_zxid }
         }
     };
     let deleter = Deleter::new(&bulk, rate).await.map_err(|error| (top.to_owned(), error))?;
@@ -102,13 +121,45 @@ pub async fn run(run: &Run<'_>, settings: &Settings) -> Done {
         );
     }
     let selection = Selection::below(&bulk, top, options.criteria(moment)).await?;
-    match run.p.has("-confirm") {
-        true => delete(run, selection, deleter, &servers, &options.top).await,
-        false => dry_run(run, selection, &options.token(moment)).await,
+    if run.p.has("-confirm") {
+        return delete(run, selection, deleter, is_super.then_some(&servers), &options.top).await;
     }
+    let command = if is_single_command { process_command(run) } else { shell_command(run) };
+    dry_run(run, selection, &command, &options.token(moment, &ensemble)).await
 }
 
-async fn dry_run(run: &Run<'_>, mut selection: Selection<'_>, token: &str) -> Done {
+/// The command line of this process for the shell that has started it, without `--list`, and without
+/// `--auth`, whose password must not reach a log.
+fn process_command(run: &Run<'_>) -> String {
+    let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+    let mut kept = Vec::new();
+    while let Some(word) = words.next() {
+        if word == "--auth" || word.starts_with("--auth=") {
+            words.by_ref().take(usize::from(word == "--auth")).for_each(drop);
+            if !run.show.is_json() {
+                run.show.note("The printed command omits --auth. Add it, or set OXKEEPER_AUTH, if it is needed.");
+            }
+        } else if word != "--list" {
+            kept.push(quote(&word));
+        }
+    }
+    kept.join(" ")
+}
+
+/// The same command for the prompt of `oxkeeper shell`.
+fn shell_command(run: &Run<'_>) -> String {
+    let mut command = format!("prune {}", quote(run.p.path()));
+    for name in ["-older-than", "-empty", "-rate"] {
+        match run.p.value(name) {
+            Some("") => command += &format!(" -{name}"),
+            Some(value) => command += &format!(" -{name} {}", quote(value)),
+            None => {}
+        }
+    }
+    command
+}
+
+async fn dry_run(run: &Run<'_>, mut selection: Selection<'_>, command: &str, token: &str) -> Done {
     let (mut selected, mut bytes) = (0, 0);
     while let Some((path, stat)) = selection.next().await? {
         if selected < SAMPLE && !run.show.is_json() || run.p.has("-list") {
@@ -127,26 +178,21 @@ async fn dry_run(run: &Run<'_>, mut selection: Selection<'_>, token: &str) -> Do
     if selected == 0 || run.show.is_json() {
         return Ok(());
     }
-    let mut command = format!("  prune {}", quote(run.p.path()));
-    for name in ["-older-than", "-empty", "-rate"] {
-        match run.p.value(name) {
-            Some("") => command += &format!(" -{name}"),
-            Some(value) => command += &format!(" -{name} {}", quote(value)),
-            None => {}
-        }
-    }
     run.row(json!({}), "Add --list to see them all. To delete them, run:".to_owned())?;
-    run.row(json!({}), format!("{command} --confirm {token}"))
+    run.row(json!({}), format!("  {command} --confirm {token}"))
 }
 
+/// Deletes the selection. Only the super user has `servers` that record an event.
 async fn delete(
     run: &Run<'_>,
     mut selection: Selection<'_>,
     mut deleter: Deleter<'_>,
-    servers: &Servers,
+    servers: Option<&Servers>,
     top: &str,
 ) -> Done {
-    if !servers.record(&Control::Prune { path: top.to_owned(), deleted: None }).await {
+    if let Some(servers) = servers
+        && !servers.record(&Control::Prune { path: top.to_owned(), deleted: None }).await
+    {
         run.show.note("No server has recorded an event, which needs Oxkeeper after 0.3.0.");
     }
     let work = async {
@@ -156,7 +202,9 @@ async fn delete(
         deleter.flush().await
     };
     let (result, deleted, examined) = (work.await, deleter.deleted, selection.examined);
-    servers.record(&Control::Prune { path: top.to_owned(), deleted: Some(deleted) }).await;
+    if let Some(servers) = servers {
+        servers.record(&Control::Prune { path: top.to_owned(), deleted: Some(deleted) }).await;
+    }
     run.show.end_progress();
     let text = format!("Deleted {} of {}.", grouped(deleted), count(examined, "znode"));
     run.row(json!({"examined": examined, "deleted": deleted}), text)?;

@@ -1,7 +1,7 @@
 //! Connects the commands on whole subtrees to [`oxkeeper_live_tree::bulk`].
 
-use oxkeeper_client::{Error, Stat};
-use oxkeeper_live_tree::bulk::{Bulk, Sizes};
+use oxkeeper_client::{Error, ErrorCode, Stat};
+use oxkeeper_live_tree::bulk::{Bulk, Failed, Sizes};
 use oxkeeper_live_tree::path;
 
 use super::Run;
@@ -9,6 +9,9 @@ use crate::Dialect;
 use crate::answer::Answer;
 use crate::fail::{Done, Fail};
 use crate::format::check_path;
+
+/// A subtree with more znodes is deleted in pages, instead of being listed first.
+const MAX_LISTED_ZNODES: i32 = 100_000;
 
 /// The paths of a subtree, and the znodes that could not be listed, each with its error.
 type OwnPaths = (Vec<String>, Vec<(String, Error)>);
@@ -47,18 +50,10 @@ impl Run<'_> {
         }
         let top = self.p.path();
         check_path(top)?;
-        let tree = self.bulk().list(top, false, usize::MAX).await?;
-        if self.dialect == Dialect::ZkCli
-            && let Some((path, error)) = tree.refused().into_iter().next()
-        {
-            return Err(Fail::Refused(error, path));
-        }
-        let mut paths = tree.paths();
-        if self.dialect == Dialect::Plain && top == "/" {
-            // The root itself stays, too.
-            paths.retain(|path| path != "/" && !self.is_hidden(top, path));
-        }
-        let failed = self.bulk().delete_listed(&tree, paths).await?;
+        let failed = match self.is_too_large_to_list(top).await {
+            true => self.delete_in_pages(top).await?,
+            false => self.list_and_delete(top).await?,
+        };
         let is_reserved = |path: &str| {
             let path = path::graft(self.chroot, path);
             matches!(path.as_str(), "/zookeeper" | "/zookeeper/config" | "/zookeeper/quota")
@@ -73,6 +68,9 @@ impl Run<'_> {
                 hint: if failed.iter().all(|(path, _)| is_reserved(path)) {
                     "All others were deleted. /zookeeper, /zookeeper/config and /zookeeper/quota \
                      are reserved for the servers, and cannot be deleted."
+                } else if failed.len() >= Bulk::MAX_FAILURES {
+                    "Others may be left too. Deleting a znode needs the DELETE permission on its \
+                     parent, and fails if a client has added a child meanwhile."
                 } else {
                     "All others were deleted. Deleting a znode needs the DELETE permission on its \
                      parent, and fails if a client has added a child meanwhile."
@@ -80,6 +78,49 @@ impl Run<'_> {
                 paths: failed,
             }),
         }
+    }
+
+    /// Whether the server has pages, and the subtree needs them.
+    async fn is_too_large_to_list(&self, top: &str) -> bool {
+        if self.dialect == Dialect::ZkCli || self.is_system(top) {
+            return false;
+        }
+        self.show.progress(&format!("Listing {top}: 0 znodes"));
+        // The list that follows reports any error.
+        let Ok(Some(page)) = self.bulk().page(top, 0, 0).await else { return false };
+        let count = self.wait(top, self.client.get_all_children_number(top));
+        page.end.next != 0 || count.await.is_ok_and(|count| count > MAX_LISTED_ZNODES)
+    }
+
+    async fn delete_in_pages(&self, top: &str) -> Result<Vec<Failed>, Fail> {
+        let mut failed = self.bulk().delete_in_pages(top).await?;
+        if top != "/" {
+            failed.extend(self.bulk().delete(vec![top.to_owned()]).await?);
+        }
+        Ok(failed)
+    }
+
+    async fn list_and_delete(&self, top: &str) -> Result<Vec<Failed>, Fail> {
+        let listed = self.bulk().list(top, false, usize::MAX).await;
+        let refused = listed.as_ref().map_or_else(|failed| vec![failed.clone()], |it| it.refused());
+        // The guard refuses a list that does not fit into the server's memory.
+        if refused.iter().any(|(_, error)| *error == Error::Refused(ErrorCode::BadArguments))
+            && self.bulk().page(top, 0, 0).await?.is_some()
+        {
+            return self.delete_in_pages(top).await;
+        }
+        let tree = listed?;
+        if self.dialect == Dialect::ZkCli
+            && let Some((path, error)) = refused.into_iter().next()
+        {
+            return Err(Fail::Refused(error, path));
+        }
+        let mut paths = tree.paths();
+        if self.dialect == Dialect::Plain && top == "/" {
+            // The root itself stays, too.
+            paths.retain(|path| path != "/" && !self.is_hidden(top, path));
+        }
+        Ok(self.bulk().delete_listed(&tree, paths).await?)
     }
 
     /// Returns the paths of a subtree without the servers' own znodes, and the znodes that could not
