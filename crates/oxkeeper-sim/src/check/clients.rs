@@ -58,7 +58,7 @@ pub struct ClientChecks {
     /// The sessions whose expiry was committed since the rules about leases last looked.
     pub(super) newly_expired: Vec<i64>,
     /// The zxid that must repeat the deletes of a closeSession that could not list them.
-    must_repeat: Option<i64>,
+    pub(super) must_repeat: Option<i64>,
     /// Epochs of the servers that lead.
     pub epochs: BTreeMap<usize, Epoch>,
     /// State of each of them after its last step.

@@ -100,6 +100,8 @@ impl World<'_> {
         for zxid in checks.history.logged_until(last) {
             checks.commit(zxid, &self.checks.members)?;
         }
+        // Like a new leader, a restarted server owes no deletes to a closeSession of its last run.
+        checks.must_repeat = None;
         checks.begin_to_lead(0, now_ms, last.0);
         self.compare_tree(0)
     }
