@@ -109,6 +109,8 @@ impl Uploader {
         source: &mut impl Source,
         timeline: &mut Timeline,
     ) -> Result<Next, Error> {
+        // So few requests would miss an outage of the store, which keeps the others from acting.
+        timeline.writable_ms = None;
         let pause_ms = READ_INTERVALS * self.settings.interval_ms;
         if timeline.read_ms.is_some_and(|read_ms| source.mono_ms() < read_ms + pause_ms) {
             return Ok(Next::Wait);
@@ -158,7 +160,9 @@ impl Uploader {
         }
         self.follow_policy(store, source, view, timeline, !is_fresh).await?;
         if let Some(next) = self.wait_while_behind(source, view, timeline) {
-            let is_silent = timeline.standby.silence_ms(now_ms) >= self.settings.heartbeat_ms();
+            // Reading the manifest has taken time, so `now_ms` may be too early.
+            let silence_ms = timeline.standby.silence_ms(source.mono_ms());
+            let is_silent = silence_ms >= self.settings.heartbeat_ms();
             if next == Next::Leave && is_silent && !view.position.alone {
                 return self.leave_if_abandoned(store, source, timeline).await;
             }

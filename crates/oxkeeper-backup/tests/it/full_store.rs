@@ -65,3 +65,22 @@ fn a_member_that_lags_while_the_store_is_full_begins_no_timeline() {
     run_all(&mut [&mut lagging, &mut uploading], &store, 5 * INTERVAL_MS);
     assert!(store.objects.borrow().keys().all(|name| name.starts_with("timeline-1/")));
 }
+
+#[test]
+fn a_lagging_member_that_wakes_up_just_before_a_heartbeat_is_due_begins_no_timeline() {
+    let store = MemoryStore::default();
+    let (mut uploading, mut lagging) = (Member::new(1, 1), Member::new(1, 2));
+    lagging.server.write(1);
+    uploading.work(&store, 3, 1);
+    lagging.run(&store, 100);
+    lagging.server.now_ms += 12 * INTERVAL_MS - 150;
+    let waited_ms = lagging.server.waited_ms.clone();
+    let slow_and_full = Ruled(&store, move |kind: &str, _: &str| {
+        waited_ms.set(waited_ms.get() + 100);
+        refuse_if(matches!(kind, "put" | "create"))
+    });
+    lagging.run(&slow_and_full, 100);
+    uploading.server.now_ms += 12 * INTERVAL_MS;
+    run_all(&mut [&mut uploading, &mut lagging], &store, 5 * INTERVAL_MS);
+    assert!(store.objects.borrow().keys().all(|name| name.starts_with("timeline-1/")));
+}
