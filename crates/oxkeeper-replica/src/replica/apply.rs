@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::failover::is_move_record;
+use oxkeeper_proto::failover::{SERVER_CXID, is_move_record};
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::prepare::keeper_outcome;
@@ -146,6 +146,8 @@ impl Replica {
             && self.connections.move_records().apply(header.client_id, Zxid(header.zxid))
         {
             self.on_session_left(header.client_id);
+        } else if header.kind == OpCode::CreateSession.code() && header.cxid == SERVER_CXID {
+            self.on_timeout_raised(state, header.client_id);
         }
         self.finish_standalone_syncs(now, state);
     }

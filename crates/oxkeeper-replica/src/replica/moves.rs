@@ -19,6 +19,7 @@ use oxkeeper_proto::quorum::{
     Packet, PacketKind, RevalidateReply, RevalidateRequest, decode_turned,
 };
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Zxid};
+use oxkeeper_state::State;
 use oxkeeper_state::watch::WatcherId;
 use oxkeeper_zab::Input::{Forward, ToLearner};
 use oxkeeper_zab::{Forwarded, LinkId, Zab};
@@ -204,6 +205,16 @@ impl Replica {
         let from = Requester { session, cxid: SERVER_CXID, ..Requester::SERVER };
         let (op, body) = (OpCode::CreateSession.code(), timeout_ms.to_bytes());
         matches!(self.propose(now, from, op, &body, out), Ok(Some(_))) && self.is_serving()
+    }
+
+    /// Gives the session's connection the lease of a raised timeout, which every later leader knows
+    /// now that it is committed.
+    pub(super) fn on_timeout_raised(&mut self, state: &State, session: SessionId) {
+        if let Some(client) = self.connections.current(session).cloned()
+            && let Some(logged_ms) = state.session(session)
+        {
+            self.require_lease(&client, logged_ms.min(client.timeout_ms()));
+        }
     }
 
     fn last_move(&self) -> Option<Zxid> {

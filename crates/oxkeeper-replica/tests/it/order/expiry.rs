@@ -111,6 +111,17 @@ fn a_raised_timeout_survives_the_loss_of_the_leader() {
 }
 
 #[test]
+fn a_raised_timeout_lengthens_the_lease_once_it_is_committed() {
+    for member in 1..=2 {
+        let mut world = start(THREE);
+        run(&mut world, &format!("A connects 3 600 | A resumes {member} 9000 | pass 200"));
+        heard(&mut world, "A");
+        run(&mut world, &format!("freeze 3 | stall {member} | pass 600"));
+        assert_eq!(heard(&mut world, "A"), [""; 0], "{member}");
+    }
+}
+
+#[test]
 fn an_observer_master_passes_on_the_deadlines_of_a_demoted_leader() {
     let mut world = start("ensemble 3 reconfig failover masters");
     run(&mut world, "B connects 2 | A connects 1 3000 | A vanishes | pass 2200");
