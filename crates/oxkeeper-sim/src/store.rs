@@ -244,6 +244,8 @@ impl World<'_> {
         let replaces = busy.iter().any(|op| matches!(phase(op), Phase::Cut | Phase::Adoption));
         let files = busy.iter().all(is_append).then(|| self.history_files(server));
         let publishes = busy.iter().any(|op| matches!(op, Op::Publish { .. }));
+        // A small disk may also write a snapshot at once, to make room for the log.
+        let publishes = publishes || self.small_disks().is_some();
         let snapshots = publishes.then(|| self.snapshots_on_disk(server));
         let Server { disk, disk_slow, slow_fsync_us, .. } = &self.servers[server];
         let slow = *disk_slow;

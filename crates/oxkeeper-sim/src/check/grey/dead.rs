@@ -34,7 +34,9 @@ impl World<'_> {
     /// Keeps the counts running through a pause of the leader for `us`, if that is short.
     pub(super) fn count_through_pause(&mut self, us: u64) {
         let sync_limit = self.plan.sync_limit_us();
+        // A leader that uses up its zxids as it wakes up would lose its role on Apache ZooKeeper too.
         let is_short = us <= self.plan.short_pause_us()
+            && !self.plan.shape.has_few_zxids()
             && self.view_contact().members.iter().all(|it| *it == Contact::Healthy)
             && self.are_servers_in_contact();
         self.checks.grey.dead.short_pause_until = if is_short { self.now + sync_limit } else { 0 };

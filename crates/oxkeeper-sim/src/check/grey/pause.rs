@@ -86,7 +86,8 @@ impl World<'_> {
         zab.and_then(oldest).map_or(0, |ms| 1000 * self.clocks(leader).mono_ms.saturating_sub(ms))
     }
 
-    /// Whether nothing but slow fsyncs is wrong, and no operator changes the ensemble.
+    /// Whether nothing but slow fsyncs is wrong, no operator changes the ensemble, and no epoch runs
+    /// out of zxids, which costs an election on Apache ZooKeeper too.
     fn is_only_fault(&self) -> bool {
         let shape = &self.plan.shape;
         self.are_servers_in_contact()
@@ -97,6 +98,7 @@ impl World<'_> {
             && self.disaster.is_none()
             && shape.joiners.is_none()
             && shape.growth.is_none()
+            && !shape.has_few_zxids()
             && (0..self.servers.len()).all(|server| self.has_sound_machine(server))
     }
 
@@ -112,11 +114,8 @@ impl World<'_> {
             && shape.leader_serves
             && !shape.force_snapshot_sync
             && !features.has(Feature::KeeperMixed);
-        // An operator disconnects clients, a full disk has no room to set a tail aside, and an epoch
-        // with few zxids ends by itself.
-        let is_undisturbed = !features.has(Feature::Controls)
-            && !features.has(Feature::SmallDisks)
-            && !shape.has_few_zxids();
+        // An operator disconnects clients, and a full disk has no room to set a tail aside.
+        let is_undisturbed = !features.has(Feature::Controls) && !features.has(Feature::SmallDisks);
         is_undisturbed && (keeps_clients || !features.has(Feature::LeaderTimeout))
     }
 
