@@ -73,6 +73,24 @@ pub fn judge<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<Finding> {
     found.into_iter().map(finding).collect()
 }
 
+/// Proposes `oxkeeper.memoryLimit` in place of the last `-Xmx` among `words`, which has kept a leak
+/// from taking the memory of the host.
+pub fn propose_memory_limit<'a>(words: impl IntoIterator<Item = &'a str>) -> Option<Finding> {
+    let heap = words.into_iter().filter_map(|word| word.strip_prefix("-Xmx")).last()?;
+    let digits = heap.trim_end_matches(char::is_alphabetic);
+    let shift = ["", "k", "m", "g", "t"]
+        .iter()
+        .position(|it| heap[digits.len()..].eq_ignore_ascii_case(it))?;
+    let mebibytes = digits.parse::<u64>().ok()?.checked_mul(1 << (10 * shift))? >> 20;
+    // The limit also covers the program and its buffers, which a JVM has outside its heap.
+    let limit = mebibytes + 128;
+    let text = format!(
+        "-Xmx{heap} does not limit Oxkeeper. If other services share this host and no control group \
+         limits the server, add oxkeeper.memoryLimit={limit}MiB to the configuration file"
+    );
+    Some(Finding::ok("memory", text))
+}
+
 /// Returns a flag without the value of a property or the options of an agent, which may be secrets.
 fn shown(word: &str) -> &str {
     match word.starts_with("-X") {
@@ -107,6 +125,17 @@ pub fn lost_restrictions(flags: &[Flag]) -> impl Iterator<Item = Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_heap_size_becomes_a_memory_limit() {
+        for heap in ["-Xmx1G", "-Xmx1024m", "-Xmx1073741824"] {
+            let finding = propose_memory_limit(["-Xmx9g", heap, "-Xms1m"]).unwrap();
+            assert!(finding.what.contains("oxkeeper.memoryLimit=1152MiB"), "{heap}");
+        }
+        for word in ["-Xms1g", "-Xmx", "-Xmx1x", "-Xmx99999999999999999t", "-Xmx${HEAP}m"] {
+            assert!(propose_memory_limit([word]).is_none(), "{word}");
+        }
+    }
 
     #[test]
     fn flags_without_a_meaning_are_told_together_and_others_not_at_all() {

@@ -57,7 +57,15 @@ pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
             ),
         });
     }
-    findings.extend(flags::judge(scripted.applied.iter().map(|flag| flag.text.as_str())));
+    let words = || scripted.applied.iter().map(|flag| flag.text.as_str());
+    findings.extend(flags::judge(words()));
+    let has_limit = |text: &str| text.contains("oxkeeper.memoryLimit");
+    if !words().any(has_limit)
+        && !std::fs::read_to_string(path)
+            .is_ok_and(|text| text.lines().any(|line| !line.starts_with('#') && has_limit(line)))
+    {
+        findings.extend(flags::propose_memory_limit(words()));
+    }
     findings.extend(flags::sources(&scripted.applied));
     let mut properties = scripted.properties();
     let compared = running::compare(

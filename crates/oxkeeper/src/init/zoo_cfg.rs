@@ -18,6 +18,7 @@ const HEADER: &str = "\
 pub fn render(plan: &Plan, member: &Member) -> String {
     let mut file = Writer { plan, member, text: HEADER.to_owned(), keys: BTreeSet::new() };
     file.storage();
+    file.memory();
     file.connections();
     file.monitoring();
     file.backup();
@@ -47,6 +48,18 @@ impl Writer<'_> {
         );
         self.set("autopurge.purgeInterval", 1);
         self.set("autopurge.snapRetainCount", 3);
+    }
+
+    fn memory(&mut self) {
+        const KEY: &str = "oxkeeper.memoryLimit";
+        self.comment(
+            "On a host that runs other services too, limit the server's memory. 2GiB holds\n\
+             about 900 MiB of data. Without a limit, it may use what the host has left.",
+        );
+        match self.plan.options.value_of(KEY) {
+            Some(_) => self.set(KEY, ""),
+            None => self.text += &format!("#{KEY}=2GiB\n"),
+        }
     }
 
     fn connections(&mut self) {
