@@ -83,6 +83,7 @@ fuzz_target!(|data: &[u8]| {
         let (op, session, work) = (pieces.int(), pieces.byte(), pieces.byte());
         let Some(body) = pieces.piece() else { break };
         let max_response_bytes = if mode & 0x20 == 0 { 1 << 20 } else { 200 };
+        let refusal = std::cell::Cell::default();
         let context = ReadContext {
             watcher: session.into(),
             session: session.into(),
@@ -91,6 +92,7 @@ fuzz_target!(|data: &[u8]| {
             settings: &auth,
             limits: MultiReadLimits { max_ops: 1000, max_response_bytes },
             reads: &(),
+            refusal: &refusal,
         };
         match READS.iter().any(|read| read.code() == op) {
             true => server.read(op, body, &context, work.into()),

@@ -27,7 +27,7 @@ mod resources;
 pub use identity::ensembles;
 pub(crate) use identity::ensembles_among;
 pub use links::broken_links;
-pub use resources::{free_disk_bytes, fsync_p99};
+pub use resources::{disk_percent, free_disk_bytes, fsync_p99};
 
 /// The advice for every digest mismatch.
 const SEE_DIGESTS: &str = "See \"Digests do not match\" in the manual";

@@ -1,17 +1,6 @@
-//! Reads how much memory this process may use, and whether much of it is still free.
-
-use std::sync::{LazyLock, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+//! Reads how much memory this process uses, and how much it may use.
 
 use crate::{control_group, machine, process};
-
-/// A measurement of the memory in use is reused for this long.
-const MEASUREMENT_LIFETIME: Duration = Duration::from_millis(5);
-
-/// The memory limit of this process, or else the machine's memory. It is read once, so that the
-/// limits of all parts of a server fit together.
-pub static MEMORY: LazyLock<Option<u64>> =
-    LazyLock::new(|| current_limit().map(|(limit, _)| limit));
 
 /// Returns the memory in use and its current limit, in bytes. Under the limit of a control group,
 /// the use includes the group's other processes and its tmpfs files, but not its page cache.
@@ -76,27 +65,6 @@ fn unreclaimable_bytes(stat: &str) -> u64 {
     let prefix = if stat.contains("total_active_anon ") { "total_" } else { "" };
     let lines = stat.lines().filter_map(|line| line.strip_prefix(prefix)?.split_once(' '));
     lines.filter(|(key, _)| KEYS.contains(key)).filter_map(|(_, it)| it.parse::<u64>().ok()).sum()
-}
-
-/// Whether this process uses less than two thirds of [`MEMORY`]. This covers the tree and all
-/// queues, however many members are slow. It reads from /proc, so call it only for a long queue.
-pub fn has_spare_memory() -> bool {
-    recent_use().is_some_and(|(used, limit)| used < limit / 3 * 2)
-}
-
-/// Whether this process uses more than five sixths of [`MEMORY`]. Like [`has_spare_memory`], call it
-/// only for a long queue.
-pub fn is_memory_scarce() -> bool {
-    recent_use().is_some_and(|(used, limit)| limit / 6 * 5 < used)
-}
-
-/// Returns [`anonymous_bytes`] and [`MEMORY`].
-fn recent_use() -> Option<(u64, u64)> {
-    static LAST: Mutex<Option<(Instant, Option<u64>)>> = Mutex::new(None);
-    let measure = || (Instant::now(), anonymous_bytes());
-    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-    last.take_if(|(at, _)| MEASUREMENT_LIFETIME <= at.elapsed());
-    last.get_or_insert_with(measure).1.zip(*MEMORY)
 }
 
 #[cfg(test)]

@@ -23,8 +23,6 @@ pub struct OldProposals<D> {
     factor: f64,
     /// See [`StoreSettings::max_diff_bytes`].
     max_bytes: usize,
-    /// See [`StoreSettings::memory_bytes`].
-    memory_bytes: usize,
     shared: Arc<Shared>,
     /// Maximum size of a transaction, in bytes.
     record_limit: usize,
@@ -44,7 +42,6 @@ impl<D: Disk> OldProposals<D> {
             proven_from,
             factor: settings.snapshot_size_factor,
             max_bytes: settings.max_diff_bytes,
-            memory_bytes: settings.memory_bytes,
             shared,
             record_limit: settings.log.record_limit,
         }
@@ -87,8 +84,10 @@ impl<D: Disk> OldProposals<D> {
     /// Returns the size of the largest DIFF from `from`, or `None` if a snapshot is preferred.
     fn limit(&self, from: Zxid) -> Result<Option<usize>, StorageError> {
         let tree = self.shared.state.read().live_bytes() as usize;
-        // The program and its other buffers get as much as a normal DIFF.
-        let free = self.memory_bytes.saturating_sub(tree).saturating_sub(self.max_bytes);
+        // A learner is assumed to have as much memory as this server. The program and its other
+        // buffers get as much as a normal DIFF.
+        let free =
+            self.shared.guard.memory_limit().saturating_sub(tree).saturating_sub(self.max_bytes);
         // A learner of an earlier release holds two trees while it receives a snapshot. If they
         // might not fit, any DIFF is better that fits twice into the memory, and once into a queue.
         if free < tree && self.factor >= 0.0 {

@@ -11,6 +11,7 @@ use std::collections::VecDeque;
 use std::fmt;
 
 use bytes::Bytes;
+use oxkeeper_replica::guard::Pressure;
 
 /// Maximum number of buffers in a batch, which the server writes with one system call.
 const MAX_BATCH_BUFFERS: usize = 64;
@@ -59,10 +60,6 @@ pub struct OutboxQueue<S> {
     /// Bytes of the buffers that are queued or being written.
     bytes: usize,
     limit: usize,
-    /// See [`OutboxQueue::doubled_while`].
-    has_spare_memory: fn() -> bool,
-    /// See [`OutboxQueue::shortened_while`].
-    is_memory_scarce: fn() -> bool,
     /// A quarter of the first value of `limit`.
     scarce_limit: usize,
     /// The bytes of a DIFF that are not written yet.
@@ -78,24 +75,10 @@ impl<S> OutboxQueue<S> {
             entries: VecDeque::new(),
             bytes: 0,
             limit,
-            has_spare_memory: || false,
-            is_memory_scarce: || false,
             scarce_limit: limit / 4,
             history: 0,
             is_writing: false,
         }
-    }
-
-    /// Lets the queue hold twice its limit while `has_spare_memory` returns true. That function is
-    /// called only for buffers beyond the limit.
-    pub fn doubled_while(self, has_spare_memory: fn() -> bool) -> Self {
-        OutboxQueue { has_spare_memory, ..self }
-    }
-
-    /// Lets the queue hold only a DIFF and a quarter of its first limit while `is_memory_scarce`
-    /// returns true. That function is called only for buffers beyond that.
-    pub fn shortened_while(self, is_memory_scarce: fn() -> bool) -> Self {
-        OutboxQueue { is_memory_scarce, ..self }
     }
 
     /// Whether a sender may write to the socket directly, without overtaking anything.
@@ -130,21 +113,29 @@ impl<S> OutboxQueue<S> {
         self.history += bytes;
     }
 
-    /// Queues the part of a buffer that the socket has not taken.
+    /// Queues the part of a buffer that the socket has not taken. `pressure` is called only for a
+    /// long queue. Scarce memory leaves room for a DIFF and a quarter of the first limit.
     ///
     /// # Errors
     ///
     /// Fails if the limit is exceeded. An otherwise empty queue accepts a buffer of any size, so
     /// that a large `jute.maxbuffer` works.
-    pub fn push(&mut self, buffer: Bytes) -> Result<(), Overflow> {
+    pub fn push(
+        &mut self,
+        buffer: Bytes,
+        pressure: impl FnOnce() -> Pressure,
+    ) -> Result<(), Overflow> {
         let bytes = self.bytes + buffer.len();
-        let may_grow = || bytes <= self.limit.saturating_mul(2) && (self.has_spare_memory)();
-        if bytes > self.limit.max(buffer.len()) && !may_grow() {
-            return Err(Overflow { bytes });
-        }
-        if bytes > (self.scarce_limit + self.history).max(buffer.len()) && (self.is_memory_scarce)()
-        {
-            return Err(Overflow { bytes });
+        let scarce_limit = self.limit.min(self.scarce_limit + self.history);
+        if scarce_limit.max(buffer.len()) < bytes {
+            let limit = match pressure() {
+                Pressure::Spare => self.limit.saturating_mul(2),
+                Pressure::Normal => self.limit,
+                Pressure::Scarce => scarce_limit,
+            };
+            if limit < bytes {
+                return Err(Overflow { bytes });
+            }
         }
         self.bytes = bytes;
         self.entries.push_back(Entry::Buffer(buffer));
@@ -200,9 +191,9 @@ mod tests {
     #[test]
     fn nothing_overtakes_a_snapshot_or_a_batch_that_is_being_written() {
         let mut queue = OutboxQueue::new(100);
-        assert_eq!(queue.push(buffer(1)), Ok(()));
+        assert_eq!(queue.push(buffer(1), Pressure::default), Ok(()));
         queue.push_snapshot("snapshot");
-        assert_eq!(queue.push(buffer(2)), Ok(()));
+        assert_eq!(queue.push(buffer(2), Pressure::default), Ok(()));
         assert_eq!(queue.next_work(), Some(Work::Batch([buffer(1)].into())));
         assert_eq!(queue.next_work(), Some(Work::Snapshot("snapshot")));
         assert_eq!(queue.next_work(), Some(Work::Batch([buffer(2)].into())));
@@ -213,28 +204,38 @@ mod tests {
 
     #[test]
     fn scarce_memory_leaves_a_quarter_of_the_limit_beside_a_diff() {
-        let mut queue = OutboxQueue::<()>::new(40).shortened_while(|| true);
+        let mut queue = OutboxQueue::<()>::new(40);
         queue.allow_history(30);
-        assert_eq!(queue.push(buffer(30)).and(queue.push(buffer(10))), Ok(()));
+        assert_eq!(
+            queue
+                .push(buffer(30), || Pressure::Scarce)
+                .and(queue.push(buffer(10), || Pressure::Scarce)),
+            Ok(())
+        );
         queue.written(30);
-        assert_eq!(queue.push(buffer(1)), Err(Overflow { bytes: 11 }));
+        assert_eq!(queue.push(buffer(1), || Pressure::Scarce), Err(Overflow { bytes: 11 }));
     }
 
     #[test]
     fn spare_memory_doubles_the_limit() {
-        let mut queue = OutboxQueue::<()>::new(10).doubled_while(|| true);
-        assert_eq!(queue.push(buffer(10)).and(queue.push(buffer(10))), Ok(()));
-        assert_eq!(queue.push(buffer(1)), Err(Overflow { bytes: 21 }));
+        let mut queue = OutboxQueue::<()>::new(10);
+        assert_eq!(
+            queue
+                .push(buffer(10), || Pressure::Spare)
+                .and(queue.push(buffer(10), || Pressure::Spare)),
+            Ok(())
+        );
+        assert_eq!(queue.push(buffer(1), || Pressure::Spare), Err(Overflow { bytes: 21 }));
     }
 
     #[test]
     fn buffers_count_until_they_are_written_and_one_alone_always_passes() {
         let mut queue = OutboxQueue::<()>::new(10);
-        assert_eq!(queue.push(buffer(50)), Ok(()));
+        assert_eq!(queue.push(buffer(50), Pressure::default), Ok(()));
         assert!(queue.next_work().is_some());
-        assert_eq!(queue.push(buffer(1)), Err(Overflow { bytes: 51 }));
+        assert_eq!(queue.push(buffer(1), Pressure::default), Err(Overflow { bytes: 51 }));
         queue.allow(41);
-        assert_eq!(queue.push(buffer(1)), Ok(()));
+        assert_eq!(queue.push(buffer(1), Pressure::default), Ok(()));
         queue.written(50);
         assert_eq!((queue.bytes(), queue.limit()), (1, 51));
     }

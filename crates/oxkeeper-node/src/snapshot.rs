@@ -365,7 +365,7 @@ impl<D: Disk> SnapshotJob<D> {
 pub(crate) fn begin_walk(shared: &Shared, state: &State, fuzzy: bool) -> Walk {
     let mut walk = Walk::begin(state);
     // The program, its buffers and the walks for learners need the rest.
-    let free = shared.memory_bytes.saturating_sub(state.live_bytes() as usize);
+    let free = shared.guard.memory_limit().saturating_sub(state.live_bytes() as usize);
     walk.limit_memory(Walk::usual_memory_limit(state).min((free / 4).max(MIN_PRE_IMAGE_BYTES)));
     if fuzzy {
         #[cfg(feature = "test-support")]

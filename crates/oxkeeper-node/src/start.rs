@@ -70,9 +70,8 @@ pub fn start<D: Disk>(
         ..
     } = loaded;
     let NodeSettings { store, clients, replica, mut zab, guard, watch_seed, mut random } = settings;
-    let mut shared = Shared::new(state, clients, watch_seed);
-    shared.memory_bytes = store.memory_bytes;
-    let shared = Arc::new(shared);
+    let shared = Arc::new(Shared::new(state, clients, watch_seed));
+    shared.guard.set_memory_limit(store.memory_bytes);
     shared.guard.set_mode(guard);
     let mut space = SpaceKeeper::new(
         disk.clone(),

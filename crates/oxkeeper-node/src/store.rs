@@ -93,7 +93,7 @@ pub struct StoreSettings {
     /// A learner that lacks more bytes of the log than this gets a snapshot, if that fits its memory.
     /// It must not exceed half of the limit of a queue of proposals.
     pub max_diff_bytes: usize,
-    /// The memory of this server. Its learners are assumed to have as much.
+    /// The memory of this server until it is first measured.
     pub memory_bytes: usize,
     /// How snapshots are written.
     pub snapshot: SnapshotSettings,

@@ -98,6 +98,13 @@ pub struct Id {
 }
 record_impl! { Id { scheme: CompactString, id: CompactString, } }
 
+impl Id {
+    /// Whether this is the identity of the super user, whom no ACL or limit restricts.
+    pub fn is_super(&self) -> bool {
+        self.scheme == "super"
+    }
+}
+
 impl fmt::Debug for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let user = self.id.split(':').next().unwrap_or_default();

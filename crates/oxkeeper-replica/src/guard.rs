@@ -6,19 +6,25 @@
 //! | module | job |
 //! |---|---|
 //! | `budget` | divides the memory into a budget and a reserve, and finds the level |
+//! | `levels` | keeps the levels up to date |
+//! | `decisions` | looks up the accounts of a write or a new session |
 //! | `writes` | decides whether a write passes |
 //! | `allowances` | limits what each session may log on a short disk |
 //! | `hosts` | keeps an account of the new sessions of each host |
 //! | `recovery` | times the disconnection of refused clients after a shortage |
 //! | `members` | exchanges thresholds and levels with the other members |
+//! | `reports` | logs levels and refusals, and lists the largest users |
 //!
-//! `replica/guarding.rs` connects them. The watch table decides about watches and identities.
+//! `replica/guarding.rs` carries out the verdicts. The watch table decides about watches and identities.
 
-pub(crate) mod allowances;
-pub(crate) mod budget;
-pub(crate) mod hosts;
-pub(crate) mod members;
-pub(crate) mod recovery;
+mod allowances;
+mod budget;
+pub(crate) mod decisions;
+mod hosts;
+pub(crate) mod levels;
+mod members;
+mod recovery;
+mod reports;
 pub(crate) mod writes;
 
 use std::net::IpAddr;
@@ -27,7 +33,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use oxkeeper_proto::{ServerId, SessionId};
 use parking_lot::Mutex;
 
-pub use budget::{MemorySample, MemoryUse};
+pub use budget::{MemorySample, MemoryUse, Pressure};
 
 /// The value of `oxkeeper.guard`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -131,6 +137,8 @@ pub struct Guard {
     is_exhausted: AtomicBool,
     /// The sixteenths of the memory for buffers that the data has taken.
     taken: AtomicUsize,
+    /// See [`Guard::memory_limit`]. It is 0 if the limit is unknown.
+    limit: AtomicUsize,
 }
 
 impl Guard {
@@ -159,6 +167,19 @@ impl Guard {
         self.is_exhausted.load(Ordering::Relaxed)
     }
 
+    /// This server's own limit in bytes, as last measured, or `usize::MAX` if it is unknown.
+    pub fn memory_limit(&self) -> usize {
+        match self.limit.load(Ordering::Relaxed) {
+            0 => usize::MAX,
+            bytes => bytes,
+        }
+    }
+
+    /// Sets the limit, which the next measurement replaces.
+    pub fn set_memory_limit(&self, bytes: usize) {
+        self.limit.store(bytes.max(1), Ordering::Relaxed);
+    }
+
     /// Shrinks the `limit` of a buffer in proportion to the memory that the data has taken.
     pub fn fit(&self, limit: usize) -> usize {
         limit - limit / 16 * self.taken.load(Ordering::Relaxed)
@@ -166,7 +187,7 @@ impl Guard {
 
     /// The size of the largest reply that may be built as a whole. The program and its other buffers
     /// need the remaining two thirds of the memory beside the data.
-    pub(crate) fn max_reply_bytes(&self) -> usize {
+    pub fn max_reply_bytes(&self) -> usize {
         let Status { sample, used, .. } = self.status();
         let sample = sample.filter(|_| self.mode() == Mode::Enforce);
         sample.map_or(usize::MAX, |it| ((it.limit - used.live()).max(it.limit / 16) / 3) as usize)

@@ -38,6 +38,7 @@ mod admission;
 pub mod audit;
 pub mod client;
 pub mod control;
+mod debt;
 pub mod ended;
 pub mod events;
 mod fairness;

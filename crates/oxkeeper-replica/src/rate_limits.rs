@@ -14,6 +14,7 @@ use oxkeeper_proto::client::Id;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::debt::Debt;
 use crate::identities::name_of;
 
 /// Commands add no limit beyond this number.
@@ -142,7 +143,7 @@ impl RateLimits {
 
     /// Returns the buckets of a connection. The super user has none, so that it can clean up.
     pub(crate) fn buckets_of(&self, address: IpAddr, ids: &[Id]) -> Vec<Arc<Bucket>> {
-        if ids.iter().any(|id| id.scheme == "super") {
+        if ids.iter().any(Id::is_super) {
             return Vec::new();
         }
         let names = ids.iter().map(|id| Target::Identity(name_of(id)));
@@ -156,8 +157,8 @@ impl RateLimits {
 #[derive(Debug, Default)]
 pub(crate) struct Bucket {
     rate: Rate,
-    /// Until when the requests and the bytes so far have used up the rate, in monotonic ns.
-    used_until_ns: Mutex<[u64; 2]>,
+    /// The debts of the requests and of the bytes, in monotonic ns.
+    debts: Mutex<[Debt; 2]>,
     delayed: AtomicU64,
 }
 
@@ -165,13 +166,13 @@ impl Bucket {
     /// Counts one request and `bytes`. Returns when that request may be served, in monotonic µs.
     pub fn reserve(&self, now_us: u64, bytes: u64) -> u64 {
         let latest_ns = (now_us + MAX_DELAY_US) * 1000 + SECOND_NS;
-        let mut used = self.used_until_ns.lock();
+        let mut debts = self.debts.lock();
         let amounts = [(self.rate.requests, 1), (self.rate.bytes, bytes)];
-        for (until_ns, (rate, amount)) in used.iter_mut().zip(amounts) {
+        for (debt, (rate, amount)) in debts.iter_mut().zip(amounts) {
             let cost_ns = rate.map_or(0, |rate| amount.saturating_mul(SECOND_NS) / rate);
-            *until_ns = (*until_ns).max(now_us * 1000).saturating_add(cost_ns).min(latest_ns);
+            *debt = debt.plus(cost_ns, now_us * 1000).until_at_most(latest_ns);
         }
-        let at_us = used[0].max(used[1]).saturating_sub(SECOND_NS) / 1000;
+        let at_us = debts[0].within(SECOND_NS).max(debts[1].within(SECOND_NS)) / 1000;
         self.delayed.fetch_add(u64::from(now_us < at_us), Ordering::Relaxed);
         at_us
     }

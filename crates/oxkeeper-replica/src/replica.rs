@@ -51,11 +51,12 @@ use crate::activity::Tally;
 use crate::client::statistics::Lengths;
 use crate::events::EventLog;
 use crate::fairness::SessionLoads;
+use crate::guard::Pressure;
+use crate::guard::levels::Guarding;
 use crate::session::SessionTracker;
 use crate::shared::{Service, Shared, StateId};
 use connections::Connections;
 use deadlines::FormerLeading;
-use guarding::Guarding;
 use in_flight::RequestQueues;
 pub use interface::{EnsembleRules, Input, LearnerCounts, NewSessions, Now, Output, ReplicaConfig};
 use leading::Leading;
@@ -99,6 +100,7 @@ pub struct Replica {
     loads: SessionLoads,
     leases: Leases,
     guarding: Guarding,
+    memory_pressure: Pressure,
     /// The proposals that are ready to be applied to the tree, in zxid order.
     to_apply: Vec<Proposal>,
     /// An upper bound on the zxids in the tree. Unlike the tree's own last zxid, it does not advance
@@ -185,6 +187,7 @@ impl Replica {
             loads: SessionLoads::default(),
             leases: Leases::default(),
             guarding: Guarding::default(),
+            memory_pressure: Pressure::default(),
             to_apply: Vec::new(),
             last_applied,
             received: None,

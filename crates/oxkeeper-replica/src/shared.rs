@@ -204,8 +204,6 @@ impl From<StateId> for u64 {
 /// The part of a server that many threads see.
 #[derive(Debug)]
 pub struct Shared {
-    /// The memory limit of this server at its start, or `usize::MAX` if it is unknown.
-    pub memory_bytes: usize,
     /// The replicated state: many readers, one writer (the replica).
     pub state: RwLock<State>,
     /// Watches of local connections.
@@ -286,7 +284,6 @@ impl Shared {
             usage: Usage::new(seed),
             rate_limits: RateLimits::default(),
             hot_paths: Arc::default(),
-            memory_bytes: usize::MAX,
             large_lists: LargeLists::default(),
             guard: Guard::default(),
             lease: Lease::unlimited(settings.tick_ms),

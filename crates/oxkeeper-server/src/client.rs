@@ -25,6 +25,7 @@ pub mod audit;
 pub mod close_reason;
 pub mod connection;
 pub mod diagnostics;
+mod handshakes;
 pub mod large_buffers;
 pub mod listeners;
 pub mod liveness;

@@ -155,7 +155,7 @@ impl World<'_> {
         let Some(limit) = limits.get_mut(&(server, incarnation, client.peer.ip())) else {
             return Ok(());
         };
-        if client.identities().iter().any(|id| id.scheme == "super") && resume_us.is_none() {
+        if client.identities().iter().any(|id| id.is_super()) && resume_us.is_none() {
             // No limit applies to the super user.
             return Ok(());
         }

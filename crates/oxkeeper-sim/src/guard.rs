@@ -29,6 +29,8 @@ pub const TARGET: &str = "guard";
 const PLENTY: MemorySample = MemorySample::with_limit(256 << 20);
 /// With this limit, a session's allowance is 4 KiB, so that some become culprits.
 const SMALL_LIMIT: i64 = 2 << 20;
+/// After this many µs without a shortage, a server has disconnected all clients that it refused.
+const CALM_US: u64 = 16_000_000;
 
 thread_local! {
     static REFUSALS: RefCell<Vec<Refusal>> = const { RefCell::new(Vec::new()) };
@@ -67,11 +69,13 @@ pub fn overhear(event: &tracing::Event<'_>) {
     }
 }
 
-/// The worst levels that any server has had so far.
+/// The worst levels that any server has had so far, and the present calm.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Shortages {
     memory: Level,
     disk: Level,
+    /// No shortage begins before this time, in µs.
+    calm_until: u64,
 }
 
 impl Shortages {
@@ -162,9 +166,17 @@ impl World<'_> {
     pub fn change_shortage(&mut self) {
         let left = self.plan.faults_end.saturating_sub(self.now);
         let (is_disk, one_in) = (self.dice.one_in(3), self.dice.between(1, 4));
+        let seen = &mut self.checks.clients.shortages;
+        if seen.calm_until <= self.now
+            && Level::Short <= seen.memory.max(seen.disk)
+            && self.dice.one_in(8)
+        {
+            seen.calm_until = self.now + CALM_US;
+        }
+        let may_begin = left > 0 && seen.calm_until <= self.now && self.checks.clients.setup_done;
         for server in 0..self.servers.len() {
             let (mut sample, mut disk) = (PLENTY, Level::Normal);
-            if self.dice.one_in(one_in) && left > 0 && self.checks.clients.setup_done {
+            if self.dice.one_in(one_in) && may_begin {
                 let seen = &mut self.checks.clients.shortages;
                 if is_disk {
                     disk = self.dice.pick(&[Level::Low, Level::Short, Level::Short, Level::Full]);

@@ -20,7 +20,7 @@ pub fn permits(settings: &AuthSettings, acl: &[Acl], wanted: i32, ids: &[Id]) ->
     }
     let mut entries = acl.iter().filter(|entry| entry.perms & wanted != 0);
     entries.clone().any(|entry| entry.id.scheme == "world" && entry.id.id == "anyone")
-        || ids.iter().any(|id| id.scheme == "super")
+        || ids.iter().any(Id::is_super)
         || entries.any(|entry| {
             settings.provider(&entry.id.scheme).is_some_and(|provider| {
                 ids.iter()
@@ -35,7 +35,7 @@ pub fn permits(settings: &AuthSettings, acl: &[Acl], wanted: i32, ids: &[Id]) ->
 pub fn permits_node(settings: &AuthSettings, acl: Option<&[Acl]>, wanted: i32, ids: &[Id]) -> bool {
     match acl {
         Some(acl) => permits(settings, acl, wanted, ids),
-        None => settings.skip_acl || ids.iter().any(|id| id.scheme == "super"),
+        None => settings.skip_acl || ids.iter().any(Id::is_super),
     }
 }
 

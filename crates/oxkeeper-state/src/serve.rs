@@ -30,8 +30,7 @@ use parking_lot::Mutex;
 use crate::auth::{AuthSettings, user_name};
 use crate::tree::Source;
 use crate::watch::{
-    Addition, CONNECTION_LOSS, LOSE_CONNECTION, Modes, NULL_PATH, WatchKind, WatchTable, WatcherId,
-    watch_bytes,
+    Addition, Modes, NULL_PATH, Refusal, WatchKind, WatchTable, WatcherId, watch_bytes,
 };
 use crate::{NodeId, State, Tree, acl, path};
 pub use keeper::Dialect;
@@ -81,6 +80,16 @@ pub struct ReadContext<'a> {
     pub limits: MultiReadLimits,
     /// Receives a report of each read, for statistics.
     pub reads: &'a dyn Reads,
+    /// Receives the guard's refusal of a watch, which fails the whole request. It must be empty.
+    pub refusal: &'a Cell<Option<Refusal>>,
+}
+
+impl ReadContext<'_> {
+    /// Notes a refusal, and returns an error that ends the read. The reply gets the refusal's code.
+    fn refuse(&self, refusal: Refusal) -> ErrorCode {
+        self.refusal.set(Some(refusal));
+        ErrorCode::BadArguments
+    }
 }
 
 /// One read, and everything that it is answered from.
@@ -142,7 +151,9 @@ impl ReadCall<'_> {
         let served = match read.set_watches(self.header.op, self.body, from, out) {
             Ok(Some(position)) => Served::Continues(position),
             ended => {
-                put_reply(out, self.header.xid, self.state.last_zxid(), |_| ended.map(drop));
+                put_reply(self.context, out, self.header.xid, self.state.last_zxid(), |_| {
+                    ended.map(drop)
+                });
                 Served::Done
             }
         };
@@ -152,6 +163,7 @@ impl ReadCall<'_> {
 
 /// Appends a reply frame. After an error, the frame consists of the header only.
 fn put_reply(
+    context: &ReadContext<'_>,
     out: &mut Vec<u8>,
     xid: i32,
     zxid: Zxid,
@@ -163,7 +175,7 @@ fn put_reply(
     let header_end = out.len();
     if let Err(code) = body(out) {
         out.truncate(header_end);
-        let code = if code == LOSE_CONNECTION { CONNECTION_LOSS } else { code.code() };
+        let code = context.refusal.get().map_or(code.code(), Refusal::code);
         out[header_end - 4..].copy_from_slice(&code.to_be_bytes());
     }
     let len = (out.len() - start - 4) as i32;
@@ -217,9 +229,9 @@ impl<'a> Read<'a> {
         let (zxid, mut r) = (self.state.last_zxid(), Reader::new(body));
         match op {
             Some(op) if op.is_read() && (self.speaks_keeper() || !op.is_keeper_extension()) => {
-                put_reply(out, xid, zxid, |out| self.answer(op, &mut r, out))
+                put_reply(self.context, out, xid, zxid, |out| self.answer(op, &mut r, out))
             }
-            _ => put_reply(out, xid, Zxid(-1), |_| Err(ErrorCode::Unimplemented)),
+            _ => put_reply(self.context, out, xid, Zxid(-1), |_| Err(ErrorCode::Unimplemented)),
         }
     }
 
@@ -326,14 +338,14 @@ impl<'a> Read<'a> {
         if wanted { self.watch(Addition::Watches, path, modes) } else { Ok(()) }
     }
 
-    /// Sets a watch. Fails with the error of [`WatchTable::admit`].
+    /// Sets a watch, unless the guard refuses it.
     fn watch(&self, addition: Addition, path: &str, modes: Modes) -> Result<(), ErrorCode> {
         let (watcher, mut watches) = (self.context.watcher, self.watches.lock());
         let is_watched = |table: &WatchTable| table.modes(watcher, path) != Modes::NONE;
-        if let Err(code) = watches.admit(watcher, addition, watch_bytes(path), is_watched) {
+        if let Err(refusal) = watches.admit(watcher, addition, watch_bytes(path), is_watched) {
             // The error replaces the body, for which a long read may have left gaps.
             self.gaps.iter().for_each(|gaps| gaps.borrow_mut().clear());
-            return Err(code);
+            return Err(self.context.refuse(refusal));
         }
         self.add_admitted_watch(&mut watches, path, modes);
         Ok(())

@@ -29,9 +29,8 @@ use hashbrown::HashMap;
 use oxkeeper_proto::client::Id;
 
 use entries::{Counts, PathEntry, Slab, WatcherEntry, Watches};
-pub(crate) use growth::LOSE_CONNECTION;
 use growth::{Account, Limit, connection_bytes};
-pub use growth::{Addition, CONNECTION_LOSS, watch_bytes};
+pub use growth::{Addition, CONNECTION_LOSS, Refusal, watch_bytes};
 pub use modes::{Modes, WatchKind};
 pub use notify::Notifier;
 pub use pages::ListedWatch;

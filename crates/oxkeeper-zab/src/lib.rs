@@ -263,7 +263,7 @@ pub enum Input {
     /// [`Input::Flushed`] that has caused it.
     RecentFsyncs(u64),
     /// Whether the process has memory to spare. The queues for the disk and for a synchronization
-    /// may then hold twice [`Limits::queued_bytes`]. Report it while a queue is nearly full.
+    /// may then hold twice [`Limits::queued_bytes`].
     SpareMemory(bool),
     /// Whether the memory is nearly used up. A queue may then hold a quarter of its limit.
     ScarceMemory(bool),

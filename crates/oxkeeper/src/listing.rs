@@ -78,9 +78,10 @@ pub async fn with_session<T>(
             Failure::new(format!("the ACL of {path} does not allow reading it"))
                 .hint("Pass the credentials of a user who may read it with --auth or --jaas.")
         }
-        Error::Refused(ErrorCode::BadArguments) => {
-            Failure::usage(format!("{path} is not a valid path"))
-        }
+        Error::Refused(ErrorCode::BadArguments) => Failure::usage(format!(
+            "{path} is not a valid path, or the server has refused the read"
+        ))
+        .hint(oxkeeper_common::GUARD_HINT),
         error => Failure::new(format!("cannot read {path}: {error}")),
     })
 }

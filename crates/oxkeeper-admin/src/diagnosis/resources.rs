@@ -140,6 +140,15 @@ pub fn free_disk_bytes(server: &Server) -> Option<u64> {
     exact.max_by_key(|it| it.used_percent).map(|it| it.free_bytes)
 }
 
+/// Returns how full the fuller of a server's disks is, in percent, if that is known exactly.
+pub fn disk_percent(server: &Server) -> Option<f64> {
+    let percent = |it: Usage| {
+        let used = it.used_bytes? as f64;
+        Some(100.0 * used / (used + it.free_bytes as f64).max(1.0))
+    };
+    disks(server).into_iter().flatten().filter_map(percent).reduce(f64::max)
+}
+
 /// Finds an fsync that does not return, which is in no latency figure.
 fn stalled_disk(server: &Server) -> Option<Problem> {
     let waits = ["log_thread_hold_seconds_max", "disk_probe_pending_seconds"];

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_admin::answers::Metrics;
-use oxkeeper_admin::diagnosis::lag;
+use oxkeeper_admin::diagnosis::{disk_percent, lag};
 use oxkeeper_admin::ensemble::{Ensemble, Server};
 use oxkeeper_proto::Zxid;
 
@@ -99,18 +99,6 @@ impl Figures {
             totals,
         }
     }
-}
-
-fn disk_percent(server: &Server) -> Option<f64> {
-    let of_disk = |disk: &str| {
-        let read = |name: &str| {
-            let names = [format!("{disk}_{name}"), format!("{name}{{key=\"{disk}\"}}")];
-            names.iter().find_map(|name| server.metrics.number(name))
-        };
-        let (free, used) = (read("disk_free_bytes")?, read("disk_used_bytes")?);
-        Some(100.0 * used / (free + used).max(1.0))
-    };
-    ["data", "log"].into_iter().filter_map(of_disk).reduce(f64::max)
 }
 
 #[derive(Clone, Debug, Default)]

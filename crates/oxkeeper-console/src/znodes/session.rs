@@ -82,7 +82,7 @@ impl Session {
     }
 
     fn may_be_super(&self) -> bool {
-        self.identities.as_ref().is_none_or(|ids| ids.iter().any(|id| id.scheme == "super"))
+        self.identities.as_ref().is_none_or(|ids| ids.iter().any(Id::is_super))
     }
 
     /// Whether `acl` gives `permission` to this session on servers with the default settings.

@@ -85,8 +85,9 @@ impl Cause {
                 format!("Raise the hard quota with `oxkeeper shell setquota`, and {repeat}.")
             }
             Cause::Refused(ErrorCode::BadArguments) => format!(
-                "If the znode is larger than the servers' jute.maxbuffer, raise that setting, and \
-                 {repeat}."
+                "{} A znode may also be larger than the servers' jute.maxbuffer. Remove the cause, and \
+                 {repeat}.",
+                oxkeeper_common::GUARD_HINT
             ),
             Cause::Refused(_) => format!("Look for the cause in the servers' logs, and {repeat}."),
         }

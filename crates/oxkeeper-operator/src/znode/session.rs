@@ -60,7 +60,7 @@ impl Session {
         let opened = self.client.get_or_init(|| connect(objects, cluster, status)).await;
         let client = opened.as_ref().map_err(Check::clone)?;
         // A server accepts any digest password, so only the identities show whether it was right.
-        if client.who_am_i().await.map_err(failure)?.iter().any(|id| id.scheme == "super") {
+        if client.who_am_i().await.map_err(failure)?.iter().any(|id| id.is_super()) {
             return Ok(client);
         }
         let message = format!(

@@ -8,6 +8,7 @@
 //! | [`LongRead`], [`Stream`] | in its first step | after its reply, which shows the older state |
 //! | setWatches | path by path | after all missed events, which are older, and before its reply |
 
+use std::cell::Cell;
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::OpCode;
@@ -16,6 +17,7 @@ use oxkeeper_state::State;
 use oxkeeper_state::serve::{
     Dialect, LongRead, ReadCall, ReadContext, Served, Step, WatchesPosition, work,
 };
+use oxkeeper_state::watch::Refusal;
 
 use super::budget::{Charge, LARGE_OUTPUT};
 use super::long_reads::QueuePosition;
@@ -209,6 +211,7 @@ impl Inner {
         let ReadRequest { client, shared, state, header, body } = request;
         let multi_read = shared.settings.keeper.read_limits(self.dialect(), header.op);
         let multi_read = multi_read.unwrap_or(shared.settings.limits.multi_read);
+        let refusal = &Cell::new(None);
         let context = &ReadContext {
             watcher: client.id,
             session: client.session(),
@@ -216,8 +219,14 @@ impl Inner {
             settings: &shared.settings.auth,
             limits: multi_read,
             reads: &CountReads(&shared.activity, &self.read),
+            refusal,
         };
-        with(&ReadCall { state, watches: &shared.watches, header, body, context }, &mut self.out)
+        let call = ReadCall { state, watches: &shared.watches, header, body, context };
+        let result = with(&call, &mut self.out);
+        if refusal.get() == Some(Refusal::Culprit) {
+            self.note_refused_watch(request);
+        }
+        result
     }
 
     /// Lets a read take effect whose reply is built in steps.
@@ -301,6 +310,7 @@ impl Inner {
         lacks_memory: bool,
     ) {
         if lacks_memory {
+            self.meter.note_refusal(request.shared);
             super::refusals::report_refused_read(request);
         }
         if self.meter.note_read(request.shared, request.header.op, reply) {

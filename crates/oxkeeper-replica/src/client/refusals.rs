@@ -2,13 +2,14 @@
 
 use std::sync::atomic::Ordering;
 
+use oxkeeper_proto::OpCode;
 use oxkeeper_proto::client::Id;
-use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::memory::identity_bytes;
 use oxkeeper_state::watch::{Addition, WatcherId};
 
 use super::reads::ReadRequest;
 use super::{Client, ConnectionPhase, Inner};
+use crate::debt::Debt;
 use crate::shared::Shared;
 
 /// Every connection may have identities of this many bytes, so that ordinary logins always work.
@@ -27,10 +28,10 @@ const MAX_DELAY_US: u64 = 200_000;
 /// loop of retries would take a whole core.
 #[derive(Debug, Default)]
 pub(super) struct Penalty {
-    /// The refusals that are not part of `paid_at_us` yet.
+    /// The refusals that are not part of `debt` yet.
     pub refusals: u64,
-    /// When the earlier refusals are paid for, in monotonic µs.
-    paid_at_us: u64,
+    /// The debt of the earlier refusals, in monotonic µs.
+    debt: Debt,
 }
 
 /// Asks the guard whether a connection with the identities `ids` may have the `new` ones too.
@@ -67,10 +68,6 @@ impl Client {
     pub(crate) fn was_refused(&self) -> bool {
         self.inner.lock().meter.was_refused
     }
-
-    pub(crate) fn note_refusal(&self) {
-        self.inner.lock().meter.was_refused = true;
-    }
 }
 
 impl Inner {
@@ -88,22 +85,27 @@ impl Inner {
         // A client that retries sends requests like those that were refused.
         let owed_us =
             std::mem::take(&mut penalty.refusals) * (REFUSAL_US + bytes as u64 / BYTES_PER_US);
-        penalty.paid_at_us =
-            (penalty.paid_at_us.max(now_us) + owed_us).min(now_us + FREE_US + MAX_DELAY_US);
-        let end_us = penalty.paid_at_us.saturating_sub(FREE_US);
-        self.meter.penalty.take_if(|penalty| penalty.paid_at_us <= now_us);
+        let debt =
+            penalty.debt.plus(owed_us, now_us).until_at_most(now_us + FREE_US + MAX_DELAY_US);
+        penalty.debt = debt;
+        let end_us = debt.within(FREE_US);
+        self.meter.penalty.take_if(|_| debt.within(0) <= now_us);
         (now_us < end_us).then_some(end_us)
     }
 
-    /// Closes the connection if the reply that was just appended refuses a setWatches. Clients
-    /// ignore that reply, so they would wait for notifications that never come. Returns
-    /// whether it did.
+    /// Notes that the guard has answered a read with BadArguments, instead of setting its watch.
+    #[cold]
+    pub(super) fn note_refused_watch(&mut self, request: ReadRequest<'_>) {
+        self.meter.note_refusal(request.shared);
+        let restores = [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code);
+        self.meter.lacks_watches |= restores.contains(&request.header.op);
+    }
+
+    /// Closes the connection if its setWatches was just refused, and returns whether it did. Clients
+    /// ignore that reply, so they would wait for notifications that never come.
     #[inline]
     pub(super) fn close_if_watches_are_refused(&mut self, request: ReadRequest<'_>) -> bool {
-        let is_refused = [OpCode::SetWatches, OpCode::SetWatches2]
-            .map(OpCode::code)
-            .contains(&request.header.op)
-            && self.out.frames().ends_with(&ErrorCode::BadArguments.code().to_be_bytes());
+        let is_refused = std::mem::take(&mut self.meter.lacks_watches);
         if is_refused {
             tracing::warn!(
                 "Closing {:?}: the memory is too short for the watches that it restores \

@@ -19,6 +19,8 @@ pub(super) struct Meter {
     pub penalty: Option<Box<Penalty>>,
     /// Whether the guard may ever have refused a request of this connection.
     pub was_refused: bool,
+    /// Whether the guard has refused the watches that the client restores.
+    pub lacks_watches: bool,
     failures: Failures,
     /// An error code, and its occurrences in the current batch that are not in `failures` yet.
     recent: (i32, u32),
@@ -35,12 +37,14 @@ impl Meter {
             self.recent.0 = code;
         }
         self.recent.1 += 1;
-        if code == ErrorCode::BadArguments.code() {
-            // The leader may refuse a write before this server knows of the shortage.
-            self.was_refused = true;
-            if shared.guard.is_refusing() {
-                self.penalty.get_or_insert_default().refusals += 1;
-            }
+    }
+
+    /// Notes that the guard has refused a request, or may have.
+    #[cold]
+    pub fn note_refusal(&mut self, shared: &Shared) {
+        self.was_refused = true;
+        if shared.guard.is_refusing() {
+            self.penalty.get_or_insert_default().refusals += 1;
         }
     }
 
@@ -68,6 +72,11 @@ impl Meter {
         };
         if let Some(&code) = code.filter(|code| **code != 0) {
             self.failed(shared, code);
+            // The leader's refusal is a transaction like any other error, and may arrive before this
+            // server knows of the shortage.
+            if code == ErrorCode::BadArguments.code() {
+                self.note_refusal(shared);
+            }
         }
     }
 

@@ -7,6 +7,8 @@ use std::net::IpAddr;
 
 use oxkeeper_proto::SessionId;
 
+use crate::debt::Debt;
+
 /// The bytes that one spender may log at once.
 const BURST_BYTES: u64 = 128 << 10;
 /// After its burst, a spender may log one byte in this many ms, which allows a few small writes a second.
@@ -23,28 +25,28 @@ pub enum Spender {
     Host(IpAddr),
 }
 
-/// For each recent spender, the time in ms at which it has its whole burst again.
+/// The debts of the recent spenders, in ms.
 #[derive(Debug, Default)]
-pub struct Allowances(BTreeMap<Spender, u64>);
+pub struct Allowances(BTreeMap<Spender, Debt>);
 
 impl Allowances {
     /// Whether the allowance covers a request of `len` bytes.
     pub fn covers(&self, spender: Spender, len: usize, now_ms: u64) -> bool {
-        self.paid_ms(spender, len, now_ms) <= now_ms + BURST_BYTES * MS_PER_BYTE
+        self.after(spender, len, now_ms).within(BURST_BYTES * MS_PER_BYTE) <= now_ms
     }
 
     /// Pays for a request of `len` bytes.
     pub fn spend(&mut self, spender: Spender, len: usize, now_ms: u64) {
-        self.0.insert(spender, self.paid_ms(spender, len, now_ms));
+        self.0.insert(spender, self.after(spender, len, now_ms));
     }
 
-    fn paid_ms(&self, spender: Spender, len: usize, now_ms: u64) -> u64 {
-        let earlier_ms = self.0.get(&spender).copied().unwrap_or(0);
-        now_ms.max(earlier_ms) + (len as u64 + RECORD_BYTES) * MS_PER_BYTE
+    fn after(&self, spender: Spender, len: usize, now_ms: u64) -> Debt {
+        let debt = self.0.get(&spender).copied().unwrap_or_default();
+        debt.plus((len as u64 + RECORD_BYTES) * MS_PER_BYTE, now_ms)
     }
 
     /// Forgets the spenders that have their whole burst again.
     pub fn forget_paid(&mut self, now_ms: u64) {
-        self.0.retain(|_, paid_ms| now_ms < *paid_ms);
+        self.0.retain(|_, debt| now_ms < debt.within(0));
     }
 }

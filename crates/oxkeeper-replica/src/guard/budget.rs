@@ -22,6 +22,18 @@ pub struct MemorySample {
     pub resident: i64,
 }
 
+/// How much the queues of proposals and of packets for other members may hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Pressure {
+    /// Less than two thirds of the memory is in use, so a queue may hold twice its limit.
+    Spare,
+    /// A queue may hold its limit.
+    #[default]
+    Normal,
+    /// More than five sixths of the own limit is in use, so a queue may hold a quarter of its limit.
+    Scarce,
+}
+
 impl MemorySample {
     /// A sample of a process without resident memory, on a machine that has more than `limit`.
     pub const fn with_limit(limit: i64) -> MemorySample {
@@ -36,6 +48,18 @@ impl MemorySample {
     /// The same sample, with the lower of its two limits.
     pub fn tightest(self) -> MemorySample {
         if self.machine_limit < self.limit { self.of_machine() } else { self }
+    }
+
+    /// The pressure on the queues. A short queue can cost a member its role, so the available
+    /// memory of the machine never makes it scarce.
+    pub fn pressure(self) -> Pressure {
+        if self.limit / 6 * 5 < self.resident {
+            Pressure::Scarce
+        } else if self.resident < self.tightest().limit / 3 * 2 {
+            Pressure::Spare
+        } else {
+            Pressure::Normal
+        }
     }
 
     fn reserve(self) -> i64 {
@@ -133,6 +157,16 @@ mod tests {
             level
         });
         assert_eq!(levels, [Normal, Low, Short, Full, Full, Short, Low, Normal]);
+    }
+
+    #[test]
+    fn only_the_own_limit_shortens_the_queues() {
+        let pressure = |resident, machine_limit| {
+            MemorySample { limit: 600, machine_limit, is_limited: true, resident }.pressure()
+        };
+        let found =
+            [pressure(399, 900), pressure(399, 400), pressure(500, 900), pressure(501, 900)];
+        assert_eq!(found, [Pressure::Spare, Pressure::Normal, Pressure::Normal, Pressure::Scarce]);
     }
 
     #[test]

@@ -41,7 +41,7 @@ impl Replica {
     pub(super) fn drop_large_tree(&mut self, now: Now) {
         let Sequencer::Ensemble(zab) = &mut self.sequencer else { return };
         let bytes = self.shared.state.read().live_bytes() as usize;
-        if bytes <= self.shared.memory_bytes / SMALL_TREE_FACTOR {
+        if bytes <= self.shared.guard.memory_limit() / SMALL_TREE_FACTOR {
             return;
         }
         zab.note_dropped_tree();

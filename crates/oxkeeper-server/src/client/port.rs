@@ -3,6 +3,7 @@
 //! Source: `docs/spec/client-protocol.md` 2.
 
 use std::collections::HashSet;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,6 +26,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::close_reason::CloseReason;
 use super::connection::{Task, backlog};
+use super::handshakes::Handshakes;
 use super::large_buffers;
 use super::parked::Pool;
 use super::registry::{LimitReached, Registry};
@@ -109,6 +111,7 @@ pub struct ClientPort {
     /// The output of stalled clients.
     pub parked: Arc<Pool>,
     pub(super) upload_slots: UploadSlots,
+    handshakes: Handshakes,
     pub(super) recorder: Arc<Recorder>,
     pub(super) clock: Clock,
     pub(super) events: Arc<EventLog>,
@@ -150,6 +153,7 @@ impl ClientPort {
             entries: Entries::default(),
             parked,
             upload_slots: UploadSlots::default(),
+            handshakes: Handshakes::default(),
             recorder: Arc::default(),
             clock,
             events,
@@ -321,14 +325,10 @@ impl ClientPort {
     ) -> Result<Stream, CloseReason> {
         let entries = &self.entries;
         let count = |counter: &AtomicU64| counter.fetch_add(1, Ordering::Relaxed);
-        let shaking_hands = u64::from(!matches!(acceptor, Acceptor::Plain));
-        entries.shaking_hands.fetch_add(shaking_hands, Ordering::Relaxed);
-        let entered = tokio::select! {
-            biased;
-            entered = acceptor.enter(tcp) => Some(entered),
-            () = socket.notify.notified() => None,
+        let entered = match acceptor {
+            Acceptor::Plain => Some(acceptor.enter(tcp).await),
+            _ => self.shake_hands(client, socket, tcp, acceptor).await,
         };
-        entries.shaking_hands.fetch_sub(shaking_hands, Ordering::Relaxed);
         let stream = entered.ok_or(CloseReason::NoSession)?.inspect_err(|_| {
             count(&self.shared.metrics.unsuccessful_handshake);
             count(&entries.unproven);
@@ -346,6 +346,29 @@ impl ClientPort {
             client.grant(&self.shared, ids).map_err(CloseReason::Refused)?;
         }
         Ok(stream)
+    }
+
+    /// Runs a TLS handshake. Returns `None` if the connection is closed as idle meanwhile.
+    async fn shake_hands(
+        &self,
+        client: &Client,
+        socket: &Socket,
+        tcp: TcpStream,
+        acceptor: &Acceptor,
+    ) -> Option<io::Result<Stream>> {
+        self.entries.shaking_hands.fetch_add(1, Ordering::Relaxed);
+        let displaced = self.handshakes.begin(client.id, self.shared.guard.memory_limit());
+        let entered = tokio::select! {
+            biased;
+            entered = acceptor.enter(tcp) => Some(entered),
+            () = socket.notify.notified() => None,
+            _ = displaced => Some(Err(io::Error::other(
+                "more TLS handshakes are unfinished than fit into the memory, and this was the oldest",
+            ))),
+        };
+        self.handshakes.end(client.id);
+        self.entries.shaking_hands.fetch_sub(1, Ordering::Relaxed);
+        entered
     }
 
     /// Logs a connection that a limit refused, at WARN at most every ten seconds. The line begins

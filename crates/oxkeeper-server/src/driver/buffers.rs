@@ -2,7 +2,7 @@
 //!
 //! `docs/spec/resources.md` lists the results. With 2 GiB or more, all buffers have full size.
 
-use oxkeeper_host::memory::MEMORY;
+use oxkeeper_host::memory::current_limit;
 use oxkeeper_replica::FlowLimits;
 use oxkeeper_zab::MAX_QUEUED_BYTES;
 
@@ -31,7 +31,8 @@ pub struct BufferLimits {
 impl BufferLimits {
     /// Returns the limits for a server in this process.
     pub fn of(config: &ServerConfig) -> BufferLimits {
-        let memory = MEMORY.iter().copied().chain(config.memory_limit()).min();
+        let memory =
+            current_limit().map(|(bytes, _)| bytes).into_iter().chain(config.memory_limit()).min();
         let memory = memory.and_then(|bytes| usize::try_from(bytes).ok());
         BufferLimits::within(memory.unwrap_or(usize::MAX), config.max_record())
     }

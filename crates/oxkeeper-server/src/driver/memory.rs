@@ -1,4 +1,4 @@
-//! Measures the memory for the guard, and returns unused memory to the system before it counts.
+//! Measures the memory for the guard and the queues, and returns unused memory to the system before it counts.
 //!
 //! Source: `docs/spec/guard.md` 2.
 
@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use oxkeeper_host::{heap, machine, memory};
-use oxkeeper_replica::guard::{MemorySample, Mode};
+use oxkeeper_replica::guard::{MemorySample, Mode, Pressure};
 use oxkeeper_replica::{Input, Shared};
+use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -18,6 +19,8 @@ use crate::base::mailbox::Mailbox;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two measurements while more than a quarter of the memory is in use.
 const SHORT_INTERVAL: Duration = Duration::from_millis(100);
+/// The time between two measurements while a queue is long, because a queue can fill very fast.
+const QUEUE_INTERVAL: Duration = Duration::from_millis(5);
 /// Reclaiming delays other threads, so it is followed by a pause of this many times its duration.
 const PAUSE_FACTOR: u32 = 100;
 /// With fewer bytes than this beside the data, large buffers are no longer kept for reuse. That is
@@ -26,33 +29,66 @@ const SMALL_REST: i64 = 256 << 20;
 /// Maximum number of steps by which one reclaim continues the compaction of the tree.
 const COMPACTION_STEPS: usize = 256;
 
-/// Measures the memory of a server whose `oxkeeper.memoryLimit` is `setting`. Returns `None` on a
-/// system that does not tell its size.
-pub fn sample(setting: Option<u64>) -> Option<MemorySample> {
-    let (headroom, total) = (memory::headroom(), machine::total_memory()?);
-    let limit = headroom.in_groups.into_iter().chain(setting).fold(total, u64::min);
-    let bytes = |bytes: u64| bytes.min(1 << 50) as i64;
-    Some(MemorySample {
-        limit: bytes(limit),
-        machine_limit: bytes(headroom.on_machine.unwrap_or(total)),
-        is_limited: limit < total,
-        resident: bytes(headroom.resident),
-    })
+/// The one source of a server's memory figures.
+#[derive(Debug, Default)]
+pub struct Meter {
+    /// `oxkeeper.memoryLimit`.
+    setting: Option<u64>,
+    /// The last sample and its time. It is `None` on a system that does not tell its size.
+    last: Mutex<Option<(MemorySample, Instant)>>,
+}
+
+impl Meter {
+    /// Takes the first sample of a server whose `oxkeeper.memoryLimit` is `setting`.
+    pub fn start(setting: Option<u64>) -> Arc<Meter> {
+        let meter = Meter { setting, last: Mutex::default() };
+        meter.read_limits();
+        Arc::new(meter)
+    }
+
+    fn read_limits(&self) {
+        let Some(total) = machine::total_memory() else { return };
+        let headroom = memory::headroom();
+        let limit = headroom.in_groups.into_iter().chain(self.setting).fold(total, u64::min);
+        let bytes = |bytes: u64| bytes.min(1 << 50) as i64;
+        let sample = MemorySample {
+            limit: bytes(limit),
+            machine_limit: bytes(headroom.on_machine.unwrap_or(total)),
+            is_limited: limit < total,
+            resident: bytes(headroom.resident),
+        };
+        *self.last.lock() = Some((sample, Instant::now()));
+    }
+
+    /// The last limits, with the present resident memory. It may read from /proc.
+    pub fn sample(&self) -> Option<MemorySample> {
+        let mut last = self.last.lock();
+        let (sample, at) = last.as_mut()?;
+        if QUEUE_INTERVAL <= at.elapsed() {
+            (sample.resident, *at) = (resident(), Instant::now());
+        }
+        Some(*sample)
+    }
+
+    /// The pressure of [`Self::sample`].
+    pub fn pressure(&self) -> Pressure {
+        self.sample().map(MemorySample::pressure).unwrap_or_default()
+    }
 }
 
 fn resident() -> i64 {
     memory::anonymous_bytes().unwrap_or(0) as i64
 }
 
-/// Passes measurements to the replica for as long as the server runs, beginning after `last`. It
-/// calls `resize` with each one, for the buffers that the replica does not know.
+/// Passes measurements to the replica for as long as the server runs. It calls
+/// `resize` with each one, for the buffers that the replica does not know.
 pub async fn measure(
-    mut last: MemorySample,
-    setting: Option<u64>,
+    meter: Arc<Meter>,
     shared: Arc<Shared>,
     mailbox: Arc<Mailbox<Event>>,
     resize: impl Fn(&Shared),
 ) {
+    let Some(mut last) = meter.sample() else { return };
     let (mut limit_read_at, mut pause_until) = (Instant::now(), Instant::now());
     // The lowest overhead since memory was last reclaimed.
     let mut remaining = 0;
@@ -61,10 +97,10 @@ pub async fn measure(
         sleep(if last.resident < last.tightest().limit / 4 { INTERVAL } else { SHORT_INTERVAL })
             .await;
         if INTERVAL <= limit_read_at.elapsed() {
-            (last, limit_read_at) = (sample(setting).unwrap_or(last), Instant::now());
-        } else {
-            last.resident = resident();
+            meter.read_limits();
+            limit_read_at = Instant::now();
         }
+        last = meter.sample().unwrap_or(last);
         let (live, limit) = (shared.guard.status().used.live(), last.tightest().limit);
         if !unmaps && limit - live < live.min(SMALL_REST) {
             unmaps = true;

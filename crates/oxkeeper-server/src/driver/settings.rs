@@ -241,6 +241,7 @@ pub fn peer_config(
     access: PeerAccess,
     load: &LoadSettings,
     heartbeats: Heartbeats,
+    memory: Arc<super::memory::Meter>,
 ) -> PeerConfig {
     let ticks = |ticks: u64| Duration::from_millis(ticks.saturating_mul(config.tick_ms));
     PeerConfig {
@@ -251,6 +252,7 @@ pub fn peer_config(
         access,
         observers: quorum.observers,
         limits: LinkLimits { max_len: config.max_record(), queue: BufferLimits::of(config).queue },
+        memory,
         init_limit: ticks(quorum.init_limit),
         connect_limit: ticks(quorum.connect_limit),
         heartbeats,

@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use oxkeeper_host::memory::{has_spare_memory, is_memory_scarce};
 use oxkeeper_node::node::LIGHT_LOAD;
 use oxkeeper_node::{Node, PortEvent, RoleId, TreeStream};
 use oxkeeper_proto::ServerId;
@@ -27,6 +26,7 @@ use crate::base::clock::Clock;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::mailbox::{Mailbox, StandIn};
 use crate::driver::disk::DiskThread;
+use crate::driver::memory::Meter;
 use crate::driver::writers::Writers;
 use crate::quorum::election_links::ElectionLinks;
 use crate::quorum::peers::{Peers, Port};
@@ -114,6 +114,8 @@ pub struct IoHandles {
     pub writers: Arc<Writers>,
     /// Moves the client port to the address that the membership gives this server.
     pub move_client_port: Box<dyn Fn(HostPort) + Send>,
+    /// Measures the memory while a queue is long.
+    pub memory: Arc<Meter>,
     /// This server, if it is a member.
     pub me: Option<ServerId>,
 }
@@ -263,7 +265,7 @@ impl Driver {
         let now = self.clock.now();
         for event in events.drain(..) {
             if matches!(event, Event::Node(oxkeeper_node::Event::Port { .. })) {
-                self.report_spare_memory(now);
+                self.measure_if_queue_is_long(now);
             }
             match event {
                 Event::Node(event) => self.node.handle(now, event),
@@ -295,14 +297,15 @@ impl Driver {
         self.ends_by.is_none_or(|by| in_time(by) && self.node.replica().is_transferring())
     }
 
-    /// Tells Zab whether a long queue of proposals may exceed its usual limit. Only packets from
-    /// peers can make a queue that long, and one step may handle very many of them.
-    fn report_spare_memory(&mut self, now: oxkeeper_replica::Now) {
-        if self.node.replica().zab().is_some_and(|zab| zab.queue_limit() / 8 < zab.queued_bytes()) {
-            use oxkeeper_zab::Input::{ScarceMemory, SpareMemory};
-            for input in [SpareMemory(has_spare_memory()), ScarceMemory(is_memory_scarce())] {
-                self.node.handle(now, oxkeeper_node::Event::Input(Input::Zab(input)));
-            }
+    /// Passes a fresh sample on if it changes the limit of a long queue of proposals. Only packets
+    /// from peers can make a queue that long, and one step may handle very many of them.
+    fn measure_if_queue_is_long(&mut self, now: oxkeeper_replica::Now) {
+        let replica = self.node.replica();
+        if replica.zab().is_some_and(|zab| zab.queue_limit() / 8 < zab.queued_bytes())
+            && let Some(sample) = self.io.memory.sample()
+            && sample.pressure() != replica.memory_pressure()
+        {
+            self.node.handle(now, oxkeeper_node::Event::Input(Input::Memory(sample)));
         }
     }
 

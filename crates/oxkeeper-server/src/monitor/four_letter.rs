@@ -172,6 +172,9 @@ fn answer_serving(word: Word, view: &dyn ServerView) -> String {
         }
         Word::Srvr => format::summary(&view.summary(), None),
         Word::Stat => format::summary(&view.summary(), Some(&view.connections())),
+        Word::Wchc | Word::Wchp if let Some(reason) = view.refuses_watch_list() => {
+            format!("{reason}\n")
+        }
         Word::Wchc => format::watches_by_session(&view.watches_by_session()),
         Word::Wchp => format::watches_by_path(&view.watches_by_path()),
         Word::Wchs => format::watch_summary(&view.watch_summary()),

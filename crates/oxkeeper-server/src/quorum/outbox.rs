@@ -15,7 +15,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
-use oxkeeper_host::memory::{has_spare_memory, is_memory_scarce};
 use oxkeeper_node::outbox::{OutboxQueue, PROGRESS_INTERVAL_MS, Work};
 use oxkeeper_node::{StreamStep, TreeStream};
 use oxkeeper_proto::jute::put_string;
@@ -24,6 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
+use crate::driver::memory::Meter;
 use crate::net::stream::WriteHalf;
 
 /// Produces the body of a snapshot (sessions, ACL table, nodes and their end), piece by piece.
@@ -79,14 +79,13 @@ pub(crate) struct Outbox {
     half: WriteHalf,
     sending: Mutex<Sending>,
     wake: Notify,
+    memory: Arc<Meter>,
 }
 
 impl Outbox {
     /// Starts the writing task; must be called on the runtime.
-    pub(crate) fn start(half: WriteHalf, limit: usize) -> Arc<Outbox> {
-        let queue = OutboxQueue::new(limit)
-            .doubled_while(has_spare_memory)
-            .shortened_while(is_memory_scarce);
+    pub(crate) fn start(half: WriteHalf, limit: usize, memory: Arc<Meter>) -> Arc<Outbox> {
+        let queue = OutboxQueue::new(limit);
         let outbox = Arc::new(Outbox {
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
@@ -98,6 +97,7 @@ impl Outbox {
                 failure: None,
             }),
             wake: Notify::new(),
+            memory,
         });
         tokio::spawn(outbox.clone().write_queue());
         outbox
@@ -148,10 +148,12 @@ impl Outbox {
         self.sent.fetch_add(1, Ordering::Relaxed);
         match self.write_directly(sending, buffer) {
             Ok(written) if written == buffer.len() => {}
-            Ok(written) => match sending.queue.push(buffer.slice(written..)) {
-                Ok(()) => self.wake.notify_one(),
-                Err(overflow) => self.fail(sending, overflow.to_string()),
-            },
+            Ok(written) => {
+                match sending.queue.push(buffer.slice(written..), || self.memory.pressure()) {
+                    Ok(()) => self.wake.notify_one(),
+                    Err(overflow) => self.fail(sending, overflow.to_string()),
+                }
+            }
             Err(error) => self.fail(sending, error.to_string()),
         }
     }

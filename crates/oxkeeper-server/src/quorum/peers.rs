@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 
 use crate::auth::peer_access::PeerAccess;
 use crate::config::ObserverConfig;
+use crate::driver::memory::Meter;
 use crate::net::listen::IpStack;
 use crate::quorum::election_links::Contact;
 use crate::quorum::election_log::ElectionLog;
@@ -40,6 +41,8 @@ pub struct PeerConfig {
     pub observers: ObserverConfig,
     /// The size limits of a packet, and of the queue for one peer.
     pub limits: LinkLimits,
+    /// Decides how long the queue of a connection may become.
+    pub memory: Arc<Meter>,
     /// `initLimit` as a duration.
     pub init_limit: Duration,
     /// `connectToLearnerMasterLimit` as a duration.
@@ -133,6 +136,7 @@ impl Peers {
             refused_for,
             connect_timeout: self.config.connect_limit,
             limits: self.config.limits,
+            memory: self.config.memory.clone(),
             heartbeats: self.config.heartbeats.clone(),
         };
         let (seed, options) = (self.config.state_seed, self.config.state_options);
@@ -165,6 +169,7 @@ impl Peers {
             ip_stack: self.config.ip_stack,
             first_packet_timeout: self.config.init_limit,
             limits: LinkLimits { queue, ..self.config.limits },
+            memory: self.config.memory.clone(),
             heartbeats: self.config.heartbeats.clone(),
             next_link: self.next_link.clone(),
         };

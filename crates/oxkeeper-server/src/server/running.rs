@@ -201,8 +201,10 @@ impl Prepared {
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
         shared.rate_limits.configure(crate::config::rate_limits::of(&config).unwrap_or_default());
         let mailbox = Arc::new(Mailbox::default());
+        let meter = memory::Meter::start(config.memory_limit());
         let (election, peers) =
-            join_ensemble(resources, &config, &transports, &load, &mailbox, founding)?.unzip();
+            join_ensemble(resources, &config, &transports, &load, &mailbox, &meter, founding)?
+                .unzip();
         let disk = DiskThread::start(
             store,
             settings::disk_settings(&config),
@@ -237,12 +239,11 @@ impl Prepared {
         let (limits, commands) = (config.clients.clone(), inspector.clone());
         let max_parked = BufferLimits::of(config).parked();
         let parked = Pool::new(max_parked);
-        if let Some(sample) = memory::sample(config.memory_limit()) {
+        if let Some(sample) = meter.sample() {
             mailbox.push(Event::input(Input::Memory(sample)));
             let parked = parked.clone();
             let resize = move |shared: &Shared| parked.set_limit(shared.guard.fit(max_parked));
-            let setting = config.memory_limit();
-            tokio::spawn(memory::measure(sample, setting, shared.clone(), mailbox.clone(), resize));
+            tokio::spawn(memory::measure(meter.clone(), shared.clone(), mailbox.clone(), resize));
         }
         let events = node.replica().events().clone();
         let port = ClientPort::new(
@@ -285,6 +286,7 @@ impl Prepared {
             peers,
             writers: Writers::start(runtime, resources.workers),
             move_client_port: Box::new(move_client_port),
+            memory: meter,
             me: config.quorum.as_ref().map(|quorum| quorum.me),
         };
         let replica = ReplicaTask::spawn(Driver::new(node, clock, io), mailbox, lifecycle.clone());
@@ -324,6 +326,7 @@ fn join_ensemble(
     transports: &Transports,
     load: &LoadSettings,
     mailbox: &Arc<Mailbox<Event>>,
+    meter: &Arc<memory::Meter>,
     founding: Option<Arc<Founding>>,
 ) -> Result<Option<(ElectionLinks, Peers)>, StartError> {
     let Some(quorum) = &config.quorum else { return Ok(None) };
@@ -350,7 +353,14 @@ fn join_ensemble(
     let election = runtime.block_on(ElectionLinks::start(election_config, election_events))?;
     let heartbeats = Heartbeats::start(quorum.failover.leader_timeout_ms, &resources.lifecycle)?;
     let peers = Peers::new(
-        settings::peer_config(config, quorum, transports.peers.clone(), load, heartbeats),
+        settings::peer_config(
+            config,
+            quorum,
+            transports.peers.clone(),
+            load,
+            heartbeats,
+            meter.clone(),
+        ),
         runtime.handle().clone(),
         election.log(),
         Arc::new(move |role, event| for_peers.push(Event::port(role, event))),

@@ -84,8 +84,7 @@ pub async fn run(run: &Run<'_>, settings: &Settings, is_single_command: bool) ->
     let (options, top) = (Options::read(run)?, run.p.path());
     let rate = run.p.value("-rate").unwrap_or(DEFAULT_RATE).parse::<NonZeroU32>();
     let rate = rate.map_err(|_| "--rate takes a whole number greater than zero")?;
-    let is_super =
-        run.wait(top, run.client.who_am_i()).await?.iter().any(|it| it.scheme == "super");
+    let is_super = run.wait(top, run.client.who_am_i()).await?.iter().any(|it| it.is_super());
     if options.top == "/" && !is_super {
         let hint =
             "Name one application's path, or pass credentials with --auth, --jaas or --cert.";

@@ -42,7 +42,10 @@ pub fn explain(fail: &Fail) -> Failure {
             if paths.len() > LISTED_PATHS {
                 text.push_str(&format!("\n  and {} more", paths.len() - LISTED_PATHS));
             }
-            Failure::new(text).hint(*hint)
+            match paths.iter().any(|(_, error)| *error == Error::Refused(ErrorCode::BadArguments)) {
+                true => Failure::new(text).hint(format!("{} {hint}", oxkeeper_common::GUARD_HINT)),
+                false => Failure::new(text).hint(*hint),
+            }
         }
         Fail::Advice(what, hint) | Fail::Reworded { what, hint, .. } => {
             Failure::new(what).hint(hint)

@@ -351,7 +351,13 @@ impl World<'_> {
                 Rule::Accusation.broken(format!("s{} has left its role: {lost}", server + 1))
             );
         }
-        health::check_queues(server, zab, self.plan.shape.limits.queued_bytes)?;
+        // Only the runs with shortages measure the memory, and spare memory doubles a queue.
+        let factor = if self.plan.features.has(Feature::Guard) { 2 } else { 1 };
+        health::check_queues(
+            server,
+            zab,
+            self.plan.shape.limits.queued_bytes.saturating_mul(factor),
+        )?;
         let serving = process.replica().is_serving();
         let seen = Seen { state: zab.state(), serving };
         let (epoch, applied) = (zab.epoch(), zab.applied());

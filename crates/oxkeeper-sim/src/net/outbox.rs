@@ -107,7 +107,7 @@ impl World<'_> {
             }
         }
         let Some(conn) = self.conns.get_mut(&id).filter(|_| !buffer.is_empty()) else { return };
-        match conn.pipes[end].outbox.queue.push(buffer) {
+        match conn.pipes[end].outbox.queue.push(buffer, Default::default) {
             Ok(()) => self.pump(id, end),
             Err(overflow) => {
                 self.note(|| format!("link {id} is cut off: {overflow}"));

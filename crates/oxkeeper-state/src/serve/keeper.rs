@@ -85,7 +85,8 @@ impl Read<'_> {
         if bytes == 0 {
             return Ok(());
         }
-        self.watches.lock().admit(watcher, Addition::Watches, bytes, |_| false)
+        let admitted = self.watches.lock().admit(watcher, Addition::Watches, bytes, |_| false);
+        admitted.map_err(|refusal| self.context.refuse(refusal))
     }
 
     /// Sets the watch of a read for which [`sets_watch`] holds, after [`Self::admit_watches`].

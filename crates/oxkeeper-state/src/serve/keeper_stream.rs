@@ -149,7 +149,7 @@ impl KeeperStream {
             Ok(()) => {}
             Err(code) => {
                 assert!(self.pass != Pass::Send, "a reply that was measured cannot fail");
-                put_reply(&mut part.bytes, call.header.xid, self.zxid, |_| Err(code));
+                put_reply(call.context, &mut part.bytes, call.header.xid, self.zxid, |_| Err(code));
                 part.is_last = true;
             }
         }

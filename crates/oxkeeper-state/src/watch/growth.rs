@@ -20,9 +20,25 @@ const PATH_BYTES: usize = size_of::<PathEntry>() + 16;
 const MIN_SHARE: i64 = 4 << 10;
 /// The code with which clients report a lost connection, and which they therefore all retry.
 pub const CONNECTION_LOSS: i32 = -4;
-/// Stands for [`CONNECTION_LOSS`] until the reply is encoded, because [`ErrorCode`] lacks it. No read
-/// of the state fails with this code otherwise.
-pub(crate) const LOSE_CONNECTION: ErrorCode = ErrorCode::ThrottledOp;
+
+/// The reason why a connection may not grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The connection has grown much, or the watches that it restores do not fit.
+    Culprit,
+    /// Nothing is left even for a small growth. The caller must close the connection.
+    NoRoom,
+}
+
+impl Refusal {
+    /// The error code of the reply.
+    pub(crate) fn code(self) -> i32 {
+        match self {
+            Refusal::Culprit => ErrorCode::BadArguments.code(),
+            Refusal::NoRoom => CONNECTION_LOSS,
+        }
+    }
+}
 
 /// The bytes that a watch on `path` adds to the account of its connection.
 pub fn watch_bytes(path: &str) -> i64 {
@@ -147,11 +163,6 @@ impl WatchTable {
 
     /// Decides whether a connection may grow by `bytes`. `is_needless` is asked before a refusal,
     /// and says that the connection already has what it asks for.
-    ///
-    /// # Errors
-    ///
-    /// A culprit gets `BadArguments`, and so do restored watches. Any other connection gets
-    /// `LOSE_CONNECTION`, and the caller must close it.
     #[inline]
     pub fn admit(
         &mut self,
@@ -159,7 +170,7 @@ impl WatchTable {
         addition: Addition,
         bytes: i64,
         is_needless: impl FnOnce(&WatchTable) -> bool,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<(), Refusal> {
         let used = self.update_period();
         if fits(self.limit.thresholds, used, bytes) || is_needless(self) {
             return Ok(());
@@ -174,10 +185,10 @@ impl WatchTable {
         addition: Addition,
         bytes: i64,
         used: i64,
-    ) -> Result<(), ErrorCode> {
+    ) -> Result<(), Refusal> {
         let Some(&slot) = self.by_id.get(&id) else { return Ok(()) };
         let (who, limit) = (self.watchers.get_mut(slot), &mut self.limit);
-        if who.ids.iter().any(|id| id.scheme == "super") {
+        if who.ids.iter().any(Id::is_super) {
             return Ok(());
         }
         let grown = who.account.grown(limit) + bytes;
@@ -190,13 +201,13 @@ impl WatchTable {
             Addition::RestoredWatches => lacks_room,
             _ => exceeds(limit.thresholds) && limit.thresholds.allowance() < grown,
         };
-        let code = match who.account.is_refused {
-            true => ErrorCode::BadArguments,
-            false if lacks_room => LOSE_CONNECTION,
+        let refusal = match who.account.is_refused {
+            true => Refusal::Culprit,
+            false if lacks_room => Refusal::NoRoom,
             false => return Ok(()),
         };
         limit.refusals = Some((limit.refusals.map_or(1, |(count, _)| count + 1), id));
-        if limit.is_enforced { Err(code) } else { Ok(()) }
+        if limit.is_enforced { Err(refusal) } else { Ok(()) }
     }
 
     /// Begins or ends a period of low memory if that is due. Returns the live bytes.

@@ -96,6 +96,10 @@ pub trait ServerView {
     }
     /// For `dump`.
     fn dump(&self) -> Dump;
+    /// Returns the reason why the watches cannot be listed as a whole, if there is one.
+    fn refuses_watch_list(&self) -> Option<&'static str> {
+        None
+    }
     /// The sorted paths of the data and exists watches of each connection's session; for `wchc`.
     fn watches_by_session(&self) -> Vec<(SessionId, Vec<Arc<str>>)>;
     /// The sessions with a data or exists watch, sorted by path; for `wchp`.

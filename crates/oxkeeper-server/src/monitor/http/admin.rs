@@ -82,7 +82,7 @@ enum Work {
     /// With GET.
     Look(Show),
     /// With GET. The answer can be very long.
-    List(fn(&dyn ServerView) -> Listing),
+    List(fn(&dyn ServerView) -> Result<Listing, &'static str>),
     /// With GET. The answer has a row for each connection.
     Rows(fn(&dyn ServerView, &Query) -> Render),
     /// With GET, by an asynchronous function.
@@ -140,9 +140,12 @@ impl Command {
                 let content = Some(Box::new(Content::Render(rows(view, query))));
                 Some(Answer { content, ..Answer::ok(Fields::new()) })
             }
-            List(list) => {
-                Some(Answer { listing: Some(Box::new(list(view))), ..Answer::ok(Fields::new()) })
-            }
+            List(list) => match list(view) {
+                Ok(listing) => {
+                    Some(Answer { listing: Some(Box::new(listing)), ..Answer::ok(Fields::new()) })
+                }
+                Err(error) => Some(error_of(self.names[0], error)),
+            },
             _ => unreachable!("{} needs authorization", self.names[0]),
         }
     }

@@ -24,7 +24,7 @@ impl View<'_> {
         evidence.unreachable_voters = self.unreachable_voters();
 
         evidence.memory =
-            memory::usage().map(|(used, limit)| self.usage(used, limit.saturating_sub(used)));
+            self.memory_usage().map(|(used, limit)| self.usage(used, limit.saturating_sub(used)));
         [evidence.data_disk, evidence.log_disk] = [disks.data, disks.log]
             .map(|space| space.map(|it| self.usage(it.used as u64, it.free as u64)));
         let inodes = [disks.data, disks.log].into_iter().filter_map(|space| space?.free_inodes);
@@ -57,6 +57,15 @@ impl View<'_> {
         evidence
     }
 
+    /// The memory in use and its limit, in bytes. `oxkeeper.memoryLimit` counts if it is lower.
+    fn memory_usage(&self) -> Option<(u64, u64)> {
+        let (used, limit) = memory::usage()?;
+        match self.config.memory_limit().filter(|setting| *setting < limit) {
+            Some(setting) => Some((memory::anonymous_bytes()?, setting)),
+            None => Some((used, limit)),
+        }
+    }
+
     /// Adds the gauges of the evidence. Its counters and its disks are exported with the others.
     pub(super) fn evidence_metrics(&self, metrics: &mut Vec<Metric>) {
         let (list_ratio, sequence) = self.extremes();
@@ -67,7 +76,7 @@ impl View<'_> {
         guard::metrics(&self.port.shared, metrics);
         let mut push = |name, value| metrics.push(Metric::integer(name, value));
         push("sequence_number_max", sequence.unwrap_or(0) as i64);
-        if let Some((used, limit)) = memory::usage() {
+        if let Some((used, limit)) = self.memory_usage() {
             push("memory_used_bytes", used as i64);
             push("memory_limit_bytes", limit as i64);
         }

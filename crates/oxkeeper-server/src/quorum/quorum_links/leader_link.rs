@@ -19,6 +19,7 @@ use tracing::{info, warn};
 use super::LinkLimits;
 use super::packets::PacketReader;
 use crate::auth::peer_access::PeerAccess;
+use crate::driver::memory::Meter;
 use crate::net::stream::Stream;
 use crate::quorum::election_log;
 use crate::quorum::heartbeats::Heartbeats;
@@ -49,6 +50,8 @@ pub struct LeaderLinkConfig {
     pub refused_for: Duration,
     /// Bounds of the connection.
     pub limits: LinkLimits,
+    /// Decides how long the queue of a connection may become.
+    pub memory: Arc<Meter>,
     /// Watches the connection if the leader sends heartbeats.
     pub heartbeats: Heartbeats,
 }
@@ -217,7 +220,7 @@ async fn serve<S: SnapshotSink + Send + 'static>(
         Err(error) => return Ended::Refused(error.to_string()),
     };
     let (read_half, write_half) = stream.into_split();
-    let outbox = Outbox::start(write_half, config.limits.queue);
+    let outbox = Outbox::start(write_half, config.limits.queue, config.memory.clone());
     let _end = CloseOnDrop(outbox.clone());
     let is_first = slot.lock().replace(outbox.clone());
     let since = Instant::now();

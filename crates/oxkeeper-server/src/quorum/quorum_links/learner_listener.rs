@@ -21,6 +21,7 @@ use tracing::{info, warn};
 use super::packets::PacketReader;
 use super::{LinkId, LinkLimits, SnapshotSource};
 use crate::auth::peer_access::PeerAccess;
+use crate::driver::memory::Meter;
 use crate::net::listen::{BindError, IpStack, Opening, Purpose, RetryPolicy};
 use crate::net::stream::WriteHalf;
 use crate::net::transport::{self, PendingHandshakes};
@@ -58,6 +59,8 @@ pub struct ListenerConfig {
     pub first_packet_timeout: Duration,
     /// Bounds of each connection.
     pub limits: LinkLimits,
+    /// Decides how long the queue of a connection may become.
+    pub memory: Arc<Meter>,
     /// Watches the connections whose learners answer heartbeats.
     pub heartbeats: Heartbeats,
     /// The id of the next link. All listeners of a server share it, so that no id is used twice.
@@ -365,7 +368,8 @@ impl Listening {
         if links.closed || links.known.len() >= MAX_LINKS {
             return None;
         }
-        let outbox = Outbox::start(write_half, self.config.limits.queue);
+        let outbox =
+            Outbox::start(write_half, self.config.limits.queue, self.config.memory.clone());
         let since_ms = crate::base::clock::wall_ms();
         links.known.insert(link, Known { outbox: outbox.clone(), remote: from, since_ms });
         if let Some(sid) = packets.first().and_then(learner_id) {

@@ -37,6 +37,7 @@ fn listener_config(port: u16) -> ListenerConfig {
         ip_stack: IpStack::Dual,
         first_packet_timeout: Duration::from_millis(500),
         limits: LIMITS,
+        memory: Arc::default(),
         next_link: Arc::new(1.into()),
     }
 }
@@ -93,6 +94,7 @@ fn link_to_any(
         connect_timeout: Duration::from_secs(5),
         refused_for: super::REFUSED_FOR,
         limits: LIMITS,
+        memory: Arc::default(),
     };
     let (sender, inbox) = unbounded_channel();
     let events = move |event| drop(sender.send(event));

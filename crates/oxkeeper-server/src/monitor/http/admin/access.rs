@@ -57,7 +57,7 @@ pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> R
 /// super user, or all permissions on `/`. Neither an open ACL nor `skipACL` grants them.
 pub(super) fn check_private(running: &Running, request: &Request) -> Result<(), Answer> {
     // The super user is accepted without the state's lock, which a stalled server may hold.
-    if identities(running, request)?.iter().any(|id| id.scheme == "super") {
+    if identities(running, request)?.iter().any(Id::is_super) {
         return Ok(());
     }
     check(running, request, Enabled::Guarded).map_err(|refusal| {
@@ -74,8 +74,7 @@ pub(super) fn may_see_private(running: &Running, request: &Request) -> bool {
     const LOCK_LIMIT: Duration = Duration::from_millis(100);
     let Ok(ids) = identities(running, request) else { return false };
     let is_readable = || running.port.shared.state.try_read_for(LOCK_LIMIT).is_some();
-    ids.iter().any(|id| id.scheme == "super")
-        || is_readable() && check_private(running, request).is_ok()
+    ids.iter().any(Id::is_super) || is_readable() && check_private(running, request).is_ok()
 }
 
 /// The server's settings without `skipACL`. Operators set that for the client port, which they may

@@ -28,7 +28,7 @@ pub(super) enum Listing {
     },
 }
 
-pub(super) fn dump(view: &dyn ServerView) -> Listing {
+pub(super) fn dump(view: &dyn ServerView) -> Result<Listing, &'static str> {
     let dump = view.dump();
     let buckets = match dump.sessions {
         Sessions::Expiring(buckets) => buckets,
@@ -36,16 +36,20 @@ pub(super) fn dump(view: &dyn ServerView) -> Listing {
         Sessions::Known(_) => Vec::new(),
     };
     let by_time = buckets.into_iter().map(|it| (it.expires_ms.to_string(), it.entries.into()));
-    Listing::Dump {
+    Ok(Listing::Dump {
         expiry_time_to_session_ids: by_time.collect(),
         session_id_to_ephemeral_paths: BTreeMap::from_iter(dump.ephemerals),
-    }
+    })
 }
 
-pub(super) fn watches(view: &dyn ServerView) -> Listing {
-    Listing::Watches { session_id_to_watched_paths: BTreeMap::from_iter(view.watches_by_session()) }
+pub(super) fn watches(view: &dyn ServerView) -> Result<Listing, &'static str> {
+    view.refuses_watch_list().map_or(Ok(()), Err)?;
+    Ok(Listing::Watches {
+        session_id_to_watched_paths: BTreeMap::from_iter(view.watches_by_session()),
+    })
 }
 
-pub(super) fn watches_by_path(view: &dyn ServerView) -> Listing {
-    Listing::WatchesByPath { path_to_session_ids: BTreeMap::from_iter(view.watches_by_path()) }
+pub(super) fn watches_by_path(view: &dyn ServerView) -> Result<Listing, &'static str> {
+    view.refuses_watch_list().map_or(Ok(()), Err)?;
+    Ok(Listing::WatchesByPath { path_to_session_ids: BTreeMap::from_iter(view.watches_by_path()) })
 }

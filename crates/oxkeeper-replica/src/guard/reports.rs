@@ -1,30 +1,39 @@
 //! Reports the guard's levels and refusals in the log, as events and as metrics.
 
 use std::cmp::Reverse;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use oxkeeper_proto::{OpCode, SessionId};
 use oxkeeper_state::memory::NEW_SUBTREES;
 use oxkeeper_state::prepare::Growth;
+use oxkeeper_state::watch::WatcherId;
 
+use super::levels::{Guarding, Server};
+use super::writes::{Resource, Verdict};
+use super::{Level, Mode, Status, User, UserGrowth};
 use crate::client::Client;
 use crate::events::{Event, Kind, Subject};
-use crate::guard::writes::{Resource, Verdict};
-use crate::guard::{Level, Mode, Status, User, UserGrowth};
-use crate::replica::{Now, Replica};
+use crate::replica::Now;
 
 /// Maximum number of users in a report.
 const MAX_USERS: usize = 16;
 const ADVICE: &str = "Run `oxkeeper status` for the cause and the next step";
 
-impl Replica {
-    /// The users that have grown most since the memory became low, largest first.
-    pub fn largest_users(&self) -> Vec<UserGrowth> {
-        let Some(hosts) = &self.guarding.hosts else { return Vec::new() };
-        let (mut users, sessions) = (Vec::new(), self.session_count());
+impl Guarding {
+    /// The users that have grown most since the memory became low, largest first. The functions look
+    /// up the connection of a session and of a watcher.
+    pub fn largest_users(
+        &self,
+        server: Server<'_>,
+        host_of: impl Fn(SessionId) -> Option<IpAddr>,
+        client_of: impl Fn(WatcherId) -> Option<(SessionId, IpAddr)>,
+    ) -> Vec<UserGrowth> {
+        let Some(hosts) = &self.hosts else { return Vec::new() };
+        let (mut users, sessions) = (Vec::new(), server.session_count());
         let mut push = |user, bytes, is_refused| users.push(UserGrowth { user, bytes, is_refused });
-        let (rules, used, mut total) = (self.guarding.rules, self.guarding.state_bytes, 0);
-        if let Some(ledger) = self.shared.state.read().ledger() {
+        let (rules, used, mut total) = (self.rules, self.state_bytes, 0);
+        if let Some(ledger) = server.shared.state.read().ledger() {
             total = ledger.total();
             // A leak stops up to one request short of its share.
             let is_refused = |bytes: i64| {
@@ -42,24 +51,19 @@ impl Replica {
                 push(User::Subtree(ledger.deepest_path(name)), bytes, is_refused(bytes));
             }
             for (session, bytes) in ledger.largest_writers(MAX_USERS) {
-                let host = self.connections.current(session).map(|client| client.peer.ip());
-                push(User::Writer(session, host), bytes, is_refused(bytes));
+                push(User::Writer(session, host_of(session)), bytes, is_refused(bytes));
             }
         }
-        let is_short = Level::Short <= self.guarding.status.memory.own_level;
-        for (id, bytes, is_refused) in self.shared.watches.lock().largest_watchers(MAX_USERS) {
-            if let Some(client) = self.connections.by_id(id) {
-                push(
-                    User::Watcher(client.session(), client.peer.ip()),
-                    bytes,
-                    is_short && is_refused,
-                );
+        let is_short = Level::Short <= self.status.memory.own_level;
+        for (id, bytes, is_refused) in server.shared.watches.lock().largest_watchers(MAX_USERS) {
+            if let Some((session, host)) = client_of(id) {
+                push(User::Watcher(session, host), bytes, is_short && is_refused);
             }
         }
         for host in hosts.iter() {
             let charged = hosts.charged(host).min(total);
-            let is_refused =
-                self.has_too_many_sessions(host) || rules.is_above_host_share(charged, used);
+            let is_refused = self.has_too_many_sessions(server, host)
+                || rules.is_above_host_share(charged, used);
             push(User::Host(host), hosts.session_bytes(host, sessions) + charged, is_refused);
         }
         users.retain(|user| user.bytes > 0);
@@ -69,12 +73,12 @@ impl Replica {
     }
 
     /// Reports the levels that have changed.
-    pub(super) fn report_levels(&mut self, now: Now) {
-        let (Status { memory, disk, .. }, mode) = (self.guarding.status, self.shared.guard.mode());
+    pub fn report_levels(&mut self, server: Server<'_>, now: Now) {
+        let (Status { memory, disk, .. }, mode) = (self.status, server.shared.guard.mode());
         if mode == Mode::Off {
             return;
         }
-        let logged = std::mem::replace(&mut self.guarding.logged, [memory.level, disk.level]);
+        let logged = std::mem::replace(&mut self.logged, [memory.level, disk.level]);
         let resources = [
             (
                 "memory",
@@ -105,21 +109,24 @@ impl Replica {
                     format!("The {name}{whose} is used up, so the guard {refuses} {if_full}.")
                 }
             };
-            match self.events().record(now, Event::new(Kind::GuardLevel, &message)) {
+            match server.events.record(now, Event::new(Kind::GuardLevel, &message)) {
                 true if logged < shortage.level => tracing::warn!("{message} {ADVICE}"),
                 true => tracing::info!("{message}"),
                 false => {}
             }
         }
     }
+}
 
-    pub(super) fn report_refused_write(
-        &self,
+impl Server<'_> {
+    /// Reports a write that does not pass. A forwarded write has no `client`.
+    pub fn report_write(
+        self,
         now: Now,
-        session: SessionId,
-        client: Option<&Client>,
         op: i32,
-        (growth, verdict): (&Growth, Verdict),
+        client: Option<&Client>,
+        verdict: Verdict,
+        growth: &Growth,
     ) {
         let reason = match verdict {
             Verdict::Refuse(Resource::Disk) => "a disk is nearly full",
@@ -138,33 +145,26 @@ impl Replica {
         let subject = Subject {
             operation: OpCode::from_code(op)
                 .map(|op| if op == OpCode::KeeperMulti { OpCode::Multi } else { op }),
-            client: client.map(|client| (client.peer, session)),
+            client: client.map(|client| (client.peer, client.session())),
             ..subject.unwrap_or_default()
         };
         let counter = &self.shared.metrics.guard_refused_writes_total;
         self.report_refusal(now, (counter, 1), "a write", reason, subject);
     }
 
-    pub(super) fn report_refused_session(&self, now: Now, client: &Client, reason: &str) {
+    /// Reports a new session for which its host lacks `resource`.
+    pub fn report_session(self, now: Now, client: &Client, resource: Resource) {
+        let reason = match resource {
+            Resource::Memory => "the memory is short and its host has had its share",
+            Resource::Disk => "a disk is nearly full and its host opens many sessions",
+        };
         let subject = Subject::default().sent_by(client, Some(OpCode::CreateSession));
         let counter = &self.shared.metrics.guard_refused_sessions_total;
         self.report_refusal(now, (counter, 1), "a new session", reason, subject);
     }
 
-    /// Reports what the watch table has refused since the last call.
-    pub(super) fn report_refused_watches(&mut self, now: Now) {
-        let refusals = self.shared.watches.lock().take_refusals();
-        let Some((count, id)) = refusals.filter(|_| self.shared.guard.mode() != Mode::Off) else {
-            return;
-        };
-        let client = self.connections.by_id(id);
-        // The table may refuse a watch before the level says so.
-        if let Some(client) = client
-            && self.shared.guard.mode() == Mode::Enforce
-        {
-            client.note_refusal();
-            self.guarding.recovery.note_shortage(now.mono_ms);
-        }
+    /// Reports `count` refusals of the watch table, the last of which has hit `client`.
+    pub fn report_watches(self, now: Now, count: u64, client: Option<&Client>) {
         let client = client.map(|client| (client.peer, client.session()));
         let subject = Subject { client, ..Subject::default() };
         let counter = &self.shared.metrics.guard_refused_watches_total;
@@ -173,16 +173,19 @@ impl Replica {
     }
 
     fn report_refusal(
-        &self,
+        self,
         now: Now,
         (counter, count): (&AtomicU64, u64),
         what: &str,
         reason: &str,
         subject: Subject,
     ) {
+        let refused = match self.shared.guard.mode() {
+            Mode::Enforce => "refused",
+            Mode::Warn => "would have refused",
+            Mode::Off => return,
+        };
         counter.fetch_add(count, Ordering::Relaxed);
-        let is_enforced = self.shared.guard.mode() == Mode::Enforce;
-        let refused = if is_enforced { "refused" } else { "would have refused" };
         let message = format!("The guard {refused} {what}, because {reason}.");
         let subtree = subject.path.as_ref().map(|path| format!(" The subtree is {path:?}."));
         let client =
@@ -194,7 +197,7 @@ impl Replica {
             subject: (!details.is_empty()).then(|| Box::new(subject)),
             ..Event::new(Kind::GuardRefused, &message)
         };
-        if self.events().record(now, event) {
+        if self.events.record(now, event) {
             tracing::warn!("{message}{details} {ADVICE}");
         }
     }
