@@ -15,7 +15,8 @@
 //! | `members` | exchanges thresholds and levels with the other members |
 //! | `reports` | logs levels and refusals, and lists the largest users |
 //!
-//! `replica/guarding.rs` carries out the verdicts. The watch table decides about watches and identities.
+//! `replica/guarding.rs` carries out the verdicts.
+//! The watch table decides about watches and identities.
 
 mod allowances;
 mod budget;

@@ -208,8 +208,8 @@ impl Guarding {
     }
 }
 
-/// Takes over the accounts in the first notice that has any. Only a voter's count, because an
-/// observer with little memory has counted for longer.
+/// Takes over the accounts in the first notice that has any. It ignores an observer's notice,
+/// because an observer with little memory has counted for longer than the voters.
 pub fn adopt_accounts(server: Server<'_>, learner: Option<ServerId>, notice: &Notice) {
     let state = &server.shared.state;
     let is_new = state.read().ledger().is_some_and(|it| !it.has_adopted());

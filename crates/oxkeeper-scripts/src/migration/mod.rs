@@ -59,24 +59,24 @@ pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
     }
     let words = || scripted.applied.iter().map(|flag| flag.text.as_str());
     findings.extend(flags::judge(words()));
-    let has_limit = |text: &str| text.contains("oxkeeper.memoryLimit");
-    if !words().any(has_limit)
-        && !std::fs::read_to_string(path)
-            .is_ok_and(|text| text.lines().any(|line| !line.starts_with('#') && has_limit(line)))
-    {
-        findings.extend(flags::propose_memory_limit(words()));
-    }
     findings.extend(flags::sources(&scripted.applied));
     let mut properties = scripted.properties();
-    let compared = running::compare(
-        Path::new("/proc"),
-        path,
-        &control::read(path),
-        &scripted.applied,
-        is_complete,
-    );
+    let entries = control::read(path);
+    let compared =
+        running::compare(Path::new("/proc"), path, &entries, &scripted.applied, is_complete);
     findings.extend(compared.findings);
     // The rest is judged as the server runs today.
     properties.extend(compared.missing);
+    let is_limit =
+        |key: &str, value: &str| key.ends_with("oxkeeper.memoryLimit") && !value.is_empty();
+    let mut defined = properties.iter().filter_map(|word| word.split_once('='));
+    if !entries.iter().any(|it| is_limit(&it.key, &it.value))
+        && !defined.any(|(key, value)| is_limit(key, value))
+    {
+        // Apache ZooKeeper's start script has this default, and later flags replace it.
+        let default = format!("-Xmx{}m", env.get("ZK_SERVER_HEAP").as_deref().unwrap_or("1000"));
+        let heaps = [default.as_str()].into_iter().chain(words()).chain(compared.heap.as_deref());
+        findings.extend(flags::propose_memory_limit(heaps));
+    }
     (findings, properties)
 }

@@ -27,6 +27,8 @@ pub struct Comparison {
     pub findings: Vec<Finding>,
     /// The flags of the JVM that the files do not give, as words `-Dname=value`.
     pub missing: Vec<String>,
+    /// The JVM's flag `-Xmx`, if it has one.
+    pub heap: Option<String>,
 }
 
 /// A process that runs Apache ZooKeeper's server.
@@ -55,6 +57,8 @@ pub fn compare(
     let mut comparison = Comparison::default();
     for jvm in jvms(proc, config) {
         jvm.compare(entries, scripted, is_complete, &mut comparison);
+        let heap = jvm.options.iter().flatten().rfind(|flag| flag.text.starts_with("-Xmx"));
+        comparison.heap = heap.map(|flag| flag.text.clone());
     }
     if comparison.findings.is_empty() {
         comparison.findings.push(Finding::ok(

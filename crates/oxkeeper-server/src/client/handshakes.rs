@@ -1,7 +1,7 @@
 //! Bounds the memory of unfinished TLS handshakes. Source: `docs/spec/guard.md` 2.
 //!
-//! When there are too many, the oldest is closed. A client finishes its handshake within a few round
-//! trips, so connections that stall cannot lock it out.
+//! When there are too many, one that has stalled is closed. If none has, the new connection is
+//! closed instead, so that the others can finish.
 
 use std::collections::BTreeMap;
 
@@ -12,21 +12,29 @@ use tokio::sync::oneshot;
 const HANDSHAKE_BYTES: usize = 64 << 10;
 /// All handshakes together may take the memory limit divided by this.
 const MEMORY_FACTOR: usize = 4;
+/// A handshake has stalled after this many ms, because it needs only a few round trips.
+const STALLED_MS: u64 = 2_000;
 
-/// The unfinished handshakes, by the id of their connection.
+/// The unfinished handshakes, by the id of their connection, each with its beginning in ms.
 #[derive(Default)]
-pub(super) struct Handshakes(Mutex<BTreeMap<u64, oneshot::Sender<()>>>);
+pub(super) struct Handshakes(Mutex<BTreeMap<u64, (u64, oneshot::Sender<()>)>>);
 
 impl Handshakes {
-    /// Adds a handshake on a server with `memory_bytes`. The future ends if it must give way.
-    pub fn begin(&self, connection: u64, memory_bytes: usize) -> oneshot::Receiver<()> {
-        let (sender, displaced) = oneshot::channel();
+    /// Adds a handshake on a server with `memory_bytes`, unless there is no room for it. The future
+    /// ends if the handshake must be closed for a newer one.
+    pub fn begin(
+        &self,
+        connection: u64,
+        memory_bytes: usize,
+        now_ms: u64,
+    ) -> Option<oneshot::Receiver<()>> {
         let mut all = self.0.lock();
         while (memory_bytes / MEMORY_FACTOR / HANDSHAKE_BYTES).max(64) <= all.len() {
-            all.pop_first();
+            all.first_entry().filter(|oldest| oldest.get().0 + STALLED_MS <= now_ms)?.remove();
         }
-        all.insert(connection, sender);
-        displaced
+        let (sender, displaced) = oneshot::channel();
+        all.insert(connection, (now_ms, sender));
+        Some(displaced)
     }
 
     /// Removes a handshake that has ended.
@@ -42,13 +50,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_oldest_unfinished_handshake_gives_way() {
-        let (handshakes, memory) = (Handshakes::default(), 128 << 20);
-        let mut begun = Vec::from_iter((0..512).map(|id| handshakes.begin(id, memory)));
+    fn only_a_stalled_handshake_is_closed_for_a_new_one() {
+        let handshakes = Handshakes::default();
+        let begin = |id, now_ms| handshakes.begin(id, 128 << 20, now_ms);
+        let mut begun = Vec::from_iter((0..512).map(|id| begin(id, 0).unwrap()));
+        assert!(begin(512, STALLED_MS - 1).is_none());
         handshakes.end(511);
-        begun.push(handshakes.begin(512, memory));
+        assert!(begin(513, STALLED_MS).is_some());
         assert_eq!(begun[0].try_recv(), Err(Empty));
-        begun.push(handshakes.begin(513, memory));
+        assert!(begin(514, STALLED_MS).is_some());
         assert_eq!([begun[0].try_recv(), begun[1].try_recv()], [Err(Closed), Err(Empty)]);
     }
 }

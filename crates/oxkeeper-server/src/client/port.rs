@@ -326,10 +326,10 @@ impl ClientPort {
         let entries = &self.entries;
         let count = |counter: &AtomicU64| counter.fetch_add(1, Ordering::Relaxed);
         let entered = match acceptor {
-            Acceptor::Plain => Some(acceptor.enter(tcp).await),
-            _ => self.shake_hands(client, socket, tcp, acceptor).await,
+            Acceptor::Plain => acceptor.enter(tcp).await,
+            _ => self.shake_hands(client, socket, tcp, acceptor).await?,
         };
-        let stream = entered.ok_or(CloseReason::NoSession)?.inspect_err(|_| {
+        let stream = entered.inspect_err(|_| {
             count(&self.shared.metrics.unsuccessful_handshake);
             count(&entries.unproven);
         })?;
@@ -348,23 +348,28 @@ impl ClientPort {
         Ok(stream)
     }
 
-    /// Runs a TLS handshake. Returns `None` if the connection is closed as idle meanwhile.
+    /// Runs a TLS handshake. Fails if this server closes the connection before its end.
     async fn shake_hands(
         &self,
         client: &Client,
         socket: &Socket,
         tcp: TcpStream,
         acceptor: &Acceptor,
-    ) -> Option<io::Result<Stream>> {
+    ) -> Result<io::Result<Stream>, CloseReason> {
+        let too_many = || {
+            self.shared.metrics.connection_rejected.fetch_add(1, Ordering::Relaxed);
+            CloseReason::Refused(
+                "too many TLS handshakes are unfinished for the memory limit".to_owned(),
+            )
+        };
+        let (memory, now_ms) = (self.shared.guard.memory_limit(), self.clock.mono_ms());
+        let displaced = self.handshakes.begin(client.id, memory, now_ms).ok_or_else(too_many)?;
         self.entries.shaking_hands.fetch_add(1, Ordering::Relaxed);
-        let displaced = self.handshakes.begin(client.id, self.shared.guard.memory_limit());
         let entered = tokio::select! {
             biased;
-            entered = acceptor.enter(tcp) => Some(entered),
-            () = socket.notify.notified() => None,
-            _ = displaced => Some(Err(io::Error::other(
-                "more TLS handshakes are unfinished than fit into the memory, and this was the oldest",
-            ))),
+            entered = acceptor.enter(tcp) => Ok(entered),
+            () = socket.notify.notified() => Err(CloseReason::NoSession),
+            _ = displaced => Err(too_many()),
         };
         self.handshakes.end(client.id);
         self.entries.shaking_hands.fetch_sub(1, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Measures the memory for the guard and the queues, and returns unused memory to the system before it counts.
+//! Measures the memory for the guard and the queues, and returns unused memory to the system.
 //!
 //! Source: `docs/spec/guard.md` 2.
 

@@ -172,7 +172,9 @@ fn answer_serving(word: Word, view: &dyn ServerView) -> String {
         }
         Word::Srvr => format::summary(&view.summary(), None),
         Word::Stat => format::summary(&view.summary(), Some(&view.connections())),
-        Word::Wchc | Word::Wchp if let Some(reason) = view.refuses_watch_list() => {
+        Word::Wchc | Word::Wchp
+            if let Some(reason) = view.refuses_watch_list(word == Word::Wchc) =>
+        {
             format!("{reason}\n")
         }
         Word::Wchc => format::watches_by_session(&view.watches_by_session()),

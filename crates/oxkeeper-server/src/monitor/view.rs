@@ -674,11 +674,8 @@ impl ServerView for View<'_> {
         Dump { local, sessions, ephemerals, connections }
     }
 
-    fn refuses_watch_list(&self) -> Option<&'static str> {
-        let shared = &self.port.shared;
-        // The list and its text take about three times the memory of the watches.
-        let bytes = shared.watches.lock().watch_bytes();
-        (shared.guard.max_reply_bytes() < 2 * bytes).then_some(
+    fn refuses_watch_list(&self, is_by_session: bool) -> Option<&'static str> {
+        (!self.watch_list_fits(is_by_session)).then_some(
             "The list of watches does not fit into this server's memory. `oxkeeper watches` reads \
              them in pages.",
         )

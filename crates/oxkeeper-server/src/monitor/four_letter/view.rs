@@ -97,7 +97,7 @@ pub trait ServerView {
     /// For `dump`.
     fn dump(&self) -> Dump;
     /// Returns the reason why the watches cannot be listed as a whole, if there is one.
-    fn refuses_watch_list(&self) -> Option<&'static str> {
+    fn refuses_watch_list(&self, _is_by_session: bool) -> Option<&'static str> {
         None
     }
     /// The sorted paths of the data and exists watches of each connection's session; for `wchc`.

@@ -57,13 +57,12 @@ impl View<'_> {
         evidence
     }
 
-    /// The memory in use and its limit, in bytes. `oxkeeper.memoryLimit` counts if it is lower.
+    /// The memory in use and its limit in bytes, by the limit that is closest to its end.
     fn memory_usage(&self) -> Option<(u64, u64)> {
-        let (used, limit) = memory::usage()?;
-        match self.config.memory_limit().filter(|setting| *setting < limit) {
-            Some(setting) => Some((memory::anonymous_bytes()?, setting)),
-            None => Some((used, limit)),
-        }
+        let by_setting =
+            self.config.memory_limit().and_then(|it| Some((memory::anonymous_bytes()?, it)));
+        let per_mille = |(used, limit): &(u64, u64)| used.saturating_mul(1000) / limit.max(&1);
+        memory::usage().into_iter().chain(by_setting).max_by_key(per_mille)
     }
 
     /// Adds the gauges of the evidence. Its counters and its disks are exported with the others.

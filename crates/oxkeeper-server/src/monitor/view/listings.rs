@@ -26,6 +26,8 @@ const PAGE: usize = 2048;
 /// The pause between two pages. The locks are not fair, so without it the listing could take its
 /// lock again before a waiting thread has woken up.
 const PAUSE: Duration = Duration::from_micros(50);
+/// The bytes of one listed watch without its path. A listed path takes twice as many.
+const LISTED_BYTES: usize = 50;
 
 /// A listing of expiry times is given up when it has found each session this often on average.
 const MAX_VISITS: usize = 8;
@@ -161,16 +163,31 @@ impl View<'_> {
         paths.into_iter().map(|(path, watchers)| (path, sessions_of(watchers))).collect()
     }
 
+    /// Whether a list of all watches and its text fit into the memory. A list by session repeats a
+    /// path for each of its watchers.
+    pub(super) fn watch_list_fits(&self, is_by_session: bool) -> bool {
+        let bytes_of = |(path, watchers): &WatchedPath| {
+            let copies = 1 + if is_by_session { watchers.len() } else { 1 };
+            copies * path.len() + LISTED_BYTES * (2 + watchers.len())
+        };
+        let pages = collect(|from| {
+            let Page { items, next } = self.watched_page(from);
+            Page { items: vec![items.iter().map(bytes_of).sum::<usize>()], next }
+        });
+        pages.into_iter().sum::<usize>() / 2 <= self.port.shared.guard.max_reply_bytes()
+    }
+
+    fn watched_page(&self, from: Option<usize>) -> Page<WatchedPath, usize> {
+        // The replica locks the watches once for each transaction. The state's lock keeps a listing
+        // from getting a page in between every two transactions of a batch.
+        let _state = self.port.shared.state.read();
+        self.port.shared.watches.lock().paths_page(from, PAGE)
+    }
+
     /// Returns the watched paths with their watchers, both sorted, and the watchers' sessions.
     fn watched_paths(&self) -> (Vec<WatchedPath>, HashMap<WatcherId, SessionId>) {
         let before = self.port.clients();
-        let shared = &self.port.shared;
-        let mut paths = collect(|from| {
-            // The replica locks the watches once for each transaction. The state's lock keeps
-            // this listing from getting a page in between every two transactions of a batch.
-            let _state = shared.state.read();
-            shared.watches.lock().paths_page(from, PAGE)
-        });
+        let mut paths = collect(|from| self.watched_page(from));
         paths.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         // A path whose watches fired and were set again during the listing may be there twice.
         paths.dedup_by(|(one, _), (other, _)| one == other);

@@ -43,13 +43,13 @@ pub(super) fn dump(view: &dyn ServerView) -> Result<Listing, &'static str> {
 }
 
 pub(super) fn watches(view: &dyn ServerView) -> Result<Listing, &'static str> {
-    view.refuses_watch_list().map_or(Ok(()), Err)?;
+    view.refuses_watch_list(true).map_or(Ok(()), Err)?;
     Ok(Listing::Watches {
         session_id_to_watched_paths: BTreeMap::from_iter(view.watches_by_session()),
     })
 }
 
 pub(super) fn watches_by_path(view: &dyn ServerView) -> Result<Listing, &'static str> {
-    view.refuses_watch_list().map_or(Ok(()), Err)?;
+    view.refuses_watch_list(false).map_or(Ok(()), Err)?;
     Ok(Listing::WatchesByPath { path_to_session_ids: BTreeMap::from_iter(view.watches_by_path()) })
 }
