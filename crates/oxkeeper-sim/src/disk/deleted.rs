@@ -77,7 +77,7 @@ impl World<'_> {
         let harm = self.servers[server].trust.harm.as_ref();
         let is_only_deleted =
             harm.is_some_and(|it| it.kind == HarmKind::Forgot && it.files.is_empty());
-        if is_only_deleted && !self.loads_whole(server)? {
+        if is_only_deleted && !self.loads_whole(server)? && !self.keeps_lost_tail(server) {
             let found = self.load_copy(server).map(|loaded| loaded.history.last_zxid);
             return Err(Rule::Storage.broken(format!(
                 "s{} calls its files complete, but a start would find {found:?}",
@@ -85,5 +85,15 @@ impl World<'_> {
             )));
         }
         Ok(())
+    }
+
+    /// Whether a member has reloaded its deleted files, and a start would find the same lost tail.
+    fn keeps_lost_tail(&self, server: usize) -> bool {
+        let zab = self.servers[server].process.as_ref().and_then(|it| it.replica().zab());
+        zab.is_some_and(|zab| zab.lost_tail().is_some())
+            && self.load_copy(server).is_ok_and(|loaded| {
+                loaded.history.lost_tail.is_some()
+                    && self.servers[server].durable <= loaded.history.last_zxid
+            })
     }
 }
