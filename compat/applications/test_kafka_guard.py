@@ -15,7 +15,7 @@ pytestmark = pytest.mark.limit(1200)
 @pytest.fixture
 def group(tmp_path):
     if not memory_limit.own_cgroup():
-        pytest.skip(limited.NEEDS_CGROUP)
+        pytest.skip(memory_limit.NEEDS_CGROUP)
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, SETTINGS)
     with limited.small_memory(group):
         yield group.start()

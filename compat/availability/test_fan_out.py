@@ -20,7 +20,7 @@ pytestmark = pytest.mark.limit(300)
 def server(tmp_path, summary, request):
     parent = memory_limit.own_cgroup()
     if parent is None:
-        pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
+        pytest.skip(memory_limit.NEEDS_CGROUP)
     resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
     group = production("oxkeeper", tmp_path, {"maxSessionTimeout": 300_000, "forceSync": "no"}, members=1)
     with memory_limit.limited(group, parent, 256):

@@ -5,10 +5,12 @@ import itertools
 import json
 import resource
 import shutil
+import socket
 import time
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from kazoo.client import KazooClient
@@ -40,7 +42,7 @@ def start(tmp_path, summary, request):
     """Starts a member for each limit in MiB. `None` stands for Apache ZooKeeper without a limit."""
     parent = memory_limit.own_cgroup()
     if parent is None:
-        pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
+        pytest.skip(memory_limit.NEEDS_CGROUP)
     limited = []
 
     def start_members(*limits, prepare=lambda group: None):
@@ -247,6 +249,42 @@ def test_the_buffers_fit_beside_a_refused_leak(start, fault):
         end()
     group.wait_serving(2 * LIMIT_S)
     assert_others_work(group[0])
+
+
+def test_the_sockets_of_stalled_readers_fit_into_the_limit(start, summary):
+    server, data = start(256), bytes(1_000_000)
+    with leaking_client(server) as client, contextlib.ExitStack() as stack:
+        for n in range(60):
+            client.call(*wire.create(f"/junk/{n}", data)).ok()
+        for _ in range(150):
+            stalled = connect(server, timeout_ms=600_000)
+            stack.callback(stalled.drop)
+            stalled.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
+            stalled.send_all([wire.get_data(f"/junk/{n}") for n in range(4)])
+        time.sleep(5)
+        queued = sum(unsent_bytes(server)) >> 20
+        summary(f"150 stalled readers: {queued} MiB in sockets, {memory_mib(server, 'RssAnon'):.0f} MiB resident")
+        assert queued + memory_mib(server, "RssAnon") < 256
+        assert_others_work(server)
+
+
+def unsent_bytes(server):
+    for line in (
+        Path("/proc/net/tcp").read_text().splitlines()[1:] + Path("/proc/net/tcp6").read_text().splitlines()[1:]
+    ):
+        _, local, _, _, queues, *_ = line.split()
+        if local.endswith(f":{server.client_port:04X}"):
+            yield int(queues.partition(":")[0], 16)
+
+
+def test_the_watches_of_a_leak_are_not_listed_as_a_whole(start):
+    server = start(128, prepare=lambda group: group[0].settings.update({"4lw.commands.whitelist": "*"}))
+    with leaking_client(server) as client:
+        client.call(*long_watch(0))
+        assert harness.four_letter_word(server.client_port, "wchp").startswith("/000")
+        leak(client, LEAKS["watches"][0])
+        for word in ("wchp", "wchc"):
+            assert "does not fit" in harness.four_letter_word(server.client_port, word)
 
 
 def test_large_requests_under_a_rate_limit_stay_in_their_sockets(start):

@@ -31,7 +31,7 @@ SHAPES = {
 def group(tmp_path):
     parent = memory_limit.own_cgroup()
     if parent is None:
-        pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
+        pytest.skip(memory_limit.NEEDS_CGROUP)
     group = production("oxkeeper", tmp_path, {"autopurge.purgeInterval": 1, "initLimit": 60})
     with memory_limit.limited(group, parent, LIMIT_MIB):
         yield group

@@ -56,7 +56,7 @@ def group(tmp_path):
 def limited(group, summary, request):
     parent = memory_limit.own_cgroup()
     if parent is None:
-        pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
+        pytest.skip(memory_limit.NEEDS_CGROUP)
     disk = slow_disk(group[0])
     with memory_limit.limited(group, parent, LIMIT_MIB):
         yield start_led_by_last(group), disk
@@ -177,7 +177,7 @@ def test_the_mapped_executable_does_not_make_a_small_container_look_full(tmp_pat
     group = production("oxkeeper", tmp_path, {"4lw.commands.whitelist": "*"}, members=1)
     parent = memory_limit.own_cgroup()
     if parent is None:
-        pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
+        pytest.skip(memory_limit.NEEDS_CGROUP)
     with memory_limit.limited(group, parent, 48):
         server = group[0].start().wait_serving()
         assert int(server.metrics()["zk_memory_used_bytes"]) < 28 << 20

@@ -1,9 +1,11 @@
 """ClickHouse keeps working beside a leak, also one below its own top-level znode."""
 
 import itertools
+import os
 
 import pytest
 
+from compat.applications import shortages
 from compat.availability import memory_limit
 from compat.clickhouse.cluster import Cluster
 from compat.clickhouse.server import VERSIONS
@@ -14,7 +16,7 @@ pytestmark = pytest.mark.limit(900)
 
 def test_clickhouse_works_beside_a_leak(tmp_path):
     if not memory_limit.own_cgroup():
-        pytest.skip(limited.NEEDS_CGROUP)
+        pytest.skip(memory_limit.NEEDS_CGROUP)
     if not VERSIONS["25.8"].exists():
         pytest.skip("chDB is not installed; run `cargo xtask test clickhouse`")
     cluster, ids = Cluster("oxkeeper", "25.8", tmp_path), itertools.count()
@@ -44,3 +46,32 @@ def test_clickhouse_works_beside_a_leak(tmp_path):
         cluster.wait_until_writable()
         assert insert(10) == [None] * 10
         assert cluster.totals("events") == [[rows + 10, rows + 10]] * 2
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")
+def test_clickhouse_starts_a_session_in_a_shortage(tmp_path, summary):
+    if not VERSIONS["25.8"].exists():
+        pytest.skip("chDB is not installed; run `cargo xtask test clickhouse`")
+    cluster, ids, errors = Cluster("oxkeeper", "25.8", tmp_path), itertools.count(), set()
+    group = cluster.ensemble
+
+    def end_session():
+        [[port]] = cluster.first.query("SELECT port FROM system.zookeeper_connection")
+        member = next(member for member in group if member.client_port == port)
+        member.kill()
+        member.start()
+        group.wait_serving()
+
+    def inserts():
+        error = cluster.first.refusal(f"INSERT INTO events VALUES ({next(ids)}, 1)", insert_keeper_max_retries=0)
+        errors.add(error)
+        return error is None
+
+    with shortages.prepared(group), cluster.running(), cluster.table("events"):
+        for resource in shortages.RESOURCES:
+            errors.clear()
+            outcome = shortages.survive(group, resource, end_session, inserts)
+            summary(f"ClickHouse's inserts, {resource}: {outcome}; errors: {sorted(errors - {None})}")
+            cluster.wait_until_writable()
+            first, second = cluster.totals("events")
+            assert first == second

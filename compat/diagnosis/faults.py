@@ -101,7 +101,7 @@ def wrong_quorum_port(scene: Scene) -> Steps:
 
 def _limit_memory(scene: Scene) -> None:
     parent = memory_limit.own_cgroup()
-    assert parent, "this incident needs the memory controller of cgroup v1"
+    assert parent, memory_limit.NEEDS_CGROUP
     # Files in memory would count against the limit.
     for server in scene.ensemble:
         server.settings["dataLogDir"] = server.directory / "log"

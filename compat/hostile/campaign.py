@@ -3,13 +3,14 @@
 import contextlib
 import itertools
 import shutil
+import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 
 from compat.availability import memory_limit
 from compat.availability.servers import LIMIT_S, is_apache, production
-from compat.hostile import leaks, limited
+from compat.hostile import leaks, limited, shared_host
 from compat.recipes import contenders, events
 from compat.support import harness
 from compat.support.report import progress
@@ -22,18 +23,24 @@ JVM_FLAGS = ["-Xmx160m", "-XX:+ExitOnOutOfMemoryError"]
 #: The lock whose progress is judged. Its clients hold it for about a second.
 LOCK = "curator-InterProcessMutex-0"
 
+#: `limit` gives each member a cgroup. `shared-host` gives it a neighbor instead, and `scattered` leaks through
+#: many sessions.
+VARIANTS = ("limit", "shared-host", "scattered")
+
 
 class Outage(Exception):
-    """A member has ended by itself, or the lock has stopped changing hands."""
+    """A member or its neighbor has ended by itself, or the lock has stopped changing hands."""
 
 
 class Campaign(contextlib.ExitStack):
     """Everything that it starts or mounts ends with its `with` block."""
 
-    def __init__(self, kind: str, directory: Path, step_s: float) -> None:
+    def __init__(self, kind: str, directory: Path, step_s: float, variant: str) -> None:
         super().__init__()
         self.kind, self.directory, self.step_s = kind, directory, step_s
         self.group = production(kind, directory, SETTINGS)
+        self.variant = variant
+        self.neighbors: list[subprocess.Popen[bytes]] = []
         self.leaks: list[leaks.Leak] = []
         self.restarts = self.emptied = self.peak_mib = self.fullest_disk_mib = 0
 
@@ -41,7 +48,11 @@ class Campaign(contextlib.ExitStack):
         for server in self.group:
             server.jvm_flags = JVM_FLAGS if is_apache(self.kind) else []
             self.enter_context(limited.small_disk(server, DISK_MIB))
-        self.enter_context(limited.small_memory(self.group))
+        if self.variant == "shared-host":
+            limited.add_super_user(self.group)
+            self.neighbors = self.enter_context(shared_host.machines(self.group))
+        else:
+            self.enter_context(limited.small_memory(self.group))
         self.group.start(LIMIT_S)
         addresses = [server.address for server in self.group]
         self.events = self.enter_context(contenders.running(self.directory, addresses, seed=0))
@@ -57,6 +68,8 @@ class Campaign(contextlib.ExitStack):
         end = time.monotonic() + seconds
         while time.monotonic() < end and not is_done():
             time.sleep(1)
+            if any(neighbor.poll() is not None for neighbor in self.neighbors):
+                raise Outage("the kernel has killed a neighbor")
             for server in self.group:
                 if not server.alive():
                     raise Outage(f"server {server.sid} ended with status {server.process.returncode}")
@@ -78,7 +91,8 @@ class Campaign(contextlib.ExitStack):
 
     def run_round(self, number: int) -> None:
         """One leak has a head start, so that each kind gets its turn at filling the memory."""
-        running = [leaks.Leak(self.group, kind) for kind in leaks.KINDS]
+        kinds = [leaks.scattered, leaks.sessions] if self.variant == "scattered" else leaks.KINDS
+        running = [leaks.Leak(self.group, kind) for kind in kinds]
         self.leaks += running
         first = running[number % len(running)]
         with contextlib.ExitStack() as stack:

@@ -22,6 +22,8 @@ SESSION_MS = 120_000
 PAUSE_S, RETRY_S = 0.02, 0.25
 #: The number of znodes that `rewrites` changes.
 REWRITTEN = 20
+#: The numbers of parents and of hosts over which `scattered` spreads.
+PARENTS, HOSTS = 2000, 50
 _NOISE = random.Random(0).randbytes(1_000_000)
 
 
@@ -61,6 +63,12 @@ def rewrites(root: str, turn: int) -> list[Request]:
     return [ops.create(path), ops.set_data(path, _NOISE[:size])]
 
 
+def scattered(root: str, turn: int) -> list[Request]:
+    """Each turn has a short session from one of many hosts, and leaves znodes below one of many parents."""
+    parent = f"{root}/{turn % PARENTS}"
+    return [ops.create(parent), *[ops.create(f"{parent}/job-", _NOISE[:10_000], flags=ops.SEQUENTIAL)] * 10]
+
+
 Kind = Callable[[str, int], list[Request]]
 KINDS: list[Kind] = [znodes, names, acls, watches, values, sessions, rewrites]
 
@@ -71,9 +79,10 @@ class Leak(threading.Thread):
     def __init__(self, servers: Iterable[harness.Server], kind: Kind, root: str | None = None) -> None:
         super().__init__(daemon=True)
         self.kind, self.root = kind, root or f"/{kind.__name__}"
-        self.host = f"127.0.1.{KINDS.index(kind) + 1}"
+        number = [*KINDS, scattered].index(kind)
+        self.host = f"127.0.1.{number + 1}"
         self.sent = self.refused = 0
-        self._servers = itertools.islice(itertools.cycle(servers), KINDS.index(kind), None)
+        self._servers = itertools.islice(itertools.cycle(servers), number, None)
         self._turns, self._stopping = itertools.count(), threading.Event()
         self._session: dict[str, Any] = {}
 
@@ -92,20 +101,25 @@ class Leak(threading.Thread):
     def run(self) -> None:
         while not self._stopping.is_set():
             address = address_of(next(self._servers))
+            host = f"127.0.2.{random.randint(1, HOSTS)}" if self.kind is scattered else self.host
             with contextlib.suppress(OSError, rawclient.Closed):
-                with contextlib.closing((client := rawclient.Client(address, source=(self.host, 0))).sock):
+                with contextlib.closing((client := rawclient.Client(address, source=(host, 0))).sock):
                     self._use(client)
                 continue
+            # No single session of this kind grows much, so the guard closes connections instead.
+            self.refused += self.kind is scattered
             self._stopping.wait(RETRY_S)
 
     def _use(self, client: rawclient.Client) -> None:
         accepted = client.handshake(timeout_ms=SESSION_MS, **self._session)
-        if self.kind is not sessions:
+        if self.kind not in (sessions, scattered):
             self._session = {"session": accepted.session, "passwd": accepted.passwd}
         client.call(*ops.create(self.root))
         while True:
             refused = self._send(client, self.kind(self.root, next(self._turns)))
-            if self._stopping.wait(RETRY_S if refused else PAUSE_S) or self.kind is sessions:
+            if self.kind is scattered:
+                client.call(*ops.close_session())
+            if self._stopping.wait(RETRY_S if refused else PAUSE_S) or self.kind in (sessions, scattered):
                 return
 
     def _send(self, client: rawclient.Client, requests: list[Request]) -> int:

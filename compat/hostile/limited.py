@@ -11,16 +11,19 @@ from compat.support import harness, rawclient
 from compat.support.commands import Result, oxkeeper
 
 MEMORY_MIB = 256
-NEEDS_CGROUP = "a memory limit needs root and the memory controller of cgroup v1"
+
+
+def add_super_user(group: harness.Ensemble) -> None:
+    for server in group:
+        server.settings["DigestAuthenticationProvider.superDigest"] = rawclient.digest_id(SUPER.encode())
 
 
 @contextlib.contextmanager
 def small_memory(group: harness.Ensemble) -> Iterator[None]:
     """Applies to the members that start inside the `with` block, and also gives them the super user."""
     parent = memory_limit.own_cgroup()
-    assert parent, NEEDS_CGROUP
-    for server in group:
-        server.settings["DigestAuthenticationProvider.superDigest"] = rawclient.digest_id(SUPER.encode())
+    assert parent, memory_limit.NEEDS_CGROUP
+    add_super_user(group)
     with memory_limit.limited(group, parent, MEMORY_MIB):
         yield
 

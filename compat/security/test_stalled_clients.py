@@ -2,7 +2,9 @@
 
 import contextlib
 import os
+import resource
 import socket
+import ssl
 import time
 
 import pytest
@@ -22,7 +24,7 @@ def follower(kind, tmp_path, authority):
         pytest.skip("Apache ZooKeeper queues replies without a limit")
     parent = memory_limit.own_cgroup()
     if parent is None:
-        pytest.skip("a memory limit needs root and the memory controller of cgroup v1")
+        pytest.skip(memory_limit.NEEDS_CGROUP)
     settings = {
         **authority.settings("ssl", authority.issue("server")),
         "jute.maxbuffer": 9_000_000,
@@ -138,3 +140,22 @@ def test_a_watcher_that_has_stalled_gets_every_notification_in_order(connect):
         writer.reply(xid, WAIT_S).ok()
     watcher.reply(watcher.send(*wire.sync()), WAIT_S).ok()
     assert [event.path for event in watcher.take_events()] == paths
+
+
+def test_unfinished_handshakes_take_bounded_memory_and_lock_nobody_out(follower, authority):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    address, tls = ("127.0.0.1", follower.settings["secureClientPort"]), authority.context(authority.issue("ann"))
+    hello = ssl.MemoryBIO()
+    with pytest.raises(ssl.SSLWantReadError):
+        tls.wrap_bio(ssl.MemoryBIO(), hello, server_hostname="localhost").do_handshake()
+    hello = hello.read()
+    with contextlib.ExitStack() as stack:
+        for _ in range(3000):
+            with contextlib.suppress(ConnectionError):
+                stack.enter_context(socket.create_connection(address, WAIT_S)).sendall(hello)
+        time.sleep(2)
+        client = wire.Client(address)
+        client.sock = tls.wrap_socket(client.sock, server_hostname="localhost")
+        with client:
+            client.handshake()
+        assert int(follower.metrics()["zk_outstanding_tls_handshake"]) <= 1024

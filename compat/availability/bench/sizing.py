@@ -1,4 +1,4 @@
-"""Checks the memory rule of `docs/sizing.md` under a real limit. It needs root and cgroup v1.
+"""Checks the memory rule of `docs/sizing.md` under a real limit. It needs root and cgroups.
 
 Three members get the limit that the rule gives for their znodes. They are filled and take saturating writes. Then a
 follower with all of its old data receives a snapshot under that load, and finally the leader is killed and returns.
@@ -40,7 +40,7 @@ def restart_under_load(group: harness.Ensemble, server: harness.Server, seconds:
 
 def measure(millions: int, seconds: float, directory: Path) -> list[int]:
     parent = memory_limit.own_cgroup()
-    assert parent, "a memory limit needs root and the memory controller of cgroup v1"
+    assert parent, memory_limit.NEEDS_CGROUP
     limit = 2 * MIB_PER_MILLION * millions + BASE_MIB
     settings = {"forceSnapshotSync": "true", "initLimit": 60, "autopurge.purgeInterval": "5s"}
     group = production("oxkeeper", directory, settings)

@@ -106,7 +106,7 @@ def _measure(cell: Cell, scene: Scene, run: Run) -> None:
 
 def _limit_memory(scene: Scene, mebibytes: int, directory: Path) -> contextlib.AbstractContextManager[None]:
     parent = memory_limit.own_cgroup()
-    assert parent, "a memory limit needs a writable memory controller of cgroup v1"
+    assert parent, memory_limit.NEEDS_CGROUP
     group = harness.Ensemble([], directory)
     group.servers = [member for member in scene.members if not is_apache(member.kind)]
     return memory_limit.limited(group, parent, mebibytes)

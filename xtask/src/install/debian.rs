@@ -119,6 +119,21 @@ pub fn prometheus() -> Outcome {
     })
 }
 
+/// Installs QEMU, and unpacks Debian's kernel and a static BusyBox for its guest.
+pub fn guest() -> Outcome {
+    if !on_path("qemu-system-x86_64") {
+        install(&["qemu-system-x86"])?;
+    }
+    once(&compat_cache().join("debian-guest/installed.txt"), "guest", || {
+        // The name of the kernel's package contains its version.
+        update()?;
+        let needs = output(&mut command("apt-cache", &["depends", "linux-image-amd64"]))?;
+        let kernel = needs.lines().find_map(|line| line.trim().strip_prefix("Depends: "));
+        let kernel = kernel.ok_or("Debian's package lists have no kernel for x86-64")?;
+        unpack("guest", &[kernel, "busybox-static"]).map(drop)
+    })
+}
+
 /// Unpacks a KDC, and adds its programs. They find their libraries and plugins in the cache.
 pub fn kerberos() -> Outcome {
     let directory = compat_cache().join("debian-kerberos");

@@ -6,6 +6,7 @@
 //! |---|---|---|
 //! | Debian | ZooKeeper 3.8.0, Prometheus, a KDC; unpacked, not installed | `debian-*`, `bin` |
 //! | Debian | the sources of ZooKeeper's C client, for the stage `clients` only | `zookeeper-c` |
+//! | Debian | a kernel and BusyBox, for the stage `cgroup-v2` only | `debian-guest` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
 //! | PyPI | chDB, for the stage `clickhouse` only | `chdb`, `chdb-<version>` |
 //! | PyPI, npm | Playwright and axe-core, for the web console only | `venv`, `axe-core` |
@@ -28,7 +29,7 @@ use std::{env, fs, thread};
 
 pub use self::browser::{browser, screenshot_font};
 pub use self::clients::native_clients;
-pub use self::debian::{as_root, kerberos};
+pub use self::debian::{as_root, guest, kerberos};
 pub use self::prebuilt::{cargo_deny, cargo_fuzz, cargo_semver_checks, lychee, mdbook};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 

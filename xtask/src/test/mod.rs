@@ -83,6 +83,8 @@ pub fn run(args: &TestArgs) -> Outcome {
     // Each application starts several JVMs, which would disturb the timing of the campaigns.
     let applications = report.step(Stage::Applications, "list the tests", || suites.applications());
     job::run_all(applications.unwrap_or_default(), 1, &report);
+    let guest = report.step(Stage::CgroupV2, "install QEMU and a kernel", || suites.cgroup_v2());
+    job::run_all(guest.unwrap_or_default(), 1, &report);
     // Some of these tests measure how soon a page shows a failure, so they also run one at a time.
     let console = report.step(Stage::Console, "install a browser", || suites.console());
     job::run_all(console.unwrap_or_default(), 1, &report);

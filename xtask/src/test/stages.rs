@@ -75,8 +75,10 @@ pub enum Stage {
     Released,
     /// Long runs of the storage-fault, power-cut, lost-disk, backup, failover and Keeper campaigns (second tier)
     Campaigns,
-    /// Kafka, Solr and HBase through a leader kill and their own failovers (second tier)
+    /// Kafka, Solr, HBase and recipes through a leader kill, failovers and shortages (second tier)
     Applications,
+    /// A leak and stalled readers under cgroup v2, in a virtual machine (second tier)
+    CgroupV2,
     /// The web console in Chromium, with checks of its accessibility (second tier)
     Console,
     /// ZooKeeper's C client and go-zookeeper (second tier)

@@ -183,10 +183,16 @@ impl Suites<'_> {
         ])
     }
 
-    /// One job for each of Kafka, Solr and HBase. A job installs its application with Maven.
+    /// The tests with Kafka, Solr, HBase and recipes. A job installs its applications with Maven.
     pub fn applications(&self) -> Outcome<Vec<Job>> {
         let files = test_files("compat/applications")?;
         Ok(files.iter().filter_map(|file| self.file(Stage::Applications, file)).collect())
+    }
+
+    /// Installs QEMU and a kernel. The job runs tests with a memory limit in that virtual machine.
+    pub fn cgroup_v2(&self) -> Outcome<Vec<Job>> {
+        install::guest()?;
+        Ok(Vec::from_iter(self.file(Stage::CgroupV2, "compat/cgroup_v2/test_guest.py")))
     }
 
     /// Installs Chromium and the tools that drive it. The jobs use the web console through them.

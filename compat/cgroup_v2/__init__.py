@@ -1,0 +1,1 @@
+"""Tests in a virtual machine whose kernel has only cgroup v2."""
