@@ -169,6 +169,15 @@ impl Replica {
             }
             // The leader has refused to create the session.
             InFlightKind::Connect { .. } => self.connections.close(&client),
+            // A closeSession is forwarded even after its session has moved. Any other transaction
+            // with its xid then belongs to the session's new connection.
+            InFlightKind::Write(Write { request, .. })
+                if request.closes_session()
+                    && header.kind != OpCode::CloseSession.code()
+                    && self.connections.is_stale(&client) =>
+            {
+                self.connections.close(&client);
+            }
             InFlightKind::Write(Write { error_override, request, awaits: _ }) => {
                 let outcome = match (error_override, outcome) {
                     (Some(code), Outcome::Failed(_)) => Outcome::Failed(code.code()),

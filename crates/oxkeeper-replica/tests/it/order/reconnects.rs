@@ -345,3 +345,11 @@ fn a_refusal_by_an_earlier_release_is_not_ignored() {
     let answer = answer_after_an_unlogged_move("ensemble 3 failover earlier-release 1");
     assert_eq!(answer, ["is closed"]);
 }
+
+#[test]
+fn a_close_on_an_earlier_connection_never_gets_the_result_of_another_write() {
+    let mut world = with_client("ensemble 3", 1);
+    run(&mut world, "B resumes 2 as A | B: sync | hold | B counts from 1 | B: set /none x");
+    run(&mut world, "A counts from 1 | A: close | release");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+}
