@@ -76,10 +76,11 @@ impl World<'_> {
         // Without the quick failover, a leader that wakes up may expire sessions before it reads
         // their pings, as in Apache ZooKeeper.
         let leader = self.checks.leaders.values().next_back().map(|(leader, _)| *leader);
-        let waits_for_leader = !self.plan.features.has(Feature::LeaderTimeout)
-            && leader
-                .map(|at| &self.servers[at])
-                .is_some_and(|it| self.now < it.paused_until.max(it.frozen_until));
+        let waits_for_leader = leader.is_some_and(|at| {
+            let server = &self.servers[at];
+            self.plan.features.failover(at, self.plan.tick_ms).leader_timeout_ms == 0
+                && self.now < server.paused_until.max(server.frozen_until)
+        });
         has_time
             && !waits_for_leader
             && self.now < self.plan.work_end
