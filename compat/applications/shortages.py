@@ -5,6 +5,7 @@ import itertools
 import os
 import shutil
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -93,17 +94,21 @@ def _full_memory(group: harness.Ensemble) -> Iterator[None]:
 def full_disks(group: harness.Ensemble) -> Iterator[None]:
     """Another program takes all space that becomes free, also by a purge."""
 
-    def fill() -> bool:
-        for server in group:
-            with (server.data / "foreign").open("ab") as file:
-                if (more := shutil.disk_usage(server.data).free - (256 << 10)) > 0:
-                    with contextlib.suppress(OSError):
+    def keep_filling() -> None:
+        while not stopping.wait(0.5):
+            for server in group:
+                with (server.data / "foreign").open("ab") as file, contextlib.suppress(OSError):
+                    if (more := shutil.disk_usage(server.data).free - (256 << 10)) > 0:
                         os.posix_fallocate(file.fileno(), file.tell(), more)
-        time.sleep(1)
-        return _levels(group, "disk") == {_FULL}
 
-    harness.until(fill, LIMIT_S, "the disks are full")
-    yield
+    stopping, filler = threading.Event(), threading.Thread(target=keep_filling)
+    filler.start()
+    try:
+        harness.until(lambda: _levels(group, "disk") == {_FULL}, LIMIT_S, "the disks are full")
+        yield
+    finally:
+        stopping.set()
+        filler.join()
     for server in group:
         (server.data / "foreign").unlink()
 
