@@ -1,6 +1,7 @@
 //! What must not be too long away, and what must not grow: a leader, the service, queues.
 
 use oxkeeper_proto::quorum::ServerState;
+use oxkeeper_replica::guard::Pressure;
 use oxkeeper_zab::{Lost, Misbehaved, Zab};
 
 use crate::faults::leader_of;
@@ -84,7 +85,11 @@ impl World<'_> {
     /// wrong. Back-pressure must keep the traffic of clients below the limits of the queues.
     pub(super) fn check_overload(&self, server: usize, why: &str) -> Result<(), Violation> {
         let calm_us = self.now - self.faults.disturbed;
-        if !FULL_QUEUES.contains(&why) || calm_us < self.plan.sync_limit_us() {
+        // A shortage has given this server a sample that shrinks its queues to a quarter.
+        let process = self.servers[server].process.as_ref();
+        let is_scarce =
+            process.is_some_and(|it| it.replica().memory_pressure() == Pressure::Scarce);
+        if !FULL_QUEUES.contains(&why) || calm_us < self.plan.sync_limit_us() || is_scarce {
             return Ok(());
         }
         Err(Rule::Overload.broken(format!(

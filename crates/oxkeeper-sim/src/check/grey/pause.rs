@@ -59,7 +59,8 @@ impl World<'_> {
             if is_sat_out && member != leader {
                 pause.sessions.push(client.session.id);
             }
-            if client.timeout_us() < TIMEOUT_PER_PAUSE * us || self.plan.short_pause_us() < us {
+            let timeout_us = self.logged_timeout_us(client, leader).min(client.timeout_us());
+            if timeout_us < TIMEOUT_PER_PAUSE * us || self.plan.short_pause_us() < us {
                 continue;
             }
             let writes =
@@ -77,6 +78,14 @@ impl World<'_> {
             pause.replaced_by = view.leader.map(|(_, epoch)| epoch).zip(self.failover_due(leader));
         }
         self.checks.grey.pause = Some(pause);
+    }
+
+    /// The client's timeout in the log. A leader without move records logs no raised timeout, so the
+    /// next leader would apply the earlier one, and the lease must end before that.
+    fn logged_timeout_us(&self, client: &SimClient, leader: usize) -> u64 {
+        let process = self.servers[leader].process.as_ref();
+        let logged_ms = process.and_then(|it| it.shared.state.read().session(client.session.id));
+        logged_ms.map_or(u64::MAX, |ms| 1000 * u64::from(ms.unsigned_abs()))
     }
 
     /// For how long the oldest uncommitted proposal of `leader` has been waiting.
