@@ -13,6 +13,7 @@ use oxkeeper_proto::client::MultiHeader;
 use oxkeeper_proto::{Encode, ErrorCode};
 use oxkeeper_replica::Input;
 use oxkeeper_replica::guard::{Level, MemorySample};
+use oxkeeper_state::State;
 use oxkeeper_state::watch::CONNECTION_LOSS;
 use tracing::field::{Field, Visit};
 
@@ -113,6 +114,13 @@ fn stores(op: &Op) -> bool {
             | Op::SetAcl { .. }
             | Op::KeeperWrite(KeeperWrite::CreateIfNotExists(_))
     )
+}
+
+/// Whether `op` is a delete that would fail in `state`.
+fn fails(state: &State, op: &Op) -> bool {
+    let Op::Delete { path, version } = op else { return false };
+    let stat = state.tree.lookup(path).map(|node| state.tree.stat(node));
+    stat.is_none_or(|stat| stat.num_children > 0 || ![-1, stat.version].contains(version))
 }
 
 fn only_checks(op: &Op) -> bool {
@@ -224,7 +232,15 @@ impl World<'_> {
             };
             self.summary.count_event("write refused by the guard");
             let op = checks.writes.refuse(connection, xid);
-            if !op.is_some_and(|op| checks.shortages.may_refuse(op)) {
+            // Checks and failing deletes are logged too, so they pay from a short disk's allowance.
+            let process = self.servers[server].process.as_ref();
+            let is_futile = |op: &Op| {
+                only_checks(op) || process.is_some_and(|it| fails(&it.shared.state.read(), op))
+            };
+            let is_disk_short = Level::Short <= checks.shortages.disk;
+            if !op
+                .is_some_and(|op| checks.shortages.may_refuse(op) || is_disk_short && is_futile(op))
+            {
                 return Err(Rule::Guard.broken(format!("s{} refuses {xid}: {op:?}", server + 1)));
             }
         }
