@@ -1,6 +1,7 @@
 //! Files that are deleted under a running server, and log directories that are lost on their own.
 
 use oxkeeper_node::{FileState, Inventory};
+use oxkeeper_proto::Zxid;
 use oxkeeper_storage::pairing::DATA_MARKER;
 use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{Dir, Disk};
@@ -77,7 +78,13 @@ impl World<'_> {
         let harm = self.servers[server].trust.harm.as_ref();
         let is_only_deleted =
             harm.is_some_and(|it| it.kind == HarmKind::Forgot && it.files.is_empty());
-        if is_only_deleted && !self.loads_whole(server)? && !self.keeps_lost_tail(server) {
+        // A member that has never logged a transaction has no history that could be missing.
+        let has_history = Zxid::ZERO < self.servers[server].durable;
+        if is_only_deleted
+            && has_history
+            && !self.loads_whole(server)?
+            && !self.keeps_lost_tail(server)
+        {
             let found = self.load_copy(server).map(|loaded| loaded.history.last_zxid);
             return Err(Rule::Storage.broken(format!(
                 "s{} calls its files complete, but a start would find {found:?}",
