@@ -109,7 +109,8 @@ impl Uploader {
         source: &mut impl Source,
         timeline: &mut Timeline,
     ) -> Result<Next, Error> {
-        // So few requests would miss an outage of the store, which keeps the others from acting.
+        // Without a quorum, this member reads too rarely to notice an outage of the store. Its wait
+        // for the other members therefore starts again.
         timeline.writable_ms = None;
         let pause_ms = READ_INTERVALS * self.settings.interval_ms;
         if timeline.read_ms.is_some_and(|read_ms| source.mono_ms() < read_ms + pause_ms) {
