@@ -111,10 +111,21 @@ fn a_leader_without_a_quorum_does_not_expire_the_sessions_that_it_turns_away() {
 }
 
 #[test]
-fn a_longer_timeout_at_a_reconnect_does_not_lengthen_the_lease() {
+fn a_longer_timeout_does_not_lengthen_the_lease_before_it_is_committed() {
     let mut world = start(DIRECT);
-    run(&mut world, "A connects 1 600 | A resumes 1 30000 | mute 1");
+    run(&mut world, "A connects 1 600 | hold 1 2 3 | A resumes 1 30000 | mute 1");
     assert!(ping_until_closed(&mut world, 0, 410).is_some());
+}
+
+#[test]
+fn a_session_with_a_raised_timeout_outlives_its_lease_under_any_leader() {
+    for fault in ["mute 1", "mute 1 | crash 3 | start 3"] {
+        let mut world = start(DIRECT);
+        run(&mut world, &format!("A connects 1 600 | A resumes 1 3000 | pass 10 | {fault}"));
+        assert!(ping_until_closed(&mut world, 0, 2010).is_some(), "{fault}");
+        run(&mut world, "pass 900");
+        assert!(has_session(&world, 3, "A"), "{fault}");
+    }
 }
 
 #[test]
