@@ -124,7 +124,8 @@ fn users(guards: &[(&Server, &Guard)]) -> String {
             && commands.len() < MAX_USERS
             && !commands.contains(&command)
         {
-            sentences.push(format!("{sentence} by {}: `{command}`", size(user.grown_bytes)));
+            let (grown, cleanup) = (size(user.grown_bytes), cleanup(user).unwrap_or_default());
+            sentences.push(format!("{sentence} by {grown}: `{command}`{cleanup}"));
             commands.push(command);
         }
     }
@@ -171,6 +172,15 @@ fn describe(user: &GuardUser, all: &[&GuardUser]) -> Option<(String, String)> {
         }
         _ => None,
     }
+}
+
+/// Returns the end of the sentence about a refused subtree, with the command that frees it.
+fn cleanup(user: &GuardUser) -> Option<String> {
+    let path = user.path.as_deref()?;
+    if !user.is_refused || path == "/" || path.len() > MAX_PATH_BYTES {
+        return None;
+    }
+    Some(format!(", then the dry run `oxkeeper shell prune {} --older-than 1m`", quote(path)))
 }
 
 fn disk(guards: &[(&Server, &Guard)]) -> Option<Problem> {

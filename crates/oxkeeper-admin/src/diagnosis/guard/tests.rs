@@ -48,6 +48,7 @@ fn only_the_refused_users_are_named_and_each_once() {
     for part in ["`oxkeeper sizes '/a leak'`", "from 10.0.0.7", "`oxkeeper sessions --close 0x1`"] {
         assert_eq!(text.matches(part).count(), 1, "{text}");
     }
+    assert!(text.contains("`oxkeeper shell prune '/a leak' --older-than 1m`"), "{text}");
     assert!(!text.contains("kafka"), "{text}");
 }
 
