@@ -1,19 +1,6 @@
 //! Reads how much memory this process uses, and how much it may use.
 
-use crate::{control_group, machine, process};
-
-/// Returns the memory in use and its current limit, in bytes. Under the limit of a control group,
-/// the use includes the group's other processes and its tmpfs files, but not its page cache.
-pub fn usage() -> Option<(u64, u64)> {
-    let (resident, total) = (process::resident_bytes("self")?, machine::total_memory());
-    let group = control_group::own_memory().filter(|it| total.is_none_or(|total| it.limit < total));
-    let Some(group) = group else { return Some((resident, total?)) };
-    let stat = std::fs::read_to_string(group.directory.join("memory.stat")).unwrap_or_default();
-    // The code in use needs memory too. In a small container, however, the mapped executable can
-    // exceed the limit by itself, because the kernel charges it elsewhere or drops most of it.
-    let resident = resident.min(anonymous_bytes()? + group.limit / 4);
-    Some((resident.max(unreclaimable_bytes(&stat)), group.limit))
-}
+use crate::{control_group, machine};
 
 /// Returns the current limit in bytes, and whether it is that of a control group.
 pub fn current_limit() -> Option<(u64, bool)> {
@@ -29,6 +16,8 @@ pub struct Headroom {
     /// The least that a control group leaves to this process. The group's other processes, its
     /// sockets and its tmpfs files take from its limit.
     pub in_groups: Option<u64>,
+    /// The lowest limit of a control group.
+    pub group_limit: Option<u64>,
     /// `resident` plus the available memory of the machine.
     pub on_machine: Option<u64>,
 }
@@ -45,8 +34,9 @@ pub fn headroom() -> Headroom {
     let resident = anonymous_bytes().unwrap_or(0);
     let own = resident.max(before);
     let left = |(limit, used): (u64, u64)| limit.saturating_sub(used.saturating_sub(own));
+    let group_limit = groups.iter().map(|(limit, _)| *limit).min();
     let in_groups = groups.into_iter().map(left).min();
-    Headroom { resident, in_groups, on_machine: available.map(|bytes| own + bytes) }
+    Headroom { resident, in_groups, group_limit, on_machine: available.map(|bytes| own + bytes) }
 }
 
 /// Returns the resident bytes of this process without mapped files, which the kernel can drop.

@@ -1,9 +1,10 @@
-//! Building blocks that all other folders use. They open no socket and no file.
+//! Building blocks that all other folders use. They open no socket and no data file.
 //!
 //! | module | job |
 //! |---|---|
 //! | [`clock`] | reads the monotonic clock and the wall clock |
 //! | [`mailbox`] | passes batches of work to a task or a thread |
+//! | [`memory`] | measures the memory in use and its limits |
 //! | [`random`] | provides seeds and nonces |
 //! | [`lifecycle`] | decides when a server and its threads end |
 //! | [`failure`] | describes the errors that end a running server |
@@ -19,5 +20,6 @@ pub mod lifecycle;
 pub mod log_line;
 pub mod logging;
 pub mod mailbox;
+pub mod memory;
 pub mod percent;
 pub mod random;

@@ -12,7 +12,7 @@
 //! | [`writers`] | writes replies and watch events when many clients are due at once |
 //! | [`member_files`] | rewrites `zoo.cfg` and the dynamic file after a reconfig |
 //! | [`voters_file`] | records which servers have had a vote |
-//! | [`memory`] | measures the memory for the guard |
+//! | [`memory`] | passes measurements of the memory to the guard |
 //! | `buffers` | fits queues and caches into the memory limit |
 //! | [`settings`] | translates the configuration into the settings of each part |
 

@@ -1,26 +1,24 @@
-//! Measures the memory for the guard and the queues, and returns unused memory to the system.
+//! Passes the memory's measurements to the guard, and returns unused memory to the system.
 //!
 //! Source: `docs/spec/guard.md` 2.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use oxkeeper_host::{heap, machine, memory};
-use oxkeeper_replica::guard::{MemorySample, Mode, Pressure};
+use oxkeeper_host::heap;
+use oxkeeper_replica::guard::Mode;
 use oxkeeper_replica::{Input, Shared};
-use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::task::Event;
 use crate::base::mailbox::Mailbox;
+use crate::base::memory::{MemoryMeter, resident};
 
 /// The time between two measurements, and between two readings of the limit.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The time between two measurements while more than a quarter of the memory is in use.
 const SHORT_INTERVAL: Duration = Duration::from_millis(100);
-/// The time between two measurements while a queue is long, because a queue can fill very fast.
-const QUEUE_INTERVAL: Duration = Duration::from_millis(5);
 /// Reclaiming delays other threads, so it is followed by a pause of this many times its duration.
 const PAUSE_FACTOR: u32 = 100;
 /// With fewer bytes than this beside the data, large buffers are no longer kept for reuse. That is
@@ -29,61 +27,10 @@ const SMALL_REST: i64 = 256 << 20;
 /// Maximum number of steps by which one reclaim continues the compaction of the tree.
 const COMPACTION_STEPS: usize = 256;
 
-/// The one source of a server's memory figures.
-#[derive(Debug, Default)]
-pub struct Meter {
-    /// `oxkeeper.memoryLimit`.
-    setting: Option<u64>,
-    /// The last sample and its time. It is `None` on a system that does not tell its size.
-    last: Mutex<Option<(MemorySample, Instant)>>,
-}
-
-impl Meter {
-    /// Takes the first sample of a server whose `oxkeeper.memoryLimit` is `setting`.
-    pub fn start(setting: Option<u64>) -> Arc<Meter> {
-        let meter = Meter { setting, last: Mutex::default() };
-        meter.read_limits();
-        Arc::new(meter)
-    }
-
-    fn read_limits(&self) {
-        let Some(total) = machine::total_memory() else { return };
-        let headroom = memory::headroom();
-        let limit = headroom.in_groups.into_iter().chain(self.setting).fold(total, u64::min);
-        let bytes = |bytes: u64| bytes.min(1 << 50) as i64;
-        let sample = MemorySample {
-            limit: bytes(limit),
-            machine_limit: bytes(headroom.on_machine.unwrap_or(total)),
-            is_limited: limit < total,
-            resident: bytes(headroom.resident),
-        };
-        *self.last.lock() = Some((sample, Instant::now()));
-    }
-
-    /// The last limits, with the present resident memory. It may read from /proc.
-    pub fn sample(&self) -> Option<MemorySample> {
-        let mut last = self.last.lock();
-        let (sample, at) = last.as_mut()?;
-        if QUEUE_INTERVAL <= at.elapsed() {
-            (sample.resident, *at) = (resident(), Instant::now());
-        }
-        Some(*sample)
-    }
-
-    /// The pressure of [`Self::sample`].
-    pub fn pressure(&self) -> Pressure {
-        self.sample().map(MemorySample::pressure).unwrap_or_default()
-    }
-}
-
-fn resident() -> i64 {
-    memory::anonymous_bytes().unwrap_or(0) as i64
-}
-
 /// Passes measurements to the replica for as long as the server runs. It calls
 /// `resize` with each one, for the buffers that the replica does not know.
 pub async fn measure(
-    meter: Arc<Meter>,
+    meter: Arc<MemoryMeter>,
     shared: Arc<Shared>,
     mailbox: Arc<Mailbox<Event>>,
     resize: impl Fn(&Shared),

@@ -241,7 +241,7 @@ pub fn peer_config(
     access: PeerAccess,
     load: &LoadSettings,
     heartbeats: Heartbeats,
-    memory: Arc<super::memory::Meter>,
+    memory: Arc<crate::base::memory::MemoryMeter>,
 ) -> PeerConfig {
     let ticks = |ticks: u64| Duration::from_millis(ticks.saturating_mul(config.tick_ms));
     PeerConfig {

@@ -25,8 +25,8 @@ use tokio::time::sleep;
 use crate::base::clock::Clock;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::mailbox::{Mailbox, StandIn};
+use crate::base::memory::MemoryMeter;
 use crate::driver::disk::DiskThread;
-use crate::driver::memory::Meter;
 use crate::driver::writers::Writers;
 use crate::quorum::election_links::ElectionLinks;
 use crate::quorum::peers::{Peers, Port};
@@ -115,7 +115,7 @@ pub struct IoHandles {
     /// Moves the client port to the address that the membership gives this server.
     pub move_client_port: Box<dyn Fn(HostPort) + Send>,
     /// Measures the memory while a queue is long.
-    pub memory: Arc<Meter>,
+    pub memory: Arc<MemoryMeter>,
     /// This server, if it is a member.
     pub me: Option<ServerId>,
 }

@@ -30,6 +30,7 @@ use crate::base::clock::Clock;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::logging::connection_line;
 use crate::base::mailbox::Mailbox;
+use crate::base::memory::MemoryMeter;
 use crate::client::port::{ClientPort, FourLetterCommands, PendingQuery};
 use crate::config::ServerConfig;
 use crate::driver::disk::DiskStats;
@@ -96,6 +97,7 @@ pub struct Inspector {
     peer_checks: Option<Arc<PeerChecks>>,
     pub(super) windows: Windows,
     restarts: Restarts,
+    memory: Arc<MemoryMeter>,
 }
 
 /// The facts that must be fetched from the replica task.
@@ -170,6 +172,7 @@ impl Inspector {
             admin,
             lifecycle,
             backup: None,
+            memory: Arc::default(),
             trace_mask,
             listing: Mutex::new(()),
             quota_pages: AtomicU64::new(0),
@@ -190,6 +193,11 @@ impl Inspector {
     /// Also shows these unplanned restarts.
     pub fn with_restarts(self, restarts: Restarts) -> Inspector {
         Inspector { restarts, ..self }
+    }
+
+    /// Adds the source of the memory figures.
+    pub fn with_memory(self, memory: Arc<MemoryMeter>) -> Inspector {
+        Inspector { memory, ..self }
     }
 
     /// Also shows the events and ended sessions of `replica`, and which peers respond.

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
-use crate::driver::memory::Meter;
+use crate::base::memory::MemoryMeter;
 use crate::net::stream::WriteHalf;
 
 /// Produces the body of a snapshot (sessions, ACL table, nodes and their end), piece by piece.
@@ -79,12 +79,12 @@ pub(crate) struct Outbox {
     half: WriteHalf,
     sending: Mutex<Sending>,
     wake: Notify,
-    memory: Arc<Meter>,
+    memory: Arc<MemoryMeter>,
 }
 
 impl Outbox {
     /// Starts the writing task; must be called on the runtime.
-    pub(crate) fn start(half: WriteHalf, limit: usize, memory: Arc<Meter>) -> Arc<Outbox> {
+    pub(crate) fn start(half: WriteHalf, limit: usize, memory: Arc<MemoryMeter>) -> Arc<Outbox> {
         let queue = OutboxQueue::new(limit);
         let outbox = Arc::new(Outbox {
             received: AtomicU64::new(0),

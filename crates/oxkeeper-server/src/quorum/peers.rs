@@ -13,8 +13,8 @@ use oxkeeper_zab::LinkId;
 use tokio::runtime::Handle;
 
 use crate::auth::peer_access::PeerAccess;
+use crate::base::memory::MemoryMeter;
 use crate::config::ObserverConfig;
-use crate::driver::memory::Meter;
 use crate::net::listen::IpStack;
 use crate::quorum::election_links::Contact;
 use crate::quorum::election_log::ElectionLog;
@@ -42,7 +42,7 @@ pub struct PeerConfig {
     /// The size limits of a packet, and of the queue for one peer.
     pub limits: LinkLimits,
     /// Decides how long the queue of a connection may become.
-    pub memory: Arc<Meter>,
+    pub memory: Arc<MemoryMeter>,
     /// `initLimit` as a duration.
     pub init_limit: Duration,
     /// `connectToLearnerMasterLimit` as a duration.

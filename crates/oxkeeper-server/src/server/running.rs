@@ -16,6 +16,7 @@ use crate::auth::identities::Identities;
 use crate::auth::security::Transports;
 use crate::base::clock::Clock;
 use crate::base::mailbox::Mailbox;
+use crate::base::memory::MemoryMeter;
 use crate::client::listeners::ClientListeners;
 use crate::client::parked::Pool;
 use crate::client::port::ClientPort;
@@ -201,7 +202,7 @@ impl Prepared {
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
         shared.rate_limits.configure(crate::config::rate_limits::of(&config).unwrap_or_default());
         let mailbox = Arc::new(Mailbox::default());
-        let meter = memory::Meter::start(config.memory_limit());
+        let meter = MemoryMeter::start(config.memory_limit());
         let (election, peers) =
             join_ensemble(resources, &config, &transports, &load, &mailbox, &meter, founding)?
                 .unzip();
@@ -231,6 +232,7 @@ impl Prepared {
                 lifecycle.clone(),
             )
             .with_backup(backup.as_ref().map(Service::monitor))
+            .with_memory(meter.clone())
             .with_restarts(runs.restarts())
             .with_sources(node.replica(), election.as_ref().map(ElectionLinks::checks)),
         );
@@ -326,7 +328,7 @@ fn join_ensemble(
     transports: &Transports,
     load: &LoadSettings,
     mailbox: &Arc<Mailbox<Event>>,
-    meter: &Arc<memory::Meter>,
+    meter: &Arc<MemoryMeter>,
     founding: Option<Arc<Founding>>,
 ) -> Result<Option<(ElectionLinks, Peers)>, StartError> {
     let Some(quorum) = &config.quorum else { return Ok(None) };

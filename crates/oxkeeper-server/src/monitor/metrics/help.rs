@@ -217,7 +217,7 @@ pub(super) const MEASURED: &[Section] = &[
     ] },
     Section { title: "Signs of trouble", note: "`oxkeeper status` reads the same facts from [`oxst`](spec/diagnostics.md#the-evidence).", entries: &[
         entry("memory_used_bytes", Gauge, "bytes", "Memory that counts against memory_limit_bytes, in bytes. It includes other processes in the control group, but not the page cache.").own(),
-        entry("memory_limit_bytes", Gauge, "bytes", "Memory limit of the control group or the machine in bytes, or oxkeeper.memoryLimit if a larger part of that is in use.").own(),
+        entry("memory_limit_bytes", Gauge, "bytes", "The lowest of the control group's memory limit, oxkeeper.memoryLimit, and the server's memory plus the machine's available memory, in bytes.").own(),
         entry("unplanned_elections_total", Counter, "elections", "Number of new epochs that this voter entered after it had lost its leader or its quorum without notice.").own(),
         entry("unplanned_rejoins_total", Counter, "rejoins", "Number of times that this voter dropped out of the quorum, and returned to the same leader.").own(),
         entry("data_files_missing", Gauge, "0 or 1", "Whether this server would not find its data after a restart, because its files were deleted or it cannot use their directory (1 or 0).").own(),

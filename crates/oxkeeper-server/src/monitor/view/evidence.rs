@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_config::report::{DataFiles, Evidence, UnreachableVoter, Usage};
-use oxkeeper_host::memory;
 use oxkeeper_node::FileState;
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_replica::{large_lists, usage};
@@ -23,8 +22,10 @@ impl View<'_> {
         evidence.unplanned_restarts = inspector.restarts.read(now.wall_ms);
         evidence.unreachable_voters = self.unreachable_voters();
 
-        evidence.memory =
-            self.memory_usage().map(|(used, limit)| self.usage(used, limit.saturating_sub(used)));
+        evidence.memory = inspector
+            .memory
+            .usage()
+            .map(|(used, limit)| self.usage(used, limit.saturating_sub(used)));
         [evidence.data_disk, evidence.log_disk] = [disks.data, disks.log]
             .map(|space| space.map(|it| self.usage(it.used as u64, it.free as u64)));
         let inodes = [disks.data, disks.log].into_iter().filter_map(|space| space?.free_inodes);
@@ -57,14 +58,6 @@ impl View<'_> {
         evidence
     }
 
-    /// The memory in use and its limit in bytes, by the limit that is closest to its end.
-    fn memory_usage(&self) -> Option<(u64, u64)> {
-        let by_setting =
-            self.config.memory_limit().and_then(|it| Some((memory::anonymous_bytes()?, it)));
-        let per_mille = |(used, limit): &(u64, u64)| used.saturating_mul(1000) / limit.max(&1);
-        memory::usage().into_iter().chain(by_setting).max_by_key(per_mille)
-    }
-
     /// Adds the gauges of the evidence. Its counters and its disks are exported with the others.
     pub(super) fn evidence_metrics(&self, metrics: &mut Vec<Metric>) {
         let (list_ratio, sequence) = self.extremes();
@@ -75,7 +68,7 @@ impl View<'_> {
         guard::metrics(&self.port.shared, metrics);
         let mut push = |name, value| metrics.push(Metric::integer(name, value));
         push("sequence_number_max", sequence.unwrap_or(0) as i64);
-        if let Some((used, limit)) = self.memory_usage() {
+        if let Some((used, limit)) = self.inspector.memory.usage() {
             push("memory_used_bytes", used as i64);
             push("memory_limit_bytes", limit as i64);
         }

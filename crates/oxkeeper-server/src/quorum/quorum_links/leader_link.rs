@@ -19,7 +19,7 @@ use tracing::{info, warn};
 use super::LinkLimits;
 use super::packets::PacketReader;
 use crate::auth::peer_access::PeerAccess;
-use crate::driver::memory::Meter;
+use crate::base::memory::MemoryMeter;
 use crate::net::stream::Stream;
 use crate::quorum::election_log;
 use crate::quorum::heartbeats::Heartbeats;
@@ -51,7 +51,7 @@ pub struct LeaderLinkConfig {
     /// Bounds of the connection.
     pub limits: LinkLimits,
     /// Decides how long the queue of a connection may become.
-    pub memory: Arc<Meter>,
+    pub memory: Arc<MemoryMeter>,
     /// Watches the connection if the leader sends heartbeats.
     pub heartbeats: Heartbeats,
 }

@@ -21,7 +21,7 @@ use tracing::{info, warn};
 use super::packets::PacketReader;
 use super::{LinkId, LinkLimits, SnapshotSource};
 use crate::auth::peer_access::PeerAccess;
-use crate::driver::memory::Meter;
+use crate::base::memory::MemoryMeter;
 use crate::net::listen::{BindError, IpStack, Opening, Purpose, RetryPolicy};
 use crate::net::stream::WriteHalf;
 use crate::net::transport::{self, PendingHandshakes};
@@ -60,7 +60,7 @@ pub struct ListenerConfig {
     /// Bounds of each connection.
     pub limits: LinkLimits,
     /// Decides how long the queue of a connection may become.
-    pub memory: Arc<Meter>,
+    pub memory: Arc<MemoryMeter>,
     /// Watches the connections whose learners answer heartbeats.
     pub heartbeats: Heartbeats,
     /// The id of the next link. All listeners of a server share it, so that no id is used twice.
