@@ -175,11 +175,34 @@ def test_a_process_that_is_left_behind_may_finish_its_output(lock):
 
 
 def test_timing_processes_that_are_left_behind_end_before_the_release(start, zk, path):
-    process = start(STUBBORN.replace("exec sleep 100", "exit 3"))
+    process = start(STUBBORN.replace("setsid ", "").replace("exec sleep 100", "exit 3"))
     _, *pids = pids_of(process)
     with rival(zk, path):
         assert not any(map(is_alive, pids))
     assert process.wait(30) == 3
+
+
+def test_a_daemon_outlives_a_command_that_has_exited(lock, zk, path):
+    result = lock("--", "sh", "-c", "(sleep .2; exec setsid sleep 100) >/dev/null 2>&1 & echo $!").ok()
+    daemon = int(result.text)
+    assert is_alive(daemon)
+    os.kill(daemon, signal.SIGKILL)
+    assert (result.errors, zk.get_children(path)) == ("", [])
+
+
+def test_cron_can_skip_a_run_quietly(lock, zk, path):
+    with zk.Lock(path):
+        result = lock("--skip-if-taken", "--", "echo", "ran").ok()
+        assert (result.text, result.errors) == ("", "")
+    assert lock("--skip-if-taken", "--", "sh", "-c", "exit 7").code == 7
+    nobody = f"127.0.0.1:{harness.free_port()}"
+    assert commands.oxkeeper("lock", "-c", nobody, "--skip-if-taken", path, "--", "true").code == 1
+
+
+def test_a_held_semaphore_is_respected(lock, zk, path):
+    with zk.Semaphore(path, max_leases=2):
+        assert lock("--timeout", "0", "--", "true").code == 124
+    lock("--timeout", "0", "--", "true").ok()
 
 
 def test_a_deleted_znode_kills_the_command(start, zk, path):

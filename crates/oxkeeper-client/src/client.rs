@@ -182,6 +182,7 @@ struct Shared {
     /// Why the session has ended.
     end: OnceLock<Error>,
     lease: Mutex<Lease>,
+    renewals: recipes::Renewals,
     /// The number of contenders for locks. It only selects the rate of pings, and orders no memory.
     contenders: AtomicUsize,
     /// The runtime of the session's task.
@@ -277,6 +278,7 @@ impl Client {
             session: Mutex::new(settings.resume),
             end: OnceLock::new(),
             lease: Mutex::default(),
+            renewals: recipes::Renewals::default(),
             contenders: AtomicUsize::new(0),
             runtime: Handle::current(),
         });

@@ -31,6 +31,8 @@ pub mod jute;
 pub mod keeper;
 pub mod opcode;
 pub mod quorum;
+#[doc(hidden)]
+pub mod recipes;
 pub mod recording;
 pub mod snapshot;
 pub mod txn;

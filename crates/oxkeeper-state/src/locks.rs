@@ -2,10 +2,10 @@
 //!
 //! The server's search and the tools' fallback for other servers share these rules.
 
-pub mod names;
 mod scan;
 mod tally;
 
+pub use oxkeeper_proto::recipes as names;
 pub use scan::{Listed, Listing, LockScan, MAX_LISTED};
 pub use tally::{Rank, Summary, Tally};
 

@@ -36,7 +36,8 @@ const AFTER_HELP: &str = "\
 The command gets the fencing token in OXKEEPER_LOCK_TOKEN, and the path of its znode in \
 OXKEEPER_LOCK_ZNODE. It keeps the standard streams and the terminal. SIGHUP, SIGINT, SIGQUIT, SIGTERM, \
 SIGUSR1 and SIGUSR2 are passed on to it. When it exits, the processes that it has left behind get a \
-tenth of the session timeout to finish. Then they are stopped, and the lock is released.
+tenth of the session timeout to finish. Then they are stopped, and the lock is released. Daemons, \
+which have a session of their own, keep running.
 
 The command keeps running through a short disconnect. If the lock cannot be confirmed for about half \
 of the session timeout, the command and all its descendants get SIGTERM. SIGKILL follows a tenth of \
@@ -53,7 +54,8 @@ Exit codes (otherwise that of the command):
 
 Examples:
   oxkeeper lock /locks/migrate -- ./migrate.sh
-  oxkeeper lock --timeout 0 /locks/report -- make report   # skip if it is taken
+  oxkeeper lock --skip-if-taken /locks/report -- make report   # for cron
+  oxkeeper lock --container /locks/order-17 -- ./ship.sh 17
   oxkeeper lock /locks/job -- sh -c 'echo $OXKEEPER_LOCK_TOKEN'";
 
 /// Run a command while holding a distributed lock
@@ -70,6 +72,12 @@ pub struct LockArgs {
     /// [default: no limit once a server has answered]
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     timeout: Option<Duration>,
+    /// Exit with 0 and print nothing if the lock is taken, at once or after --timeout
+    #[arg(long)]
+    skip_if_taken: bool,
+    /// Create a missing path as a container, which disappears when nobody uses the lock
+    #[arg(long)]
+    container: bool,
     /// The session timeout to request, after which a dead holder's lock is freed [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = parse_session_timeout)]
     session_timeout: Option<Duration>,
@@ -84,7 +92,15 @@ pub struct LockArgs {
 enum Recipe {
     CuratorMutex,
     CuratorLatch,
+    CuratorWrite,
     Kazoo,
+}
+
+impl LockArgs {
+    /// The longest wait for a server and the lock, or `None` for no limit.
+    fn timeout(&self) -> Option<Duration> {
+        self.timeout.or(self.skip_if_taken.then_some(Duration::ZERO))
+    }
 }
 
 fn parse_path(path: &str) -> Result<String, &'static str> {
@@ -143,6 +159,11 @@ async fn run_locked(
         biased;
         code = interruption(&mut signals) => return Ok(code),
         guard = acquire::within_timeout(args, settings, client) => guard?,
+    };
+    let guard = match guard {
+        Some(guard) => guard,
+        None if args.skip_if_taken => return Ok(0),
+        None => return Err(acquire::taken(args)),
     };
     let code = hold::run(&args.command, client, &guard, &mut signals).await;
     let Some(until) = guard.valid_until() else { return code };

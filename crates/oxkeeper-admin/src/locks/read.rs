@@ -68,7 +68,7 @@ impl Queue {
                 .filter(|_| is_mutex)
                 .map(|(recipe, leases)| (recipe, beside(&self.path, leases))),
             Some((own, self.path.clone())),
-            is_empty.then(|| (Recipe::CuratorSemaphore, join(&self.path, "leases"))),
+            is_empty.then(|| (Recipe::CuratorSemaphore, join(&self.path, names::CURATOR_LEASES))),
         ];
         for (recipe, path) in places.into_iter().flatten() {
             let leases = match path == self.path {

@@ -4,14 +4,17 @@ mod contender;
 mod election;
 mod guard;
 mod names;
+mod renewal;
 mod retry;
 
+use oxkeeper_proto::recipes::{self, Recipe};
 use thiserror::Error;
 
 pub use self::election::Election;
 pub use self::guard::{LockGuard, LockState};
 pub use self::names::Naming;
-use crate::{Acl, Client, Error, ErrorCode};
+pub(super) use self::renewal::Renewals;
+use crate::{Acl, Client, CreateMode, Error, ErrorCode, Stat};
 
 /// Maximum size of a contender's path and data. A server answers an oversized request by closing
 /// the connection, so the contender would repeat its create forever.
@@ -62,9 +65,9 @@ pub enum LockError {
 ///
 /// # Effects on the session
 ///
-/// A session with a contender pings twelve times in each session timeout, and a holder sends a read
-/// and a write that changes nothing as often. If that write is pending and the server answers no
-/// request for about a third of the timeout, the client moves to the next server.
+/// A session with a contender pings twelve times in each session timeout. Each holder sends a read
+/// as often, and all holders share one write that changes nothing. If that write is pending and the
+/// server answers no request for about a third of the timeout, the client moves to the next server.
 ///
 /// A contender watches its own znode and its predecessor's. These watches end with those znodes,
 /// and their events also appear in [`Client::events`].
@@ -76,6 +79,8 @@ pub struct Lock {
     data: Vec<u8>,
     acl: Vec<Acl>,
     naming: Naming,
+    /// The mode with which a missing `path` is created.
+    mode: CreateMode,
 }
 
 impl Lock {
@@ -88,6 +93,7 @@ impl Lock {
             data: Vec::new(),
             acl: Acl::open_unsafe(),
             naming: Naming::CuratorMutex,
+            mode: CreateMode::Persistent,
         }
     }
 
@@ -110,6 +116,13 @@ impl Lock {
     #[must_use]
     pub fn with_naming(self, naming: Naming) -> Lock {
         Lock { naming, ..self }
+    }
+
+    /// Creates a missing lock path as a container, which the servers delete once it is empty. Use
+    /// this for a lock for each key, unless kazoo uses the same path. Ancestors stay persistent.
+    #[must_use]
+    pub fn with_container(self) -> Lock {
+        Lock { mode: CreateMode::Container, ..self }
     }
 
     /// Waits for the lock. It keeps waiting while the client is disconnected or read-only. If
@@ -158,8 +171,46 @@ impl Lock {
 
     /// Lists the children of the lock's znode, which need not exist.
     async fn children(&self) -> Result<Vec<String>, Error> {
-        let list = || self.client.get_children(&self.path, false);
+        self.children_of(&self.path).await
+    }
+
+    async fn children_of(&self, path: &str) -> Result<Vec<String>, Error> {
+        let list = || self.client.get_children(path, false);
         Ok(retry::if_exists(retry::repeat(&self.client, list).await)?.unwrap_or_default())
+    }
+
+    /// Returns the path of a holder that has no place in the queue: a semaphore's lease, or a role
+    /// of another session. `children` are those of the lock's znode.
+    async fn unordered_holder(&self, children: &[String]) -> Result<Option<String>, Error> {
+        if children.iter().any(|name| name == recipes::CURATOR_LEASES) {
+            let path = self.child(recipes::CURATOR_LEASES);
+            if let Some(lease) = names::queue(self.children_of(&path).await?).first() {
+                return Ok(Some(format!("{path}/{lease}")));
+            }
+        }
+        if let Some(lease) = children.iter().find(|name| recipes::is_kazoo_lease(name)) {
+            let mutex = recipes::mutex_beside(Recipe::KazooSemaphore, &self.path);
+            if self.stat(&mutex).await?.is_some() {
+                return Ok(Some(self.child(lease)));
+            }
+        }
+        let own = self.client.session().map_or(0, |it| it.id);
+        for path in children.iter().filter(|it| recipes::is_role(it)).map(|it| self.child(it)) {
+            if self.stat(&path).await?.is_some_and(|it| ![0, own].contains(&it.ephemeral_owner)) {
+                return Ok(Some(path));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the stat of a znode. One that the ACLs hide counts as ephemeral, to be safe.
+    async fn stat(&self, path: &str) -> Result<Option<Stat>, Error> {
+        match retry::repeat(&self.client, || self.client.exists(path, false)).await {
+            Err(Error::Refused(ErrorCode::NoAuth)) => {
+                Ok(Some(Stat { ephemeral_owner: -1, ..Stat::default() }))
+            }
+            result => result,
+        }
     }
 
     /// Makes the session's later reads show all writes that the leader has received.

@@ -137,6 +137,20 @@ async fn a_disconnect_suspends_and_a_guard_dropped_meanwhile_is_released_later()
 }
 
 #[tokio::test]
+async fn a_long_outage_loses_the_lock_and_frees_it_in_a_session_that_has_survived() {
+    let mut server = TestServer::start_with(&[("maxSessionTimeout", "4000")]).unwrap();
+    let client = connect(&server).await;
+    let guard = acquire(&client, "/l").await;
+    server.stop().unwrap();
+    assert_eq!(soon(guard.interrupted()).await, LockState::Suspended);
+    assert!(!soon(guard.resumed()).await);
+    server.restart().unwrap();
+    let _next = acquire(&client, "/l").await;
+    assert_eq!(guard.state(), LockState::Lost);
+    soon(guard.release()).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_blocked_runtime_is_suspended_by_the_negotiated_timeout() {
     let server = TestServer::start_with(&[("maxSessionTimeout", "4000")]).unwrap();
     let client = connect(&server).await;

@@ -183,3 +183,74 @@ async fn acls_neither_hide_a_holder_nor_leave_an_orphan() {
     drop(holder);
     assert!(waiter.await.unwrap().is_ok());
 }
+
+const CURATOR: &str = "_c_0b4f6e0a-2c0f-4d0e-9d55-5f2c7d1a9e33-";
+
+#[tokio::test]
+async fn a_holder_of_any_known_recipe_is_waited_for() {
+    let server = TestServer::start().unwrap();
+    let (client, other) = (connect(&server).await, connect(&server).await);
+    let acl = Acl::open_unsafe();
+    for path in ["/l", "/l/leases", "/l-__lock__"] {
+        other.create(path, None, &acl, CreateMode::Persistent).await.unwrap();
+    }
+    for (name, mode) in [
+        (format!("{CURATOR}__WRIT__"), CreateMode::EphemeralSequential),
+        (format!("{CURATOR}__READ__"), CreateMode::EphemeralSequential),
+        (format!("leases/{CURATOR}lease-"), CreateMode::EphemeralSequential),
+        ("LOCK-EXCLUSIVE-".to_owned(), CreateMode::EphemeralSequential),
+        ("9f1c2b7e0d8a4c55b1e2a3f4c5d6e7f8".to_owned(), CreateMode::Ephemeral),
+        ("ActiveStandbyElectorLock".to_owned(), CreateMode::Ephemeral),
+    ] {
+        let holder = other.create(&format!("/l/{name}"), None, &acl, mode).await.unwrap();
+        assert!(Lock::new(&client, "/l").try_acquire().await.unwrap().is_none(), "{name}");
+        let waiter = contend(Lock::new(&client, "/l"));
+        sleep(Duration::from_millis(50)).await;
+        assert!(!waiter.is_finished(), "{name}");
+        other.delete(&holder, ANY_VERSION).await.unwrap();
+        waiter.await.unwrap().unwrap().release().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_waiter_queues_again_behind_a_writer_that_does_not_see_it() {
+    let server = TestServer::start().unwrap();
+    let client = connect(&server).await;
+    let first = acquire(&client, "/l").await;
+    let waiter = contend(Lock::new(&client, "/l"));
+    wait_for_children(&client, 2).await;
+    let writer = contend(Lock::new(&client, "/l").with_naming(Naming::CuratorWrite));
+    wait_for_children(&client, 3).await;
+    first.release().await.unwrap();
+    let writer = writer.await.unwrap().unwrap();
+    assert!(!waiter.is_finished());
+    writer.release().await.unwrap();
+    assert_eq!(waiter.await.unwrap().unwrap().state(), LockState::Held);
+}
+
+#[tokio::test]
+async fn the_path_of_a_container_lock_disappears_and_its_parent_stays() {
+    let server = TestServer::start_with(&[("znode.container.checkIntervalMs", "50")]).unwrap();
+    let client = connect(&server).await;
+    for _ in 0..2 {
+        let lock = Lock::new(&client, "/locks/order").with_container();
+        soon(lock.acquire()).await.unwrap().release().await.unwrap();
+        until(async || client.get_children("/locks", false).await.unwrap().is_empty()).await;
+    }
+}
+
+#[tokio::test]
+async fn the_locks_of_a_session_share_their_writes() {
+    let server = TestServer::start_with(&[("maxSessionTimeout", "6000")]).unwrap();
+    let client = connect(&server).await;
+    let mut guards = Vec::new();
+    for number in 0..200 {
+        guards.push(acquire(&client, &format!("/l{number}")).await);
+    }
+    let (started, before) = (std::time::Instant::now(), acquire(&client, "/a").await.token());
+    sleep(Duration::from_secs(2)).await;
+    let transactions = acquire(&client, "/b").await.token() - before;
+    let renewals = started.elapsed().as_millis() as i64 / 500;
+    assert!((2..renewals + 6).contains(&transactions), "{transactions}");
+    assert!(guards.iter().all(|guard| guard.state() == LockState::Held));
+}

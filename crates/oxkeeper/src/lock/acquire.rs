@@ -24,15 +24,16 @@ const RESHUFFLE_MS: [u64; 4] = [500, 500, 1000, 1000];
 const NOTICE_DELAY: Duration = Duration::from_secs(2);
 const CHECK_SERVERS: &str = "Check the connection flags, and the servers with `oxkeeper status`.";
 
-/// Waits for the lock as long as `--timeout` allows. Replaces `client` if its session expires.
+/// Waits for the lock as long as `--timeout` allows, and returns `None` if it stays taken.
+/// Replaces `client` if its session expires.
 pub async fn within_timeout(
     args: &LockArgs,
     settings: &Settings,
     client: &mut Client,
-) -> Result<LockGuard, Failure> {
-    let waits = args.timeout != Some(Duration::ZERO);
+) -> Result<Option<LockGuard>, Failure> {
+    let waits = args.timeout() != Some(Duration::ZERO);
     let limit =
-        if waits { args.timeout.unwrap_or(Duration::MAX) } else { settings.session_timeout };
+        if waits { args.timeout().unwrap_or(Duration::MAX) } else { settings.session_timeout };
     let notice = async {
         sleep(NOTICE_DELAY).await;
         if stderr().is_terminal() {
@@ -45,19 +46,23 @@ pub async fn within_timeout(
         never = notice => never,
     };
     let path = &args.path;
-    let guard = match result {
-        Ok(guard) => guard?,
-        Err(_) if waits && client.state() == State::Connected => None,
+    match result {
+        Ok(guard) => guard,
+        Err(_) if waits && client.state() == State::Connected => Ok(None),
         Err(_) => {
             let what = format!("cannot take the lock {path}: no server answered in time");
-            return Err(Failure::new(what).hint(CHECK_SERVERS));
+            Err(Failure::new(what).hint(CHECK_SERVERS))
         }
-    };
-    guard.ok_or_else(|| {
-        let problem = if waits { "was not acquired in time" } else { "is taken" };
-        Failure { code: TIMED_OUT, ..Failure::new(format!("the lock {path} {problem}")) }
-            .hint(format!("`oxkeeper locks {path}` shows the holder and the waiters."))
-    })
+    }
+}
+
+/// Returns the failure for a lock that another client holds.
+pub fn taken(args: &LockArgs) -> Failure {
+    let path = &args.path;
+    let has_waited = args.timeout() != Some(Duration::ZERO);
+    let problem = if has_waited { "was not acquired in time" } else { "is taken" };
+    Failure { code: TIMED_OUT, ..Failure::new(format!("the lock {path} {problem}")) }
+        .hint(format!("`oxkeeper locks {path}` shows the holder and the waiters."))
 }
 
 async fn acquire(
@@ -78,10 +83,12 @@ async fn acquire(
     let naming = match args.naming {
         Recipe::CuratorMutex => Naming::CuratorMutex,
         Recipe::CuratorLatch => Naming::CuratorLatch,
+        Recipe::CuratorWrite => Naming::CuratorWrite,
         Recipe::Kazoo => Naming::Kazoo,
     };
     loop {
         let lock = Lock::new(client, &args.path).with_data(owner.as_str()).with_naming(naming);
+        let lock = if args.container { lock.with_container() } else { lock };
         match if waits { lock.acquire().await.map(Some) } else { lock.try_acquire().await } {
             Ok(Some(guard)) if !wait_for_long_lease(client, &guard).await => {}
             Err(LockError::Request(Error::Refused(ErrorCode::SessionExpired))) => {
@@ -103,7 +110,7 @@ async fn connect(args: &LockArgs, settings: &Settings, client: &mut Client) -> R
     let Err(error) = client.ready().await else { return Ok(()) };
     match timeout(CONNECT_RETRY, client.connected()).await {
         Ok(result) => result,
-        Err(_) if args.timeout.is_none_or(|limit| limit.is_zero()) => Err(error),
+        Err(_) if args.timeout().is_none_or(|limit| limit.is_zero()) => Err(error),
         Err(_) => {
             errln!("warning: still trying to connect: {}", escape::lines(&error.to_string()));
             client.connected().await

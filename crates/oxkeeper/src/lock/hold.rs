@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_cli_common::Failure;
 use oxkeeper_client::{Client, LockGuard};
-use rustix::process::{Pid, Signal};
+use rustix::process::{Pid, Signal, getpid};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -38,7 +38,8 @@ impl Timing {
     }
 }
 
-/// Runs the command. Returns only when none of its processes is left.
+/// Runs the command. Returns only when none of its processes is left, except for the daemons of a
+/// command that has exited by itself.
 pub async fn run(
     command: &[OsString],
     client: &Client,
@@ -46,7 +47,7 @@ pub async fn run(
     signals: &mut mpsc::UnboundedReceiver<Caught>,
 ) -> Result<u8, Failure> {
     // A shell that has replaced itself with this program may have left it other children.
-    let unrelated = processes::descendants(&[]);
+    let mut spared = processes::descendants(&[]);
     let (sender, watchdogs_end) = channel::open().map_err(cannot_supervise)?;
     let watchdog = watchdog::command(&[], command)
         .env("OXKEEPER_LOCK_TOKEN", guard.token().to_string())
@@ -83,9 +84,12 @@ pub async fn run(
         }
     };
     let ended = Instant::now();
-    // A watchdog that has exited in order has left nothing to kill.
+    if result.is_ok() {
+        spared.extend(processes::daemons(processes::session_of(getpid())));
+    }
+    // A watchdog that has exited in order has left nothing else to kill.
     while processes::reap(watchdog).has_children
-        && processes::signal_descendants(Signal::KILL, &unrelated)
+        && processes::signal_descendants(Signal::KILL, &spared)
     {
         sleep(processes::kill_pause(ended.elapsed())).await;
     }

@@ -104,6 +104,11 @@ pub fn descendants(except: &[Pid]) -> Vec<Pid> {
     found
 }
 
+/// Returns the descendants that have left `session`, as daemons do.
+pub fn daemons(session: Option<Pid>) -> Vec<Pid> {
+    descendants(&[]).into_iter().filter(|pid| session_of(*pid) != session).collect()
+}
+
 /// Sends `signal` to the [`descendants`], and returns whether there were any.
 pub fn signal_descendants(signal: Signal, except: &[Pid]) -> bool {
     let found = descendants(except);
@@ -123,6 +128,11 @@ pub fn kill_pause(elapsed: Duration) -> Duration {
 /// Returns the process group of `pid`, unless that group is outside this PID namespace.
 pub fn group_of(pid: Pid) -> Option<Pid> {
     stat_field(pid, 2)
+}
+
+/// Returns the session of `pid`, unless that session is outside this PID namespace.
+pub fn session_of(pid: Pid) -> Option<Pid> {
+    stat_field(pid, 3)
 }
 
 fn parent_of(pid: Pid) -> Option<Pid> {

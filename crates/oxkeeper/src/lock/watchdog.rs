@@ -1,7 +1,8 @@
 //! The process between `oxkeeper lock` and its command, which enforces the deadline.
 //!
 //! It uses no network, and prints nothing while the command runs, so nothing can block it. It exits
-//! when none of the command's processes is left, with the exit code for `oxkeeper lock`.
+//! when none of the command's processes is left, with the exit code for `oxkeeper lock`. A command
+//! that has exited by itself may leave daemons.
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind};
@@ -23,6 +24,8 @@ use super::{cannot_supervise, stopped};
 pub const NAME: &str = "lock-watchdog";
 /// The reason for stopping a command at its deadline.
 pub(super) const UNCONFIRMED: &str = "the lock could not be confirmed in time";
+/// Interval at which leftover processes are examined, because no signal tells of a new daemon.
+const DAEMON_POLL: Duration = Duration::from_millis(100);
 const ABANDONED: &str = "`oxkeeper lock` was killed";
 
 /// Supervise the command of `oxkeeper lock` (internal)
@@ -70,11 +73,13 @@ pub fn run(args: &WatchdogArgs) -> Result<ExitCode, Failure> {
         .map(|child| Pid::from_child(&child))
         .map_err(cannot_supervise)?;
     let group = processes::group_of(getpid());
+    let session = processes::session_of(getpid());
     // The command stays in the caller's process group. The watchdog leaves it, so that it keeps
     // running if that group is stopped or killed. Only a group's leader could fail to do so.
     let _ = setsid();
-    let mut watchdog = Watchdog { child, group, deadline, inputs, code: None, is_abandoned: false };
+    let mut watchdog = Watchdog { child, group, session, deadline, inputs, code: None, is_abandoned: false, spares_daemons: false };
     let result = watchdog.wait();
+    watchdog.spares_daemons = result.is_ok();
     // A process may still be writing the command's output, as after `> >(gzip)` in bash.
     let has_leftovers = result.is_ok() && !watchdog.wait_for_descendants();
     watchdog.stop_all();
@@ -115,11 +120,15 @@ struct Watchdog {
     child: Pid,
     /// The process group of `oxkeeper lock`.
     group: Option<Pid>,
+    /// The session of `oxkeeper lock`.
+    session: Option<Pid>,
     deadline: Deadline,
     inputs: mpsc::Receiver<Input>,
     /// The command's exit code, once it is reaped. Its process id may then be reused.
     code: Option<u8>,
     is_abandoned: bool,
+    /// Whether the command has exited by itself, so that its daemons keep running.
+    spares_daemons: bool,
 }
 
 impl Watchdog {
@@ -140,12 +149,12 @@ impl Watchdog {
     /// Gives the remaining descendants one grace period to finish. Returns whether they did.
     fn wait_for_descendants(&mut self) -> bool {
         let end = now() + self.deadline.grace;
-        while self.reap() {
+        while self.has_leftovers() {
             let left = end.min(self.deadline.terminate_at()).saturating_sub(now());
             if left.is_zero() || self.is_abandoned {
                 return false;
             }
-            self.handle_input(left);
+            self.handle_input(left.min(DAEMON_POLL));
         }
         true
     }
@@ -153,20 +162,29 @@ impl Watchdog {
     /// Sends SIGTERM and later SIGKILL to all descendants, and waits until they are gone.
     fn stop_all(&mut self) {
         let end_of_grace = now() + self.deadline.grace;
-        if self.reap() && now() < self.deadline.kill_at {
-            processes::signal_descendants(Signal::TERM, &[]);
+        if self.has_leftovers() && now() < self.deadline.kill_at {
+            processes::signal_descendants(Signal::TERM, &self.spared());
             // A process that Ctrl-Z has stopped could not handle SIGTERM otherwise.
-            processes::signal_descendants(Signal::CONT, &[]);
+            processes::signal_descendants(Signal::CONT, &self.spared());
         }
-        while self.reap() {
+        while self.has_leftovers() {
             let kill_at = end_of_grace.min(self.deadline.kill_at);
             let mut left = kill_at.saturating_sub(now());
             if left.is_zero() {
-                processes::signal_descendants(Signal::KILL, &[]);
+                processes::signal_descendants(Signal::KILL, &self.spared());
                 left = processes::kill_pause(now() - kill_at);
             }
-            self.handle_input(left);
+            self.handle_input(left.min(DAEMON_POLL));
         }
+    }
+
+    fn spared(&self) -> Vec<Pid> {
+        if self.spares_daemons { processes::daemons(self.session) } else { Vec::new() }
+    }
+
+    /// Returns whether any descendant is left that must end before the release.
+    fn has_leftovers(&mut self) -> bool {
+        self.reap() && !(self.spares_daemons && processes::descendants(&self.spared()).is_empty())
     }
 
     /// Notes the command's exit code, and returns whether any descendant is left.

@@ -7,15 +7,16 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout, timeout_at};
 
 use super::guard::{Confirmation, Znode};
+use super::renewal::renew;
 use super::retry::{PAUSE, if_exists, is_transient, repeat, writable};
 use super::{Lock, LockError, LockGuard, names};
 use crate::ErrorCode::{BadArguments, NoAuth, NoNode, NodeExists, SessionExpired};
-use crate::client::session::{Effect, TICKS_PER_TIMEOUT};
-use crate::client::{lock, multi};
-use crate::{ANY_VERSION, CreateMode, Error, Event, EventKind, OpCode, Operation, Reply};
+use crate::client::session::TICKS_PER_TIMEOUT;
+use crate::client::lock;
+use crate::{ANY_VERSION, CreateMode, Error, Event, EventKind, Reply};
 
 /// Interval at which a predecessor is read if its ACL forbids a watch.
 const POLL: Duration = Duration::from_millis(500);
@@ -35,6 +36,14 @@ pub(super) async fn reach_front(lock: &Lock, waits: bool) -> Result<Option<LockG
         Ok(znode) => Ok(Some(LockGuard { client, znode, confirmations, stop: Some(stop), task })),
         Err(_) => task.await.map_err(|_| client.ended())?.map(|()| None),
     }
+}
+
+/// Why a holder has lost its lock.
+#[derive(PartialEq)]
+enum Loss {
+    Deleted,
+    /// No server has answered for longer than the session timeout.
+    CutOff,
 }
 
 struct Contender {
@@ -73,9 +82,13 @@ impl Contender {
             biased;
             delete = &mut stopped => (Ok(()), delete),
             held = self.hold(&znode, confirm) => {
-                // If the znode still exists, it stays until the application has stopped its work.
                 self.events.close();
-                (held, stopped.await)
+                // The application has been told to stop long ago, and may never drop its guard.
+                if held == Ok(Loss::CutOff) {
+                    return self.leave().await;
+                }
+                // If the znode still exists, it stays until the application has stopped its work.
+                (held.map(drop), stopped.await)
             }
         };
         if let Ok(delete) = delete
@@ -93,7 +106,8 @@ impl Contender {
             if self.unanswered_creates > 0 {
                 self.lock.sync().await?;
             }
-            let queue = names::queue(self.lock.children().await?);
+            let children = self.lock.children().await?;
+            let queue = names::queue(children.clone());
             let Some(place) = queue.iter().position(|name| name.starts_with(&self.prefix)) else {
                 self.create().await?;
                 continue;
@@ -103,13 +117,21 @@ impl Contender {
             if !names::is_ordered(&queue[place]) {
                 return Err(LockError::SequenceExhausted);
             }
-            if let Some(ahead) = queue[..place].last() {
-                if !waits {
-                    return Ok(None);
+            let ahead = match queue[..place].last() {
+                Some(ahead) => Some(self.lock.child(ahead)),
+                None => self.lock.unordered_holder(&children).await?,
+            };
+            let is_overtaken = || queue.iter().any(|name| names::overtakes(name, &queue[place]));
+            match ahead {
+                None if !is_overtaken() => {
+                    if let Some(czxid) = self.watch(&path).await? {
+                        return Ok(Some(Znode { path, czxid }));
+                    }
                 }
-                self.wait_for_deletion(&path, &self.lock.child(ahead)).await?;
-            } else if let Some(czxid) = self.watch(&path).await? {
-                return Ok(Some(Znode { path, czxid }));
+                _ if !waits => return Ok(None),
+                Some(ahead) => self.wait_for_deletion(&path, &ahead).await?,
+                // The other contender may hold the lock already, so this one queues behind it.
+                None => self.delete(&path).await?,
             }
         }
     }
@@ -141,10 +163,11 @@ impl Contender {
     /// Creates the lock's path. It starts at the bottom, because the ACLs of existing ancestors
     /// may forbid even the attempt.
     async fn create_parents(&self) -> Result<(), Error> {
-        let Lock { client, path, acl, .. } = &self.lock;
-        let mut missing = vec![path.as_str()];
+        let Lock { client, path: own, acl, mode, .. } = &self.lock;
+        let mut missing = vec![own.as_str()];
         while let Some(&path) = missing.last() {
-            let create = || client.create(path, Some(b""), acl, CreateMode::Persistent);
+            let mode = if path == own { *mode } else { CreateMode::Persistent };
+            let create = || client.create(path, Some(b""), acl, mode);
             let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
             match repeat(client, create).await {
                 Ok(_) | Err(Error::Refused(NodeExists)) => missing.truncate(missing.len() - 1),
@@ -183,7 +206,7 @@ impl Contender {
         &mut self,
         znode: &Znode,
         confirm: watch::Sender<Option<Confirmation>>,
-    ) -> Result<(), Error> {
+    ) -> Result<Loss, Error> {
         let mut events = std::mem::replace(&mut self.events, self.lock.client.events());
         // The deletion counts at once, even while a check is pending.
         let deleted = async {
@@ -197,67 +220,79 @@ impl Contender {
         };
         tokio::select! {
             biased;
-            () = deleted => Ok(()),
+            () = deleted => Ok(Loss::Deleted),
             result = self.keep_confirming(znode, &confirm) => result,
         }
     }
 
-    /// Renews the lease with a write, and publishes it if the znode still exists afterward.
+    /// Publishes each renewal of the lease after which the znode still exists.
     async fn keep_confirming(
         &mut self,
         znode: &Znode,
         confirm: &watch::Sender<Option<Confirmation>>,
-    ) -> Result<(), Error> {
-        let client = self.lock.client.clone();
+    ) -> Result<Loss, Error> {
+        let mut answered = Instant::now();
         loop {
-            writable(&client).await?;
-            let (sent, interval) = (Instant::now(), self.session_timeout() / TICKS_PER_TIMEOUT);
-            let (connection, until) = {
-                let lease = lock(&client.shared.lease);
-                (lease.connection, lease.end_after_write(sent))
+            let interval = self.session_timeout() / TICKS_PER_TIMEOUT;
+            let cut_off = answered + interval + self.session_timeout();
+            let check = self.confirm_once(znode, confirm, interval);
+            let Ok(result) = timeout_at(cut_off.into(), check).await else {
+                return Ok(Loss::CutOff);
             };
-            let write = self.check(&znode.path);
-            let read = client.get_data(&znode.path, true);
-            let exists = match (write.await, if_exists(read.await)) {
-                (Ok(_), Ok(found)) => found.is_some_and(|(_, stat)| stat.czxid == znode.czxid),
-                // Another client has changed the ACL, which does not free the lock.
-                (Ok(_), Err(Error::Refused(NoAuth))) => true,
-                // The server's guard refuses the write while a disk is short. The lock stays valid
-                // until its last confirmation runs out, and the guard may lift before that.
-                (Err(Error::Refused(BadArguments)), _) => {
-                    sleep(interval).await;
-                    continue;
+            match result {
+                Ok(None) => return Ok(Loss::Deleted),
+                Ok(Some(sent)) => {
+                    answered = Instant::now();
+                    let rest = interval.saturating_sub(sent.elapsed());
+                    self.wait_for_event(&[&znode.path], rest).await;
                 }
-                (Err(error), _) | (_, Err(error)) if !is_transient(&error) => return Err(error),
-                _ => {
-                    sleep(PAUSE).await;
-                    continue;
-                }
-            };
-            if !exists {
-                return Ok(());
+                Err(error) if is_transient(&error) => sleep(PAUSE).await,
+                Err(error) => return Err(error),
             }
-            if let Some(until) = until
-                && lock(&client.shared.lease).connection == connection
-            {
-                confirm.send_replace(Some(Confirmation { connection, until }));
-            }
-            self.wait_for_event(&[&znode.path], interval.saturating_sub(sent.elapsed())).await;
         }
     }
 
-    /// Sends a write that changes nothing. It succeeds once a quorum has logged it, even if `path`
-    /// is missing or unreadable.
-    fn check(&self, path: &str) -> Reply<()> {
-        let (client, shared) = (&self.lock.client, self.lock.client.shared.clone());
-        let check = [Operation::Check { path, version: ANY_VERSION }];
-        let read = move |body: Vec<u8>| match multi::outcomes(&body, &shared) {
-            Ok(_) | Err(Error::Multi { code: NoNode | NoAuth, .. }) => Ok(()),
-            Err(Error::Multi { code, .. }) => Err(Error::Refused(code)),
-            Err(error) => Err(error),
+    /// Returns the time at which the renewal was sent, or `None` if the znode is gone.
+    async fn confirm_once(
+        &self,
+        znode: &Znode,
+        confirm: &watch::Sender<Option<Confirmation>>,
+        interval: Duration,
+    ) -> Result<Option<Instant>, Error> {
+        let client = &self.lock.client;
+        writable(client).await?;
+        let renewal = renew(client, &znode.path, interval).await;
+        let until = match renewal.until {
+            // The server's guard refuses the write while a disk is short. The lock stays valid
+            // until its last confirmation runs out, and the guard may lift before that.
+            Err(Error::Refused(BadArguments)) => None,
+            until => until?,
         };
-        let body = multi::Operations(&check, &client.shared);
-        client.ask(OpCode::Multi, &body, Effect::RenewLease, read)
+        // Only a pending renewal makes the session leave a server that does not answer the read.
+        let keep_renewing = async {
+            loop {
+                sleep(interval).await;
+                renew(client, &znode.path, interval).await;
+            }
+        };
+        let found = tokio::select! {
+            found = client.get_data(&znode.path, true) => if_exists(found),
+            never = keep_renewing => never,
+        };
+        match found {
+            Ok(Some((_, stat))) if stat.czxid == znode.czxid => {}
+            Ok(_) => return Ok(None),
+            // Another client has changed the ACL, which does not free the lock.
+            Err(Error::Refused(NoAuth)) => {}
+            Err(error) => return Err(error),
+        }
+        let connection = renewal.connection;
+        if let Some(until) = until
+            && lock(&client.shared.lease).connection == connection
+        {
+            confirm.send_replace(Some(Confirmation { connection, until }));
+        }
+        Ok(Some(renewal.sent))
     }
 
     /// Waits for a change of one of `paths` or of the session's state, for at most `limit`.

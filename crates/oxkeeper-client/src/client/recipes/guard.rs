@@ -22,6 +22,9 @@ pub enum LockState {
     Suspended,
     /// The session has ended, the znode was deleted, or a server has refused to confirm the lock.
     /// This state is final. A refusal because of a full disk only suspends the lock.
+    ///
+    /// A lock is also lost if no server answers for longer than the session timeout. If the session
+    /// turns out to be alive, the znode is then deleted, even while the guard exists.
     Lost,
 }
 
@@ -109,7 +112,7 @@ impl LockGuard {
     }
 
     /// Waits for the end of a suspension. Returns `true` if the lock is held, and `false` if it is
-    /// lost. While no server can be reached, the lock stays suspended.
+    /// lost, as it is after one session timeout without a server.
     #[must_use = "the lock may be lost"]
     pub async fn resumed(&self) -> bool {
         self.wait_for(|state| state != LockState::Suspended).await == LockState::Held

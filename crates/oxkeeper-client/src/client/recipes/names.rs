@@ -1,15 +1,15 @@
 //! The names of contenders' znodes, and their order.
 
-use crate::client::session::random;
+use oxkeeper_proto::recipes;
 
-/// The texts that precede the sequence number in the name of a contender.
-const MARKERS: [&str; 4] = ["lock-", "latch-", "__lock__", "__rlock__"];
+use crate::client::session::random;
 
 /// The form of a contender's name, which decides whether other libraries notice the contender.
 ///
-/// This crate waits for contenders of all three forms and for kazoo's `ReadLock`, and ignores other
-/// children. Curator and kazoo understand only their own form. **With the wrong form, they can take
-/// a lock that is held.** With the right one, they need no setting.
+/// This crate waits for the locks, elections and semaphores of Curator, kazoo, Hive and ZooKeeper's
+/// own recipes, and for an ephemeral child with the name of a role, such as `leader`. It ignores
+/// other children. Curator and kazoo understand only their own form. **With the wrong form, they
+/// can take a lock that is held.** With the right one, they need no setting.
 ///
 /// To have both on one path, use [`Naming::CuratorMutex`]. Give kazoo's `Lock` the argument
 /// `extra_lock_patterns=["-lock-"]`, and give Curator's `InterProcessMutex` a
@@ -23,6 +23,8 @@ pub enum Naming {
     CuratorLatch,
     /// `<32 hex digits>__lock__<number>`, as in kazoo's `Lock` and `Election`.
     Kazoo,
+    /// `_c_<UUID>-__WRIT__<number>`, as in the write lock of Curator's `InterProcessReadWriteLock`.
+    CuratorWrite,
 }
 
 impl Naming {
@@ -34,6 +36,7 @@ impl Naming {
         match self {
             Naming::CuratorMutex => format!("_c_{uuid}-lock-"),
             Naming::CuratorLatch => format!("_c_{uuid}-latch-"),
+            Naming::CuratorWrite => format!("_c_{uuid}-__WRIT__"),
             Naming::Kazoo => format!("{id}__lock__"),
         }
     }
@@ -41,10 +44,13 @@ impl Naming {
 
 /// Returns the sequence number in the name of a contender, or `None` for another name.
 pub(super) fn sequence(name: &str) -> Option<i32> {
-    MARKERS.iter().find_map(|marker| {
-        let (_, number) = name.rsplit_once(marker)?;
-        number.parse().ok().filter(|parsed: &i32| format!("{parsed:010}") == number)
-    })
+    recipes::contender(name).map(|(_, number)| number)
+}
+
+/// Returns whether the contender `later` takes the lock although `first` is ahead of it.
+pub(super) fn overtakes(later: &str, first: &str) -> bool {
+    let recipe = |name| recipes::contender(name).map(|(recipe, _)| recipe);
+    recipe(later).is_some_and(|it| it.ignores_other_recipes() && Some(it) != recipe(first))
 }
 
 /// Returns whether a contender's number shows its place. At the end of the counter, servers repeat
@@ -73,6 +79,9 @@ mod tests {
             "x__rlock__0000000001",
             "_c_w-latch-0000000002",
             "lock-0000000003",
+            "_c_v-__WRIT__0000000004",
+            "LOCK-SHARED-0000000005",
+            "mylock-0000000006",
             "a__lock__1500000000",
         ];
         let others = ["config", "lock-1", "job-0000000000", "lock-+000000001", "lock-9999999999"];

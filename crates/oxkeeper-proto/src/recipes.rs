@@ -1,10 +1,11 @@
 //! Recognizes the names that lock and election recipes give their znodes.
-
-use serde::{Deserialize, Serialize};
+//!
+//! The client's lock and the diagnostics share this table. It is not part of the stable API.
 
 /// The recipe that a contender's name belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(rename_all = "snake_case"))]
 pub enum Recipe {
     /// Curator's `InterProcessMutex`, which its `LeaderSelector` uses too.
     CuratorMutex,
@@ -29,7 +30,7 @@ pub enum Recipe {
     /// The instances of a service, which do not wait for each other.
     ServiceRegistry,
     /// Unknown or mixed names, which do not show a holder.
-    #[serde(other)]
+    #[cfg_attr(feature = "serde", serde(other))]
     Inferred,
 }
 
@@ -57,6 +58,12 @@ impl Recipe {
         !matches!(self, Recipe::ServiceRegistry | Recipe::Inferred)
     }
 
+    /// Whether its clients take the lock beside an earlier contender of another recipe, and have no
+    /// setting that changes this.
+    pub fn ignores_other_recipes(self) -> bool {
+        matches!(self, Recipe::CuratorReadWriteLock | Recipe::HiveLock)
+    }
+
     /// Whether this is certainly an election, in which a long wait is normal.
     pub fn is_election(self) -> bool {
         matches!(self, Recipe::CuratorLeaderLatch | Recipe::PlainElection)
@@ -64,8 +71,8 @@ impl Recipe {
 }
 
 /// The way in which a contender wants the lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize), serde(rename_all = "snake_case"))]
 pub enum Mode {
     /// Alone.
     Exclusive,
@@ -140,6 +147,18 @@ pub fn recognize(prefix: &str) -> (Recipe, Mode) {
     }
 }
 
+/// Returns the recipe and the number of a name that holds a place in a lock's queue.
+pub fn contender(name: &str) -> Option<(Recipe, i32)> {
+    let (prefix, number) = split(name)?;
+    let (recipe, _) = recognize(prefix);
+    // A name such as `mylock-` proves no recipe, but it is safer to wait for it.
+    let may_contend = prefix.ends_with("lock-") || prefix.ends_with("latch-");
+    (recipe.has_holders() || may_contend).then_some((recipe, number))
+}
+
+/// The child of a Curator semaphore that has its leases.
+pub const CURATOR_LEASES: &str = "leases";
+
 /// Whether `name` has the form of a lease of kazoo's semaphore: a random UUID without dashes.
 pub fn is_kazoo_lease(name: &str) -> bool {
     name.len() == 32 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -156,7 +175,7 @@ pub fn is_role(name: &str) -> bool {
 /// mutex. The two znodes are siblings.
 pub fn leases_beside(name: &str) -> Option<(Recipe, &str)> {
     match name {
-        "locks" => Some((Recipe::CuratorSemaphore, "leases")),
+        "locks" => Some((Recipe::CuratorSemaphore, CURATOR_LEASES)),
         _ => Some((
             Recipe::KazooSemaphore,
             name.strip_suffix("-__lock__").filter(|rest| !matches!(*rest, "" | "." | ".."))?,
