@@ -9,15 +9,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use oxkeeper_common::queries::ACTIVITY;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio::time::timeout;
 
 use self::causes::Causes;
 pub use self::causes::{ErrorRate, HerdRate, HostRate};
 use crate::admin_server::Answer;
 use crate::answers::{Connection, Metrics, Mode, SessionId, session_id};
-use crate::ensemble::{CONNECTIONS, Inspector, METRICS, OwnCommand, QueryError, Server};
+use crate::ensemble::{CONNECTIONS, Inspector, METRICS, QueryError, Server};
 use crate::join_all;
 
 /// Request counts or rates. A field is `None` if the server does not count it separately.
@@ -151,6 +151,11 @@ impl Counts<f64> {
     }
 }
 
+fn lacks_identities(answer: &Answer) -> bool {
+    let first = answer.get("clients").and_then(|clients| clients.get(0));
+    first.is_some_and(|client| client.get("identities").is_none())
+}
+
 /// A counter that is lower than before has begun anew: with another connection, or another process.
 fn grown(now: u64, before: u64) -> u64 {
     now.checked_sub(before).unwrap_or(now)
@@ -191,22 +196,9 @@ impl Activity {
         server: &Server,
         session: Option<SessionId>,
     ) -> Result<Activity, QueryError> {
-        let command = OwnCommand::open("activity");
+        let command = ACTIVITY.request();
         let command = session.into_iter().fold(command, |it, id| it.with("session", id));
-        let of_admin = Activity::ask_admin(inspector, server, &command.to_string()).await;
-        if let Some(activity) = of_admin.as_ref().filter(|activity| activity.has_identities()) {
-            return Ok(activity.clone());
-        }
-        // The client port may accept a login that HTTP cannot carry, and then adds the identities.
-        if let Some(activity) = of_admin {
-            let text = command.to_string();
-            return Ok(match timeout(inspector.limit, inspector.query(server, &text)).await {
-                Ok(Ok(Some(answer))) => Activity::of_json(&answer),
-                _ => activity,
-            });
-        }
-        let client_port = Server { admin: None, ..server.clone() };
-        if let Ok(answer) = inspector.ask_own(&client_port, &command).await {
+        if let Ok(answer) = inspector.ask_in_detail(server, &command, lacks_identities).await {
             return Ok(Activity::of_json(&answer));
         }
         let (metrics, connections) =
@@ -219,19 +211,6 @@ impl Activity {
             clients_error: connections.as_ref().err().cloned(),
             ..Activity::of_metrics(&metrics.unwrap_or_default(), connections.unwrap_or_default())
         })
-    }
-
-    /// Asks the AdminServer, with the password if it may be sent there.
-    async fn ask_admin(inspector: &Inspector, server: &Server, command: &str) -> Option<Activity> {
-        let admin = server.admin.as_ref().filter(|_| !server.is_apache())?;
-        let access = inspector.admin_access();
-        if admin.password_proof(&access).is_some() {
-            let asked = admin.get_authorized(&access, command);
-            if let Ok(answer) = timeout(inspector.limit, asked).await.ok()? {
-                return Some(Activity::of_json(&answer));
-            }
-        }
-        Some(Activity::of_json(&inspector.ask_admin(admin, command).await.ok()?))
     }
 
     /// Returns the rates of a client since this sample. A new connection counts from zero.

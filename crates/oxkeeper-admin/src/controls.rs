@@ -8,12 +8,13 @@ mod rebalance;
 
 use std::sync::Arc;
 
+use oxkeeper_common::queries::CONTROL;
 pub use oxkeeper_replica::control::{Answer, Control, Found, Sessions};
 pub use oxkeeper_replica::rate_limits::{Rate, RateLimit, Target};
 
 pub use self::lock_commands::LOCK_COMMAND_MARK;
 pub use self::rebalance::Rebalanced;
-use crate::ensemble::{Inspector, OwnCommand, QueryError, Server};
+use crate::ensemble::{Inspector, QueryError, Server};
 use crate::{Error, join_all};
 
 /// The servers that get the controls.
@@ -106,7 +107,7 @@ impl Inspector {
     /// Sends `control` to one server. Only its client port accepts controls.
     pub async fn control(&self, server: Server, control: &Control) -> Result<Answer, QueryError> {
         let request = serde_json::to_string(control).expect("tools send only remote controls");
-        let command = OwnCommand::restricted("control").with("request", request);
+        let command = CONTROL.answered_by().request().with("request", request);
         self.ask_own(&Server { admin: None, ..server }, &command).await
     }
 }

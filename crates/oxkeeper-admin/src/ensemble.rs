@@ -27,7 +27,6 @@ use tokio::time::timeout;
 
 pub(crate) use self::discovery::configured_addresses;
 pub use self::outsiders::settled;
-pub use self::own_command::OwnCommand;
 pub use self::server::{Server, Unreachable, is_ours, read_srvr};
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
 use crate::answers::{self, Connection, Dump, Metrics, Mode, Phase, SessionId, Summary};

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use oxkeeper_common::queries::{EVENTS, answers};
 use oxkeeper_proto::ServerId;
 use oxkeeper_replica::events::{gravity, keep_gravest};
 use serde::{Deserialize, Serialize};
 
-use crate::ensemble::{Inspector, OwnCommand, QueryError, Server};
+use crate::ensemble::{Inspector, QueryError, Server};
 use crate::problems::Problems;
 use crate::{join_all, now_ms};
 
@@ -62,6 +63,31 @@ pub struct Event {
 }
 
 impl Event {
+    fn of(event: answers::Event) -> Event {
+        let about = event.about.unwrap_or_default();
+        Event {
+            server: String::new(),
+            server_id: None,
+            seq: event.seq,
+            time_ms: event.time_ms,
+            kind: event.kind,
+            message: event.message,
+            cause: event.cause,
+            epoch: event.epoch,
+            leader: event.leader,
+            peer: event.peer,
+            duration_ms: event.duration_ms,
+            count: event.count,
+            value: about.value,
+            operation: about.operation,
+            is_redacted: about.is_redacted,
+            detail: about.detail,
+            path: about.path,
+            client: about.client,
+            session: about.session,
+        }
+    }
+
     /// Returns the figure by which events of one kind are compared. A larger one is graver.
     pub fn gravity(&self) -> u64 {
         gravity(self.value, self.duration_ms, self.count)
@@ -98,14 +124,12 @@ pub struct History {
     pub problems: Vec<String>,
 }
 
-/// The answer to `events`.
-#[derive(Deserialize)]
+/// The answer to `events`, and when it was asked for.
 struct Page {
     now_ms: i64,
     started_ms: i64,
     events: Vec<Event>,
     /// This machine's times before and after the query.
-    #[serde(skip)]
     asked_ms: (i64, i64),
 }
 
@@ -185,30 +209,17 @@ async fn fetch(
 }
 
 async fn page_after(inspector: &Inspector, server: &Server, seq: u64) -> Result<Page, QueryError> {
-    let mut page = ask(inspector, server, OwnCommand::open("events"), seq).await?;
-    // An AdminServer gets the credentials only if it has withheld something. The client port may
-    // accept a login that HTTP cannot carry.
-    for admin in [server.admin.clone(), None] {
-        if server.admin.is_some() && page.events.iter().any(|event| event.is_redacted) {
-            let mut server = server.clone();
-            server.admin = admin;
-            page = ask(inspector, &server, OwnCommand::restricted("events"), seq)
-                .await
-                .unwrap_or(page);
-        }
-    }
-    Ok(page)
-}
-
-async fn ask(
-    inspector: &Inspector,
-    server: &Server,
-    command: OwnCommand,
-    seq: u64,
-) -> Result<Page, QueryError> {
-    let before = now_ms();
-    let page = inspector.ask_own(server, &command.with("after", seq)).await?;
-    Ok(Page { asked_ms: (before, now_ms()), ..page })
+    let is_redacted = |answer: &answers::Events| {
+        answer.events.iter().filter_map(|it| it.about.as_ref()).any(|it| it.is_redacted)
+    };
+    let (request, before) = (EVENTS.request().with("after", seq), now_ms());
+    let answer = inspector.ask_in_detail(server, &request, is_redacted).await?;
+    Ok(Page {
+        now_ms: answer.now_ms,
+        started_ms: answer.started_ms,
+        events: answer.events.into_iter().map(Event::of).collect(),
+        asked_ms: (before, now_ms()),
+    })
 }
 
 #[cfg(test)]

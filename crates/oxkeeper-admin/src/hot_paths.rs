@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use oxkeeper_common::queries::{HOT_PATHS, answers};
+use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
 use crate::activity::{Counts, Rates, Sample};
-use crate::ensemble::{Inspector, OwnCommand, Server};
+use crate::ensemble::{Inspector, Server};
 use crate::problems::Problems;
 
 /// The longest sample that a server takes.
@@ -76,33 +77,6 @@ pub struct HotPaths {
     pub problems: Vec<String>,
 }
 
-/// The answer to `hot_paths`. Its counts are estimates for the whole sample.
-#[derive(Deserialize)]
-struct Table {
-    seconds: f64,
-    requests: f64,
-    paths: Vec<Row>,
-}
-
-#[derive(Deserialize)]
-struct Row {
-    path: String,
-    requests: f64,
-    overcount: Option<f64>,
-    reads: Option<f64>,
-    writes: Option<f64>,
-    read_bytes: Option<f64>,
-    written_bytes: Option<f64>,
-    clients: Vec<RowClient>,
-}
-
-#[derive(Deserialize)]
-struct RowClient {
-    session: String,
-    address: Option<String>,
-    requests: f64,
-}
-
 impl HotPaths {
     /// Samples for `duration`, rounded up to between 1 and 60 whole seconds, and returns the `limit`
     /// busiest paths. If no server can sample, the counters of top-level znodes are used instead.
@@ -114,12 +88,12 @@ impl HotPaths {
     ) -> HotPaths {
         let seconds = (duration.as_secs_f64().ceil() as u64).clamp(1, MAX_SECONDS);
         let duration = Duration::from_secs(seconds);
-        let command = OwnCommand::restricted("hot_paths").with("seconds", seconds);
+        let command = HOT_PATHS.request().with("seconds", seconds);
         let command = command.with("limit", limit.max(MIN_PATHS_ASKED)).lasting(duration);
         // A leader with `leaderServes=no` has no requests to sample.
         let mut serving = servers.to_vec();
         serving.retain(|server| !server.leads_without_clients());
-        let answers = inspector.ask_own_all::<Table>(&serving, &command).await;
+        let answers = inspector.ask_own_all(&serving, &command).await;
         let (mut problems, mut tables) = (Problems::default(), Vec::new());
         for (server, answer) in serving.iter().zip(answers) {
             let table = problems.take("the hot paths", server, answer);
@@ -139,18 +113,18 @@ impl HotPaths {
         HotPaths { problems, ..hot.ranked(limit) }
     }
 
-    fn of_tables(tables: Vec<(String, Table)>) -> HotPaths {
+    fn of_tables(tables: Vec<(String, answers::HotPaths)>) -> HotPaths {
         let mut hot = HotPaths { answered: tables.len(), ..HotPaths::default() };
         let mut paths: BTreeMap<String, HotPath> = BTreeMap::new();
         for (server, table) in tables {
-            let seconds = table.seconds.max(0.001);
-            let rate = |count: Option<f64>| count.map(|count| count / seconds);
+            let seconds = table.seconds.max(1) as f64;
+            let rate = |count: Option<u64>| count.map(|count| count as f64 / seconds);
             hot.seconds = hot.seconds.max(seconds);
-            hot.requests += table.requests / seconds;
+            hot.requests += table.requests as f64 / seconds;
             for row in table.paths {
                 let path = paths.entry(row.path).or_default();
                 path.counts.add(&Counts {
-                    requests: row.requests / seconds,
+                    requests: row.requests as f64 / seconds,
                     reads: rate(row.reads),
                     writes: rate(row.writes),
                     read_bytes: rate(row.read_bytes),
@@ -161,7 +135,7 @@ impl HotPaths {
                     session: client.session,
                     from: client.address,
                     server: server.clone(),
-                    requests: client.requests / seconds,
+                    requests: client.requests as f64 / seconds,
                 }));
             }
         }

@@ -4,12 +4,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use oxkeeper_common::queries::ZAB_STATE;
 use oxkeeper_client::{ConnectString, HostPort};
 use oxkeeper_proto::ServerId;
 use serde::{Deserialize, Serialize};
 
 use crate::answers::Mode;
-use crate::ensemble::{Ensemble, Inspector, OwnCommand, Server};
+use crate::ensemble::{Ensemble, Inspector, Server};
 use crate::problems::Problems;
 
 /// An entry of a server's member list.
@@ -76,7 +77,7 @@ impl Peers {
         const WHAT: &str = "the vote and the reachable peers";
         let mut members = servers.to_vec();
         members.retain(|server| server.mode() != Some(Mode::Standalone));
-        let command = OwnCommand::open("zabstate");
+        let command = ZAB_STATE.answered_by().request();
         let answers = inspector.ask_own_all::<ZabState>(&members, &command).await;
         let (mut problems, mut states) = (Problems::default(), Vec::new());
         for (server, answer) in members.iter().zip(answers) {

@@ -9,6 +9,7 @@ mod watches;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use oxkeeper_common::queries;
 use serde::{Serialize, Serializer};
 
 pub use self::ended::{Ended, EndedSession};
@@ -19,7 +20,7 @@ pub use self::selection::{Detail, Positions, Selection};
 pub use self::watches::Watch;
 use crate::activity::Activity;
 use crate::answers::{Connection, Mode, SessionId};
-use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, OwnCommand, QueryError, SETTINGS, Server};
+use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, QueryError, SETTINGS, Server};
 use crate::problems::Problems;
 use crate::settings::Settings;
 use crate::{join_all, now_ms};
@@ -267,8 +268,8 @@ async fn connections(
     for server in servers {
         let (inspector, server) = (inspector.clone(), server.clone());
         asked.push(async move {
-            let command = OwnCommand::open("connections").with("session", id);
-            match pages::ask(&inspector, &server, &command).await {
+            let command = queries::CONNECTIONS.request().with("session", id);
+            match inspector.ask_own(&server, &command).await {
                 Err(error) if pages::allows_fallback(&error) => {
                     inspector.ask(&server, &CONNECTIONS).await
                 }

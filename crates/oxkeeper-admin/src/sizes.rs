@@ -4,10 +4,11 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use oxkeeper_common::queries::{SUBTREE_SIZES, answers};
 pub use oxkeeper_live_tree::paced::{ChildSize, Sizes};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use crate::ensemble::{Inspector, OwnCommand, QueryError, Server, Unreachable, followers_first};
+use crate::ensemble::{Inspector, QueryError, Server, Unreachable, followers_first};
 use crate::problems::Problems;
 
 /// How long a server may take to measure a subtree.
@@ -22,24 +23,6 @@ pub struct Unavailable {
     pub problems: Vec<String>,
 }
 
-/// The answer to `subtree_sizes`.
-#[derive(Deserialize)]
-struct Measured {
-    path: String,
-    zxid: Option<String>,
-    znodes: u64,
-    bytes: u64,
-    children: u64,
-    largest: Vec<Child>,
-}
-
-#[derive(Deserialize)]
-struct Child {
-    name: String,
-    znodes: u64,
-    bytes: u64,
-}
-
 /// Returns the size of the subtree `path`, with its `limit` largest children by znodes and by
 /// bytes. One server is asked at a time, and the leader last.
 ///
@@ -52,12 +35,12 @@ pub async fn ask(
     path: &str,
     limit: usize,
 ) -> Result<Sizes, Unavailable> {
-    let command = OwnCommand::restricted("subtree_sizes").with("path", path).with("limit", limit);
+    let command = SUBTREE_SIZES.request().with("path", path).with("limit", limit);
     let command = command.lasting(MAX_DURATION);
     let (mut failures, mut is_rejected) = (Vec::new(), false);
     for server in followers_first(servers) {
-        let reason = match inspector.ask_own::<Measured>(server, &command).await {
-            Ok(measured) => return Ok(measured.into_sizes(server)),
+        let reason = match inspector.ask_own(server, &command).await {
+            Ok(measured) => return Ok(sizes_of(measured, server)),
             Err(reason) => reason,
         };
         is_rejected = matches!(reason, QueryError::BadParameter(_));
@@ -77,11 +60,10 @@ pub async fn ask(
     Err(Unavailable { is_rejected, problems: problems.sentences() })
 }
 
-impl Measured {
-    fn into_sizes(self, server: &Server) -> Sizes {
-        let Measured { path, zxid, znodes, bytes, children, largest } = self;
+fn sizes_of(measured: answers::SubtreeSizes, server: &Server) -> Sizes {
+        let answers::SubtreeSizes { path, zxid, znodes, bytes, children, largest } = measured;
         let size =
-            |Child { name, znodes, bytes }| ChildSize { name, znodes, bytes, is_complete: true };
+            |answers::ChildSize { name, znodes, bytes }| ChildSize { name, znodes, bytes, is_complete: true };
         let mut largest: Vec<_> = largest.into_iter().map(size).collect();
         largest.sort_by_key(|child| Reverse((child.bytes, child.znodes)));
         let (is_complete, server) = (true, Some(server.name()));
@@ -99,4 +81,3 @@ impl Measured {
             problems,
         }
     }
-}

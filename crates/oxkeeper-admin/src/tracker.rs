@@ -9,12 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use oxkeeper_common::queries::GUARD;
 use oxkeeper_client::diagnostics;
 use tokio::time::{sleep, timeout};
 
 use self::trend::Trend;
 use crate::diagnosis::guard;
-use crate::ensemble::{Ensemble, Inspector, METRICS, OwnCommand, SETTINGS, Server};
+use crate::ensemble::{Ensemble, Inspector, METRICS, SETTINGS, Server};
 use crate::join_all;
 use crate::report::{Guard, Recent};
 use crate::settings::Settings;
@@ -147,7 +148,7 @@ fn key(server: &Server) -> String {
 async fn ask_guards(inspector: &Arc<Inspector>, servers: &mut [Server]) {
     let low = Vec::from_iter(servers.iter_mut().filter(|server| guard::has_users(server)));
     let asked = Vec::from_iter(low.iter().map(|server| Server::clone(server)));
-    let answers = inspector.ask_own_all(&asked, &OwnCommand::restricted("guard")).await;
+    let answers = inspector.ask_own_all(&asked, &GUARD.answered_by().request()).await;
     for (server, answer) in low.into_iter().zip(answers) {
         server.tracked.guard = answer.ok();
     }

@@ -2,11 +2,10 @@
 //!
 //! Nothing is sent to Apache ZooKeeper, which would log a warning for each unknown command.
 
-use std::fmt::{self, Write};
 use std::sync::Arc;
-use std::time::Duration;
 
 use oxkeeper_client::{Access, diagnostics};
+use oxkeeper_common::queries::Request;
 use oxkeeper_host::http::StatusCode;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -15,53 +14,6 @@ use tokio::time::timeout;
 use super::{Inspector, QueryError, Server, Unreachable};
 use crate::admin_server::{AdminError, Answer};
 use crate::join_all;
-
-/// A command that only Oxkeeper has, with its parameters.
-#[derive(Clone, Debug)]
-pub struct OwnCommand {
-    name: &'static str,
-    /// The query string with its `?`, or an empty string.
-    parameters: String,
-    needs_super_user: bool,
-    duration: Duration,
-}
-
-impl OwnCommand {
-    /// A command that a server may answer without credentials.
-    pub fn open(name: &'static str) -> OwnCommand {
-        let (parameters, duration) = Default::default();
-        OwnCommand { name, parameters, needs_super_user: false, duration }
-    }
-
-    /// A command that needs the super user.
-    pub fn restricted(name: &'static str) -> OwnCommand {
-        OwnCommand { needs_super_user: true, ..OwnCommand::open(name) }
-    }
-
-    /// Adds a parameter, and percent-encodes its value.
-    pub fn with(mut self, key: &str, value: impl fmt::Display) -> OwnCommand {
-        let separator = if self.parameters.is_empty() { '?' } else { '&' };
-        let _ = write!(self.parameters, "{separator}{key}=");
-        for byte in value.to_string().bytes() {
-            let _ = match byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
-                true => self.parameters.write_char(char::from(byte)),
-                false => write!(self.parameters, "%{byte:02X}"),
-            };
-        }
-        self
-    }
-
-    /// Lets the answer take this much longer than [`Inspector::limit`].
-    pub fn lasting(self, duration: Duration) -> OwnCommand {
-        OwnCommand { duration, ..self }
-    }
-}
-
-impl fmt::Display for OwnCommand {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.name, self.parameters)
-    }
-}
 
 impl Inspector {
     /// Asks one server through its AdminServer, or else through its client port. `server` must come
@@ -74,14 +26,14 @@ impl Inspector {
     pub async fn ask_own<T: DeserializeOwned>(
         &self,
         server: &Server,
-        command: &OwnCommand,
+        command: &Request<T>,
     ) -> Result<T, QueryError> {
         match &server.unreachable {
-            Some(unreachable) => return Err(unreachable.clone().into()),
-            None if !server.is_known() => return Err(QueryError::NoAddress),
-            None if server.is_apache() => return Err(QueryError::Apache),
+            Some(why) if server.admin.is_none() => return Err(why.clone().into()),
+            _ if !server.is_known() => return Err(QueryError::NoAddress),
+            _ if server.is_apache() => return Err(QueryError::Apache),
             None if !server.is_ours() => return Err(QueryError::NotServing),
-            None => {}
+            _ => {}
         }
         let limit = self.limit.saturating_add(command.duration);
         let answer = timeout(limit, self.send_own(server, command)).await;
@@ -90,11 +42,31 @@ impl Inspector {
             .map_err(|error| QueryError::BadAnswer(error.to_string()))
     }
 
+    /// Like [`Inspector::ask_own`], but asks again with the caller's credentials while the answer
+    /// `lacks_details`. An AdminServer gets the credentials only if it has withheld something.
+    pub(crate) async fn ask_in_detail<T: DeserializeOwned>(
+        &self,
+        server: &Server,
+        command: &Request<T>,
+        lacks_details: fn(&T) -> bool,
+    ) -> Result<T, QueryError> {
+        let mut answer = self.ask_own(server, command).await?;
+        let command = command.clone().authorized();
+        // The client port may accept a login that HTTP cannot carry.
+        for admin in [server.admin.clone(), None] {
+            if server.admin.is_some() && lacks_details(&answer) {
+                let server = Server { admin, ..server.clone() };
+                answer = self.ask_own(&server, &command).await.unwrap_or(answer);
+            }
+        }
+        Ok(answer)
+    }
+
     /// Asks all servers at the same time. The answers are in their order.
     pub async fn ask_own_all<T: DeserializeOwned + Send + 'static>(
         self: &Arc<Self>,
         servers: &[Server],
-        command: &OwnCommand,
+        command: &Request<T>,
     ) -> Vec<Result<T, QueryError>> {
         let mut asked = Vec::new();
         for server in servers {
@@ -113,8 +85,8 @@ impl Inspector {
         }
     }
 
-    async fn send_own(&self, server: &Server, command: &OwnCommand) -> Result<Answer, QueryError> {
-        let (name, text) = (command.name, command.to_string());
+    async fn send_own<T>(&self, server: &Server, command: &Request<T>) -> Result<Answer, QueryError> {
+        let (name, text) = (command.query.name, command.to_string());
         if let Some(admin) = &server.admin {
             let answer = match command.needs_super_user {
                 true => admin.get_authorized(&self.admin_access(), &text).await,
@@ -133,6 +105,9 @@ impl Inspector {
                 // The client port may accept a login that HTTP cannot carry.
                 Err(_) => {}
             }
+        }
+        if let Some(why) = &server.unreachable {
+            return Err(why.clone().into());
         }
         let address = server.address.as_ref().ok_or(QueryError::NoAddress)?;
         if command.needs_super_user && !self.has_login_or_auth() && !self.access.is_tls() {
@@ -163,17 +138,5 @@ fn refusal(name: &'static str, error: &AdminError) -> QueryError {
         _ if text.starts_with("Unknown command") => QueryError::OldRelease(name),
         _ if text.contains("not currently serving requests") => QueryError::NotServing,
         _ => QueryError::Rejected(text),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_value_cannot_add_a_parameter() {
-        let command =
-            OwnCommand::restricted("watchers").with("path", "/a b&c=é+%").with("limit", 5);
-        assert_eq!(command.to_string(), "watchers?path=/a%20b%26c%3D%C3%A9%2B%25&limit=5");
     }
 }

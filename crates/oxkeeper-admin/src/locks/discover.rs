@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use oxkeeper_common::queries::LOCKS;
 use oxkeeper_client::{Client, Error};
 use oxkeeper_live_tree::paced::{Limits, Znode, walk};
 use oxkeeper_live_tree::path::{contains, join, parent};
@@ -15,7 +16,7 @@ use super::read::name;
 use super::{Rank, Recipe, counter_problem};
 use crate::answers::Dump;
 use crate::ensemble::{
-    DUMP, Inspector, OwnCommand, QueryError, Server, Unreachable, followers_first,
+    DUMP, Inspector, QueryError, Server, Unreachable, followers_first,
 };
 use crate::problems::Problems;
 
@@ -103,7 +104,7 @@ impl Parents {
 /// Finds the queues at or below `top`, regardless of ACLs. Only a server that has no search of its
 /// own is asked for all ephemeral znodes (`dump`).
 pub async fn discover(inspector: &Inspector, servers: &[Server], top: &str) -> Discovered {
-    let command = OwnCommand::open("locks").with("path", top).lasting(MAX_DURATION);
+    let command = LOCKS.answered_by().request().with("path", top).lasting(MAX_DURATION);
     let (mut failures, mut without_search) = (Vec::new(), Vec::new());
     for server in followers_first(servers) {
         match inspector.ask_own(server, &command).await {

@@ -4,16 +4,16 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use oxkeeper_common::queries::{ENDED_SESSIONS, answers};
+use serde::Serialize;
 
-use crate::ensemble::{Inspector, OwnCommand, Server};
+use crate::ensemble::{Inspector, Server};
 use crate::problems::Problems;
 
 /// A session that has ended. A field is `None` if no server reports it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EndedSession {
     /// The session id, in hexadecimal.
-    #[serde(alias = "session")]
     pub id: String,
     /// The Unix time in milliseconds at which it ended.
     pub ended_ms: i64,
@@ -22,7 +22,6 @@ pub struct EndedSession {
     /// A description of the end in whole sentences.
     pub message: String,
     /// The address of its last connection.
-    #[serde(alias = "address")]
     pub from: Option<String>,
     /// The name of the server that had its last connection.
     pub server: Option<String>,
@@ -47,25 +46,33 @@ pub struct Ended {
     pub problems: Vec<String>,
 }
 
-/// The answer to `ended_sessions`.
-#[derive(Deserialize)]
-struct List {
-    sessions: Vec<EndedSession>,
+impl EndedSession {
+    fn of(ended: answers::EndedSession, server: &Server) -> EndedSession {
+        EndedSession {
+            id: ended.session,
+            ended_ms: ended.ended_ms,
+            reason: ended.reason,
+            message: ended.message,
+            server: ended.address.is_some().then(|| server.name()),
+            from: ended.address,
+            identities: ended.identities,
+            timeout_ms: ended.timeout_ms.map(i64::from),
+            ephemerals: ended.ephemerals,
+            last_contact_ms: ended.last_contact_ms,
+        }
+    }
 }
 
 impl Ended {
     /// Asks all servers. They answer also without a quorum.
     pub async fn ask(inspector: &Arc<Inspector>, servers: &[Server]) -> Ended {
-        let command = OwnCommand::restricted("ended_sessions");
-        let answers = inspector.ask_own_all::<List>(servers, &command).await;
+        let command = ENDED_SESSIONS.request();
+        let answers = inspector.ask_own_all(servers, &command).await;
         let is_known = answers.iter().any(Result::is_ok);
         let (mut problems, mut reports) = (Problems::default(), Vec::new());
         for (server, answer) in servers.iter().zip(answers) {
             let Some(list) = problems.take("the ended sessions", server, answer) else { continue };
-            reports.extend(list.sessions.into_iter().map(|session| EndedSession {
-                server: session.from.is_some().then(|| server.name()),
-                ..session
-            }));
+            reports.extend(list.sessions.into_iter().map(|it| EndedSession::of(it, server)));
         }
         Ended { sessions: merge(reports), is_known, problems: problems.sentences() }
     }
@@ -104,7 +111,9 @@ mod tests {
             {"session":"0x1","ended_ms":51,"reason":"expired","message":"b","address":"h:1","last_contact_ms":9},
             {"session":"0x1","ended_ms":52,"reason":"expired","message":"c","address":"h:2","last_contact_ms":20},
             {"session":"0x2","ended_ms":60,"reason":"closed","message":"d","address":null}]}"#;
-        let merged = merge(serde_json::from_str::<List>(json).unwrap().sessions);
+        let ended: answers::Ended = serde_json::from_str(json).unwrap();
+        let ended = ended.sessions.into_iter().map(|it| EndedSession::of(it, &Server::default()));
+        let merged = merge(ended.collect());
         let [newer, older] = &merged[..] else { panic!("{merged:?}") };
         assert_eq!((&*newer.id, &*older.message, older.from.as_deref()), ("0x2", "c", Some("h:2")));
         assert_eq!((older.ended_ms, older.ephemerals), (50, Some(2)));

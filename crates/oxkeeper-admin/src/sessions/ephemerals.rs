@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use oxkeeper_common::queries::{EPHEMERAL_PAGE, SESSION_PAGE};
+
 use super::pages::{self, Range, allows_fallback};
 use super::{Detail, Selection};
 use crate::answers::{Dump, SessionId};
-use crate::ensemble::{DUMP, Inspector, OwnCommand, QueryError, Server, Unreachable};
+use crate::ensemble::{DUMP, Inspector, QueryError, Server, Unreachable};
 use crate::problems::Problems;
 
 #[derive(Default)]
@@ -94,15 +96,15 @@ async fn in_pages(
     wanted: &Selection,
 ) -> Result<Owners, QueryError> {
     let (mut sessions, mut next) = (BTreeMap::new(), None);
-    let command = OwnCommand::open("session_page");
+    let command = SESSION_PAGE.request();
     pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
-        let owner = Owner { timeout_ms: row.timeout_ms, count: row.ephemerals, paths: Vec::new() };
+        let owner = Owner { timeout_ms: Some(row.timeout_ms.into()), count: row.ephemerals, paths: Vec::new() };
         sessions.insert(id, owner);
     })
     .await?;
     if wanted.ephemerals == Detail::List {
         let (command, range) =
-            (OwnCommand::open("ephemeral_page"), wanted.range(&wanted.from.ephemerals));
+            (EPHEMERAL_PAGE.request(), wanted.range(&wanted.from.ephemerals));
         next = pages::list(inspector, server, command, (wanted, range), |id, row| {
             sessions.entry(id).or_default().paths.push(row.path);
         })

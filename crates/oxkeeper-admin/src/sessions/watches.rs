@@ -4,12 +4,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use oxkeeper_common::queries::answers::FoundWatch;
+use oxkeeper_common::queries::{WATCH_COUNT_PAGE, WATCH_PAGE, WATCHERS};
+use serde::Serialize;
 
-use super::pages::{self, Page, Range, allows_fallback};
+use super::pages::{self, Range, allows_fallback};
 use super::{Detail, Selection};
 use crate::answers::{SessionId, session_id};
-use crate::ensemble::{Inspector, OwnCommand, QueryError, Server, WATCHES};
+use crate::ensemble::{Inspector, QueryError, Server, WATCHES};
 use crate::join_all;
 
 /// The number of watches that is requested if the caller wants all. An answer with many more would
@@ -37,21 +39,6 @@ pub(super) struct List {
     pub lacks_kinds: Option<String>,
     /// Why the list ends early, if it does.
     pub cut_off: Option<String>,
-}
-
-/// The answer to `watchers`.
-#[derive(Deserialize)]
-struct Watchers {
-    total: usize,
-    truncated: bool,
-    watches: Vec<Entry>,
-}
-
-#[derive(Deserialize)]
-struct Entry {
-    path: String,
-    session: String,
-    kind: String,
 }
 
 /// Asks all servers at the same time. The answers are in their order.
@@ -84,7 +71,7 @@ async fn in_pages(
     wanted: &Selection,
 ) -> Result<List, QueryError> {
     let mut counts = BTreeMap::new();
-    let command = OwnCommand::open("watch_count_page");
+    let command = WATCH_COUNT_PAGE.request();
     pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
         counts.insert(id, row.watches);
     })
@@ -92,15 +79,15 @@ async fn in_pages(
     let mut list = List { counts: Some(counts), ..List::default() };
     if wanted.watches == Detail::List {
         let (server, command) = match authorized(inspector, server).await {
-            Ok(server) => (server, OwnCommand::restricted("watch_page")),
+            Ok(server) => (server, WATCH_PAGE.request().authorized()),
             Err(reason) => {
                 list.lacks_kinds = Some(reason.to_string());
-                (server.clone(), OwnCommand::open("watch_page"))
+                (server.clone(), WATCH_PAGE.request())
             }
         };
         let range = wanted.range(&wanted.from.watches);
         list.next = pages::list(inspector, &server, command, (wanted, range), |id, row| {
-            list.watches.push((id, Watch { path: row.path, kind: row.kind }));
+            list.watches.push((id, Watch { path: row.path, kind: row.kind.map(String::from) }));
         })
         .await?;
         if list.next.is_some() && wanted.only_session().is_none() {
@@ -115,9 +102,9 @@ async fn in_pages(
 /// Returns `server` as it must be asked to show all kinds of watches. Its client port may accept a
 /// login that HTTP cannot carry.
 async fn authorized(inspector: &Inspector, server: &Server) -> Result<Server, QueryError> {
-    let probe = OwnCommand::restricted("watch_page").with("session", 0);
+    let probe = WATCH_PAGE.request().authorized().with("session", 0);
     let mut server = server.clone();
-    while !pages::ask::<Page>(inspector, &server, &probe).await?.has_kinds {
+    while inspector.ask_own(&server, &probe).await?.has_kinds != Some(true) {
         server
             .admin
             .take()
@@ -133,21 +120,21 @@ async fn at_once(
     wanted: &Selection,
 ) -> Result<List, QueryError> {
     let limit = wanted.limit.unwrap_or(MAX_WATCHES_WITH_KINDS);
-    let mut command = OwnCommand::restricted("watchers").with("limit", limit);
+    let mut command = WATCHERS.request().with("limit", limit);
     if let Some(path) = &wanted.path {
         command = command.with("path", path);
     }
     if let Some(id) = wanted.only_session() {
         command = command.with("session", format!("{id:#x}"));
     }
-    let reason = match inspector.ask_own::<Watchers>(server, &command).await {
+    let reason = match inspector.ask_own(server, &command).await {
         Ok(answer) if answer.truncated && wanted.limit.is_none() => {
             format!("{} watches are too many to list with their kinds", answer.total)
         }
         Ok(answer) => {
             let cut_off = answer.truncated.then(|| cut_off(answer.watches.len(), answer.total));
-            let watches = answer.watches.into_iter().filter_map(|Entry { path, session, kind }| {
-                Some((session_id(&session)?, Watch { path, kind: Some(kind) }))
+            let watches = answer.watches.into_iter().filter_map(|FoundWatch { path, session, kind }| {
+                Some((session_id(&session)?, Watch { path: path.to_string(), kind: Some(kind.into()) }))
             });
             return Ok(List { watches: watches.collect(), cut_off, ..List::default() });
         }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use oxkeeper_admin::answers::Metrics;
-use oxkeeper_admin::ensemble::{Inspector, OwnCommand, Server};
+use oxkeeper_admin::ensemble::{Inspector, Server};
+use oxkeeper_common::queries::LATENCIES;
+use oxkeeper_common::queries::answers::Latencies;
 use parking_lot::Mutex;
-use serde::Deserialize;
 
 /// The time that a percentile covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,14 +42,6 @@ pub fn reported(metrics: &Metrics) -> P99s {
 /// The upper bound of a bucket in microseconds, and its count since the member started.
 type Bucket = (u64, u64);
 
-/// The answer to `latencies`.
-#[derive(Deserialize)]
-struct Latencies {
-    read_latency: Vec<Bucket>,
-    write_latency: Vec<Bucket>,
-    fsync: Vec<Bucket>,
-}
-
 /// The histograms of the last poll, by the name of the member.
 #[derive(Default)]
 pub struct Histograms(Mutex<BTreeMap<String, [Vec<Bucket>; 3]>>);
@@ -62,7 +55,7 @@ impl Histograms {
     ) -> BTreeMap<String, P99s> {
         // A member that refuses `mntr` would refuse this command too.
         let servers = Vec::from_iter(servers.iter().filter(|it| !it.metrics.is_empty()).cloned());
-        let answers = inspector.ask_own_all(&servers, &OwnCommand::open("latencies")).await;
+        let answers = inspector.ask_own_all(&servers, &LATENCIES.request()).await;
         let mut kept = self.0.lock();
         let (before, mut found) = (std::mem::take(&mut *kept), BTreeMap::new());
         for (name, answer) in servers.iter().map(Server::name).zip(answers) {

@@ -34,6 +34,7 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::header::{CONTENT_TYPE, STRICT_TRANSPORT_SECURITY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
+use oxkeeper_common::queries::{ACTIVITY, Access, CONNECTIONS, ENDED_SESSIONS, EPHEMERAL_PAGE, EVENTS, GUARD, HOT_PATHS, LATENCIES, LOCKS, SESSION_PAGE, SUBTREE_SIZES, WATCH_COUNT_PAGE, WATCH_PAGE, WATCHERS, ZAB_STATE};
 use oxkeeper_replica::Service;
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
@@ -46,7 +47,7 @@ use self::queries::{Cost, Render, Server, Start};
 use self::show::{Fields, Query};
 use super::{Http, METRICS_LIMIT, READY_LIMIT, Running};
 use crate::base::percent::decode;
-use crate::monitor::four_letter::{NOT_SERVING, ServerView};
+use crate::monitor::four_letter::{NOT_SERVING, ServerView, Word};
 
 /// The client of an HTTP request.
 #[derive(Clone, Debug)]
@@ -105,23 +106,15 @@ struct Ask {
     start: Start,
 }
 
-/// The callers that may run an asynchronous command on the AdminServer.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Access {
-    /// The answer shows no more than the open commands of Apache ZooKeeper, such as `dump`.
-    Open,
-    /// Everybody gets an answer, and an authorized caller gets more details.
-    Graded,
-    /// The answer shows znode paths, client addresses or identities.
-    Private,
-}
-
 struct Command {
     /// The command's name, followed by its aliases.
     names: &'static [&'static str],
     /// Whether the command is available only while the server is serving.
     serving: bool,
     work: Work,
+    /// Whether the super user may run it on the client port. Everybody may if the list is not empty
+    /// and all its four-letter commands are in the whitelist, because they show as much.
+    on_client_port: Option<&'static [Word]>,
 }
 
 impl Command {
@@ -162,74 +155,78 @@ impl Command {
     }
 }
 
+/// The work of a query that has a declaration. `$answer` must return its type.
 macro_rules! ask {
-    ($module:ident, $access:ident, $cost:ident) => {
-        ask!($module::answer, $access, $cost)
-    };
-    ($answer:path, $access:ident, $cost:ident) => {
+    ($query:expr, $answer:path, $cost:ident) => {
         Work::Ask(Ask {
-            access: Access::$access,
+            access: $query.access,
             cost: Cost::$cost,
-            start: |server, query| queries::erase($answer(server, query)),
+            start: |server, parameters| queries::erase($query, $answer(server, parameters)),
         })
     };
 }
 
 macro_rules! commands {
-    ($($($name:literal)|+ $serving:literal $work:expr,)*) => {
-        const COMMANDS: &[Command] =
-            &[$(Command { names: &[$($name),+], serving: $serving, work: $work },)*];
+    ($([$($name:expr),+] $serving:literal $work:expr $(=> oxsu [$($word:ident),*])?;)*) => {
+        const COMMANDS: &[Command] = &[$(Command {
+            names: &[$($name),+],
+            serving: $serving,
+            work: $work,
+            on_client_port: commands!(@words $([$($word),*])?),
+        },)*];
     };
+    (@words) => { None };
+    (@words [$($word:ident),*]) => { Some(&[$(Word::$word),*]) };
 }
 
 use Work::{List, Look, Rows};
 
-// Sorted by name.
+// Sorted by name. No command that is marked `oxsu` changes anything.
 commands! {
-    "activity" true ask!(activity, Graded, Page),
-    "configuration" | "conf" | "config" true Look(show::configuration),
-    "connection_stat_reset" | "crst" true Look(show::reset_connections),
-    "connections" | "cons" true Rows(show::connections),
-    "dirs" true Look(show::directories),
-    "dump" true List(listing::dump),
-    "ended_sessions" false ask!(ended_sessions, Private, History),
-    "environment" | "env" | "envi" false Look(show::environment),
-    "ephemeral_page" true ask!(pages::ephemerals, Open, Page),
-    "events" false ask!(events, Graded, History),
-    "get_trace_mask" | "gtmk" false Look(show::trace_mask),
-    "guard" false ask!(guard, Private, Page),
-    "hash" true Look(show::digests),
-    "hot_paths" true ask!(hot_paths, Private, Sample),
-    "initial_configuration" | "icfg" true Look(show::initial_configuration),
-    "is_read_only" | "isro" true Look(show::read_only),
-    "last_snapshot" | "lsnp" true Look(show::last_snapshot),
-    "latencies" false ask!(latencies, Open, History),
-    "leader" | "lead" true Look(show::leader),
-    "locks" true ask!(locks, Open, Walk),
-    "monitor" | "mntr" true Look(show::monitor),
-    "observer_connection_stat_reset" | "orst" true Look(show::reset_observers),
-    "observers" | "obsr" true Look(show::observers),
-    "record" true Work::Record,
-    "restore" | "rest" true Work::Restore,
-    "ruok" true Look(show::nothing),
-    "server_stats" | "srvr" true Look(show::server_stats),
-    "session_page" true ask!(pages::sessions, Open, Page),
-    "set_trace_mask" | "stmk" false Look(show::set_trace_mask),
-    "shed_connections" | "shed" true Work::ShedConnections,
-    "snapshot" | "snap" true Work::Snapshot,
-    "stat_reset" | "srst" true Look(show::reset_server),
-    "stats" | "stat" true Rows(show::stats),
-    "subtree_sizes" true ask!(subtree_sizes, Private, Walk),
-    "system_properties" | "sysp" false Look(show::system_properties),
-    "transfer_leader" true Work::TransferLeader,
-    "voting_view" true Look(show::voting_view),
-    "watch_count_page" true ask!(pages::watch_counts, Open, Page),
-    "watch_page" true ask!(pages::watches, Graded, Page),
-    "watch_summary" | "wchs" true Look(show::watch_summary),
-    "watchers" true ask!(watchers, Private, Walk),
-    "watches" | "wchc" true List(listing::watches),
-    "watches_by_path" | "wchp" true List(listing::watches_by_path),
-    "zabstate" false Look(show::zab_state),
+    [ACTIVITY.name] true ask!(ACTIVITY.answered_by(), activity::answer, Page) => oxsu [Cons, Mntr];
+    ["configuration", "conf", "config"] true Look(show::configuration) => oxsu [];
+    ["connection_stat_reset", "crst"] true Look(show::reset_connections);
+    [CONNECTIONS.name, "cons"] true Rows(show::connections) => oxsu [Cons];
+    ["dirs"] true Look(show::directories);
+    ["dump"] true List(listing::dump) => oxsu [];
+    [ENDED_SESSIONS.name] false ask!(ENDED_SESSIONS.answered_by(), ended_sessions::answer, History) => oxsu [];
+    ["environment", "env", "envi"] false Look(show::environment) => oxsu [];
+    [EPHEMERAL_PAGE.name] true ask!(EPHEMERAL_PAGE, pages::ephemerals, Page) => oxsu [Dump];
+    [EVENTS.name] false ask!(EVENTS, events::answer, History) => oxsu [Mntr];
+    ["get_trace_mask", "gtmk"] false Look(show::trace_mask);
+    [GUARD.name] false ask!(GUARD.answered_by(), guard::answer, Page) => oxsu [];
+    ["hash"] true Look(show::digests) => oxsu [];
+    [HOT_PATHS.name] true ask!(HOT_PATHS, hot_paths::answer, Sample) => oxsu [];
+    ["initial_configuration", "icfg"] true Look(show::initial_configuration);
+    ["is_read_only", "isro"] true Look(show::read_only);
+    ["last_snapshot", "lsnp"] true Look(show::last_snapshot);
+    [LATENCIES.name] false ask!(LATENCIES, latencies::answer, History) => oxsu [Mntr];
+    ["leader", "lead"] true Look(show::leader);
+    [LOCKS.name] true ask!(LOCKS.answered_by(), locks::answer, Walk) => oxsu [Dump];
+    ["monitor", "mntr"] true Look(show::monitor) => oxsu [];
+    ["observer_connection_stat_reset", "orst"] true Look(show::reset_observers);
+    ["observers", "obsr"] true Look(show::observers);
+    ["record"] true Work::Record;
+    ["restore", "rest"] true Work::Restore;
+    ["ruok"] true Look(show::nothing);
+    ["server_stats", "srvr"] true Look(show::server_stats);
+    [SESSION_PAGE.name] true ask!(SESSION_PAGE, pages::sessions, Page) => oxsu [Dump];
+    ["set_trace_mask", "stmk"] false Look(show::set_trace_mask);
+    ["shed_connections", "shed"] true Work::ShedConnections;
+    ["snapshot", "snap"] true Work::Snapshot;
+    ["stat_reset", "srst"] true Look(show::reset_server);
+    ["stats", "stat"] true Rows(show::stats);
+    [SUBTREE_SIZES.name] true ask!(SUBTREE_SIZES, subtree_sizes::answer, Walk) => oxsu [];
+    ["system_properties", "sysp"] false Look(show::system_properties);
+    ["transfer_leader"] true Work::TransferLeader;
+    ["voting_view"] true Look(show::voting_view);
+    [WATCH_COUNT_PAGE.name] true ask!(WATCH_COUNT_PAGE, pages::watch_counts, Page) => oxsu [Wchc];
+    [WATCH_PAGE.name] true ask!(WATCH_PAGE, pages::watches, Page) => oxsu [Wchc];
+    ["watch_summary", "wchs"] true Look(show::watch_summary);
+    [WATCHERS.name] true ask!(WATCHERS, watchers::answer, Walk) => oxsu [];
+    ["watches", "wchc"] true List(listing::watches) => oxsu [];
+    ["watches_by_path", "wchp"] true List(listing::watches_by_path);
+    [ZAB_STATE.name] false Look(show::zab_state) => oxsu [Mntr];
 }
 
 /// An answer that is not serialized yet.

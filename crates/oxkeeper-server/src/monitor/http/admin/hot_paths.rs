@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use oxkeeper_common::queries::answers::{self, HotPaths};
 use oxkeeper_replica::hot_paths::{COLLECT_INTERVAL_MS, HotClient, HotPath, MAX_SAMPLINGS, Report};
-use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
@@ -20,7 +20,7 @@ fn now_ms() -> u64 {
 
 /// Answers `GET /commands/hot_paths` and the `oxsu` query of that name. The caller is authorized.
 /// Dropping the future ends the sampling.
-pub(super) async fn answer(server: Server, query: Query) -> Result<Value, QueryError> {
+pub(super) async fn answer(server: Server, query: Query) -> Result<HotPaths, QueryError> {
     let seconds = number(&query, "seconds", 1..=60, 10)?;
     let limit = number(&query, "limit", 0..=1_000_000, 100)?;
     let unavailable = |text: &str| QueryError::new(StatusCode::SERVICE_UNAVAILABLE, text);
@@ -43,28 +43,25 @@ pub(super) async fn answer(server: Server, query: Query) -> Result<Value, QueryE
     }
     let finish = move || {
         let Report { requests, paths } = sampling.finish(limit);
-        let paths: Vec<_> = paths.iter().map(show_path).collect();
-        json!({ "seconds": seconds, "requests": requests, "paths": paths })
+        HotPaths { seconds, requests, paths: paths.iter().map(show_path).collect() }
     };
     spawn_blocking(finish).await.map_err(interrupted)
 }
 
-fn show_path(path: &HotPath) -> Value {
-    let show_client = |client: &HotClient| {
-        json!({
-            "session": format!("{:#x}", client.session),
-            "address": client.address.to_string(),
-            "requests": client.requests,
-        })
+fn show_path(path: &HotPath) -> answers::HotPath {
+    let show_client = |client: &HotClient| answers::HotClient {
+        session: format!("{:#x}", client.session),
+        address: Some(client.address.to_string()),
+        requests: client.requests,
     };
-    json!({
-        "path": path.path,
-        "requests": path.requests,
-        "overcount": path.overcount,
-        "reads": path.reads,
-        "writes": path.writes,
-        "read_bytes": path.read_bytes,
-        "written_bytes": path.written_bytes,
-        "clients": path.clients.iter().map(show_client).collect::<Vec<_>>(),
-    })
+    answers::HotPath {
+        path: path.path.clone(),
+        requests: path.requests,
+        overcount: Some(path.overcount),
+        reads: Some(path.reads),
+        writes: Some(path.writes),
+        read_bytes: Some(path.read_bytes),
+        written_bytes: Some(path.written_bytes),
+        clients: path.clients.iter().map(show_client).collect(),
+    }
 }

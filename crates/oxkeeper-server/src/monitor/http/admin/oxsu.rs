@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use oxkeeper_common::queries::CONTROL;
 use oxkeeper_proto::{ErrorCode, diagnostics};
 use oxkeeper_replica::control::Caller;
 use tokio::task::{block_in_place, spawn_blocking};
@@ -14,34 +15,6 @@ use crate::client::port::ClientPort;
 use crate::monitor::four_letter::Word;
 use crate::monitor::view::Inspector;
 
-/// The commands that the super user may run on the client port. None changes anything.
-///
-/// Everybody may run a command that has four-letter commands beside it, if all of those are in the
-/// whitelist, because they show the same kind of information.
-const DIAGNOSTICS: &[(&str, &[Word])] = &[
-    ("activity", &[Word::Cons, Word::Mntr]),
-    ("configuration", &[]),
-    ("connections", &[Word::Cons]),
-    ("dump", &[]),
-    ("ended_sessions", &[]),
-    ("environment", &[]),
-    ("ephemeral_page", &[Word::Dump]),
-    ("events", &[Word::Mntr]),
-    ("guard", &[]),
-    ("hash", &[]),
-    ("hot_paths", &[]),
-    ("latencies", &[Word::Mntr]),
-    ("locks", &[Word::Dump]),
-    ("monitor", &[]),
-    ("session_page", &[Word::Dump]),
-    ("subtree_sizes", &[]),
-    ("watch_count_page", &[Word::Wchc]),
-    ("watch_page", &[Word::Wchc]),
-    ("watchers", &[]),
-    ("watches", &[]),
-    ("zabstate", &[Word::Mntr]),
-];
-
 /// Answers `text`, which is the name of a command with an optional query string. `super_user` is
 /// the error for a caller that has not been accepted as the super user.
 pub async fn diagnostic_query(
@@ -51,17 +24,17 @@ pub async fn diagnostic_query(
     super_user: Result<Caller, ErrorCode>,
 ) -> Result<Vec<u8>, ErrorCode> {
     let (name, query) = text.split_once('?').unwrap_or((&text, ""));
-    if name == "control" {
+    if name == CONTROL.name {
         let (caller, request) = (super_user?, parse(query).remove("request").unwrap_or_default());
         return super::control::answer(&inspector, caller, &request).await;
     }
     let super_user = super_user.map(drop);
-    let words = DIAGNOSTICS.iter().find(|(known, _)| *known == name).map(|(_, words)| *words);
+    let command = COMMANDS.iter().find(|it| it.names[0] == name && it.on_client_port.is_some());
+    let words = command.and_then(|it| it.on_client_port);
     let is_allowed = |word: &Word| inspector.current_config().words.allows(word);
     if !words.is_some_and(|words| !words.is_empty() && words.iter().all(is_allowed)) {
         super_user?;
     }
-    let command = COMMANDS.iter().find(|it| it.names[0] == name && words.is_some());
     let (command, query) = (command.ok_or(ErrorCode::Unimplemented)?, parse(query));
     let text = match command.work {
         Work::Ask(ask) => {

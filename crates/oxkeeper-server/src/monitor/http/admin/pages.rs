@@ -5,15 +5,14 @@
 //! Source: `docs/spec/operations.md` 3.7.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
+use oxkeeper_common::queries::answers::{Ephemeral, Page as Listed, Row, Session, Watch, WatchCount};
 use oxkeeper_proto::SessionId;
 use oxkeeper_state::page::{EphemeralCursor, Page};
 use oxkeeper_state::path::contains;
 use oxkeeper_state::watch::{ListedWatch, Modes, WatcherId};
-use serde::Serialize;
 
-use super::queries::{QueryError, Server, blocking, number};
+use super::queries::{PAUSE, QueryError, Server, blocking, number};
 use super::show::Query;
 use super::watchers::session_parameter;
 
@@ -21,8 +20,6 @@ use super::watchers::session_parameter;
 const STEP: usize = 1024;
 /// Maximum number of steps for one answer, which may therefore be empty without being the last.
 const MAX_STEPS: usize = 64;
-/// The pause after a step, in which a waiting writer can wake up and take the lock.
-const PAUSE: Duration = Duration::from_micros(50);
 /// An answer ends with the step that reaches this many rows. A larger `limit` is lowered to this.
 const MAX_ROWS: usize = 4096;
 /// An answer also ends with the step that reaches this many bytes of paths.
@@ -30,32 +27,6 @@ const MAX_PATH_BYTES: usize = 256 << 10;
 
 /// A position in any of the listings. Callers treat it as opaque text.
 type Cursor = u128;
-
-/// One answer.
-#[derive(Serialize)]
-pub(super) struct Listed {
-    rows: Vec<Row>,
-    next: Option<String>,
-    /// In a list of watches, whether it shows their kinds and includes child watches.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    has_kinds: Option<bool>,
-}
-
-#[derive(Serialize)]
-struct Row {
-    session: String,
-    #[serde(flatten)]
-    item: Item,
-}
-
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Item {
-    Session { timeout_ms: i32, ephemerals: usize },
-    WatchCount { watches: usize },
-    Ephemeral { path: String },
-    Watch { path: String, kind: Option<&'static str> },
-}
 
 /// The parameters that all listings have.
 struct Wanted {
@@ -87,19 +58,18 @@ impl Wanted {
     }
 
     /// Fills an answer. `step` gets a cursor and a budget, and takes the locks. Blocks.
-    fn fill(
+    fn fill<T>(
         &self,
-        mut step: impl FnMut(Option<Cursor>, usize) -> Page<(SessionId, Item), Cursor>,
-    ) -> Listed {
+        path_bytes: fn(&T) -> usize,
+        mut step: impl FnMut(Option<Cursor>, usize) -> Page<(SessionId, T), Cursor>,
+    ) -> Listed<T> {
         let (mut rows, mut next, mut bytes) = (Vec::new(), self.from, 0);
         for _ in 0..MAX_STEPS {
             // With a path, most entries may not match, and short steps would make little progress.
             let budget = if self.top.is_some() { STEP } else { STEP.min(self.limit - rows.len()) };
             let page = step(next, budget);
             for (session, item) in page.items.into_iter().filter(|(id, _)| self.has(*id)) {
-                if let Item::Ephemeral { path } | Item::Watch { path, .. } = &item {
-                    bytes += path.len();
-                }
+                bytes += path_bytes(&item);
                 rows.push(Row { session: format!("{session:#x}"), item });
             }
             next = page.next;
@@ -113,17 +83,17 @@ impl Wanted {
 }
 
 /// Answers `session_page`: the global sessions, each with the number of its ephemerals.
-pub(super) async fn sessions(server: Server, query: Query) -> Result<Listed, QueryError> {
+pub(super) async fn sessions(server: Server, query: Query) -> Result<Listed<Session>, QueryError> {
     let wanted = Wanted::of(&query)?;
     blocking(move || {
-        wanted.fill(|from, budget| {
+        wanted.fill(|_| 0, |from, budget| {
             let state = server.port.shared.state.read();
             let page = match wanted.session {
                 Some(id) => Page { next: None, ..state.sessions_page(Some(id), 1) },
                 None => state.sessions_page(from.map(|it| it as SessionId), budget),
             };
             let row = |(id, timeout_ms)| {
-                (id, Item::Session { timeout_ms, ephemerals: state.ephemerals_count_of(id) })
+                (id, Session { timeout_ms, ephemerals: state.ephemerals_count_of(id) as u64 })
             };
             let next = page.next.map(|id| id.cast_unsigned().into());
             Page { items: page.items.into_iter().map(row).collect(), next }
@@ -133,7 +103,7 @@ pub(super) async fn sessions(server: Server, query: Query) -> Result<Listed, Que
 }
 
 /// Answers `ephemeral_page`: the ephemerals, session by session.
-pub(super) async fn ephemerals(server: Server, query: Query) -> Result<Listed, QueryError> {
+pub(super) async fn ephemerals(server: Server, query: Query) -> Result<Listed<Ephemeral>, QueryError> {
     let wanted = Wanted::of(&query)?;
     let decode = |it: Cursor| EphemeralCursor { session: (it >> 32) as SessionId, slot: it as u32 };
     let encode = |it: EphemeralCursor| {
@@ -141,13 +111,13 @@ pub(super) async fn ephemerals(server: Server, query: Query) -> Result<Listed, Q
     };
     let first = wanted.session.map(|session| EphemeralCursor { session, slot: 0 });
     blocking(move || {
-        wanted.fill(|from, budget| {
+        wanted.fill(|it: &Ephemeral| it.path.len(), |from, budget| {
             let from = from.map(decode).or(first);
             let Page { mut items, next } =
                 server.port.shared.state.read().ephemerals_page(from, budget);
             items.retain(|(_, path)| wanted.top.as_ref().is_none_or(|top| contains(top, path)));
             Page {
-                items: items.into_iter().map(|(id, path)| (id, Item::Ephemeral { path })).collect(),
+                items: items.into_iter().map(|(id, path)| (id, Ephemeral { path })).collect(),
                 next: next.filter(|next| wanted.has(next.session)).map(encode),
             }
         })
@@ -156,16 +126,16 @@ pub(super) async fn ephemerals(server: Server, query: Query) -> Result<Listed, Q
 }
 
 /// Answers `watch_count_page`: the number of watches of each of this server's connections.
-pub(super) async fn watch_counts(server: Server, query: Query) -> Result<Listed, QueryError> {
+pub(super) async fn watch_counts(server: Server, query: Query) -> Result<Listed<WatchCount>, QueryError> {
     let wanted = Wanted::of(&query)?;
     blocking(move || {
         let connections = wanted.connections(&server);
-        wanted.fill(|from, budget| {
+        wanted.fill(|_| 0, |from, budget| {
             let table = server.port.shared.watches.lock();
             let mut rest = connections.range(from.unwrap_or(0) as WatcherId..);
             let some = rest.by_ref().take(budget);
             let rows = some
-                .map(|(id, session)| (*session, Item::WatchCount { watches: table.count_of(*id) }));
+                .map(|(id, session)| (*session, WatchCount { watches: table.count_of(*id) as u64 }));
             Page { items: rows.collect(), next: rest.next().map(|(id, _)| Cursor::from(*id)) }
         })
     })
@@ -173,11 +143,11 @@ pub(super) async fn watch_counts(server: Server, query: Query) -> Result<Listed,
 }
 
 /// Answers `watch_page`. A caller that is not authorized gets only what `wchc` shows.
-pub(super) async fn watches(server: Server, query: Query) -> Result<Listed, QueryError> {
+pub(super) async fn watches(server: Server, query: Query) -> Result<Listed<Watch>, QueryError> {
     let wanted = Wanted::of(&query)?;
     blocking(move || {
         let (shared, connections) = (&server.port.shared, wanted.connections(&server));
-        let listed = wanted.fill(|from, budget| {
+        let listed = wanted.fill(|it: &Watch| it.path.len(), |from, budget| {
             let (top, from) = (wanted.top.as_deref(), from.unwrap_or(0) as u64);
             // The replica locks the watches once for each transaction. The state's lock keeps
             // this listing from getting a step in between every two transactions of a batch.
@@ -191,9 +161,9 @@ pub(super) async fn watches(server: Server, query: Query) -> Result<Listed, Quer
             let mut items = Vec::new();
             for ListedWatch { watcher, path, modes } in page.items {
                 let Some(&session) = connections.get(&watcher) else { continue };
-                let row = |kind| (session, Item::Watch { path: path.clone(), kind });
+                let row = |kind| (session, Watch { path: path.clone(), kind });
                 if server.is_authorized {
-                    items.extend(modes.kinds().map(Some).map(row));
+                    items.extend(modes.kinds().map(|kind| Some(kind.into())).map(row));
                 } else if modes.intersects(Modes::DATA_TABLE) {
                     items.push(row(None));
                 }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use oxkeeper_replica::Shared;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -27,6 +28,9 @@ use crate::monitor::view::Inspector;
 const QUEUE_LIMIT: Duration = Duration::from_secs(10);
 /// Maximum time that a command runs. The longest sample of `hot_paths` fits.
 const RUN_LIMIT: Duration = Duration::from_secs(70);
+/// The pause after a step. The locks are not fair, so without it a search could take them again
+/// before a waiting writer has woken up.
+pub(super) const PAUSE: Duration = Duration::from_micros(50);
 
 /// The running server that a command reads.
 #[derive(Clone)]
@@ -128,6 +132,7 @@ pub(super) type Start = fn(Server, Query) -> Pending;
 
 /// Erases the result type of a command, so that it fits into the table of commands.
 pub(super) fn erase<T: Serialize + Send + 'static>(
+    _declaration: oxkeeper_common::queries::Query<T>,
     command: impl Future<Output = Result<T, QueryError>> + Send + 'static,
 ) -> Pending {
     Box::pin(async move { Ok(render(command.await?)) })
@@ -152,6 +157,27 @@ pub(super) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await.map_err(|_| {
         QueryError::new(StatusCode::SERVICE_UNAVAILABLE, "The command was interrupted")
     })
+}
+
+/// Repeats `step` on a blocking thread, with pauses, until it returns a result. Dropping the future
+/// ends the search after the current step.
+pub(super) async fn in_steps<S: Send + 'static, T: Send + 'static>(
+    server: &Server,
+    mut search: S,
+    step: fn(&mut S, &Shared) -> Option<T>,
+) -> Result<(S, T), QueryError> {
+    loop {
+        let shared = server.port.shared.clone();
+        let work = move || {
+            let result = step(&mut search, &shared);
+            std::thread::sleep(PAUSE);
+            (search, result)
+        };
+        match blocking(work).await? {
+            (finished, Some(result)) => return Ok((finished, result)),
+            (unfinished, None) => search = unfinished,
+        }
+    }
 }
 
 /// Runs a command when it is its turn.
