@@ -89,16 +89,19 @@ impl<'a> Member<'a> {
     }
 }
 
-/// Warns that the backup depends on one member, or may have stopped with one. The members do not
-/// know each other's settings, so nothing more can be said about a member that is down.
+/// Warns that the backup depends on one member, or has stopped with one that was seen to have it.
 pub(crate) fn hint(ensemble: &Ensemble) -> Option<String> {
     let silent: Vec<_> = ensemble.servers.iter().filter(|it| it.unreachable.is_some()).collect();
+    let had_backup = |server: &&Server| {
+        server.tracked.last_known.as_ref().is_some_and(|it| it.server.reported().backup.is_some())
+    };
+    let lost = Vec::from_iter(silent.iter().copied().filter(had_backup));
     let working = ensemble.servers.iter().filter(|server| server.is_working()).count();
     match Member::all(ensemble)[..] {
-        [] if working > 0 && !silent.is_empty() => Some(format!(
-            "No member that answers makes a backup. If it was made only by {}, the backup has \
-             stopped: check with `oxkeeper backup list`.",
-            name_list(&silent)
+        [] if working > 0 && !lost.is_empty() => Some(format!(
+            "No member that answers makes a backup, which has stopped with {}. Check it with \
+             `oxkeeper backup list`.",
+            name_list(&lost)
         )),
         [only] if working > 1 && silent.is_empty() => Some(format!(
             "Only {} reports a backup. Set oxkeeper.backup.url on every member, so that another \

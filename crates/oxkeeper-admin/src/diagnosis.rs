@@ -16,6 +16,7 @@ use crate::situation::{Situation, refuses_leader};
 mod agreement;
 pub(crate) mod bursts;
 pub(crate) mod guard;
+pub(crate) mod hosts;
 mod identity;
 mod limits;
 mod links;
@@ -23,6 +24,7 @@ mod metrics;
 #[cfg(test)]
 mod outlook_tests;
 mod resources;
+mod waits;
 
 pub use identity::ensembles;
 pub(crate) use identity::ensembles_among;
@@ -68,7 +70,8 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
 /// Returns the part of [`diagnose`] that concerns what is about to happen, and what just did. It
 /// needs no member list, and no other answers than those to `srvr` and `oxst`.
 pub fn outlook(servers: &[Server]) -> Vec<Problem> {
-    let mut found = links::problems(servers);
+    let mut found = hosts::problems(servers);
+    found.extend(links::problems(servers));
     found.extend(guard::problems(servers));
     found.extend(bursts::elections(servers));
     found.extend(bursts::scattered_restarts(servers));
@@ -76,6 +79,7 @@ pub fn outlook(servers: &[Server]) -> Vec<Problem> {
         found.extend(threats(server));
         found.extend(last_known(server));
         found.extend(bursts::of_clients(server));
+        found.extend(waits::problems(server));
     }
     found.extend(bursts::expired_sessions(servers));
     found.extend(limits::problems(servers));

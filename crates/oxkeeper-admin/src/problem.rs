@@ -1,6 +1,8 @@
 //! One finding about an ensemble, as `status`, the console and the operator show it.
 
+mod group;
 mod kind;
+mod presentation;
 pub mod thresholds;
 
 use std::fmt;
@@ -8,6 +10,7 @@ use std::fmt;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
+pub use self::group::Group;
 pub use self::kind::Kind;
 use crate::ensemble::Server;
 

@@ -3,7 +3,7 @@
 use oxkeeper_config::report as wire;
 pub use oxkeeper_config::report::{
     BackupReport, COMMAND, DigestMismatches, Evidence, ForeignMember, Guard, GuardLevel,
-    GuardMemory, GuardUser, HexZxid, Recent, SetAside, UnreachableVoter, Usage,
+    GuardMemory, GuardUser, HexZxid, Recent, SetAside, UnreachableVoter, Usage, Wait,
 };
 use oxkeeper_proto::ServerId;
 
@@ -39,6 +39,8 @@ pub struct Report {
     pub memory_bytes: Option<u64>,
     pub evidence: Option<Evidence>,
     pub backup_problems: Option<Vec<String>>,
+    /// By how many ms the server's clock was ahead of this machine's when the answer was read.
+    pub clock_ahead_ms: Option<i64>,
 }
 
 impl Report {
@@ -46,7 +48,9 @@ impl Report {
     pub fn read(answer: &str) -> Option<Report> {
         let report = wire::Report::read(answer)?;
         let details = wire::Details::read(answer).unwrap_or_default();
+        let clock_ms = details.evidence.as_ref().and_then(|it| it.clock_ms);
         Some(Report {
+            clock_ahead_ms: clock_ms.map(|ms| ms.saturating_sub(crate::now_ms())),
             server_id: report.server_id,
             mode: report.mode.as_deref().and_then(Mode::read),
             in_quorum: report.in_quorum,

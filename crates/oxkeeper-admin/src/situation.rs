@@ -11,6 +11,7 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use crate::answers::{Mode, Phase};
 use crate::diagnosis::ensembles_among;
+use crate::diagnosis::hosts::{FIX_LOOPBACK, loopback_address};
 use crate::ensemble::{Server, Unreachable};
 use crate::health::{State, voters_in};
 use crate::problem::Kind;
@@ -42,6 +43,7 @@ impl Situation {
             .or_else(|| cut_off_leader(config, servers))
             .or_else(|| unseen_leader(servers))
             .or_else(|| refused_leader(servers))
+            .or_else(|| on_loopback(servers))
             .or_else(|| empty_members(config, servers))
     }
 }
@@ -237,6 +239,20 @@ fn survivor<'a>(servers: impl Iterator<Item = &'a Server>) -> Option<&'a Server>
     servers
         .filter(|server| server.report.is_some() && !server.is_empty())
         .max_by_key(|server| (server.epoch(), server.report.as_ref().map(|report| report.zxid)))
+}
+
+fn on_loopback(servers: &[Server]) -> Option<Situation> {
+    let hidden = Vec::from_iter(servers.iter().filter(|it| loopback_address(it).is_some()));
+    let address = loopback_address(hidden.first()?)?;
+    let names = name_list(&hidden);
+    (!servers.iter().any(Server::is_working)).then(|| Situation {
+        kind: Kind::NameOnLoopback,
+        summary: format!("No leader was found, and the ports of {names} are open only on loopback."),
+        advice: format!(
+            "on {names}, the own host name resolves to a loopback address such as {address}, so \
+             the other members cannot connect. {FIX_LOOPBACK}"
+        ),
+    })
 }
 
 fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {

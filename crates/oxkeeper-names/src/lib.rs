@@ -22,6 +22,21 @@ mod dns;
 mod exchange;
 mod literal;
 mod resolv_conf;
+
+/// Returns the loopback address of `own`, if it has no other and one of `peers` is on another host.
+/// A member that listens there cannot be reached. Debian's `/etc/hosts` causes this.
+#[doc(hidden)]
+pub async fn hidden_on_loopback(own: &HostPort, peers: &[HostPort]) -> Option<IpAddr> {
+    let is_loopback = |address: &SocketAddr| address.ip().to_canonical().is_loopback();
+    let own = resolve(own).await.ok().filter(|all| all.iter().all(is_loopback))?;
+    for peer in peers.iter().filter(|peer| !is_wildcard(&peer.host)) {
+        if resolve(peer).await.is_ok_and(|all| !all.iter().any(is_loopback)) {
+            return Some(own.first()?.ip());
+        }
+    }
+    None
+}
+
 #[cfg(test)]
 mod tests;
 

@@ -411,6 +411,9 @@ impl Client {
             return;
         }
         let auth = &shared.settings.auth;
+        if matches!(login, Login::Failed) && (auth.enforces("sasl") || !auth.failed_sasl_goes_on) {
+            shared.metrics.refused_authentication.fetch_add(1, Ordering::Relaxed);
+        }
         match login {
             Login::Continues(token) => inner.put_sasl_reply(xid, 0, Some(&token)),
             Login::Done { token, ids } => match inner.grant(self.id, shared, ids) {

@@ -3,6 +3,7 @@
 //! They are relaxed atomics. Where requests come in batches, they are updated once per batch.
 
 mod recent_max;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,6 +16,7 @@ use crate::histogram::Histogram;
 use crate::summary::Summary;
 
 pub use recent_max::RecentMax;
+pub use waits::Waits;
 
 macro_rules! metrics {
     (
@@ -35,6 +37,18 @@ macro_rules! metrics {
             pub state_lock_hold: RecentMax,
             /// The pauses of connections, by the limit that caused them.
             pub connection_pauses: PauseCounts,
+            /// A learner's slow round trips to its leader.
+            pub network_waits: Waits,
+            /// The delays of rate limits.
+            pub rate_limit_waits: Waits,
+            /// The delays of the guard.
+            pub guard_waits: Waits,
+            /// The connections that were closed because their TLS failed.
+            pub refused_tls: AtomicU64,
+            /// The connections that were closed because their login failed or was missing.
+            pub refused_authentication: AtomicU64,
+            /// The connections that were closed because their client had seen a newer zxid.
+            pub refused_newer_zxid: AtomicU64,
         }
 
         impl Metrics {
@@ -53,7 +67,7 @@ macro_rules! metrics {
                 [$((stringify!($histogram), &self.$histogram),)*].into_iter()
             }
 
-            /// Resets all metrics except the histograms.
+            /// Resets all metrics except the histograms, the waits and the refusals.
             pub fn reset(&self) {
                 $(self.$counter.store(0, Ordering::Relaxed);)*
                 $(self.$summary.reset();)*

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::health::{self, Health};
+use oxkeeper_admin::problem::{Group, Severity};
 use oxkeeper_admin::report::SetAside;
 use oxkeeper_admin::status::{Overview, Row, Status};
 use oxkeeper_admin::tracker::Tracker;
@@ -226,11 +227,19 @@ impl std::fmt::Display for Table<'_> {
         if let Some(backup) = backup {
             writeln!(f, "{}", backup.summary())?;
         }
-        for problem in &status.problems {
-            writeln!(f, "! {problem}")?;
+        for group in Group::all(status.findings()) {
+            let marker = if group.severity == Severity::Problem { "!" } else { "Warning:" };
+            writeln!(f, "\n{}", group.title())?;
+            group.lines().iter().try_for_each(|line| writeln!(f, "{marker} {line}"))?;
+            if let Some(effects) = group.effects() {
+                writeln!(f, "  Effects: {effects}")?;
+            }
+            let place = if group.is_next_step_local() { ", on the server's host" } else { "" };
+            writeln!(f, "  Next{place}: {}", group.next_step())?;
         }
-        for warning in &status.warnings {
-            writeln!(f, "Warning: {warning}")?;
+        let has_notes = status.servers.iter().any(|row| !row.set_aside.is_empty());
+        if status.findings().next().is_some() && (has_notes || !status.hints.is_empty()) {
+            writeln!(f)?;
         }
         for note in status.servers.iter().flat_map(set_aside_notes) {
             writeln!(f, "{note}")?;

@@ -6,9 +6,10 @@ use std::fmt;
 
 use oxkeeper_host::units::{duration, grouped};
 
+use crate::answers::Mode;
 use crate::ensemble::Server;
 use crate::problem::thresholds::{
-    BURST_PAUSE_MS, ELECTIONS, EXPIRED_SESSIONS, FAILED_REQUESTS, REFUSED_CONNECTIONS, RESTARTS,
+    BURST_PAUSE_MS, ELECTIONS, EXPIRED_SESSIONS, FAILED_REQUESTS, NEWER_CLIENTS, REFUSED_CONNECTIONS, RESTARTS,
     ROUTINE_PERCENT,
 };
 use crate::problem::{Kind, Problem, Severity};
@@ -145,6 +146,32 @@ pub(super) fn of_clients(server: &Server) -> Vec<Problem> {
         add(Kind::RefusedConnections, burst.severity, text);
     }
     let Some(evidence) = server.evidence() else { return found };
+    let refusals = evidence.refusals;
+    if let Some(burst) = Burst::of_clients(refusals.tls, [REFUSED_CONNECTIONS; 2]) {
+        let text = format!(
+            "connections have failed because of TLS: {burst}. The usual causes are an expired or \
+             untrusted certificate, and TLS on only one side. Its log names the clients and the error"
+        );
+        add(Kind::FailedHandshakes, burst.severity, text);
+    }
+    if let Some(burst) = Burst::of_clients(refusals.authentication, [REFUSED_CONNECTIONS; 2]) {
+        let text = format!(
+            "it has closed connections because their login failed or was missing: {burst}. Check \
+             the credentials of the hosts that have these errors in `oxkeeper top`"
+        );
+        add(Kind::FailedLogins, burst.severity, text);
+    }
+    // A learner refuses such clients whenever it lags. Only a leader knows that nobody has more.
+    if (server.leads() || server.mode() == Some(Mode::Standalone))
+        && let Some(burst) = Burst::of_clients(refusals.newer_zxid, [NEWER_CLIENTS; 2])
+    {
+        let text = format!(
+            "it has refused clients that have seen a newer zxid than its own: {burst}. Their \
+             history is not here, as after a restore or the loss of all data. If the present data \
+             is right, restart those clients. Its log has their addresses"
+        );
+        add(Kind::NewerClients, burst.severity, text);
+    }
     let requests = [evidence.requests.last_minute, evidence.requests.last_10_minutes];
     let thresholds = requests.map(|total| scaled(FAILED_REQUESTS, total));
     if let Some(burst) = Burst::of_clients(evidence.failed_requests, thresholds) {

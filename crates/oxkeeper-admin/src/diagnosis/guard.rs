@@ -46,6 +46,9 @@ pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
     if !found.iter().any(Problem::is_urgent) {
         found.extend(refusals(&guards));
     }
+    if let Some(first) = found.first_mut() {
+        first.text.extend(super::waits::of_guard(servers));
+    }
     found
 }
 

@@ -3,13 +3,15 @@
 use oxkeeper_config::report::DataFiles;
 use oxkeeper_host::units::{duration, size};
 
+use super::waits;
 use crate::ensemble::Server;
 use crate::problem::thresholds::{
     DISK_AMPLE_BYTES, DISK_AMPLE_PERCENT, DISK_FULL_BYTES, DISK_FULL_PERCENT, DISK_LOW_PERCENT,
-    FREE_INODES, MEMORY_PERCENT, MIN_FSYNCS, SLOW_FSYNC_MS, STALLED_DISK_S, VERY_SLOW_FSYNC_MS,
+    FREE_INODES, MEMORY_PERCENT, MIN_FSYNCS, MIN_FSYNCS_FOR_P99, SLOW_FSYNC_MS, STALLED_DISK_S, VERY_SLOW_FSYNC_MS,
 };
 use crate::problem::{Kind, Problem, Severity};
 use crate::report::Usage;
+use crate::tracker::Tracked;
 
 /// A warning says for this long that deleted files were saved again, because a daily clean-up job
 /// will delete them again.
@@ -164,26 +166,38 @@ fn stalled_disk(server: &Server) -> Option<Problem> {
 }
 
 /// Judges the fsync latency. The p99 may cover all the time since the start, and on an idle member
-/// it never falls. The disk is therefore a problem only while its recent fsyncs are slow too.
+/// it never falls. The disk is therefore a problem only while several recent fsyncs are slow.
 pub(super) fn slow_disk(server: &Server) -> Option<Problem> {
-    let recent = server.tracked.mean_fsync_ms;
-    let is_urgent = recent > Some(SLOW_FSYNC_MS);
-    let is_certain = server.tracked.fsyncs >= MIN_FSYNCS || recent >= Some(VERY_SLOW_FSYNC_MS);
-    let finding = match (fsync_p99(server).filter(|ms| SLOW_FSYNC_MS < *ms), recent) {
-        (Some(p99), _) if is_urgent => format!("is slow: the p99 fsync latency is {p99:.0} ms"),
-        (Some(p99), Some(ms)) => format!(
-            "has been slow: the p99 fsync latency is {p99:.0} ms, and the recent mean {ms:.0} ms"
-        ),
-        (Some(p99), None) => format!("has been slow: the p99 fsync latency is {p99:.0} ms"),
-        (None, Some(ms)) if is_urgent && is_certain => {
-            format!("is slow: an fsync now takes {ms:.0} ms on average")
+    let Tracked { fsyncs, mean_fsync_ms: recent, .. } = server.tracked;
+    let slow_now = recent.filter(|ms| {
+        *ms > SLOW_FSYNC_MS && (fsyncs >= MIN_FSYNCS || *ms >= VERY_SLOW_FSYNC_MS && had_slow_fsyncs(server))
+    });
+    let p99 = fsync_p99(server).filter(|ms| SLOW_FSYNC_MS < *ms && had_slow_fsyncs(server));
+    let (finding, is_urgent) = match (slow_now, waits::of_disk(server), p99) {
+        (Some(_), _, Some(p99)) => (format!("is slow: the p99 fsync latency is {p99:.0} ms"), true),
+        (Some(ms), ..) => (format!("is slow: an fsync now takes {ms:.0} ms on average"), true),
+        (None, Some((waits, true)), _) if fsyncs < MIN_FSYNCS => (format!("is slow: {waits}"), true),
+        (None, Some((waits, _)), _) => (format!("has been slow: {waits}"), false),
+        (None, None, Some(p99)) => {
+            let mean = recent.map(|ms| format!(", and the recent mean {ms:.0} ms")).unwrap_or_default();
+            (format!("has been slow: the p99 fsync latency is {p99:.0} ms{mean}"), false)
         }
-        (None, _) => return None,
+        (None, None, None) => return None,
     };
     let text = format!(
         "its disk {finding}. Give the transaction log (dataLogDir) a faster or dedicated disk"
     );
     Some(Problem::of(server, Kind::SlowDisk, text).rated(Severity::problem_if(is_urgent)))
+}
+
+/// Whether more than one or two fsyncs can explain a high figure.
+fn had_slow_fsyncs(server: &Server) -> bool {
+    if let Some(waits) = server.evidence().and_then(|it| it.waits) {
+        return waits.disk.count.last_10_minutes >= MIN_FSYNCS;
+    }
+    let count = server.metrics.seen("fsynctime").unwrap_or(u64::MAX);
+    let is_mostly_slow = server.metrics.number("avg_fsynctime").is_none_or(|ms| ms > SLOW_FSYNC_MS);
+    count >= MIN_FSYNCS_FOR_P99 || count >= MIN_FSYNCS && is_mostly_slow
 }
 
 /// Returns the p99 fsync latency of the transaction log, in ms.

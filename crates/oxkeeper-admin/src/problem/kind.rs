@@ -42,6 +42,7 @@ kinds! {
     ConnectionClosed    "connection-closed"     BLOCKS "Connections are refused";
     MemberNotServing    "member-not-serving"    BLOCKS "A member does not come back";
     FollowerMissing     "follower-missing"      BLOCKS "A member does not come back";
+    NameOnLoopback      "name-on-loopback"      BLOCKS "Members cannot reach each other";
     BrokenLink          "broken-link"           BLOCKS "Members cannot reach each other";
     Split               "split"                 BLOCKS "Members belong to different ensembles";
     TwoLeaders          "two-leaders"           BLOCKS "Two leaders, or a leader that is cut off";
@@ -73,6 +74,12 @@ kinds! {
     SettingsDiffer      "settings-differ"       ALLOWS "Settings differ between members";
     ExpiredSessions     "expired-sessions"      ALLOWS "Sessions expire";
     RefusedConnections  "refused-connections"   ALLOWS "Connections are refused";
+    FailedHandshakes    "failed-handshakes"     ALLOWS "Connections are refused";
+    FailedLogins        "failed-logins"         ALLOWS "Connections are refused";
+    NewerClients        "newer-clients"         ALLOWS "Connections are refused";
+    RateLimited         "rate-limited"          ALLOWS "Writes are slow";
+    SlowNetwork         "slow-network"          ALLOWS "Writes are slow";
+    ClockSkew           "clock-skew"            ALLOWS "Clocks differ";
     FailingRequests     "failing-requests"      ALLOWS "Many requests fail";
     OversizedRequest    "oversized-request"     ALLOWS "A request is too large";
     LargeChildList      "large-child-list"      ALLOWS "A child list is too large";

@@ -15,6 +15,14 @@ pub const SLOW_FSYNC_MS: f64 = 100.0;
 pub const MIN_FSYNCS: u64 = 3;
 /// From this latency on, in ms, a disk cannot complete [`MIN_FSYNCS`] during a short sample.
 pub const VERY_SLOW_FSYNC_MS: f64 = 333.0;
+/// A p99 of fewer fsyncs can be that of a single slow one.
+pub const MIN_FSYNCS_FOR_P99: u64 = 300;
+/// Clients must have waited this many ms within a minute for one cause.
+pub const WAITED_MS: u64 = 5000;
+/// A mean round trip of this many ms is a problem, and not just the distance between two regions.
+pub const VERY_SLOW_ROUND_TRIP_MS: u64 = 500;
+/// A clock may differ by this many ms. The delay of an answer is part of the measured difference.
+pub const CLOCK_SKEW_MS: u64 = 60_000;
 /// A disk has stalled if it does not answer for longer than this, in seconds.
 pub const STALLED_DISK_S: f64 = 10.0;
 /// The share of the file descriptors that may be in use, in percent.
@@ -43,6 +51,8 @@ pub const RESTARTS: u64 = 3;
 pub const EXPIRED_SESSIONS: u64 = 20;
 /// The smallest number of refused connections that is a burst.
 pub const REFUSED_CONNECTIONS: u64 = 10;
+/// The smallest number of refusals for a newer zxid that is a finding. Clients retry ever slower.
+pub const NEWER_CLIENTS: u64 = 3;
 /// The smallest number of failed requests that is a flood.
 pub const FAILED_REQUESTS: u64 = 1000;
 /// Expiries and failures below this share of all connections or requests are routine, in percent.

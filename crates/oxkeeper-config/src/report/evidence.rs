@@ -17,7 +17,7 @@ pub struct Evidence {
     /// The time since the server started. Only `unplanned_restarts` reaches further back.
     pub uptime_ms: u64,
     /// The memory in use, without the page cache, against the current limit of the control group.
-    /// Without such a limit, it is the resident memory of the process against that of the machine.
+    /// If the machine has less available, the limit is the use plus the available memory.
     pub memory: Option<Usage>,
     /// The file system of the snapshots.
     pub data_disk: Option<Usage>,
@@ -47,6 +47,16 @@ pub struct Evidence {
     pub expired_owners: Recent,
     /// The connections that a limit on connections or open files, or the throttle, has refused.
     pub refused_connections: Recent,
+    /// The connections that have ended without a usable session for other reasons than a limit.
+    pub refusals: Refusals,
+    /// The time that clients have waited, by cause. It is `None` if the release does not count it.
+    pub waits: Option<Waits>,
+    /// The server's Unix time in milliseconds.
+    pub clock_ms: Option<i64>,
+    /// The loopback address on which this member listens for its peers, although they are on other
+    /// hosts. The key is absent otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loopback_address: Option<String>,
     /// The requests of this server's clients, without pings.
     pub requests: Recent,
     /// The requests that failed with an error other than those of `unmet_conditions`.
@@ -67,6 +77,45 @@ pub struct Evidence {
     /// The effective values of the settings that should be equal on all members, by their names in
     /// `zoo.cfg`. Only a setting that two members report can be compared between them.
     pub settings: BTreeMap<String, String>,
+}
+
+/// The connections that a server has closed, by reason.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Refusals {
+    /// The TLS handshake failed, the certificate was refused, or only one side used TLS.
+    pub tls: Recent,
+    /// A login failed, or a required one was missing.
+    pub authentication: Recent,
+    /// The client had seen a newer zxid than this server.
+    pub newer_zxid: Recent,
+}
+
+/// The time that clients have waited, by cause.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Waits {
+    /// The fsyncs of the log that took over 100 ms.
+    pub disk: Wait,
+    /// The round trips to the leader that took over 100 ms. A learner measures several each tick.
+    pub network: Wait,
+    /// The delays of rate limits, added up over all connections.
+    pub rate_limit: Wait,
+    /// The delays of the guard, added up over all connections.
+    pub guard: Wait,
+}
+
+/// The recent waits for one cause.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Wait {
+    /// Their number.
+    pub count: Recent,
+    /// Their whole duration in milliseconds.
+    pub ms: Recent,
 }
 
 /// A reason why a running server has its data only in memory.

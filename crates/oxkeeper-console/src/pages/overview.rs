@@ -7,7 +7,7 @@ mod members;
 
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::health::{Availability, State};
-use oxkeeper_admin::problem::Problem;
+use oxkeeper_admin::problem::{Group, Problem};
 use oxkeeper_admin::text::name_list;
 
 use super::events;
@@ -80,7 +80,7 @@ fn banner(now: &Snapshot) -> Banner {
             (Some(idle), _) => format!("The ensemble is serving, but {idle}"),
             (None, []) if unasked(now).is_empty() => format!(
                 "The ensemble is healthy, but has {}",
-                count(status.warnings.len() as u64, "warning")
+                count(Group::all(status.warnings.iter()).len() as u64, "warning")
             ),
             (None, []) => format!(
                 "The ensemble is serving, but {} could not be asked",
@@ -90,7 +90,8 @@ fn banner(now: &Snapshot) -> Banner {
                 format!("The ensemble is serving, but {of} has a problem")
             }
             (None, all) => {
-                format!("The ensemble is serving, but has {}", count(all.len() as u64, "problem"))
+                let causes = Group::all(all.iter()).len() as u64;
+                format!("The ensemble is serving, but has {}", count(causes, "problem"))
             }
         },
         (Availability::Serving, absent) => format!("The ensemble is serving, but {absent}"),

@@ -104,8 +104,7 @@ pub enum Block {
     Facts(Vec<(Text, Cell)>),
     /// A list of labelled entries.
     Feed(Vec<FeedEntry>),
-    /// Like [`Block::Feed`], with the kind of each finding for the attribute `data-kind`.
-    Findings(Vec<(Option<&'static str>, FeedEntry)>),
+    Findings(Vec<Finding>),
     Tiles(Vec<Tile>),
     /// Preformatted text; see [`Block::code`].
     Code(String),
@@ -117,6 +116,16 @@ pub enum Block {
     Ranges(Vec<(f64, f64, Tone)>, Text, Text),
     /// A caption, and links to other pages of a list or to other forms of a value.
     Links(Text, Vec<Link>),
+}
+
+/// An entry of a list that has several lines.
+#[derive(Debug)]
+pub struct Finding {
+    /// The kinds of its problem and its symptoms, for the attribute `data-kind`.
+    pub kinds: Vec<&'static str>,
+    pub tone: Tone,
+    pub label: Span,
+    pub lines: Vec<Cell>,
 }
 
 /// The tone, the short label and the text of an entry in a list.

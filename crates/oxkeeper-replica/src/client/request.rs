@@ -189,6 +189,7 @@ impl Batch<'_> {
         }
         let last_zxid = self.state.last_zxid();
         if request.last_zxid_seen > last_zxid.0 {
+            count(&metrics.refused_newer_zxid);
             return Err(format!(
                 "the client has seen zxid {:#x}, but this server's last zxid is {last_zxid}, so \
                  the client must try another server. If all servers refuse it, they have lost data \
@@ -231,6 +232,7 @@ impl Batch<'_> {
             inner.stats.last_cxid = header.xid;
         }
         if op.class() != OpClass::Auth && !self.shared.settings.auth.enforcement_met(&inner.ids) {
+            count(&self.shared.metrics.refused_authentication);
             let code = ErrorCode::SessionClosedRequireAuth;
             self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: true });
             return Ok(());
@@ -357,6 +359,9 @@ impl Batch<'_> {
                 }
                 Ok(_) => &metrics.ensemble_auth_skip,
             });
+        }
+        if found.is_err() {
+            count(&self.shared.metrics.refused_authentication);
         }
         match found {
             Ok(granted) => {

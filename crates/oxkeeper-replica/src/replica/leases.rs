@@ -178,6 +178,8 @@ impl Replica {
     pub(super) fn on_probe_reply(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
         match self.leases.probes.pop_front() {
             Some(ProbeSender::Own { sent_ms }) => {
+                let round_trip_us = now.mono_ms.saturating_sub(sent_ms) * 1000;
+                self.shared.metrics.network_waits.add_if_slow(round_trip_us);
                 let (reply, notice) = ProbeReply::of(data).unzip();
                 self.on_guard_notice(now, None, notice.unwrap_or_default());
                 if let Some(ProbeReply { age_ms }) = reply {

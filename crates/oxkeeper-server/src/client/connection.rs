@@ -9,6 +9,7 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -361,7 +362,10 @@ impl<'a> Task<'a> {
                 None if word == oxkeeper_proto::diagnostics::COMMAND => {
                     return Box::pin(self.serve_diagnostics()).await.map(|()| true);
                 }
-                None if word[0] == transport::TLS_HANDSHAKE => return Err(CloseReason::SpeaksTls),
+                None if word[0] == transport::TLS_HANDSHAKE => {
+                    self.port.shared.metrics.refused_tls.fetch_add(1, Ordering::Relaxed);
+                    return Err(CloseReason::SpeaksTls);
+                }
                 None => return Ok(false),
                 Some(extra) if self.input.len() < 4 + extra => needed = 4 + extra,
                 Some(extra) => {

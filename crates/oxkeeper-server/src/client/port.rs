@@ -329,7 +329,11 @@ impl ClientPort {
             Acceptor::Plain => acceptor.enter(tcp).await,
             _ => self.shake_hands(client, socket, tcp, acceptor).await?,
         };
-        let stream = entered.inspect_err(|_| {
+        let stream = entered.inspect_err(|error| {
+            // Load balancers and probes connect and leave all the time.
+            if error.kind() == io::ErrorKind::InvalidData {
+                count(&self.shared.metrics.refused_tls);
+            }
             count(&self.shared.metrics.unsuccessful_handshake);
             count(&entries.unproven);
         })?;
@@ -339,6 +343,7 @@ impl ClientPort {
         }
         let ids = self.identities.of_certificates(&stream.certificates(), client.peer.ip()).await;
         if ids.is_err() {
+            count(&self.shared.metrics.refused_tls);
             count(&entries.unproven);
         }
         let ids = ids.map_err(CloseReason::Refused)?;

@@ -56,6 +56,8 @@ pub struct DiskStats {
     pub fsynctime: Summary,
     /// The duration of each fsync, in microseconds.
     pub fsync: Histogram,
+    /// The slow fsyncs.
+    pub waits: oxkeeper_replica::metrics::Waits,
     /// The longest time for which the log thread could not take new work.
     pub log_thread_hold: LongestHold,
     /// Whether the next start would find the data files.
@@ -495,6 +497,7 @@ impl Answers {
         self.rest_us = took_us % 1000;
         stats.fsynctime.record(took_us / 1000);
         stats.fsync.record(synced.took.as_micros() as u64, 1);
+        stats.waits.add_if_slow(synced.took.as_micros() as u64);
         let batch = synced.records as u64;
         stats.sync_processor_batch_size.record(batch);
         stats.sync_processor_request_queued.fetch_add(batch, Ordering::Relaxed);

@@ -98,6 +98,8 @@ pub struct Inspector {
     pub(super) windows: Windows,
     restarts: Restarts,
     memory: Arc<MemoryMeter>,
+    /// The loopback address that keeps the other members from connecting to this one.
+    pub(super) loopback_address: Mutex<Option<std::net::IpAddr>>,
 }
 
 /// The facts that must be fetched from the replica task.
@@ -173,6 +175,7 @@ impl Inspector {
             lifecycle,
             backup: None,
             memory: Arc::default(),
+            loopback_address: Mutex::default(),
             trace_mask,
             listing: Mutex::new(()),
             quota_pages: AtomicU64::new(0),

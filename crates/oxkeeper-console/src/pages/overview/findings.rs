@@ -1,32 +1,39 @@
 //! The problems, warnings and hints of `oxkeeper status` on Overview, each with its runbook.
 
 use oxkeeper_admin::health::Availability;
-use oxkeeper_admin::problem::Problem;
+use oxkeeper_admin::problem::{Group, Severity};
 
 use super::checks;
 use crate::monitor::Snapshot;
 use crate::pages::runbook;
 use crate::view::format::sentence;
-use crate::view::{Block, Cell, Panel, Span, Tone};
+use crate::view::{Block, Cell, Finding, Panel, Span, Tone};
 
 pub fn panel(now: &Snapshot) -> Panel {
     let status = &now.overview.status;
     let is_serving = now.overview.health.availability == Availability::Serving;
     let tone =
         if is_serving && now.overview.situation.is_none() { Tone::Warning } else { Tone::Bad };
-    let finding = |it: &Problem| {
-        let (tone, label) =
-            if it.is_urgent() { (tone, "Problem") } else { (Tone::Warning, "Warning") };
-        let text = with_link(&it.to_string(), runbook::link(it.kind.runbook()));
-        (Some(it.kind.name()), (tone, Span::plain(label), text))
+    let finding = |group: &Group| {
+        let is_urgent = group.severity == Severity::Problem;
+        let (tone, label) = if is_urgent { (tone, "Problem") } else { (Tone::Warning, "Warning") };
+        let mut lines = vec![Cell::from(vec![Span::strong(group.title())])];
+        lines.extend(group.lines().iter().map(|line| with_link(line, None)));
+        lines.extend(group.effects().map(|it| with_link(&format!("Effects: {it}"), None)));
+        let place = if group.is_next_step_local() { ", on the server's host" } else { "" };
+        let next = format!("Next{place}: `{}`", group.next_step());
+        lines.push(with_link(&next, runbook::link(group.kind.runbook())));
+        let kinds = [group].into_iter().chain(&group.symptoms).map(|it| it.kind.name()).collect();
+        Finding { kinds, tone, label: Span::plain(label), lines }
     };
-    let mut entries: Vec<_> = status.findings().map(finding).collect();
+    let plain = |(tone, label, text)| Finding { kinds: Vec::new(), tone, label, lines: vec![text] };
+    let mut entries: Vec<_> = Group::all(status.findings()).iter().map(finding).collect();
     if entries.is_empty() && is_serving {
-        entries.extend(checks::passed(now).into_iter().map(|check| (None, check)));
+        entries.extend(checks::passed(now).into_iter().map(plain));
     }
     for hint in &status.hints {
         let quoted = hint.split('"').skip(1).step_by(2).find_map(runbook::link);
-        entries.push((None, (Tone::Neutral, Span::plain("Hint"), with_link(hint, quoted))));
+        entries.push(plain((Tone::Neutral, Span::plain("Hint"), with_link(hint, quoted))));
     }
     let panel = Panel::new("findings", "Findings").source(now.read_ms, "oxkeeper status");
     if !entries.is_empty() {

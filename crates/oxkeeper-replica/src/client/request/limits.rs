@@ -79,7 +79,14 @@ impl Batch<'_> {
         if let Some(limit) = limit
             && (progress.consumed > 0 || before != Some(limit))
         {
-            self.shared.metrics.connection_pauses.add(limit);
+            let metrics = &self.shared.metrics;
+            metrics.connection_pauses.add(limit);
+            let until_us = progress.pause.and_then(Pause::until_us).unwrap_or(0);
+            match limit {
+                Limit::Rate => metrics.rate_limit_waits.add(until_us.saturating_sub(self.now_us)),
+                Limit::Guard => metrics.guard_waits.add(until_us.saturating_sub(self.now_us)),
+                _ => {}
+            }
         }
     }
 

@@ -8,7 +8,7 @@ use oxkeeper_proto::ErrorCode;
 use oxkeeper_replica::{large_lists, usage};
 
 use super::View;
-use crate::monitor::evidence::{guard, settings};
+use crate::monitor::evidence::{self, guard, settings};
 use crate::monitor::metrics::{Metric, MetricValue};
 
 impl View<'_> {
@@ -17,6 +17,10 @@ impl View<'_> {
         let (mut evidence, now) = (Evidence::default(), inspector.now());
         evidence.uptime_ms = now.mono_ms;
         inspector.windows.fill(&self.port.shared, now.mono_ms, &mut evidence);
+        let waits = inspector.windows.sample_waits(&self.port.shared, &inspector.disk, now.mono_ms);
+        evidence.waits = Some(waits);
+        evidence.clock_ms = Some(now.wall_ms);
+        evidence.loopback_address = inspector.loopback_address.lock().map(|it| it.to_string());
         let report = evidence.guard.get_or_insert_default();
         guard::fill(report, &self.port.shared, config.words.allows("mntr"));
         evidence.unplanned_restarts = inspector.restarts.read(now.wall_ms);
@@ -83,9 +87,15 @@ impl View<'_> {
         }
     }
 
-    /// Adds the counters of failed requests.
+    /// Adds the counters of refused connections, of waits and of failed requests.
     pub(super) fn failure_metrics(&self, metrics: &mut Vec<Metric>) {
         use ErrorCode::{BadArguments, NoAuth, QuotaExceeded};
+        for (reason, count) in evidence::refusals(&self.port.shared) {
+            metrics.push(Metric::counter("connections_refused_total", count).of(reason));
+        }
+        for (cause, waits) in evidence::waits(&self.port.shared, &self.inspector.disk) {
+            metrics.push(Metric::counter("client_wait_milliseconds_total", waits.ms()).of(cause));
+        }
         let failures = self.port.shared.usage.failures();
         metrics.push(Metric::counter("failed_requests_total", failures.total()));
         // Prometheus sees the first burst of an error only if its series has begun at 0.

@@ -1,0 +1,149 @@
+//! Combines the problems that have one cause, for the text of `status` and for the console.
+
+use std::cmp::Reverse;
+
+use super::presentation::{CHECK, PURGE};
+use super::{Kind, Problem, Severity};
+use crate::text::join_names;
+
+/// The problems of one kind and severity, with the symptoms that they explain.
+#[derive(Clone, Debug)]
+pub struct Group {
+    /// Their kind.
+    pub kind: Kind,
+    /// Their severity.
+    pub severity: Severity,
+    /// The groups that are shown only by their titles.
+    pub symptoms: Vec<Group>,
+    problems: Vec<Problem>,
+}
+
+impl Group {
+    /// Groups `problems`. Warnings come last, and causes come before their symptoms.
+    pub fn all<'a>(problems: impl Iterator<Item = &'a Problem>) -> Vec<Group> {
+        let mut groups = Vec::<Group>::new();
+        for problem @ &Problem { kind, severity, .. } in problems {
+            match groups.iter_mut().find(|it| (it.kind, it.severity) == (kind, severity)) {
+                Some(group) => group.problems.push(problem.clone()),
+                None => {
+                    let problems = vec![problem.clone()];
+                    groups.push(Group { kind, severity, symptoms: Vec::new(), problems });
+                }
+            }
+        }
+        // Within a rank, a kind with more symptoms may explain one with fewer.
+        groups.sort_by_key(|it| {
+            (Reverse(it.severity), it.kind.presentation().0, Reverse(it.kind.symptoms().len()))
+        });
+        let mut causes = Vec::<Group>::new();
+        for group in groups {
+            match causes.iter_mut().find(|cause| cause.explains(&group)) {
+                Some(cause) => cause.symptoms.push(group),
+                None => causes.push(group),
+            }
+        }
+        causes
+    }
+
+    fn explains(&self, other: &Group) -> bool {
+        let own = self.members();
+        let is_everywhere = own.is_empty() || other.kind == Kind::NoQuorum;
+        self.kind.symptoms().contains(&other.kind)
+            && (is_everywhere || other.members().iter().all(|name| own.contains(name)))
+    }
+
+    fn members(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        for name in self.problems.iter().filter_map(|it| it.member.as_deref()) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names
+    }
+
+    /// Returns a few words for the kind, and the members.
+    pub fn title(&self) -> String {
+        let (title, members) = (self.kind.presentation().1, self.members());
+        if members.is_empty() { title.to_owned() } else { format!("{title} ({})", list(&members)) }
+    }
+
+    /// Returns the evidence. Members with the same text share a line, and no advice is repeated.
+    pub fn lines(&self) -> Vec<String> {
+        let mut texts = Vec::<(&str, Vec<&str>)>::new();
+        for problem in &self.problems {
+            match texts.iter_mut().find(|(text, _)| *text == problem.text) {
+                Some((_, subjects)) => subjects.push(problem.subject()),
+                None => texts.push((&problem.text, vec![problem.subject()])),
+            }
+        }
+        let advice = texts.first().and_then(|(text, _)| Some(&text[text.find(". ")?..]));
+        let line = |(index, (text, subjects)): (usize, &(&str, Vec<&str>))| {
+            let repeated = advice.filter(|_| index > 0).and_then(|it| text.strip_suffix(it));
+            let is_verb = text.starts_with("is ") && subjects.len() == 1;
+            format!("{}{} {}", list(subjects), if is_verb { "" } else { ":" }, repeated.unwrap_or(text))
+        };
+        texts.iter().enumerate().map(line).collect()
+    }
+
+    /// Returns the titles of the symptoms as one sentence, if there are any.
+    pub fn effects(&self) -> Option<String> {
+        let titles = Vec::from_iter(self.symptoms.iter().map(Group::title));
+        (!titles.is_empty()).then(|| format!("{}.", titles.join(". ")))
+    }
+
+    /// Returns the command for the next step. It loses no data.
+    pub fn next_step(&self) -> &'static str {
+        self.kind.presentation().2
+    }
+
+    /// Whether the next step must run on the host of a member.
+    pub fn is_next_step_local(&self) -> bool {
+        [CHECK, PURGE].contains(&self.next_step())
+    }
+}
+
+/// Writes `server 1` and `server 2` as `servers 1 and 2`.
+fn list(names: &[&str]) -> String {
+    let ids = names.iter().map(|name| name.strip_prefix("server ").map(str::to_owned));
+    match ids.collect::<Option<Vec<_>>>() {
+        Some(ids) if ids.len() > 1 => format!("servers {}", join_names(&ids)),
+        _ => join_names(&Vec::from_iter(names.iter().map(|name| (*name).to_owned()))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn problem(id: u8, kind: Kind, text: &str) -> Problem {
+        Problem { member: Some(format!("server {id}")), ..Problem::of_ensemble(kind, text) }
+    }
+
+    #[test]
+    fn a_cause_stands_first_with_its_members_and_its_symptoms() {
+        let groups = Group::all(
+            [
+                problem(1, Kind::Lagging, "is behind"),
+                problem(3, Kind::Overloaded, "requests wait"),
+                problem(1, Kind::SlowDisk, "it takes 200 ms. Buy a disk"),
+                problem(2, Kind::SlowDisk, "it takes 300 ms. Buy a disk"),
+            ]
+            .iter(),
+        );
+        let titles = Vec::from_iter(groups.iter().map(Group::title));
+        assert_eq!(titles, ["A disk is slow (servers 1 and 2)", "Requests pile up (server 3)"]);
+        let lines = ["server 1: it takes 200 ms. Buy a disk", "server 2: it takes 300 ms"];
+        assert_eq!(groups[0].lines(), lines);
+        assert_eq!(groups[0].effects().unwrap(), "A member lags (server 1).");
+    }
+
+    #[test]
+    fn a_warning_hides_no_problem_and_equal_texts_share_a_line() {
+        let warning = problem(1, Kind::SlowDisk, "it was slow").rated(Severity::Warning);
+        let lagging = [1, 2].map(|id| problem(id, Kind::Lagging, "is behind"));
+        let groups = Group::all([&warning].into_iter().chain(&lagging));
+        assert_eq!(groups[0].lines(), ["servers 1 and 2: is behind"]);
+        assert_eq!(groups[1].kind, Kind::SlowDisk);
+    }
+}
