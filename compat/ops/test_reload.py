@@ -9,6 +9,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
+from kazoo.security import make_digest_acl_credential
 
 from compat.support import harness, rawclient
 from compat.support.commands import oxkeeper
@@ -92,6 +93,23 @@ def test_changes_that_need_a_restart_are_named_until_they_are_undone(start):
     assert "tickTime=500" in four_letter_word(server.client_port, "conf")
     assert reload(server, {"tickTime": 500}).ok().json["needs_restart"] == [digest]
     assert "hidden" not in first.output + again.output + server.log_text()
+
+
+def test_the_super_user_is_added_changed_and_removed(start):
+    digest, server = "DigestAuthenticationProvider.superDigest", start({})
+
+    def accepted():
+        ended = ("sessions", "--ended", "-c", server.address, "--auth")
+        return [word for word in ("one", "two") if oxkeeper(*ended, f"digest:super:{word}").code == 0]
+
+    assert accepted() == []
+    for word in ("one", "two"):
+        outcome = reload(server, {digest: make_digest_acl_credential("super", word)}).ok().json
+        assert (outcome["applied"], outcome["needs_restart"], accepted()) == ([digest], [], [word])
+    assert reload(server, {digest: "super:two"}).ok().json["needs_restart"] == [digest]
+    assert accepted() == ["two"]
+    assert reload(server, {digest: ""}).ok().json["applied"] == [digest]
+    assert accepted() == []
 
 
 def test_the_servers_own_rewrite_of_its_file_needs_no_restart(tmp_path):

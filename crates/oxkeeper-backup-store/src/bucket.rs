@@ -48,6 +48,16 @@ impl Bucket {
         RequestError::Failed(explain::of_bucket(error, is_conditional, &self.secrets))
     }
 
+    /// Fetches the credentials first, so that a refusal by a token service is not taken for an
+    /// answer of the store.
+    async fn log_in(&self) -> Result<(), RequestError> {
+        if !self.clients.signs {
+            return Ok(());
+        }
+        let fetched = within(BASE_TIMEOUT, self.clients.main.fetch_credentials()).await;
+        fetched.map_err(|error| RequestError::Failed(explain::of_identity(&error, &self.secrets)))
+    }
+
     async fn exists(&self, path: &Path) -> Result<bool, Error> {
         match within(BASE_TIMEOUT, self.clients.main.head(path)).await {
             Err(Error::NotFound { .. }) => Ok(false),
@@ -62,6 +72,7 @@ impl Bucket {
         WriteMode { checks_first, is_conditional }: WriteMode,
     ) -> Result<(), RequestError> {
         let path = &parse(path)?;
+        self.log_in().await?;
         let mut pauses = BUSY_PAUSES.into_iter();
         loop {
             if checks_first {
@@ -140,6 +151,7 @@ impl Bucket {
 
     pub async fn read(&self, path: &str) -> Result<Vec<u8>, RequestError> {
         let path = &parse(path)?;
+        self.log_in().await?;
         let failed = |error: Error| match is_missing_object(&error) {
             true => RequestError::NotFound,
             false => self.explain(&error, false),
@@ -165,6 +177,7 @@ impl Bucket {
     /// names too if the store cannot do that.
     pub async fn list(&self, folder: &str, after: Option<&str>) -> Result<Listing, RequestError> {
         let folder = &parse(folder)?;
+        self.log_in().await?;
         let prefix = (!folder.as_ref().is_empty()).then(|| format!("{folder}/"));
         let prefix = prefix.as_deref();
         let after = after.filter(|after| self.clients.lists_from_offset && !after.is_empty());
@@ -209,6 +222,7 @@ impl Bucket {
         let paths = paths.iter().map(|path| parse(path)).collect::<Result<Vec<_>, _>>()?;
         let at_once = if self.cloud == Cloud::Azure { AZURE_BATCH } else { PARALLEL_DELETES };
         for paths in paths.chunks(at_once) {
+            self.log_in().await?;
             let paths: Vec<_> = paths.iter().cloned().map(Ok).collect();
             let mut results = self.clients.main.delete_stream(stream::iter(paths).boxed());
             loop {

@@ -8,10 +8,11 @@ use std::str::FromStr;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
-use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use futures_util::future::BoxFuture;
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
+use object_store::azure::{AzureConfigKey, MicrosoftAzure, MicrosoftAzureBuilder};
 use object_store::client::{DnsFuture, DnsResolver};
-use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
+use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::list::PaginatedListStore;
 use object_store::{BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig};
 use oxkeeper_config::{BackupStoreConfig, Cloud, check_endpoint, check_region};
@@ -30,9 +31,22 @@ const NEVER_PROXIED: &str = "169.254.0.0/16,fd00:ec2::/32,metadata.google.intern
 const MAX_IDLE_CONNECTIONS: usize = 4;
 
 /// The client of any cloud. It has no time limits except for connecting; `bucket` sets them.
-pub(crate) trait Client: ObjectStore + PaginatedListStore {}
+pub(crate) trait Client: ObjectStore + PaginatedListStore {
+    /// Obtains the credentials for the next request, which the client keeps until they expire.
+    fn fetch_credentials(&self) -> BoxFuture<'_, object_store::Result<()>>;
+}
 
-impl<T: ObjectStore + PaginatedListStore> Client for T {}
+macro_rules! clients {
+    ($($client:ty),*) => {$(
+        impl Client for $client {
+            fn fetch_credentials(&self) -> BoxFuture<'_, object_store::Result<()>> {
+                Box::pin(async { self.credentials().get_credential().await.map(drop) })
+            }
+        }
+    )*};
+}
+
+clients!(AmazonS3, GoogleCloudStorage, MicrosoftAzure);
 
 /// A builder that has its credentials, and lacks only the options of its HTTP client.
 type Build = Box<dyn Fn(ClientOptions) -> object_store::Result<Box<dyn Client>> + Send + Sync>;
@@ -42,6 +56,8 @@ pub(crate) struct Clients {
     pub main: Box<dyn Client>,
     /// Whether a listing may be asked to begin after a name.
     pub lists_from_offset: bool,
+    /// Whether requests carry credentials, as they do unless a variable says otherwise.
+    pub signs: bool,
     build_with_checksums: Option<Build>,
     options: ClientOptions,
 }
@@ -147,7 +163,10 @@ pub(crate) fn open(
         };
         failed(&format!("{cause}. {hint}"))
     })?;
-    Ok(Clients { main, lists_from_offset, build_with_checksums, options })
+    let skips = variables.iter().find(|(name, _)| name.ends_with("_SKIP_SIGNATURE"));
+    let is_off = |text: &str| ["0", "false", "off", "no", "n"].contains(&&*text.to_lowercase());
+    let signs = skips.is_none_or(|(_, value)| is_off(value));
+    Ok(Clients { main, lists_from_offset, signs, build_with_checksums, options })
 }
 
 /// Returns the proxy that is set for this cloud alone, and the hosts that bypass it. Without one,

@@ -1,7 +1,8 @@
 //! Turns a failed request into one line with a cause and a hint.
 //!
 //! The errors of `object_store` quote the request's URL and the whole answer, and either may hold a
-//! signature or a token. Only the status and the error code are taken from an answer.
+//! signature or a token. Only the status and the error code are taken from a store's answer, and
+//! the stated reason from a token service's.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -101,7 +102,10 @@ impl Answer {
 
 /// The innermost error as one line, without the queries of URLs and without `secrets`.
 pub(crate) fn root_cause(error: &(dyn Error + 'static), secrets: &[String]) -> String {
-    let mut text = innermost(error);
+    one_line(innermost(error), secrets)
+}
+
+fn one_line(mut text: String, secrets: &[String]) -> String {
     // A value of a few characters is no real secret, and replacing it would garble the text.
     for secret in secrets.iter().filter(|secret| secret.len() >= 6) {
         text = text.replace(secret, "***");
@@ -143,6 +147,47 @@ pub(crate) fn of_bucket(
     format!("{cause}. {hint}")
 }
 
+/// The cause of a failure to obtain credentials, and a hint.
+pub(crate) fn of_identity(error: &(dyn Error + 'static), secrets: &[String]) -> String {
+    let text = error.to_string();
+    let cause = match (Answer::of(error), text.split_once(BEFORE_STATUS)) {
+        (Some(Answer { status, .. }), Some((_, rest))) => {
+            let reason = one_line(stated_reason(rest), secrets);
+            let reason = if reason.is_empty() { reason } else { format!(" ({reason})") };
+            format!("the token service has refused the cloud identity with HTTP status {status}{reason}")
+        }
+        _ => root_cause(error, secrets),
+    };
+    format!(
+        "no credentials could be obtained, so the store was not asked: {cause}. Check the identity \
+         of this pod or machine, such as its service account, its role and their trust policy"
+    )
+}
+
+/// Returns the reason in a token service's answer. `answer` is the status line, a colon and the body.
+fn stated_reason(answer: &str) -> String {
+    let body = answer.split_once(": ").map_or("", |(_, body)| body);
+    let json: Option<serde_json::Value> =
+        serde_json::Deserializer::from_str(body).into_iter().next().and_then(Result::ok);
+    let element = |name: &str| {
+        let (_, rest) = body.split_once(&format!("<{name}>"))?;
+        Some(rest.split_once('<')?.0)
+    };
+    let reason = match &json {
+        Some(json) if json.is_object() => {
+            let keys = ["/error_description", "/error/message", "/message", "/error"];
+            keys.iter().find_map(|key| json.pointer(key)?.as_str()).unwrap_or_default().to_owned()
+        }
+        _ if body.trim_start().starts_with('<') => {
+            Vec::from_iter(["Code", "Message"].into_iter().filter_map(element)).join(": ")
+        }
+        _ => body.to_owned(),
+    };
+    // A service may quote the token that it has refused. A JWT begins with these letters.
+    let words = reason.split_whitespace().map(|word| if word.contains("eyJ") { "***" } else { word });
+    Vec::from_iter(words).join(" ")
+}
+
 /// The cause of a failed request to a folder, and a hint.
 pub(crate) fn of_folder(error: &io::Error) -> String {
     match error.kind() {
@@ -150,5 +195,24 @@ pub(crate) fn of_folder(error: &io::Error) -> String {
         ErrorKind::Other => error.to_string(),
         ErrorKind::StaleNetworkFileHandle => format!("{error}. Mount the file system again"),
         _ => format!("{error}. Check the folder's permissions and free space"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_service_is_quoted_without_secrets() {
+        for (answer, reason) in [
+            (r#"400 Bad Request: {"error":"x","error_description":"AADSTS70021: no match"}"#, "(AADSTS70021: no match)"),
+            ("403 Forbidden: <Error><Code>AccessDenied</Code><Message>No role</Message></Error>", "(AccessDenied: No role)"),
+            ("404 Not Found: eyJhbGc.x.y is not hunter22", "(*** is not ***)"),
+            ("502 Bad Gateway: <html>a page</html>", "status 502. Check"),
+        ] {
+            let error = io::Error::other(format!("request failed: {BEFORE_STATUS}{answer}"));
+            let text = of_identity(&error, &["hunter22".to_owned()]);
+            assert!(text.contains(reason) && !text.contains("bucket"), "{text}");
+        }
     }
 }

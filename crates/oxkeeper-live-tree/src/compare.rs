@@ -122,14 +122,17 @@ pub struct Compared {
     pub busy: Vec<String>,
     /// Znodes whose data may not be read: only that they are there was compared.
     pub hidden: usize,
+    /// The first of those in the order of the paths.
+    pub first_hidden: Option<String>,
 }
 
 /// Compares trees with the first one.
 pub async fn compare(sides: &[Side], hasher: &Hasher) -> Result<Compared, Error> {
     let sides = &with_hashers(sides, hasher).await?;
     let trees = read_all(sides).await?;
-    let (znodes, hidden) =
-        (trees[0].len(), trees[0].iter().filter(|(_, fingerprint)| fingerprint.hidden).count());
+    let hidden = trees[0].iter().filter(|(_, fingerprint)| fingerprint.hidden);
+    let first_hidden = hidden.clone().map(|(path, _)| path).min().map(ToString::to_string);
+    let (znodes, hidden) = (trees[0].len(), hidden.count());
     let mut open: Vec<Open> = unequal(&trees).into_iter().map(Open::new).collect();
     drop(trees);
     for _ in 0..LOOKS {
@@ -153,6 +156,7 @@ pub async fn compare(sides: &[Side], hasher: &Hasher) -> Result<Compared, Error>
         differences: stay.into_iter().map(difference).collect(),
         busy: busy.into_iter().map(|open| open.path).collect(),
         hidden,
+        first_hidden,
     })
 }
 
@@ -334,10 +338,15 @@ impl Hasher {
         let (data, stat) = match asked.data.await {
             Ok((data, stat)) => (Some(data), stat),
             Err(Error::Refused(ErrorCode::NoNode)) => return Ok(None),
-            // That it is there everybody may know.
-            Err(Error::Refused(ErrorCode::NoAuth)) => match client.exists(path, false).await? {
-                Some(stat) => (None, stat),
-                None => return Ok(None),
+            // Only some releases show the stat of such a znode, and one ensemble may mix them.
+            Err(Error::Refused(ErrorCode::NoAuth)) if self.depth == Depth::Exact => {
+                (None, Stat::default())
+            }
+            Err(Error::Refused(ErrorCode::NoAuth)) => match client.exists(path, false).await {
+                Ok(Some(stat)) => (None, stat),
+                Ok(None) => return Ok(None),
+                Err(Error::Refused(ErrorCode::NoAuth)) => (None, Stat::default()),
+                Err(error) => return Err(error),
             },
             Err(error) => return Err(error),
         };

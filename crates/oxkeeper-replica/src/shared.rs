@@ -210,6 +210,8 @@ pub struct Shared {
     pub watches: Mutex<WatchTable>,
     /// Settings that do not change while the server runs.
     pub settings: ClientPortSettings,
+    /// The settings for auth requests: `settings.auth`, with the super user of the last reload.
+    pub logins: RwLock<oxkeeper_state::auth::AuthSettings>,
     /// Counters of the client port that the four-letter words show.
     pub stats: Stats,
     /// All other counters and distributions.
@@ -276,6 +278,7 @@ impl Shared {
         let stats = Stats::default();
         stats.reset();
         Shared {
+            logins: RwLock::new(settings.auth.clone()),
             state: RwLock::new(state),
             watches: Mutex::new(WatchTable::new(seed)),
             connection_throttle: Mutex::new(ConnectionThrottle::new(&settings.limits)),

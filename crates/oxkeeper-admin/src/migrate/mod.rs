@@ -19,5 +19,6 @@ pub mod readiness;
 pub mod steps;
 pub mod survey;
 pub mod systemd;
+pub mod tools;
 pub mod verify;
 mod versions;

@@ -118,8 +118,8 @@ impl Plan {
         for (number, step) in (1..).zip(&self.steps) {
             text += &format!("\n## {number}. {}: {}, {}\n", step.name, step.host, step.role);
             text += &verified(&step.replace, &step.verify_replace);
-            text += "\nContinue only if the last line is `all is well`. To roll this server back, \
-                     now or later:\n";
+            text += "\nContinue only if the last line is `all is well`, or if you accept each \
+                     warning. To roll this server back, now or later:\n";
             text += &verified(&step.roll_back, &step.verify_roll_back);
         }
         if !self.after.is_empty() {
@@ -137,6 +137,14 @@ fn notes(members: &[Member], deployment: &Deployment) -> Vec<String> {
     {
         notes.push(
             "This is a standalone server, so it is unavailable while it restarts.".to_owned(),
+        );
+    }
+    if deployment.platform == Platform::Kubernetes {
+        notes.push(
+            "A new pod is ready without a quorum, so `migrate verify` is the gate of each step. A \
+             readiness probe that needs a quorum works only with `podManagementPolicy: Parallel` \
+             and with `publishNotReadyAddresses: true` in the headless Service."
+                .to_owned(),
         );
     }
     if deployment.platform != Platform::Systemd {
@@ -195,5 +203,8 @@ mod tests {
         let patch = &text[at("<<'END'\n") + 8..at("\nEND\n")];
         let patch: serde_json::Value = serde_json::from_str(patch).unwrap();
         assert_eq!(patch[0]["value"], steps::IMAGE);
+        let mut changes = patch.as_array().unwrap().iter();
+        let readiness = changes.find(|it| it["path"].as_str().unwrap().ends_with("readinessProbe"));
+        assert_eq!(readiness.unwrap()["value"]["tcpSocket"]["port"], 2181);
     }
 }

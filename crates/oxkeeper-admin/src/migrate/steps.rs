@@ -86,11 +86,12 @@ fn set_of(pod: &str) -> &str {
     pod.rsplit_once('-').map_or(pod, |(set, _)| set)
 }
 
-/// The Kubernetes probes of each server: `oxkeeper ready`, and whether the port is open. The image
-/// has no shell, which the commands and probes of other images often need.
+/// Replaces the image, the command and the probes, because those of other images need a shell.
+///
+/// No probe may need a quorum. Without `publishNotReadyAddresses`, the name of a pod that is not
+/// ready does not resolve, and with `OrderedReady`, the next pod is not even created.
 fn pod_patch(image: &str, port: u16) -> String {
     let open = |period: u32, failures: u32| json!({"tcpSocket": {"port": port}, "periodSeconds": period, "failureThreshold": failures});
-    let ready = ["oxkeeper".to_owned(), "ready".to_owned(), port.to_string()];
     let values = [
         ("image", json!(image)),
         ("command", json!(["oxkeeper", "start"])),
@@ -98,7 +99,7 @@ fn pod_patch(image: &str, port: u16) -> String {
         // Loading a large snapshot may take its time.
         ("startupProbe", open(2, 900)),
         ("livenessProbe", open(10, 6)),
-        ("readinessProbe", json!({"exec": {"command": ready}, "timeoutSeconds": 5})),
+        ("readinessProbe", open(2, 3)),
     ];
     let lines = values.map(|(key, value)| {
         let path = format!("/spec/template/spec/containers/0/{key}");

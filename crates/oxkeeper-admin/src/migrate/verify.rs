@@ -61,8 +61,8 @@ pub async fn verify(
     }
     progress("Comparing the data of the members");
     let by_digest = if options.walk { None } else { same_digest(inspector, &ensemble).await };
-    found.push(match by_digest {
-        Some(finding) => finding,
+    found.extend(match by_digest {
+        Some(finding) => vec![finding],
         None => walk(inspector, &ensemble).await,
     });
     Ok(found)
@@ -169,8 +169,8 @@ async fn same_digest(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Option<
     })
 }
 
-/// Reads everything from each member.
-async fn walk(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
+/// Reads everything that the ACLs allow from each member.
+async fn walk(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Vec<Finding> {
     let servers: Vec<&Server> = ensemble.servers.iter().filter(|server| server.serves()).collect();
     let open = |server: &Server| {
         let settings = Settings {
@@ -206,28 +206,33 @@ async fn walk(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
             {
                 finding.what += "; the leader was not read, because it has leaderServes=no";
             }
-            finding
+            [finding].into_iter().chain(unreadable(&compared)).collect()
         }
-        Err(error) => Finding::problem(
+        Err(error) => vec![Finding::warning(
             "data",
             format!("the data could not be compared: {error}"),
             "run this again. It needs a session with each member, so pass --auth, --jaas or the \
              TLS flags if the servers require them",
-        ),
+        )],
     }
+}
+
+fn unreadable(compared: &Compared) -> Option<Finding> {
+    let what = format!(
+        "the data and the children of {} were not compared, because of ACLs. The first is {}",
+        plain_count(compared.hidden, "znode"),
+        compared.first_hidden.as_ref()?.escape_debug()
+    );
+    let remedy = "this is no sign of a fault. To compare everything, pass the super user's --auth, \
+                  or add mntr and hash to 4lw.commands.whitelist";
+    Some(Finding::warning("data", what, remedy))
 }
 
 fn judge(compared: &Compared, names: &[String]) -> Finding {
     /// Paths that are named.
     const SHOWN: usize = 10;
     let mut what =
-        format!("{} read from each serving member", plain_count(compared.znodes, "znode"));
-    if compared.hidden > 0 {
-        what += &format!(
-            " (the ACLs of {} hide their data and children; use --auth to compare those too)",
-            compared.hidden
-        );
-    }
+        format!("{} read from each serving member", plain_count(compared.znodes - compared.hidden, "znode"));
     if !compared.busy.is_empty() {
         what += &format!("; {} changed too fast to be compared", compared.busy.len());
     }

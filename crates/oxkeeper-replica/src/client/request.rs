@@ -347,7 +347,7 @@ impl Batch<'_> {
         let found = match scheme.as_deref() {
             // The TLS handshake has granted the identity already, and the packet's data is ignored.
             Some("x509") if inner.ids.iter().any(|id| id.scheme == "x509") => Ok(Vec::new()),
-            scheme => authenticate(settings, scheme, auth, &inner.ids[0]),
+            scheme => authenticate(&self.shared.logins.read(), scheme, auth, &inner.ids[0]),
         };
         if scheme.as_deref() == Some("ensemble") {
             let named = settings.ensemble_names.as_ref().is_some_and(|names| !names.is_empty());

@@ -36,7 +36,7 @@ pub struct Identities {
     /// The `x509` id of the super user.
     super_subject: Option<String>,
     logins: RwLock<Option<Arc<SaslServerSettings>>>,
-    super_logins: Vec<(String, String)>,
+    super_logins: RwLock<Vec<(String, String)>>,
     pool: BlockingPool,
 }
 
@@ -50,14 +50,17 @@ impl Identities {
             client_trust,
             super_subject: config.auth.x509_super.clone(),
             logins: RwLock::new(config.logins.clone()),
-            super_logins: config.super_logins.clone(),
+            super_logins: RwLock::new(config.super_logins.clone()),
             pool: BlockingPool::default(),
         }
     }
 
-    /// Checks the SASL logins that begin from now on against `logins`.
-    pub fn replace_logins(&self, logins: Arc<SaslServerSettings>) {
-        *self.logins.write() = Some(logins);
+    /// Checks the SASL logins that begin from now on against `config`.
+    pub fn replace_logins(&self, config: &SecurityConfig) {
+        if let Some(logins) = &config.logins {
+            *self.logins.write() = Some(logins.clone());
+        }
+        self.super_logins.write().clone_from(&config.super_logins);
     }
 
     /// Returns the identities of a client that presented `chain` in its TLS handshake. An empty
@@ -116,8 +119,8 @@ impl Identities {
         match (step.done, step.reply) {
             (None, reply) => Login::Continues(reply.unwrap_or_default()),
             (Some(id), token) => {
-                let all =
-                    self.super_logins.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+                let super_logins = self.super_logins.read();
+                let all = super_logins.iter().map(|(key, value)| (key.as_str(), value.as_str()));
                 let is_super = is_super_user(&id, all);
                 let mut ids = vec![Id::new("sasl", id.0)];
                 if is_super {

@@ -101,7 +101,7 @@ impl Caller<'_> {
         if scheme.as_deref() != Some("x509") {
             let address = ip_identity(self.client.peer.ip());
             let ids =
-                authenticate(&self.port.shared.settings.auth, scheme.as_deref(), auth, &address);
+                authenticate(&self.port.shared.logins.read(), scheme.as_deref(), auth, &address);
             self.ids.extend(ids.map_err(|_| ErrorCode::AuthFailed)?);
         }
         Ok(Vec::new())

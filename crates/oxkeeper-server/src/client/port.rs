@@ -169,12 +169,11 @@ impl ClientPort {
         })
     }
 
-    /// Applies the limits and SASL credentials of `config` to new connections and logins.
+    /// Applies the limits, the SASL credentials and the super user of `config` to new connections and logins.
     pub fn reload(&self, config: &ServerConfig) {
         self.limits.write().clone_from(&config.clients);
-        if let Some(logins) = &config.security.logins {
-            self.identities.replace_logins(logins.clone());
-        }
+        self.identities.replace_logins(&config.security);
+        self.shared.logins.write().super_digest.clone_from(&config.security.auth.super_digest);
     }
 
     /// All open connections, sessionless ones included.

@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use oxkeeper_backup_store::Credentials;
+use oxkeeper_proto::client::Id;
 use oxkeeper_replica::control::Control;
+use oxkeeper_state::auth::digest_identity;
 
 use super::resources::Resources;
 use super::running::Running;
@@ -25,10 +27,14 @@ use crate::monitor::view::Inspector;
 const GUARD: &str = "oxkeeper.guard";
 const WHITELIST: &str = "4lw.commands.whitelist";
 const JAAS_FILE: &str = "java.security.auth.login.config";
+const SUPER_DIGEST: &str = "DigestAuthenticationProvider.superDigest";
+/// The key of the SASL super user. Further ones have keys such as `superUser.1`.
+const SUPER_USER: &str = "superUser";
 const CREDENTIALS_FILE: &str = "oxkeeper.backup.credentialsFile";
 
 /// The keys whose change needs no restart. The log level belongs to the process, which applies it.
-const RELOADABLE: [&str; 12] = [
+const RELOADABLE: [&str; 13] = [
+    SUPER_USER,
     GUARD,
     "oxkeeper.logLevel",
     WHITELIST,
@@ -96,7 +102,7 @@ impl Reloader {
         let mut outcome = self.reopen_audit_file()?;
 
         outcome.needs_restart = new.changes_since(&self.at_start);
-        outcome.needs_restart.retain(|key| !RELOADABLE.contains(&key.as_str()));
+        outcome.needs_restart.retain(|key| !RELOADABLE.contains(&key.as_str()) && !key.starts_with("superUser."));
         let is_new =
             |it: &&Warning| it.level != Level::Info && !self.at_start.warnings.contains(it);
         outcome.warnings = new.warnings.iter().filter(is_new).map(|it| it.text.clone()).collect();
@@ -104,6 +110,7 @@ impl Reloader {
         let mut config = ServerConfig::clone(&self.inspector.current_config());
         copy_settings(&new.config, &mut config, &mut outcome);
         copy_logins(&new.config.security, &mut config.security, &mut outcome);
+        copy_super_user(&new.config.security, &mut config.security, &mut outcome);
         self.port.reload(&config);
         if self.port.shared.guard.set_mode(guard_mode(&new.config)) {
             outcome.applied.insert(GUARD.to_owned());
@@ -160,6 +167,22 @@ fn copy_settings(new: &ServerConfig, config: &mut ServerConfig, outcome: &mut Ou
             Some(value) => config.properties.insert(name, value.clone()),
             None => config.properties.remove(&name),
         };
+    }
+}
+
+/// Copies the super users that log in with a password or with SASL. A hash that no password can
+/// match would lock the operator out, so it stays among the changes that need a restart.
+fn copy_super_user(new: &SecurityConfig, config: &mut SecurityConfig, outcome: &mut Outcome) {
+    let hash_length = |id: &Id| id.id.split_once(':').map(|(_, hash)| hash.len());
+    let example = digest_identity(config.auth.digest_algorithm, b"user:password");
+    if new.auth.super_digest.as_ref().is_none_or(|id| hash_length(id) == hash_length(&example)) {
+        outcome.needs_restart.remove(SUPER_DIGEST);
+        if set(&mut config.auth.super_digest, new.auth.super_digest.clone()) {
+            outcome.applied.insert(SUPER_DIGEST.to_owned());
+        }
+    }
+    if set(&mut config.super_logins, new.super_logins.clone()) {
+        outcome.applied.insert(SUPER_USER.to_owned());
     }
 }
 

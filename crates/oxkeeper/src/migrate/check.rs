@@ -9,7 +9,7 @@ use oxkeeper_admin::check::{data, disk, settings};
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::migrate::plan::Plan;
 use oxkeeper_admin::migrate::readiness::{self, connect_string, examine_live, features};
-use oxkeeper_admin::migrate::steps;
+use oxkeeper_admin::migrate::{steps, tools};
 use oxkeeper_admin::{Finding, recover};
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
 use oxkeeper_config::ServerConfig;
@@ -147,6 +147,7 @@ fn examine_file(path: &Path) -> (Option<ServerConfig>, Vec<Finding>) {
     findings.extend(found);
     let Some(config) = config else { return (None, findings) };
     findings.extend(features(path));
+    findings.extend(tools::findings(&config));
     let data = &config.data.data_dir;
     match data.is_dir() {
         true => {

@@ -91,10 +91,10 @@ fn identities(running: &Running, request: &Request) -> Result<Vec<Id>, Answer> {
     };
     let words: Vec<&str> = proof.to_str().unwrap_or_default().trim_end().split(' ').collect();
     let from = request.caller.seen_from(&request.headers, running);
-    let settings = &running.port.shared.settings.auth;
     let ids = match words[..] {
         ["digest", proof] => {
-            authenticate(settings, Some("digest"), Some(proof.as_bytes()), &from).ok()
+            let settings = running.port.shared.logins.read();
+            authenticate(&settings, Some("digest"), Some(proof.as_bytes()), &from).ok()
         }
         ["ip"] => Some(vec![from]),
         ["x509"] => {
