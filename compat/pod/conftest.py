@@ -41,12 +41,12 @@ def pytest_terminal_summary(terminalreporter):
 
 @pytest.fixture(scope="session")
 def images(tmp_path_factory):
-    """Both images by name, unpacked."""
+    """The tutorial's and the production image by name, unpacked."""
     found = pods.archives()
     missing = {"tutorial", "production"} - found.keys()
     assert not missing, f"no archive of {missing}; `cargo xtask image NAME` builds one"
     directory = tmp_path_factory.mktemp("images")
-    return {name: pods.Image(archive, directory) for name, archive in found.items()}
+    return {name: pods.Image(found[name], directory) for name in ("tutorial", "production")}
 
 
 @pytest.fixture(scope="module")

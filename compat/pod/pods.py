@@ -83,11 +83,13 @@ class Image:
 
 
 def archives():
-    """Archives by image, "tutorial" and "production": in $OXKEEPER_IMAGES, or in the target directory."""
+    """Archives by image, "tutorial", "compose" and "production": in $OXKEEPER_IMAGES, or in the target directory."""
     target = Path(os.environ.get("CARGO_TARGET_DIR", COMPAT.parent / "target"))
     found = {}
     for path in sorted(Path(os.environ.get("OXKEEPER_IMAGES", target / "images")).glob("oxkeeper-*.tar")):
-        if not path.name.startswith("oxkeeper-operator-"):
+        if path.stem.endswith("-compose"):
+            found["compose"] = path
+        elif not path.name.startswith("oxkeeper-operator-"):
             found["tutorial" if path.stem == "oxkeeper-tutorial" else "production"] = path
     return found
 

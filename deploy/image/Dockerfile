@@ -1,5 +1,6 @@
 # The images of `cargo xtask image`, built with a container engine instead:
 #   docker build -f deploy/image/Dockerfile --target production -t oxkeeper:0.4.0 .
+#   docker build -f deploy/image/Dockerfile --target compose -t oxkeeper:0.4.0-compose .
 #   docker build -f deploy/image/Dockerfile --target tutorial -t oxkeeper:tutorial .
 #   docker build -f deploy/image/Dockerfile --target operator -t oxkeeper-operator:0.4.0 .
 # Files, links, users and modes come from the table `contents`, which the chore reads as well; a test keeps the rest
@@ -49,6 +50,24 @@ ENV PATH=/usr/bin
 USER 1000:1000
 EXPOSE 8080
 CMD ["oxkeeper-operator", "run"]
+
+FROM debian:${DEBIAN}-slim AS compose
+RUN apt-get update && \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+        base-files bash coreutils curl dash findutils gosu grep hostname mawk netcat-openbsd procps sed wget && \
+    rm -rf /var/lib/apt/lists/*
+RUN --mount=type=bind,target=/oxkeeper --mount=type=bind,from=build,source=/out,target=/out \
+    sh /oxkeeper/deploy/image/apply.sh compose /out/oxkeeper / && \
+    dpkg-query -W -f '${Package} ${Version}\n' >/usr/share/oxkeeper/packages.txt
+ENV PATH=/usr/local/bin:/usr/bin:/usr/sbin
+USER 0:0
+VOLUME /data
+VOLUME /datalog
+VOLUME /logs
+VOLUME /var/lib/zookeeper/data
+VOLUME /var/lib/zookeeper/log
+EXPOSE 2181 2888 3888
+CMD ["oxkeeper", "start"]
 
 FROM debian:${DEBIAN}-slim AS tutorial
 RUN apt-get update && \

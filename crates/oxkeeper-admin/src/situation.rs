@@ -247,7 +247,9 @@ fn on_loopback(servers: &[Server]) -> Option<Situation> {
     let names = name_list(&hidden);
     (!servers.iter().any(Server::is_working)).then(|| Situation {
         kind: Kind::NameOnLoopback,
-        summary: format!("No leader was found, and the ports of {names} are open only on loopback."),
+        summary: format!(
+            "No leader was found, and the ports of {names} are open only on loopback."
+        ),
         advice: format!(
             "on {names}, the own host name resolves to a loopback address such as {address}, so \
              the other members cannot connect. {FIX_LOOPBACK}"

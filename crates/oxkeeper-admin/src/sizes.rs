@@ -61,23 +61,16 @@ pub async fn ask(
 }
 
 fn sizes_of(measured: answers::SubtreeSizes, server: &Server) -> Sizes {
-        let answers::SubtreeSizes { path, zxid, znodes, bytes, children, largest } = measured;
-        let size =
-            |answers::ChildSize { name, znodes, bytes }| ChildSize { name, znodes, bytes, is_complete: true };
-        let mut largest: Vec<_> = largest.into_iter().map(size).collect();
-        largest.sort_by_key(|child| Reverse((child.bytes, child.znodes)));
-        let (is_complete, server) = (true, Some(server.name()));
-        let (coverage, problems) = (None, Vec::new());
-        Sizes {
-            path,
-            znodes,
-            bytes,
-            children,
-            largest,
-            is_complete,
-            server,
-            zxid,
-            coverage,
-            problems,
-        }
-    }
+    let answers::SubtreeSizes { path, zxid, znodes, bytes, children, largest } = measured;
+    let size = |answers::ChildSize { name, znodes, bytes }| ChildSize {
+        name,
+        znodes,
+        bytes,
+        is_complete: true,
+    };
+    let mut largest: Vec<_> = largest.into_iter().map(size).collect();
+    largest.sort_by_key(|child| Reverse((child.bytes, child.znodes)));
+    let (is_complete, server) = (true, Some(server.name()));
+    let (coverage, problems) = (None, Vec::new());
+    Sizes { path, znodes, bytes, children, largest, is_complete, server, zxid, coverage, problems }
+}

@@ -154,7 +154,9 @@ pub(crate) fn of_identity(error: &(dyn Error + 'static), secrets: &[String]) -> 
         (Some(Answer { status, .. }), Some((_, rest))) => {
             let reason = one_line(stated_reason(rest), secrets);
             let reason = if reason.is_empty() { reason } else { format!(" ({reason})") };
-            format!("the token service has refused the cloud identity with HTTP status {status}{reason}")
+            format!(
+                "the token service has refused the cloud identity with HTTP status {status}{reason}"
+            )
         }
         _ => root_cause(error, secrets),
     };
@@ -184,7 +186,8 @@ fn stated_reason(answer: &str) -> String {
         _ => body.to_owned(),
     };
     // A service may quote the token that it has refused. A JWT begins with these letters.
-    let words = reason.split_whitespace().map(|word| if word.contains("eyJ") { "***" } else { word });
+    let words =
+        reason.split_whitespace().map(|word| if word.contains("eyJ") { "***" } else { word });
     Vec::from_iter(words).join(" ")
 }
 
@@ -205,8 +208,14 @@ mod tests {
     #[test]
     fn a_token_service_is_quoted_without_secrets() {
         for (answer, reason) in [
-            (r#"400 Bad Request: {"error":"x","error_description":"AADSTS70021: no match"}"#, "(AADSTS70021: no match)"),
-            ("403 Forbidden: <Error><Code>AccessDenied</Code><Message>No role</Message></Error>", "(AccessDenied: No role)"),
+            (
+                r#"400 Bad Request: {"error":"x","error_description":"AADSTS70021: no match"}"#,
+                "(AADSTS70021: no match)",
+            ),
+            (
+                "403 Forbidden: <Error><Code>AccessDenied</Code><Message>No role</Message></Error>",
+                "(AccessDenied: No role)",
+            ),
             ("404 Not Found: eyJhbGc.x.y is not hunter22", "(*** is not ***)"),
             ("502 Bad Gateway: <html>a page</html>", "status 502. Check"),
         ] {

@@ -9,6 +9,7 @@ use std::io;
 use std::io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use oxkeeper_client::Access;
 use oxkeeper_files::text;
@@ -16,6 +17,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::AccessArgs;
 use crate::{Failure, errln};
+
+/// The keys of a context, for the warning about an unknown one.
+const KEYS: &str = "connect, auth, auth_file, tls, ca, cert, key, store-password-file and jaas";
 
 /// A connect string with the credentials and TLS settings for its servers.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -31,6 +35,9 @@ pub struct Context {
     /// TLS and SASL.
     #[serde(flatten)]
     pub access: AccessArgs,
+    /// The keys that this version does not know. They are kept when the file is written.
+    #[serde(flatten)]
+    pub unknown: toml::Table,
 }
 
 impl Context {
@@ -41,7 +48,7 @@ impl Context {
             true => (self.auth, self.auth_file),
             false => (other.auth, other.auth_file),
         };
-        Context { connect: self.connect, auth, auth_file, access: self.access.or(other.access) }
+        Context { auth, auth_file, access: self.access.or(other.access), ..self }
     }
 
     /// Reads the credentials, certificates and keys.
@@ -87,6 +94,9 @@ pub struct ContextFile {
     /// All contexts by name.
     #[serde(default)]
     pub context: BTreeMap<String, Context>,
+    /// The keys that this version does not know. They are kept when the file is written.
+    #[serde(flatten)]
+    pub unknown: toml::Table,
 }
 
 fn path() -> Option<PathBuf> {
@@ -110,7 +120,13 @@ impl ContextFile {
             }
             Err(error) => return Err(about(&error)),
         };
-        let saved = ContextFile::parse(&bytes).map_err(|error| about(&error))?;
+        let mut saved = ContextFile::parse(&bytes).map_err(|error| about(&error))?;
+        let warnings = saved.check_keys();
+        // One command can read the file several times.
+        static WARN: Once = Once::new();
+        WARN.call_once(|| {
+            warnings.iter().for_each(|it| errln!("warning: {}: {it}", path.display()))
+        });
         let has_password = saved.context.values().any(|context| context.auth.is_some());
         let mode = fs::metadata(&path).map_err(|error| about(&error))?.permissions().mode();
         match has_password && mode & 0o077 != 0 {
@@ -132,6 +148,29 @@ impl ContextFile {
                 None => error.message().to_owned(),
             }
         })
+    }
+
+    /// Returns a warning for each unknown key. `auth-file`, the spelling of the flag, is read as
+    /// `auth_file`, because a command would otherwise run without the credentials.
+    fn check_keys(&mut self) -> Vec<String> {
+        let unknown = self.unknown.keys().map(|key| format!("the unknown key {key:?} is ignored"));
+        let mut warnings: Vec<_> = unknown.collect();
+        for (name, context) in &mut self.context {
+            let file = context.unknown.get("auth-file").and_then(toml::Value::as_str);
+            if let Some(file) = file.filter(|_| context.auth_file.is_none()) {
+                context.auth_file = Some(file.into());
+                context.unknown.remove("auth-file");
+                warnings.push(format!(
+                    "the key \"auth-file\" of context {name:?} is read as auth_file. Rename it"
+                ));
+            }
+            warnings.extend(context.unknown.keys().map(|key| {
+                format!(
+                    "the unknown key {key:?} of context {name:?} is ignored. The keys are {KEYS}"
+                )
+            }));
+        }
+        warnings
     }
 
     /// Replaces the file atomically, readable by its owner only.
@@ -221,12 +260,28 @@ mod tests {
         let saved = ContextFile {
             current: Some("x".to_owned()),
             context: [("x".to_owned(), context)].into(),
+            ..ContextFile::default()
         };
         replace(&path, &toml::to_string(&saved).unwrap()).unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         let read: ContextFile = toml::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
         assert_eq!(read.context["x"].connect, "a:1");
         assert_eq!(read.current, saved.current);
+    }
+
+    #[test]
+    fn unknown_keys_get_a_warning_and_are_kept() {
+        let text = "curent = 'a'\n[context.a]\nconnect = 'zk:1'\ntls = false\nca = '/ca'\n\
+                    auth-file = '/secret'\nsasl = true";
+        let mut saved = ContextFile::parse(text.as_bytes()).unwrap();
+        let warnings = saved.check_keys();
+        assert_eq!(warnings.len(), 3, "{warnings:?}");
+        for (warning, key) in warnings.iter().zip(["curent", "auth-file", "sasl"]) {
+            assert!(warning.contains(&format!("key {key:?}")), "{warning}");
+        }
+        assert_eq!(saved.context["a"].auth_file, Some("/secret".into()));
+        let written = toml::to_string(&saved).unwrap();
+        assert_eq!(ContextFile::parse(written.as_bytes()).unwrap().check_keys().len(), 2);
     }
 
     #[test]

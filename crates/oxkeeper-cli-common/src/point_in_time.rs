@@ -142,12 +142,11 @@ fn parse_at<Z: TimeZone>(
     }
 }
 
-/// Returns how many ms ago a time such as `1 hour ago` or `-90s` lies. Returns `None` if the text
-/// is not meant as a relative time.
+/// Returns how many ms ago a time such as `1 hour ago`, `2h` or `-90s` lies. Returns `None` if the
+/// text is not meant as a relative time.
 fn relative(text: &str) -> Option<Result<u64, String>> {
     let Some(span) = text.strip_suffix("ago").or_else(|| text.strip_prefix('-')) else {
-        units::parse_ms(text).ok()?;
-        return Some(Err(format!("this is a duration, not a time. Write \"{text} ago\"")));
+        return units::parse_ms(text).ok().map(Ok);
     };
     Some(units::parse_ms(span).map_err(|error| match error {
         NotADuration::CalendarUnit => {

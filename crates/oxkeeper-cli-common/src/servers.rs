@@ -103,6 +103,7 @@ impl ServersArgs {
             auth: self.auth.as_ref().map(|auth| auth.reveal().to_owned()),
             auth_file: self.auth_file.clone(),
             access: self.access.clone(),
+            ..Context::default()
         }
     }
 

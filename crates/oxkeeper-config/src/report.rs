@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 mod evidence;
 mod guard;
 
-pub use evidence::{Refusals, Wait, Waits, DataFiles, Evidence, Recent, UnreachableVoter, Usage};
+pub use evidence::{DataFiles, Evidence, Recent, Refusals, UnreachableVoter, Usage, Wait, Waits};
 pub use guard::{Guard, GuardLevel, GuardMemory, GuardResource, GuardUser};
 
 /// The four-letter command.

@@ -167,26 +167,26 @@ fn in_largest_unit(ms: u64, fits: impl Fn(u64) -> bool) -> String {
     format!("{}{}", ms / unit_ms, names[0])
 }
 
-/// Formats a size in powers of 1000: `712 B`, `3.4 MB`.
+/// Formats a size: `712 B`, `3.4 MiB`. All output uses powers of 1024, as limits of memory do.
 pub fn size(bytes: u64) -> String {
-    match with_prefix(bytes, 1000.0, 999.95) {
+    match with_prefix(bytes, 1023.95) {
         (_, "") => format!("{bytes} B"),
-        (number, prefix) => format!("{number:.1} {prefix}B"),
+        (number, prefix) => format!("{number:.1} {}iB", prefix.to_uppercase()),
     }
 }
 
-/// Formats a size as one word in powers of 1024: `512`, `61K`, `1.2G`. This form is for text that
+/// Formats a size as one word, in the units of [`size`]: `512`, `61K`, `1.2G`. This form is for text that
 /// programs read too: tables that they split at spaces, and findings in JSON.
 pub fn short_size(bytes: u64) -> String {
-    let (number, prefix) = with_prefix(bytes, 1024.0, 1024.0);
+    let (number, prefix) = with_prefix(bytes, 1024.0);
     let decimals = usize::from(number < 10.0 && !prefix.is_empty());
     format!("{number:.decimals$}{}", prefix.to_uppercase())
 }
 
-/// Divides `bytes` by `base` until the result is below `limit`. Returns it with its prefix.
-fn with_prefix(bytes: u64, base: f64, limit: f64) -> (f64, &'static str) {
+/// Divides `bytes` by 1024 until the result is below `limit`. Returns it with its prefix.
+fn with_prefix(bytes: u64, limit: f64) -> (f64, &'static str) {
     SIZE_PREFIXES.into_iter().fold((bytes as f64, ""), |(number, prefix), next| {
-        if number < limit { (number, prefix) } else { (number / base, next) }
+        if number < limit { (number, prefix) } else { (number / 1024.0, next) }
     })
 }
 
@@ -244,12 +244,12 @@ mod tests {
 
     #[test]
     fn formatted_values_are_short_and_can_be_parsed() {
-        let sizes = [0, 999, 1000, 999_960, 30_000_000_000].map(size);
-        assert_eq!(sizes, ["0 B", "999 B", "1.0 kB", "1.0 MB", "30.0 GB"]);
+        let sizes = [0, 1023, 1024, (1 << 20) - 40, 30 << 30].map(size);
+        assert_eq!(sizes, ["0 B", "1023 B", "1.0 KiB", "1.0 MiB", "30.0 GiB"]);
         assert_eq!([512, 61 << 10, (12 << 30) / 10].map(short_size), ["512", "61K", "1.2G"]);
         let durations = [-1, 59_999, 600_000, 18_000_000, 400_000_000].map(duration);
         assert_eq!(durations, ["0s", "59s", "10m", "5h", "4d"]);
-        assert_eq!(parse_size(&size(3_400_000)), Ok(3_400_000));
+        assert_eq!(parse_size(&size(7 << 19)), Ok(7 << 19));
         assert_eq!(parse_size(&short_size(3 << 29)), Ok(3 << 29));
         for ms in [0, 1500, 90_000, 7 * DAY_MS] {
             assert_eq!(parse_ms(&exact_duration(ms)), Ok(ms));

@@ -25,6 +25,7 @@ mod lease;
 mod metrics;
 mod objects;
 mod ownership;
+mod platform;
 mod run;
 mod tls;
 mod znode;

@@ -17,6 +17,7 @@ use oxkeeper_bench::{journal, load};
 use oxkeeper_cli_common::{Failure, Verdict, errln, help, output, terminal};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
+use self::overview::Listing;
 use crate::{
     backup, bundle, certs, check, console, context, digest, ensemble, errors, events, init, lock,
     locks, log, members, migrate, recover, reload, server_cmd, sessions, settings, shell, sizes,
@@ -130,7 +131,7 @@ struct CliArgs {
 
 /// Returns the whole command line, with the grouped help of the top level.
 fn command() -> clap::Command {
-    overview::add_to(Cli::command())
+    overview::add_to(Cli::command(), Listing::All)
 }
 
 /// Parses the command line and runs it.
@@ -155,7 +156,11 @@ pub fn main() -> ExitCode {
 
 /// Parses the arguments after the program's name. As usual with clap, help is an `Err` too.
 fn parse(program: OsString, mut args: Vec<OsString>) -> Result<Cli, clap::Error> {
+    let mut listing = Listing::Common;
     match &args[..] {
+        [help, all] if (help == "help" || help == "--help") && all == "--all" => {
+            (listing, args) = (Listing::All, vec!["--help".into()]);
+        }
         [shell, rest @ ..] if shell == "shell" => {
             let rest = shell::modernize(rest.to_vec());
             args.splice(1.., rest);
@@ -168,7 +173,7 @@ fn parse(program: OsString, mut args: Vec<OsString>) -> Result<Cli, clap::Error>
     args.insert(0, program);
     // The help is laid out only if there is a message to print, to keep starts fast.
     Cli::try_parse_from(&args).map_err(|message| {
-        let root = help::layout::compact(command(), HELP_WIDTH);
+        let root = help::layout::compact(overview::add_to(Cli::command(), listing), HELP_WIDTH);
         let message = root.try_get_matches_from(&args).err().unwrap_or(message);
         hints::add_to(message, Cli::command(), &args[1..])
     })

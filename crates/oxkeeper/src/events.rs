@@ -8,6 +8,7 @@ use clap::Args;
 use oxkeeper_admin::ensemble::{Ensemble, Inspector, Server};
 use oxkeeper_admin::events::{Event, History};
 use oxkeeper_admin::now_ms;
+use oxkeeper_cli_common::point_in_time::Time;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal, time,
@@ -44,9 +45,9 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct EventsArgs {
-    /// Show only the events of this last period, such as 1h
-    #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
-    since: Option<Duration>,
+    /// Show only the events after this time, such as 1h, "2 hours ago" or "yesterday 14:30"
+    #[arg(long, value_name = "TIME", value_parser = parse_since)]
+    since: Option<i64>,
     /// Keep running, and print new events as they happen
     #[arg(long, short)]
     follow: bool,
@@ -56,10 +57,18 @@ pub struct EventsArgs {
     ask: AskArgs,
 }
 
+/// Parses the value of `--since` into ms since 1970. A number without a unit counts seconds back.
+fn parse_since(text: &str) -> Result<i64, String> {
+    match parse_timeout(text) {
+        Ok(age) => Ok(now_ms() - age.as_millis() as i64),
+        Err(_) => Time::parse(text).map(|time| time.ms),
+    }
+}
+
 /// Runs `oxkeeper events`.
 pub fn run(args: &EventsArgs) -> Result<ExitCode, Failure> {
     let inspector = args.ask.or_auth(super_auth).inspector()?;
-    let start_ms = args.since.map_or(i64::MIN, |since| now_ms() - since.as_millis() as i64);
+    let start_ms = args.since.unwrap_or(i64::MIN);
     block_on(async {
         let activity = Activity::start("Querying the servers");
         let ensemble = listing::members(&inspector).await;

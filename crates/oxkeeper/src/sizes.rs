@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(
             text(&sizes),
             "ZNODES    DATA  PATH\n     7    2.0K  /a\n   >=7  >=2.0K  /b\n\n\
-             / has at least 16 znodes with 4.1 kB of data. The list has 2 of 3 children. The sizes \
+             / has at least 16 znodes with 4.0 KiB of data. The list has 2 of 3 children. The sizes \
              come from a walk of the tree.\n"
         );
     }

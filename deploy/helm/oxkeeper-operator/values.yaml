@@ -29,7 +29,7 @@ resources:
   requests: {cpu: 100m, memory: 64Mi}
   limits: {memory: 256Mi}
 
-# On a platform that assigns user ids, such as OpenShift, set runAsUser and runAsGroup to null.
+# On OpenShift, which assigns the ids itself, the id 1000 is left out.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

@@ -187,6 +187,8 @@ topologySpread:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# runAsUser, runAsGroup and fsGroup of all pods. An id that is not set is 1000, except on OpenShift, which assigns it.
+podSecurityContext: {}
 podAnnotations: {}
 podLabels: {}
 extraEnv: []             # [{name: …, value: …}]

@@ -1,4 +1,5 @@
 # Three servers of ZooKeeper's official image, as many run them: a number from the pod's name, probes by a shell.
+# As in the Kubernetes tutorial, the pods start in order, and only a ready pod has a DNS name.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,7 +7,6 @@ metadata:
   labels: {app: zk}
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true
   selector: {app: zk}
   ports:
   - {name: client, port: 2181}
@@ -31,7 +31,6 @@ metadata:
 spec:
   serviceName: zk-hs
   replicas: 3
-  podManagementPolicy: Parallel
   selector:
     matchLabels: {app: zk}
   template:

@@ -24,7 +24,7 @@ use flate2::Compression;
 use self::payload::Payload;
 pub use self::prerequisites::debian_packages;
 use crate::binary::{self, Kind, Target};
-use crate::image;
+use crate::image::{self, Image};
 use crate::notices::Notices;
 use crate::tools::{self, Outcome, VERSION, command, output, root, target_dir};
 
@@ -48,6 +48,8 @@ enum Artifact {
     Image,
     /// The production image with Kerberos
     KerberosImage,
+    /// The image for Compose files, with a shell and tools
+    ComposeImage,
     /// The Helm chart
     Chart,
     /// The third-party licenses and the SBOM of the static executable, without building it
@@ -66,15 +68,27 @@ impl Artifact {
     /// The build of the executable that the artifact contains.
     fn kind(self) -> Option<Kind> {
         match self {
-            Artifact::Tarball | Artifact::Rpm | Artifact::Wheel | Artifact::Image => {
-                Some(Kind::Static)
-            }
+            Artifact::Tarball
+            | Artifact::Rpm
+            | Artifact::Wheel
+            | Artifact::Image
+            | Artifact::ComposeImage => Some(Kind::Static),
             Artifact::Deb | Artifact::KerberosImage => Some(Kind::Kerberos),
             Artifact::OperatorTarball | Artifact::OperatorImage => Some(Kind::Operator),
             Artifact::Chart
             | Artifact::Notices
             | Artifact::OperatorChart
             | Artifact::OperatorNotices => None,
+        }
+    }
+
+    /// The image that the artifact is, if it is one.
+    fn image(self) -> Option<Image> {
+        match self {
+            Artifact::Image | Artifact::KerberosImage => Some(Image::Production),
+            Artifact::ComposeImage => Some(Image::Compose),
+            Artifact::OperatorImage => Some(Image::Operator),
+            _ => None,
         }
     }
 }
@@ -143,10 +157,10 @@ pub fn run(args: &DistArgs) -> Outcome {
         write_for_target(args, artifacts, *target, &out)?;
     }
     for artifact in artifacts {
+        if let Some((image, kind)) = artifact.image().zip(artifact.kind()) {
+            multiarch::write(&out, image, kind)?;
+        }
         match artifact {
-            Artifact::Image => multiarch::write(&out, Kind::Static)?,
-            Artifact::KerberosImage => multiarch::write(&out, Kind::Kerberos)?,
-            Artifact::OperatorImage => multiarch::write(&out, Kind::Operator)?,
             Artifact::Chart => write_chart(&out, Kind::Static)?,
             Artifact::OperatorChart => write_chart(&out, Kind::Operator)?,
             _ => {}
@@ -179,8 +193,9 @@ fn write_for_target(
                 Artifact::Wheel => wheel::build(&payload)?,
                 Artifact::OperatorTarball => tarball::operator(&payload)?,
                 _ => {
-                    let archive = image::released(&payload.unstripped, kind, target)?;
-                    let name = image_name(kind, target.machine());
+                    let image = artifact.image().ok_or("this artifact has no executable")?;
+                    let archive = image::released(image, &payload.unstripped, kind, target)?;
+                    let name = image_name(image, kind, target.machine());
                     (name, tools::gzip(&archive, Compression::default())?)
                 }
             };
@@ -240,8 +255,8 @@ fn stem(kind: Kind, machine: &str) -> String {
     format!("{}-{VERSION}{}-linux-{machine}", kind.program(), kind.suffix())
 }
 
-fn image_name(kind: Kind, machine: &str) -> String {
-    format!("{}.image.tar.gz", stem(kind, machine))
+fn image_name(image: Image, kind: Kind, machine: &str) -> String {
+    format!("{}{}.image.tar.gz", stem(kind, machine), image.suffix())
 }
 
 fn write_notices(out: &Path, stem: &str, notices: &Notices) -> Outcome {

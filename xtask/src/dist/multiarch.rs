@@ -10,19 +10,19 @@ use flate2::read::GzDecoder;
 
 use super::image_name;
 use crate::binary::{Kind, Target};
-use crate::image;
+use crate::image::{self, Image};
 use crate::tools::{self, Outcome};
 
-/// Writes the archive with an image index, if `out` has this kind's image for every processor.
-pub fn write(out: &Path, kind: Kind) -> Outcome {
-    let name = image_name(kind, "multiarch");
+/// Writes the archive with an image index, if `out` has this image for every processor.
+pub fn write(out: &Path, image: Image, kind: Kind) -> Outcome {
+    let name = image_name(image, kind, "multiarch");
     // The index of an earlier run must not outlive its images.
     if out.join(&name).exists() {
         fs::remove_file(out.join(&name))?;
     }
     let mut images = Vec::new();
     for target in Target::value_variants() {
-        let path = out.join(image_name(kind, target.machine()));
+        let path = out.join(image_name(image, kind, target.machine()));
         if !path.exists() {
             println!("To get {name}, also build with `--target {}`.", target.architecture());
             return Ok(());

@@ -13,6 +13,8 @@ pub enum Image {
     Tutorial,
     /// The binary alone
     Production,
+    /// With a shell, and the tools and script paths of the images that Compose files name
+    Compose,
     /// The Kubernetes operator
     Operator,
 }
@@ -23,8 +25,14 @@ impl Image {
         match self {
             Image::Tutorial => "tutorial",
             Image::Production => "production",
+            Image::Compose => "compose",
             Image::Operator => "operator",
         }
+    }
+
+    /// The suffix of its tag and of its file in a release.
+    pub fn suffix(self) -> &'static str {
+        if self == Image::Compose { "-compose" } else { "" }
     }
 }
 
@@ -84,11 +92,15 @@ impl Contents {
             let words: Vec<&str> = line.split_whitespace().collect();
             let Some((&images, words)) = words.split_first() else { continue };
             match images {
-                "both" | "tutorial" | "production" | "operator" => {}
+                "both" | "tutorial" | "production" | "compose" | "operator" => {}
                 _ if images.starts_with('#') => continue,
                 _ => return Err(Failure(format!("line {}: no image {images:?}", index + 1))),
             }
-            let mine = (images == "both" && image != Image::Operator) || images == image.word();
+            let mine = match images {
+                "both" => image != Image::Operator,
+                "production" => matches!(image, Image::Production | Image::Compose),
+                _ => images == image.word(),
+            };
             let parsed = contents.line(words, mine);
             parsed.ok_or_else(|| Failure(format!("line {}: cannot be read", index + 1)))?;
         }
@@ -175,7 +187,8 @@ mod tests {
     use super::*;
     use crate::image::{deploy, table};
 
-    const IMAGES: [Image; 3] = [Image::Tutorial, Image::Production, Image::Operator];
+    const IMAGES: [Image; 4] =
+        [Image::Tutorial, Image::Production, Image::Compose, Image::Operator];
 
     /// The instructions of one target of the Dockerfile, a continued line as one.
     fn dockerfile(image: Image) -> Vec<(String, String)> {
@@ -220,12 +233,14 @@ mod tests {
 
     #[test]
     fn the_dockerfile_installs_the_packages_of_the_table() {
-        let contents = Contents::read(&table(), Image::Tutorial).unwrap();
-        let runs = of(&dockerfile(Image::Tutorial), "RUN");
-        let install = runs.iter().find(|run| run.contains("apt-get install")).unwrap();
-        let (_, rest) = install.split_once("--no-install-recommends").unwrap();
-        let packages: Vec<&str> = rest.split("&&").next().unwrap().split_whitespace().collect();
-        assert_eq!(packages, contents.packages);
+        for image in [Image::Tutorial, Image::Compose] {
+            let contents = Contents::read(&table(), image).unwrap();
+            let runs = of(&dockerfile(image), "RUN");
+            let install = runs.iter().find(|run| run.contains("apt-get install")).unwrap();
+            let (_, rest) = install.split_once("--no-install-recommends").unwrap();
+            let packages: Vec<&str> = rest.split("&&").next().unwrap().split_whitespace().collect();
+            assert_eq!(packages, contents.packages);
+        }
     }
 
     #[test]
@@ -281,7 +296,7 @@ mod tests {
     #[test]
     fn the_server_and_the_operator_never_share_an_image() {
         for (image, program) in
-            IMAGES.into_iter().zip(["oxkeeper", "oxkeeper", "oxkeeper-operator"])
+            IMAGES.into_iter().zip(["oxkeeper", "oxkeeper", "oxkeeper", "oxkeeper-operator"])
         {
             let mut entries = Contents::read(&table(), image).unwrap().entries;
             entries.retain(|entry| entry.kind == Kind::Binary);

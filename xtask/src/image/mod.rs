@@ -80,21 +80,21 @@ pub fn run(args: &ImageArgs) -> Outcome {
     inputs.write(args.image, &directory, true)
 }
 
-/// Builds both images and the tarball around a static server, where the tests look for them.
+/// Builds the images of the server and the tarball around a static server, where the tests look for them.
 pub fn build_for_tests(server: &Path) -> Outcome {
     let target = Target::host()?;
     binary::check(server, Kind::Static, target)?;
     // Unoptimized code has many symbols, and the tests would copy them into every container.
     let inputs = Inputs::new(server, Kind::Static, target, "--strip-all")?;
-    inputs.write(Image::Production, &images(), false)?;
-    inputs.write(Image::Tutorial, &images(), false)?;
+    for image in [Image::Production, Image::Tutorial, Image::Compose] {
+        inputs.write(image, &images(), false)?;
+    }
     crate::dist::build_for_tests(server)
 }
 
-/// Returns the archive of the image that a release has for this executable.
-pub fn released(executable: &Path, kind: Kind, target: Target) -> Outcome<Vec<u8>> {
+/// Returns the archive of an image of a release.
+pub fn released(image: Image, executable: &Path, kind: Kind, target: Target) -> Outcome<Vec<u8>> {
     let inputs = Inputs::new(executable, kind, target, KEEP_FUNCTION_NAMES)?;
-    let image = if kind == Kind::Operator { Image::Operator } else { Image::Production };
     Ok(inputs.archive(image, false)?.bytes)
 }
 
@@ -133,7 +133,7 @@ impl Inputs {
 
     fn tag(&self, image: Image) -> String {
         let tag = if image == Image::Tutorial { "tutorial" } else { VERSION };
-        format!("{tag}{}", self.kind.suffix())
+        format!("{tag}{}{}", self.kind.suffix(), image.suffix())
     }
 
     fn write(&self, image: Image, directory: &Path, describe: bool) -> Outcome {

@@ -125,7 +125,7 @@ fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Ou
             rust::doctests().run(report);
             job::run_all(background.map(Job::in_background).collect(), 1, report);
         });
-        report.step(Stage::Image, "both images", || image::build_for_tests(&rust::server()));
+        report.step(Stage::Image, "the images", || image::build_for_tests(&rust::server()));
         let mut jobs = Vec::new();
         if report.may_run(Stage::Test) || report.may_run(Stage::Java) {
             jobs = rust::tests(binaries, suites.left_out, whole)?;

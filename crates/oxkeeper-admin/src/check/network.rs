@@ -171,13 +171,15 @@ async fn own_name(quorum: &QuorumConfig, own: &ServerSpec, limit: Duration) -> V
         let servers = quorum.members.committed().servers.values();
         let peers = Vec::from_iter(servers.flat_map(ServerSpec::election_addresses));
         if !quorum.listen_on_all
-            && let Ok(Some(ip)) = timeout(limit, oxkeeper_names::hidden_on_loopback(&address, &peers)).await
+            && let Ok(Some(ip)) =
+                timeout(limit, oxkeeper_names::hidden_on_loopback(&address, &peers)).await
         {
             let what = format!(
                 "this server's host name {host} resolves to the loopback address {ip}, so the other \
                  members cannot connect to it"
             );
-            let remedy = "remove the name from that line of /etc/hosts, or set quorumListenOnAllIPs=true";
+            let remedy =
+                "remove the name from that line of /etc/hosts, or set quorumListenOnAllIPs=true";
             found.push(Finding::problem("names", what, remedy));
         }
     }

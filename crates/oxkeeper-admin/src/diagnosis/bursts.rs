@@ -9,8 +9,8 @@ use oxkeeper_host::units::{duration, grouped};
 use crate::answers::Mode;
 use crate::ensemble::Server;
 use crate::problem::thresholds::{
-    BURST_PAUSE_MS, ELECTIONS, EXPIRED_SESSIONS, FAILED_REQUESTS, NEWER_CLIENTS, REFUSED_CONNECTIONS, RESTARTS,
-    ROUTINE_PERCENT,
+    BURST_PAUSE_MS, ELECTIONS, EXPIRED_SESSIONS, FAILED_REQUESTS, NEWER_CLIENTS,
+    REFUSED_CONNECTIONS, RESTARTS, ROUTINE_PERCENT,
 };
 use crate::problem::{Kind, Problem, Severity};
 use crate::report::Recent;

@@ -41,7 +41,8 @@ fn clocks(servers: &[Server]) -> Vec<Problem> {
     let median = if lower.unsigned_abs() < upper.unsigned_abs() { lower } else { upper };
     let describe = |ms: i64| {
         let direction = if ms > 0 { "ahead of" } else { "behind" };
-        (ms.unsigned_abs() > CLOCK_SKEW_MS).then(|| format!("{} {direction}", duration(ms.unsigned_abs())))
+        (ms.unsigned_abs() > CLOCK_SKEW_MS)
+            .then(|| format!("{} {direction}", duration(ms.unsigned_abs())))
     };
     let mut found = Vec::new();
     let others = if all.len() == 2 { "that of this host" } else { "the others" };

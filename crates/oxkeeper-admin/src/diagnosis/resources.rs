@@ -7,7 +7,8 @@ use super::waits;
 use crate::ensemble::Server;
 use crate::problem::thresholds::{
     DISK_AMPLE_BYTES, DISK_AMPLE_PERCENT, DISK_FULL_BYTES, DISK_FULL_PERCENT, DISK_LOW_PERCENT,
-    FREE_INODES, MEMORY_PERCENT, MIN_FSYNCS, MIN_FSYNCS_FOR_P99, SLOW_FSYNC_MS, STALLED_DISK_S, VERY_SLOW_FSYNC_MS,
+    FREE_INODES, MEMORY_PERCENT, MIN_FSYNCS, MIN_FSYNCS_FOR_P99, SLOW_FSYNC_MS, STALLED_DISK_S,
+    VERY_SLOW_FSYNC_MS,
 };
 use crate::problem::{Kind, Problem, Severity};
 use crate::report::Usage;
@@ -170,16 +171,20 @@ fn stalled_disk(server: &Server) -> Option<Problem> {
 pub(super) fn slow_disk(server: &Server) -> Option<Problem> {
     let Tracked { fsyncs, mean_fsync_ms: recent, .. } = server.tracked;
     let slow_now = recent.filter(|ms| {
-        *ms > SLOW_FSYNC_MS && (fsyncs >= MIN_FSYNCS || *ms >= VERY_SLOW_FSYNC_MS && had_slow_fsyncs(server))
+        *ms > SLOW_FSYNC_MS
+            && (fsyncs >= MIN_FSYNCS || *ms >= VERY_SLOW_FSYNC_MS && had_slow_fsyncs(server))
     });
     let p99 = fsync_p99(server).filter(|ms| SLOW_FSYNC_MS < *ms && had_slow_fsyncs(server));
     let (finding, is_urgent) = match (slow_now, waits::of_disk(server), p99) {
         (Some(_), _, Some(p99)) => (format!("is slow: the p99 fsync latency is {p99:.0} ms"), true),
         (Some(ms), ..) => (format!("is slow: an fsync now takes {ms:.0} ms on average"), true),
-        (None, Some((waits, true)), _) if fsyncs < MIN_FSYNCS => (format!("is slow: {waits}"), true),
+        (None, Some((waits, true)), _) if fsyncs < MIN_FSYNCS => {
+            (format!("is slow: {waits}"), true)
+        }
         (None, Some((waits, _)), _) => (format!("has been slow: {waits}"), false),
         (None, None, Some(p99)) => {
-            let mean = recent.map(|ms| format!(", and the recent mean {ms:.0} ms")).unwrap_or_default();
+            let mean =
+                recent.map(|ms| format!(", and the recent mean {ms:.0} ms")).unwrap_or_default();
             (format!("has been slow: the p99 fsync latency is {p99:.0} ms{mean}"), false)
         }
         (None, None, None) => return None,

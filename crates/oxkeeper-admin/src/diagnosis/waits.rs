@@ -52,7 +52,11 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
 /// Describes the slow fsyncs of the last minute, and says whether they go on.
 pub(super) fn of_disk(server: &Server) -> Option<(String, bool)> {
     let Waited { count: fsyncs, ms, is_ongoing } = Waited::of(server.evidence()?.waits?.disk)?;
-    let text = format!("{} in the last minute took {} in total", count(fsyncs, "slow fsync"), duration(ms));
+    let text = format!(
+        "{} in the last minute took {} in total",
+        count(fsyncs, "slow fsync"),
+        duration(ms)
+    );
     Some((text, is_ongoing))
 }
 

@@ -85,7 +85,11 @@ impl Inspector {
         }
     }
 
-    async fn send_own<T>(&self, server: &Server, command: &Request<T>) -> Result<Answer, QueryError> {
+    async fn send_own<T>(
+        &self,
+        server: &Server,
+        command: &Request<T>,
+    ) -> Result<Answer, QueryError> {
         let (name, text) = (command.query.name, command.to_string());
         if let Some(admin) = &server.admin {
             let answer = match command.needs_super_user {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use oxkeeper_common::queries::LOCKS;
 use oxkeeper_client::{Client, Error};
+use oxkeeper_common::queries::LOCKS;
 use oxkeeper_live_tree::paced::{Limits, Znode, walk};
 use oxkeeper_live_tree::path::{contains, join, parent};
 use oxkeeper_state::locks::{Listed, Listing, Summary, Tally, names};
@@ -15,9 +15,7 @@ use tokio::time::timeout;
 use super::read::name;
 use super::{Rank, Recipe, counter_problem};
 use crate::answers::Dump;
-use crate::ensemble::{
-    DUMP, Inspector, QueryError, Server, Unreachable, followers_first,
-};
+use crate::ensemble::{DUMP, Inspector, QueryError, Server, Unreachable, followers_first};
 use crate::problems::Problems;
 
 /// How long a server may take for its search.

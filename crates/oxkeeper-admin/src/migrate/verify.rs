@@ -231,8 +231,10 @@ fn unreadable(compared: &Compared) -> Option<Finding> {
 fn judge(compared: &Compared, names: &[String]) -> Finding {
     /// Paths that are named.
     const SHOWN: usize = 10;
-    let mut what =
-        format!("{} read from each serving member", plain_count(compared.znodes - compared.hidden, "znode"));
+    let mut what = format!(
+        "{} read from each serving member",
+        plain_count(compared.znodes - compared.hidden, "znode")
+    );
     if !compared.busy.is_empty() {
         what += &format!("; {} changed too fast to be compared", compared.busy.len());
     }

@@ -81,7 +81,12 @@ impl Group {
         let line = |(index, (text, subjects)): (usize, &(&str, Vec<&str>))| {
             let repeated = advice.filter(|_| index > 0).and_then(|it| text.strip_suffix(it));
             let is_verb = text.starts_with("is ") && subjects.len() == 1;
-            format!("{}{} {}", list(subjects), if is_verb { "" } else { ":" }, repeated.unwrap_or(text))
+            format!(
+                "{}{} {}",
+                list(subjects),
+                if is_verb { "" } else { ":" },
+                repeated.unwrap_or(text)
+            )
         };
         texts.iter().enumerate().map(line).collect()
     }

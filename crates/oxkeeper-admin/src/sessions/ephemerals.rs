@@ -98,13 +98,16 @@ async fn in_pages(
     let (mut sessions, mut next) = (BTreeMap::new(), None);
     let command = SESSION_PAGE.request();
     pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
-        let owner = Owner { timeout_ms: Some(row.timeout_ms.into()), count: row.ephemerals, paths: Vec::new() };
+        let owner = Owner {
+            timeout_ms: Some(row.timeout_ms.into()),
+            count: row.ephemerals,
+            paths: Vec::new(),
+        };
         sessions.insert(id, owner);
     })
     .await?;
     if wanted.ephemerals == Detail::List {
-        let (command, range) =
-            (EPHEMERAL_PAGE.request(), wanted.range(&wanted.from.ephemerals));
+        let (command, range) = (EPHEMERAL_PAGE.request(), wanted.range(&wanted.from.ephemerals));
         next = pages::list(inspector, server, command, (wanted, range), |id, row| {
             sessions.entry(id).or_default().paths.push(row.path);
         })

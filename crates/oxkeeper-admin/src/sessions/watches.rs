@@ -133,9 +133,13 @@ async fn at_once(
         }
         Ok(answer) => {
             let cut_off = answer.truncated.then(|| cut_off(answer.watches.len(), answer.total));
-            let watches = answer.watches.into_iter().filter_map(|FoundWatch { path, session, kind }| {
-                Some((session_id(&session)?, Watch { path: path.to_string(), kind: Some(kind.into()) }))
-            });
+            let watches =
+                answer.watches.into_iter().filter_map(|FoundWatch { path, session, kind }| {
+                    Some((
+                        session_id(&session)?,
+                        Watch { path: path.to_string(), kind: Some(kind.into()) },
+                    ))
+                });
             return Ok(List { watches: watches.collect(), cut_off, ..List::default() });
         }
         Err(reason) => reason.to_string(),

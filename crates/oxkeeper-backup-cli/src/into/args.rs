@@ -112,6 +112,7 @@ impl IntoArgs {
             auth: self.auth.as_ref().map(|auth| auth.0.clone()),
             auth_file: self.auth_file.clone(),
             access: self.access.clone(),
+            ..Context::default()
         };
         if let Ok(saved) = context::find(into) {
             chosen = Context { connect: saved.connect.clone(), ..chosen }.or(saved);

@@ -51,6 +51,7 @@ fn relative_times_and_fractions_are_exact() {
         ("1 hour ago", "2026-11-23T15:37:05.250Z"),
         ("an hour ago", "2026-11-23T15:37:05.250Z"),
         ("1h30m ago", "2026-11-23T15:07:05.250Z"),
+        ("90m", "2026-11-23T15:07:05.250Z"),
         ("1.5 hours ago", "2026-11-23T15:07:05.250Z"),
         ("1 hour and 30 minutes ago", "2026-11-23T15:07:05.250Z"),
         ("-90s", "2026-11-23T16:35:35.250Z"),
@@ -79,7 +80,6 @@ fn ambiguous_times_are_refused_with_candidates_that_are_accepted() {
         ("1795440600", &["@1795440600"]),
         ("1795440600250", &["@1795440600.250"]),
         ("@1795440600250", &["@1795440600.250"]),
-        ("90m", &["90m ago"]),
     ] {
         let message = parse(text).unwrap_err();
         for candidate in candidates {

@@ -27,6 +27,9 @@ pub struct Cluster {
     pub adopted_revision: Option<String>,
     /// The DNS domain that the operator has detected, or an empty string. The spec overrides it.
     pub detected_domain: String,
+    /// Whether the platform assigns the user and group ids of pods, as OpenShift does. The default
+    /// ids of the spec are then left out.
+    pub has_assigned_ids: bool,
     /// Whether a live pod or template lacks a label of `render::Names::member_labels`.
     pub has_unlabeled_member: bool,
     /// The spec, with all defaults.
@@ -50,6 +53,7 @@ impl Cluster {
             adopted_revision: text(&metadata["annotations"][ADOPTED_REVISION]),
             spec: read_spec(&object["spec"])?,
             detected_domain: String::new(),
+            has_assigned_ids: false,
             has_unlabeled_member: false,
         })
     }

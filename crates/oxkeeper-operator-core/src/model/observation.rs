@@ -21,6 +21,8 @@ pub struct Observation {
     pub unrelated_pod: Option<String>,
     /// Why a Service does not lead to the members, if one does not.
     pub services: Option<Check>,
+    /// Whether the Service that `services` names is the one for clients, and leads to no member.
+    pub is_client_service_empty: bool,
     /// The state of the certificate, if the spec asks for TLS.
     pub certificate: Option<Check>,
     /// The state of the backup, if the spec asks for one.
@@ -155,6 +157,9 @@ pub struct Pod {
     /// Since when the condition `ContainersReady` has not been true. On a node that has stopped
     /// reporting, both this and `ready_since` are `None`, and the server may still be running.
     pub unready_since: Option<Seconds>,
+    /// The other container or the readiness gate that keeps the pod from being ready, although the
+    /// server's container is ready. The text completes "because …".
+    pub unready_cause: Option<String>,
     /// The server's answer on its client port, or why there was none.
     pub answer: Result<Answer, String>,
 }

@@ -1,7 +1,7 @@
-//! The condition `Available`: whether the ensemble serves, and if not, what would bring it back.
+//! The condition `Available`: whether clients can connect, and if not, what would bring it back.
 
 use super::founding;
-use super::view::View;
+use super::view::{STUCK_TIME, View};
 use crate::api::BackupStatus;
 use crate::model::{Check, Pod, Search, Timeline};
 
@@ -32,7 +32,8 @@ pub fn check(view: &View<'_>, backup: Option<&BackupStatus>) -> Check {
         return Check::fail("EnsembleChanged", message);
     }
     if let Some(leader) = view.leader {
-        return Check::pass("QuorumServing", format!("{} leads a quorum.", leader.identity.name));
+        let message = format!("{} leads a quorum.", leader.identity.name);
+        return closed_service(view).unwrap_or(Check::pass("QuorumServing", message));
     }
     // Pods stay ready through an ordinary change of the leader, which is no outage.
     let may_serve = |pod: &Pod| pod.is_serving() || pod.ready_since.is_some();
@@ -80,6 +81,26 @@ pub fn check(view: &View<'_>, backup: Option<&BackupStatus>) -> Check {
     } else {
         Check::fail("NoQuorum", format!("The members have no quorum. {}", view.main_problem()))
     }
+}
+
+/// Says why the Service sends no client to an ensemble that serves, if that is so.
+fn closed_service(view: &View<'_>) -> Option<Check> {
+    if view.seen.pods.iter().any(|pod| pod.ready_since.is_some()) {
+        return view.seen.services.clone().filter(|_| view.seen.is_client_service_empty);
+    }
+    let blocked = view.member_pods().find(|pod| pod.unready_cause.is_some());
+    // The probes of a new quorum succeed a few seconds after the operator has seen it.
+    let is_early = |pod: &Pod| pod.unready_since.is_some() && !view.is_unready_for(pod, STUCK_TIME);
+    let reason = match blocked.is_none() && view.member_pods().any(is_early) {
+        true => STARTING,
+        false => "NoReadyPod",
+    };
+    let problem = blocked.and_then(|pod| view.problem(pod.ordinal));
+    let problem = problem.unwrap_or_else(|| view.main_problem());
+    let message = format!(
+        "The members have a quorum, but no pod is ready, so the Service is empty. {problem}"
+    );
+    Some(Check::fail(reason, message))
 }
 
 /// Says what the search for an earlier ensemble waits for, unless the members have shown enough.

@@ -95,7 +95,9 @@ pub fn status(
         &previous.conditions,
         now,
     ));
-    let serving = view.member_pods().filter(|pod| view.serves(pod) && !pod.is_deleting).count();
+    let takes_clients =
+        |pod: &&Pod| view.serves(pod) && !pod.is_deleting && pod.unready_cause.is_none();
+    let serving = view.member_pods().filter(takes_clients).count();
     let others = seen.pods.iter().map(|pod| pod.ordinal).filter(|it| !view.members().contains(it));
     ClusterStatus {
         observed_generation: goal.generation,

@@ -191,6 +191,10 @@ impl<'a> View<'a> {
             format!("{name} has no data, and waits for a leader. See `kubectl logs {name}`.")
         } else if !pod.is_serving() {
             format!("{name} has not synchronized with a leader. See `kubectl logs {name}`.")
+        } else if let Some(cause) = &pod.unready_cause {
+            format!(
+                "{name} serves, but gets no clients, because {cause}. See `kubectl describe pod {name}`."
+            )
         } else if pod.ready_since.is_none() {
             format!("{name} serves, but is not ready yet. See `kubectl describe pod {name}`.")
         } else {

@@ -27,6 +27,7 @@ pub fn pod(cluster: &Cluster, object: &Value) -> Option<Pod> {
         stopped: stopped(object),
         ready_since: (ready["status"] == "True").then(|| since(ready)),
         unready_since: (containers["status"] != "True").then(|| since(containers)),
+        unready_cause: unready_cause(object).filter(|_| ready["status"] != "True"),
         answer: Err("the server has not been asked".to_owned()),
     })
 }
@@ -96,6 +97,22 @@ fn stopped(pod: &Value) -> Option<String> {
         Some(init) => format!("init container {}: {}", text(&init["name"]), container_state(init)),
         None => server.map_or_else(|| "Pending".to_owned(), container_state),
     })
+}
+
+/// Returns what else is not ready, if the server's container is.
+fn unready_cause(pod: &Value) -> Option<String> {
+    let status = &pod["status"];
+    find(&status["containerStatuses"], "name", text(&server(pod)["name"]))
+        .filter(|server| server["ready"] == true)?;
+    let lists = ["initContainerStatuses", "containerStatuses"].map(|list| items(&status[list]));
+    if let Some(other) = lists.into_iter().flatten().find(|it| it["ready"] != true) {
+        let (name, state) = (text(&other["name"]), container_state(other));
+        return Some(format!("its container {name} is not ready ({state})"));
+    }
+    let mut gates =
+        items(&pod["spec"]["readinessGates"]).iter().map(|it| text(&it["conditionType"]));
+    let gate = gates.find(|gate| condition(pod, gate)["status"] != "True")?;
+    Some(format!("its readiness gate {gate} is not true"))
 }
 
 fn container_state(container: &Value) -> String {

@@ -39,6 +39,19 @@ fn a_rendered_shape_is_read_back() {
 }
 
 #[test]
+fn a_sidecar_is_blamed_only_while_the_server_is_ready() {
+    let cause = |is_server_ready: bool| {
+        let containers = json!([
+            {"name": "proxy", "ready": false, "state": {"running": {}}},
+            {"name": SERVER_CONTAINER, "ready": is_server_ready, "state": {"running": {}}},
+        ]);
+        pod_with(json!({"containerStatuses": containers})).unready_cause
+    };
+    assert_eq!(cause(true).unwrap(), "its container proxy is not ready (Running)");
+    assert_eq!(cause(false), None);
+}
+
+#[test]
 fn differences_from_the_spec_are_classified() {
     let original = cluster(json!({}));
     let set = render::stateful_set(&original, &shape(&original));

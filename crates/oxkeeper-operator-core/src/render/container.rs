@@ -7,6 +7,9 @@ use serde_json::{Value, json};
 use super::{MEMBERS_KEY, PASSWORD_KEY, Renderer};
 use crate::json::{compact, merged, unquoted};
 
+/// The user and group id of the image, and the default of the ids in `spec.layout`.
+const IMAGE_ID: u32 = 1000;
+
 const MEMBERS_VOLUME: &str = "oxkeeper-members";
 const MEMBERS_DIR: &str = "/etc/oxkeeper-members";
 
@@ -107,6 +110,7 @@ impl Renderer<'_> {
     pub(super) fn pod_spec(&self, fields: Value) -> Value {
         let layout = &self.spec.layout;
         let secrets = self.spec.image.pull_secrets.iter().map(|name| json!({"name": name}));
+        let id = |id: u32| Some(id).filter(|id| !self.cluster.has_assigned_ids || *id != IMAGE_ID);
         let common = json!({
             "serviceAccountName": self.names.service_account,
             "automountServiceAccountToken": false,
@@ -114,9 +118,9 @@ impl Renderer<'_> {
             "imagePullSecrets": secrets.collect::<Value>(),
             "securityContext": {
                 "runAsNonRoot": layout.run_as_user != 0,
-                "runAsUser": layout.run_as_user,
-                "runAsGroup": layout.run_as_group,
-                "fsGroup": layout.fs_group,
+                "runAsUser": id(layout.run_as_user),
+                "runAsGroup": id(layout.run_as_group),
+                "fsGroup": id(layout.fs_group),
                 "fsGroupChangePolicy": "OnRootMismatch",
                 "seccompProfile": {"type": "RuntimeDefault"},
             },

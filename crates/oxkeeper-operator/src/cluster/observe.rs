@@ -71,7 +71,14 @@ impl Worker {
         cluster.detected_domain = crate::domain::detect();
         pass.tasks = self.open_tasks().await?;
         seen.tasks = self.parse_tasks(&pass.tasks).await?;
-        if let Some(set) = self.objects.get(STATEFUL_SET, &cluster.name).await? {
+        let set = self.objects.get(STATEFUL_SET, &cluster.name).await?;
+        // An ensemble that has served with fixed ids has a policy that allows them, and keeps them.
+        let has_served = seen.record.as_ref().is_some_and(|record| record.ensemble_id.is_some());
+        let user =
+            set.as_ref().and_then(|it| it.pointer("/spec/template/spec/securityContext/runAsUser"));
+        cluster.has_assigned_ids = !(has_served && user.is_some())
+            && crate::platform::assigns_ids(&self.objects.client).await?;
+        if let Some(set) = set {
             seen.set = Some(self.examine_set(cluster, &set).await?);
             pass.set = set;
         }

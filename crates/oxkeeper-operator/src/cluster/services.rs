@@ -15,12 +15,12 @@ const SLICE: Kind = Kind("discovery.k8s.io/v1", "EndpointSlice");
 /// The time that Kubernetes gets to list a ready pod among the endpoints.
 const PUBLISHING_TIME: Seconds = 15;
 
-/// Returns a failed check if a Service leads to no member, or to another pod. `pods` has the order
-/// of `seen.pods`.
+/// Returns a failed check if a Service leads to no member, or to another pod, and notes in `seen` if
+/// clients cannot connect. `pods` has the order of `seen.pods`.
 pub async fn check(
     objects: &Objects,
     cluster: &Cluster,
-    seen: &Observation,
+    seen: &mut Observation,
     pods: &[Value],
     now: Seconds,
 ) -> Option<Check> {
@@ -31,12 +31,13 @@ pub async fn check(
         return None;
     }
     let names = Names::of(cluster);
-    for name in [names.client_service, names.headless_service] {
-        if leads_to(objects, &name, pods, cluster.spec.ports.client).await.is_ok_and(|it| !it) {
+    for name in [&names.client_service, &names.headless_service] {
+        if leads_to(objects, name, pods, cluster.spec.ports.client).await.is_ok_and(|it| !it) {
             let message = format!(
                 "The Service {name} leads to no member, although some are ready. If this lasts, run \
                  `kubectl describe service {name}`, and check whether another tool changes it."
             );
+            seen.is_client_service_empty = *name == names.client_service;
             return Some(Check::fail("NoEndpoints", message));
         }
     }

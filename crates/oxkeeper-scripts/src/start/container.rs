@@ -20,7 +20,9 @@ use super::detect::{Container, Kind, OWN_CONFIG};
 use super::files::{self, Kept};
 use super::identity::Host;
 use super::variables::Variables;
-use super::{CONFIG, DATA_DIR, bitnami, command, confluent, data, fallbacks, official, supervised};
+use super::{
+    CONFIG, DATA_DIR, bitnami, command, compose, confluent, data, fallbacks, official, supervised,
+};
 use crate::control;
 use crate::fatal::fatal;
 use crate::flags::Launcher;
@@ -114,7 +116,11 @@ impl Number {
 
 /// Returns the layout of an image other than this one.
 fn layout(container: &Container, kind: Kind) -> Option<Result<Layout, String>> {
-    let variables = &container.variables;
+    let mut variables = container.variables.clone();
+    if container.is_for_compose() {
+        compose::add_defaults(&mut variables);
+    }
+    let variables = &variables;
     let layout = match kind {
         Kind::Pod | Kind::Own => return None,
         Kind::Official => Ok(official::layout(variables)),

@@ -21,6 +21,8 @@ pub const OWN_CONFIG: &str = "/opt/zookeeper/conf/zoo.cfg";
 const OWN_VOLUME: &str = "/var/lib/zookeeper";
 /// Exists in the image that takes the place of others, and nowhere else.
 const OTHERS_CONF: &str = "/conf";
+/// Exists only in the image for Compose files.
+const COMPOSE_SCRIPT: &str = "/docker-entrypoint.sh";
 
 /// The image for which a container was made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,6 +109,22 @@ impl Container {
     /// Is this the production image, which takes the place of others?
     pub fn replaces_others(&self) -> bool {
         self.at(OTHERS_CONF).exists()
+    }
+
+    /// Is this the image for Compose files? It starts as root, and declares Confluent's volumes.
+    pub fn is_for_compose(&self) -> bool {
+        self.at(COMPOSE_SCRIPT).exists()
+    }
+
+    /// Would `kind` ignore a `ZOO_…` variable that another image reads?
+    fn ignores_a_setting(&self, kind: Kind) -> bool {
+        self.ignored(kind).any(|name| name.starts_with("ZOO_"))
+    }
+
+    fn ignored(&self, kind: Kind) -> impl Iterator<Item = &str> {
+        let is_of_other =
+            move |name: &&str| !kind.reads(name) && IMAGES.iter().any(|it| it.reads(name));
+        self.variables.names().filter(is_of_other)
     }
 
     fn place(&self, kind: Kind) -> Place {
@@ -217,21 +235,26 @@ impl Container {
         let data_dir = self.at(&place.data_dir);
         let has_volume = data_dir.join("myid").exists()
             || match place.kind {
-                // The image declares `/data`, so a volume there shows nothing.
+                // A volume that the image declares shows nothing.
                 Kind::Official => false,
+                Kind::Pod | Kind::Confluent if self.is_for_compose() => false,
                 Kind::Pod => self.mount_points().any(|point| point.starts_with(OWN_VOLUME)),
                 _ => self.is_on_volume(&place.data_dir),
             };
         let is_hinted = self.is_hinted(place.kind)
             || place.kind == Kind::Bitnami && has_volume && variables.names().any(bitnami::reads);
         let existing = data_dir.ancestors().find(|dir| dir.exists());
-        let is_writable = existing.is_some_and(|dir| access(dir, Access::WRITE_OK).is_ok());
+        let fits = match self.is_for_compose() {
+            // The answer must be the same before and after the switch from root to another user.
+            true => !self.ignores_a_setting(place.kind),
+            false => existing.is_some_and(|dir| access(dir, Access::WRITE_OK).is_ok()),
+        };
         [
             place.is_configured,
             names_members,
             protects,
             is_hinted && has_volume,
-            is_hinted && is_writable,
+            is_hinted && fits,
             is_hinted,
             // Without its variables, Confluent's image does not start.
             has_volume && (is_hinted || place.kind != Kind::Confluent),
@@ -332,9 +355,7 @@ impl Container {
     ///
     /// Fails if the transaction logs of Confluent's image were left behind in another volume.
     pub fn warnings(&self, kind: Kind) -> Result<Vec<String>, String> {
-        let is_ignored =
-            |name: &&str| !kind.reads(name) && IMAGES.iter().any(|other| other.reads(name));
-        let ignored: Vec<_> = self.variables.names().filter(is_ignored).collect();
+        let ignored: Vec<_> = self.ignored(kind).collect();
         let place = self.place(kind);
         let data_dir = place.data_dir.display();
         let mut warnings = Vec::new();

@@ -3,6 +3,7 @@
 //! Source: `docs/spec/kubernetes.md` 3.2, 4.1.
 
 mod bitnami;
+mod compose;
 mod confluent;
 pub mod container;
 pub(crate) mod data;

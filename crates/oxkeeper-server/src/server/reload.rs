@@ -102,7 +102,9 @@ impl Reloader {
         let mut outcome = self.reopen_audit_file()?;
 
         outcome.needs_restart = new.changes_since(&self.at_start);
-        outcome.needs_restart.retain(|key| !RELOADABLE.contains(&key.as_str()) && !key.starts_with("superUser."));
+        outcome
+            .needs_restart
+            .retain(|key| !RELOADABLE.contains(&key.as_str()) && !key.starts_with("superUser."));
         let is_new =
             |it: &&Warning| it.level != Level::Info && !self.at_start.warnings.contains(it);
         outcome.warnings = new.warnings.iter().filter(is_new).map(|it| it.text.clone()).collect();

@@ -44,8 +44,8 @@ impl Options {
         if run.is_system(run.p.path()) {
             return Err("/zookeeper belongs to the servers, and cannot be pruned".into());
         }
-        let age =
-            run.p.value("-older-than").map(|text| parse_duration(text, 1 << 50)).transpose()?;
+        let age = run.p.value("-older-than").map(|text| text.trim().trim_end_matches("ago"));
+        let age = age.map(|text| parse_duration(text, 1 << 50)).transpose()?;
         let (age_ms, is_empty) = (age.map(|age| age.as_millis() as i64), run.p.has("-empty"));
         if age_ms.is_none() && !is_empty {
             let hint = "To delete a whole subtree, use `deleteall`.";

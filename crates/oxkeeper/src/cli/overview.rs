@@ -1,4 +1,4 @@
-//! The text of `oxkeeper --help`: the commands in groups, first steps, and the script names.
+//! The texts of `oxkeeper --help` and `oxkeeper help --all`: the commands in groups, and first steps.
 
 use clap::Command;
 use oxkeeper_scripts::links::SCRIPTS;
@@ -22,6 +22,35 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Other commands", &["completions", "version"]),
 ];
 
+/// The commands that only `oxkeeper help --all` lists. They replace a script, do nearly the same as
+/// a listed command, or are rarely needed.
+const UNLISTED: &[&str] = &[
+    "control",
+    "cli",
+    "start",
+    "gen-config",
+    "ready",
+    "metrics",
+    "purge",
+    "check-config",
+    "journal",
+    "test-server",
+    "watches",
+    "digest",
+    "errors",
+    "completions",
+    "version",
+];
+
+/// The commands that a help text lists.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Listing {
+    /// All but [`UNLISTED`].
+    Common,
+    /// Every command, and the names of the scripts that the program replaces.
+    All,
+}
+
 const AFTER_HELP: &str = "\
 Run `oxkeeper COMMAND --help` for the flags and examples of a command.
 
@@ -38,10 +67,16 @@ pub fn groups(root: &Command) -> impl Iterator<Item = (&'static str, Vec<&Comman
 }
 
 /// Replaces clap's flat list of subcommands by the groups, and adds the closing text.
-pub fn add_to(root: Command) -> Command {
+pub fn add_to(root: Command, listing: Listing) -> Command {
+    let listed = |names: &'static [&'static str]| {
+        names
+            .iter()
+            .copied()
+            .filter(move |name| listing == Listing::All || !UNLISTED.contains(name))
+    };
     // clap has no groups of subcommands. It renders one list here, so that all groups have the
     // same columns and fit the terminal, and the headings are inserted afterwards.
-    let entries = GROUPS.iter().flat_map(|(_, names)| *names).filter_map(|name| {
+    let entries = GROUPS.iter().flat_map(|(_, names)| listed(names)).filter_map(|name| {
         Some(Command::new(name).about(root.find_subcommand(name)?.get_about()?.clone()))
     });
     let list = Command::new("list")
@@ -54,7 +89,8 @@ pub fn add_to(root: Command) -> Command {
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}".to_owned();
     for (plain, styled) in list.to_string().lines().zip(list.ansi().to_string().lines()) {
         let name = plain.strip_prefix("  ").and_then(|line| line.split(' ').next());
-        if let Some((heading, _)) = GROUPS.iter().find(|(_, names)| Some(names[0]) == name) {
+        let begins = |names| name.is_some() && listed(names).next() == name;
+        if let Some((heading, _)) = GROUPS.iter().find(|(_, names)| begins(names)) {
             // The examples end with a blank line of their own.
             let gap = if *heading == GROUPS[0].0 { "" } else { "\n" };
             template += &format!("{gap}{style}{heading}:{style:#}\n");
@@ -63,9 +99,14 @@ pub fn add_to(root: Command) -> Command {
     }
     template += &format!("\n{style}Options:{style:#}\n{{options}}{{after-help}}");
     let scripts: Vec<_> = SCRIPTS.iter().flat_map(|(names, ..)| *names).copied().collect();
-    root.help_template(template).after_help(format!(
-        "{AFTER_HELP}\n\n\
-         Called through a link with one of these names, the program replaces that script: {}.",
-        scripts.join(", ")
-    ))
+    let closing = match listing {
+        Listing::Common => "`oxkeeper help --all` also lists the rarer commands, and those that \
+                            replace ZooKeeper's scripts."
+            .to_owned(),
+        Listing::All => format!(
+            "Called through a link with one of these names, the program replaces that script: {}.",
+            scripts.join(", ")
+        ),
+    };
+    root.help_template(template).after_help(format!("{AFTER_HELP}\n\n{closing}"))
 }

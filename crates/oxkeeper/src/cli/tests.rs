@@ -74,6 +74,18 @@ fn every_command_is_listed_once_under_a_heading() {
 }
 
 #[test]
+fn the_first_help_leaves_the_scripts_to_help_all() {
+    let [common, all] = [&["--help"][..], &["help", "--all"]].map(|args| {
+        let args = args.iter().map(OsString::from).collect();
+        parse("oxkeeper".into(), args).unwrap_err().to_string()
+    });
+    let names = || overview::GROUPS.iter().flat_map(|it| it.1);
+    let count = |text: &str| names().filter(|name| text.contains(&format!("\n  {name}  "))).count();
+    assert_eq!((count(&common), count(&all)), (25, names().count()), "{common}\n{all}");
+    assert!(common.contains("oxkeeper help --all") && !common.contains("gen-config"), "{common}");
+}
+
+#[test]
 fn every_command_that_prints_a_result_has_json_output() {
     check_all(|command| {
         let name = help::full_name(command).trim_start_matches("oxkeeper ");

@@ -77,7 +77,16 @@ pub fn run(args: &WatchdogArgs) -> Result<ExitCode, Failure> {
     // The command stays in the caller's process group. The watchdog leaves it, so that it keeps
     // running if that group is stopped or killed. Only a group's leader could fail to do so.
     let _ = setsid();
-    let mut watchdog = Watchdog { child, group, session, deadline, inputs, code: None, is_abandoned: false, spares_daemons: false };
+    let mut watchdog = Watchdog {
+        child,
+        group,
+        session,
+        deadline,
+        inputs,
+        code: None,
+        is_abandoned: false,
+        spares_daemons: false,
+    };
     let result = watchdog.wait();
     watchdog.spares_daemons = result.is_ok();
     // A process may still be writing the command's output, as after `> >(gzip)` in bash.

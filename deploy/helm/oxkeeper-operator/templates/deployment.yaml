@@ -23,7 +23,13 @@ spec:
       serviceAccountName: {{ $name }}
       enableServiceLinks: false
       securityContext:
-        {{- toYaml .Values.podSecurityContext | nindent 8 }}
+        {{- $context := deepCopy (.Values.podSecurityContext | default dict) }}
+        {{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+        {{- range $name := list "runAsUser" "runAsGroup" }}
+        {{- if eq (int64 (get $context $name)) 1000 }}{{ $_ := unset $context $name }}{{ end }}
+        {{- end }}
+        {{- end }}
+        {{- toYaml $context | nindent 8 }}
       {{- range $field, $value := pick .Values "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
       {{- if $value }}
       {{- dict $field $value | toYaml | nindent 6 }}

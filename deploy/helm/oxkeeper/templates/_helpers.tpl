@@ -122,12 +122,20 @@ tlsConfig:
 {{- end -}}
 {{- end -}}
 
-{{/* The security contexts of every pod and container. They meet the Pod Security level `restricted`. */}}
+{{/*
+The security contexts of every pod and container. They meet the Pod Security level `restricted`. OpenShift assigns the ids
+itself, so the default ones are left out there.
+*/}}
 {{- define "oxkeeper.podSecurity" -}}
 runAsNonRoot: true
-runAsUser: 1000
-runAsGroup: 1000
-fsGroup: 1000
+{{- range $name := list "runAsUser" "runAsGroup" "fsGroup" }}
+{{- $id := get ($.Values.podSecurityContext | default dict) $name }}
+{{- if or (kindIs "float64" $id) (kindIs "int64" $id) (kindIs "int" $id) }}
+{{ $name }}: {{ int64 $id }}
+{{- else if not ($.Capabilities.APIVersions.Has "security.openshift.io/v1") }}
+{{ $name }}: 1000
+{{- end }}
+{{- end }}
 fsGroupChangePolicy: OnRootMismatch
 seccompProfile:
   type: RuntimeDefault

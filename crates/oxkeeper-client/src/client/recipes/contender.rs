@@ -14,8 +14,8 @@ use super::renewal::renew;
 use super::retry::{PAUSE, if_exists, is_transient, repeat, writable};
 use super::{Lock, LockError, LockGuard, names};
 use crate::ErrorCode::{BadArguments, NoAuth, NoNode, NodeExists, SessionExpired};
-use crate::client::session::TICKS_PER_TIMEOUT;
 use crate::client::lock;
+use crate::client::session::TICKS_PER_TIMEOUT;
 use crate::{ANY_VERSION, CreateMode, Error, Event, EventKind, Reply};
 
 /// Interval at which a predecessor is read if its ACL forbids a watch.

@@ -105,6 +105,7 @@ impl World {
             stopped: Some("ContainerCreating".to_owned()),
             ready_since: None,
             unready_since: Some(self.now),
+            unready_cause: None,
             answer: Err(String::new()),
         };
         let (servers, starts, ends) = (shape.members, self.within(2 * TICK), Seconds::MAX);

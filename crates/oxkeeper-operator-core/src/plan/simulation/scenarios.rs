@@ -159,6 +159,27 @@ fn lost_data_waits_for_a_task_that_cannot_be_applied_twice() {
 }
 
 #[test]
+fn a_sidecar_that_empties_the_service_ends_availability_and_restarts_nothing() {
+    let simulation = Simulation::healthy(3);
+    let world = &simulation.world;
+    let (mut seen, now) = (world.observe(), world.now + 3600);
+    for pod in &mut seen.pods {
+        (pod.ready_since, pod.unready_since) = (None, Some(world.now));
+        pod.unready_cause = Some("its container proxy is not ready (Running)".to_owned());
+    }
+    let plan = crate::plan::plan(&world.goal, &seen, now);
+    assert!(plan.action.is_none(), "{plan:?}");
+    let failures = crate::model::Failures::default();
+    let status = crate::plan::status(&world.goal, &seen, &plan, &failures, &world.status, now);
+    let available = status.conditions.iter().find(|it| it.kind == "Available").unwrap();
+    assert_eq!(
+        [&available.status, &available.reason, &status.ready],
+        ["False", "NoReadyPod", "0/3"]
+    );
+    assert!(available.message.contains("container proxy"), "{}", available.message);
+}
+
+#[test]
 fn a_restore_needs_every_member_to_confirm_that_it_is_empty() {
     let mut simulation = Simulation::healthy(3);
     (0..2).for_each(|ordinal| simulation.world.lose_volume(ordinal));

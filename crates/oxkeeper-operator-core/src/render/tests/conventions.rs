@@ -63,6 +63,14 @@ fn an_invalid_key_is_named() {
 }
 
 #[test]
+fn a_platform_that_assigns_ids_gets_only_those_that_differ_from_the_default() {
+    let cluster = Cluster { has_assigned_ids: true, ..cluster(json!({"layout": {"fsGroup": 7}})) };
+    let context = pod(&cluster, &shape(&cluster)).to_string();
+    assert!(context.contains(r#""fsGroup":7"#) && context.contains(r#""runAsNonRoot":true"#));
+    assert!(!context.contains("runAsUser") && !context.contains("runAsGroup"), "{context}");
+}
+
+#[test]
 fn the_detected_domain_is_certified_and_restarts_nothing() {
     let before = cluster(json!({"tls": {"mode": "only", "issuerRef": {"name": "ca"}}}));
     let after = Cluster { detected_domain: "corp.example".into(), ..before.clone() };

@@ -50,6 +50,19 @@ fn data_decides_whatever_the_variables_say() {
 }
 
 #[test]
+fn the_image_for_compose_is_not_misled_by_its_own_volumes_or_by_a_copied_variable() {
+    let volumes = ["/data", "/datalog", confluent::DATA_DIR, confluent::DATA_LOG_DIR];
+    for (variables, expected) in [
+        (&[][..], Kind::Official),
+        (&[BITNAMI, OFFICIAL], Kind::Official),
+        (&[BITNAMI, SHARED], Kind::Bitnami),
+        (&[CONFLUENT], Kind::Confluent),
+    ] {
+        assert_eq!(kind(variables, &[(COMPOSE_SCRIPT, "")], &volumes), expected, "{variables:?}");
+    }
+}
+
+#[test]
 fn variables_can_move_the_data_of_an_image() {
     let moved = [("/mnt/version-2/snapshot.0", "")];
     assert_eq!(kind(&[BITNAMI, ("ZOO_DATA_DIR", "/mnt")], &moved, &[]), Kind::Official);

@@ -34,7 +34,11 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::header::{CONTENT_TYPE, STRICT_TRANSPORT_SECURITY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use oxkeeper_common::queries::{ACTIVITY, Access, CONNECTIONS, ENDED_SESSIONS, EPHEMERAL_PAGE, EVENTS, GUARD, HOT_PATHS, LATENCIES, LOCKS, SESSION_PAGE, SUBTREE_SIZES, WATCH_COUNT_PAGE, WATCH_PAGE, WATCHERS, ZAB_STATE};
+use oxkeeper_common::queries::{
+    ACTIVITY, Access, CONNECTIONS, ENDED_SESSIONS, EPHEMERAL_PAGE, EVENTS, GUARD, HOT_PATHS,
+    LATENCIES, LOCKS, SESSION_PAGE, SUBTREE_SIZES, WATCH_COUNT_PAGE, WATCH_PAGE, WATCHERS,
+    ZAB_STATE,
+};
 use oxkeeper_replica::Service;
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
@@ -157,11 +161,11 @@ impl Command {
 
 /// The work of a query that has a declaration. `$answer` must return its type.
 macro_rules! ask {
-    ($query:expr, $answer:path, $cost:ident) => {
+    ($query:ident $(.$typed:ident())?, $answer:path, $cost:ident) => {
         Work::Ask(Ask {
             access: $query.access,
             cost: Cost::$cost,
-            start: |server, parameters| queries::erase($query, $answer(server, parameters)),
+            start: |server, parameters| queries::erase($query$(.$typed())?, $answer(server, parameters)),
         })
     };
 }

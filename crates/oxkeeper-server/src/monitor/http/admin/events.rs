@@ -25,7 +25,19 @@ fn row(Entry { seq, time_ms, event }: Entry, is_authorized: bool) -> answers::Ev
         event;
     let (kind, epoch) = (kind.name().to_owned(), epoch.map(i64::from));
     let about = subject.map(|it| about(&it, value, is_authorized));
-    answers::Event { seq, time_ms, kind, message, cause, epoch, leader, peer, duration_ms, count, about }
+    answers::Event {
+        seq,
+        time_ms,
+        kind,
+        message,
+        cause,
+        epoch,
+        leader,
+        peer,
+        duration_ms,
+        count,
+        about,
+    }
 }
 
 /// Returns the events after the parameter `after`. It waits for neither the replica nor the state.

@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_common::queries::answers::{Ephemeral, Page as Listed, Row, Session, Watch, WatchCount};
+use oxkeeper_common::queries::answers::{
+    Ephemeral, Page as Listed, Row, Session, Watch, WatchCount,
+};
 use oxkeeper_proto::SessionId;
 use oxkeeper_state::page::{EphemeralCursor, Page};
 use oxkeeper_state::path::contains;
@@ -86,24 +88,30 @@ impl Wanted {
 pub(super) async fn sessions(server: Server, query: Query) -> Result<Listed<Session>, QueryError> {
     let wanted = Wanted::of(&query)?;
     blocking(move || {
-        wanted.fill(|_| 0, |from, budget| {
-            let state = server.port.shared.state.read();
-            let page = match wanted.session {
-                Some(id) => Page { next: None, ..state.sessions_page(Some(id), 1) },
-                None => state.sessions_page(from.map(|it| it as SessionId), budget),
-            };
-            let row = |(id, timeout_ms)| {
-                (id, Session { timeout_ms, ephemerals: state.ephemerals_count_of(id) as u64 })
-            };
-            let next = page.next.map(|id| id.cast_unsigned().into());
-            Page { items: page.items.into_iter().map(row).collect(), next }
-        })
+        wanted.fill(
+            |_| 0,
+            |from, budget| {
+                let state = server.port.shared.state.read();
+                let page = match wanted.session {
+                    Some(id) => Page { next: None, ..state.sessions_page(Some(id), 1) },
+                    None => state.sessions_page(from.map(|it| it as SessionId), budget),
+                };
+                let row = |(id, timeout_ms)| {
+                    (id, Session { timeout_ms, ephemerals: state.ephemerals_count_of(id) as u64 })
+                };
+                let next = page.next.map(|id| id.cast_unsigned().into());
+                Page { items: page.items.into_iter().map(row).collect(), next }
+            },
+        )
     })
     .await
 }
 
 /// Answers `ephemeral_page`: the ephemerals, session by session.
-pub(super) async fn ephemerals(server: Server, query: Query) -> Result<Listed<Ephemeral>, QueryError> {
+pub(super) async fn ephemerals(
+    server: Server,
+    query: Query,
+) -> Result<Listed<Ephemeral>, QueryError> {
     let wanted = Wanted::of(&query)?;
     let decode = |it: Cursor| EphemeralCursor { session: (it >> 32) as SessionId, slot: it as u32 };
     let encode = |it: EphemeralCursor| {
@@ -111,33 +119,43 @@ pub(super) async fn ephemerals(server: Server, query: Query) -> Result<Listed<Ep
     };
     let first = wanted.session.map(|session| EphemeralCursor { session, slot: 0 });
     blocking(move || {
-        wanted.fill(|it: &Ephemeral| it.path.len(), |from, budget| {
-            let from = from.map(decode).or(first);
-            let Page { mut items, next } =
-                server.port.shared.state.read().ephemerals_page(from, budget);
-            items.retain(|(_, path)| wanted.top.as_ref().is_none_or(|top| contains(top, path)));
-            Page {
-                items: items.into_iter().map(|(id, path)| (id, Ephemeral { path })).collect(),
-                next: next.filter(|next| wanted.has(next.session)).map(encode),
-            }
-        })
+        wanted.fill(
+            |it: &Ephemeral| it.path.len(),
+            |from, budget| {
+                let from = from.map(decode).or(first);
+                let Page { mut items, next } =
+                    server.port.shared.state.read().ephemerals_page(from, budget);
+                items.retain(|(_, path)| wanted.top.as_ref().is_none_or(|top| contains(top, path)));
+                Page {
+                    items: items.into_iter().map(|(id, path)| (id, Ephemeral { path })).collect(),
+                    next: next.filter(|next| wanted.has(next.session)).map(encode),
+                }
+            },
+        )
     })
     .await
 }
 
 /// Answers `watch_count_page`: the number of watches of each of this server's connections.
-pub(super) async fn watch_counts(server: Server, query: Query) -> Result<Listed<WatchCount>, QueryError> {
+pub(super) async fn watch_counts(
+    server: Server,
+    query: Query,
+) -> Result<Listed<WatchCount>, QueryError> {
     let wanted = Wanted::of(&query)?;
     blocking(move || {
         let connections = wanted.connections(&server);
-        wanted.fill(|_| 0, |from, budget| {
-            let table = server.port.shared.watches.lock();
-            let mut rest = connections.range(from.unwrap_or(0) as WatcherId..);
-            let some = rest.by_ref().take(budget);
-            let rows = some
-                .map(|(id, session)| (*session, WatchCount { watches: table.count_of(*id) as u64 }));
-            Page { items: rows.collect(), next: rest.next().map(|(id, _)| Cursor::from(*id)) }
-        })
+        wanted.fill(
+            |_| 0,
+            |from, budget| {
+                let table = server.port.shared.watches.lock();
+                let mut rest = connections.range(from.unwrap_or(0) as WatcherId..);
+                let some = rest.by_ref().take(budget);
+                let rows = some.map(|(id, session)| {
+                    (*session, WatchCount { watches: table.count_of(*id) as u64 })
+                });
+                Page { items: rows.collect(), next: rest.next().map(|(id, _)| Cursor::from(*id)) }
+            },
+        )
     })
     .await
 }
@@ -147,29 +165,32 @@ pub(super) async fn watches(server: Server, query: Query) -> Result<Listed<Watch
     let wanted = Wanted::of(&query)?;
     blocking(move || {
         let (shared, connections) = (&server.port.shared, wanted.connections(&server));
-        let listed = wanted.fill(|it: &Watch| it.path.len(), |from, budget| {
-            let (top, from) = (wanted.top.as_deref(), from.unwrap_or(0) as u64);
-            // The replica locks the watches once for each transaction. The state's lock keeps
-            // this listing from getting a step in between every two transactions of a batch.
-            let (state, table) = (shared.state.read(), shared.watches.lock());
-            let page = match (wanted.session, connections.keys().next_back()) {
-                (_, None) => Page { items: Vec::new(), next: None },
-                (Some(_), Some(newest)) => table.watches_page_of(*newest, top, from, budget),
-                (None, _) => table.watches_page(top, from, budget),
-            };
-            drop((table, state));
-            let mut items = Vec::new();
-            for ListedWatch { watcher, path, modes } in page.items {
-                let Some(&session) = connections.get(&watcher) else { continue };
-                let row = |kind| (session, Watch { path: path.clone(), kind });
-                if server.is_authorized {
-                    items.extend(modes.kinds().map(|kind| Some(kind.into())).map(row));
-                } else if modes.intersects(Modes::DATA_TABLE) {
-                    items.push(row(None));
+        let listed = wanted.fill(
+            |it: &Watch| it.path.len(),
+            |from, budget| {
+                let (top, from) = (wanted.top.as_deref(), from.unwrap_or(0) as u64);
+                // The replica locks the watches once for each transaction. The state's lock keeps
+                // this listing from getting a step in between every two transactions of a batch.
+                let (state, table) = (shared.state.read(), shared.watches.lock());
+                let page = match (wanted.session, connections.keys().next_back()) {
+                    (_, None) => Page { items: Vec::new(), next: None },
+                    (Some(_), Some(newest)) => table.watches_page_of(*newest, top, from, budget),
+                    (None, _) => table.watches_page(top, from, budget),
+                };
+                drop((table, state));
+                let mut items = Vec::new();
+                for ListedWatch { watcher, path, modes } in page.items {
+                    let Some(&session) = connections.get(&watcher) else { continue };
+                    let row = |kind| (session, Watch { path: path.clone(), kind });
+                    if server.is_authorized {
+                        items.extend(modes.kinds().map(|kind| Some(kind.into())).map(row));
+                    } else if modes.intersects(Modes::DATA_TABLE) {
+                        items.push(row(None));
+                    }
                 }
-            }
-            Page { items, next: page.next.map(Cursor::from) }
-        });
+                Page { items, next: page.next.map(Cursor::from) }
+            },
+        );
         Listed { has_kinds: Some(server.is_authorized), ..listed }
     })
     .await

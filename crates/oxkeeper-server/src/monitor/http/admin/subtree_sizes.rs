@@ -15,7 +15,10 @@ const MAX_LISTED: usize = 10_000;
 
 /// Answers `GET /commands/subtree_sizes` and the `oxsu` query of that name. The caller is
 /// authorized. Dropping the future ends the count.
-pub(super) async fn answer(server: Server, query: Query) -> Result<answers::SubtreeSizes, QueryError> {
+pub(super) async fn answer(
+    server: Server,
+    query: Query,
+) -> Result<answers::SubtreeSizes, QueryError> {
     let path = path_parameter(&query)?.unwrap_or("/").to_owned();
     let limit = number(&query, "limit", 0..=1_000_000, 50)?.min(MAX_LISTED);
     let unavailable = |text: &str| QueryError::new(StatusCode::SERVICE_UNAVAILABLE, text);
