@@ -31,6 +31,8 @@ pub struct Notice {
     /// A member, and the full and margin bytes that follow from the available memory of its
     /// machine. Oxkeeper 0.4.0 neither sends nor reads them.
     pub machine: Option<(ServerId, i64, i64)>,
+    /// The bytes of the sender's own watches and connections. They are sent only with `machine`.
+    pub local_bytes: i64,
 }
 
 fn put_list<T>(data: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
@@ -75,7 +77,9 @@ impl Notice {
             bytes.encode(data);
         });
         if let Some((member, full_bytes, margin_bytes)) = self.machine {
-            [member, full_bytes, margin_bytes].iter().for_each(|number| number.encode(data));
+            for number in [member, full_bytes, margin_bytes, self.local_bytes] {
+                number.encode(data);
+            }
         }
     }
 
@@ -92,6 +96,7 @@ impl Notice {
             subtrees: read_list(r, |r| Some((r.string().ok()?.into_owned(), read_size(r)?)))?,
             writers: read_list(r, |r| Some((r.long().ok()?, read_size(r)?)))?,
             machine: read_machine(r),
+            local_bytes: read_size(r).unwrap_or(0),
         })
     }
 }

@@ -144,7 +144,7 @@ impl Guarding {
     }
 
     fn find_levels(&mut self, server: Server<'_>) {
-        let Resources { memory: limit, machine, disk: (shortest, disk) } =
+        let Resources { memory: limit, machine, disk: (shortest, disk), .. } =
             self.voters.deciding(self.own_resources(server), server.leader());
         let (smallest, thresholds) =
             machine.filter(|(_, it)| it.short() < limit.1.short()).unwrap_or(limit);
@@ -192,7 +192,8 @@ impl Guarding {
         let me = server.shared.settings.server;
         let [own, machine] = self.own_thresholds(self.state_bytes);
         let disk = (me, self.status.disk.own_level);
-        Resources { memory: (me, own), machine: Some((me, machine)), disk }
+        let local_bytes = self.status.used.watches + self.status.used.connections;
+        Resources { memory: (me, own), machine: Some((me, machine)), local_bytes, disk }
     }
 
     /// The notice for the other members: a learner's own resources, or those of a leader's ensemble.

@@ -26,6 +26,8 @@ pub struct Resources {
     pub memory: (ServerId, Thresholds),
     /// The same for the available memory of a machine. Oxkeeper 0.4.0 does not report it.
     pub machine: Option<(ServerId, Thresholds)>,
+    /// The bytes of watches and connections, which only this member has.
+    pub local_bytes: i64,
     pub disk: (ServerId, Level),
 }
 
@@ -36,6 +38,7 @@ impl Resources {
         Resources {
             memory: (notice.memory_member, thresholds),
             machine: notice.machine.map(|(id, full, margin)| (id, Thresholds { full, margin })),
+            local_bytes: notice.local_bytes,
             disk: (notice.disk_member, LEVELS[usize::from(notice.disk_level)]),
         }
     }
@@ -55,6 +58,7 @@ impl Resources {
             disk_member: self.disk.0,
             disk_level: self.disk.1 as u8,
             machine: self.machine.map(|(member, it)| (member, it.full, it.margin)),
+            local_bytes: self.local_bytes,
             subtrees: subtrees.collect(),
             writers: ledger.map(|it| it.largest_writers(Notice::MAX_ACCOUNTS)).unwrap_or_default(),
         }
@@ -103,12 +107,24 @@ impl Voters {
         let (machine, disk) = match leader {
             None => (self.ensemble.and_then(|it| it.machine), self.ensemble.map(|it| it.disk)),
             Some(zab) => (
-                self.of_quorum(own, zab, |it| it.machine, |it| Reverse(it.short())),
+                self.of_machines(own, zab),
                 self.of_quorum(own, zab, |it| Some(it.disk), |level| level),
             ),
         };
         let (memory, disk) = (memory.unwrap_or(own.memory), disk.unwrap_or(own.disk));
-        Resources { memory, machine: machine.or(own.machine), disk }
+        Resources { memory, machine: machine.or(own.machine), disk, ..own }
+    }
+
+    /// The thresholds that the machines of a quorum have room for. A member that has less lowers
+    /// them as far as its own clients have caused that, so that the tree fits beside their watches.
+    fn of_machines(&self, own: Resources, zab: &Zab) -> Option<(ServerId, Thresholds)> {
+        let quorum = self.of_quorum(own, zab, |it| it.machine, |it| Reverse(it.short()))?;
+        let lowered = [&own].into_iter().chain(self.learners.values()).filter_map(|it| {
+            let (member, actual) = it.machine.filter(|(member, _)| zab.follows_now(*member))?;
+            let floor = quorum.1.without(it.local_bytes);
+            Some((member, if actual.short() < floor.short() { floor } else { actual }))
+        });
+        [quorum].into_iter().chain(lowered).min_by_key(|(_, it)| it.short())
     }
 
     /// The best `value` that a quorum of the connected voters has, by its lowest `rank`. Other
@@ -139,14 +155,16 @@ mod tests {
     const SMALL: Resources = Resources {
         memory: (2, Thresholds { full: -5, margin: 9 }),
         machine: Some((3, Thresholds { full: 70, margin: 8 })),
+        local_bytes: 0,
         disk: (2, Level::Full),
     };
 
     #[test]
     fn a_notice_carries_the_resources_of_a_member_with_or_without_a_memory_limit() {
-        for resources in
-            [SMALL, Resources { memory: (2, Thresholds::NONE), machine: None, ..SMALL }]
-        {
+        for resources in [
+            Resources { local_bytes: 7, ..SMALL },
+            Resources { memory: (2, Thresholds::NONE), machine: None, ..SMALL },
+        ] {
             let mut data = Vec::new();
             resources.notice(None).encode(&mut data);
             assert_eq!(Notice::of(&data).as_ref().map(Resources::of), Some(resources));

@@ -234,6 +234,20 @@ fn the_memory_of_machines_counts_once_no_quorum_has_enough() {
 }
 
 #[test]
+fn the_tree_leaves_room_for_the_watches_that_fill_one_machine() {
+    let shared = MemorySample { machine_limit: 2 << 20, ..MemorySample::with_limit(1 << 30) };
+    let [alone, beside_watches] = [0, 50].map(|watches| {
+        let mut world = guarded("ensemble 3", &[]);
+        (1..=3).for_each(|id| world.input(id, Input::Memory(shared)));
+        run(&mut world, "pass 2000 | C connects 2");
+        assert!((0..watches).all(|n| passes(&mut world, "C", &format!("exists /{n:04000} watch"))));
+        run(&mut world, "pass 2000");
+        leak_junk(&mut world).expect("a refusal")
+    });
+    assert!(beside_watches + 40 < alone, "{beside_watches} and {alone} creates have passed");
+}
+
+#[test]
 fn only_a_refused_client_is_disconnected_once_there_has_been_room() {
     let mut world = guarded("standalone", &[1]);
     leak_junk(&mut world).expect("a refusal");
