@@ -33,6 +33,8 @@ pub struct Notice {
     pub machine: Option<(ServerId, i64, i64)>,
     /// The bytes of the sender's own watches and connections. They are sent only with `machine`.
     pub local_bytes: i64,
+    /// The live bytes when the sender's memory became full, while it is. Likewise sent with `machine`.
+    pub full_since: Option<i64>,
 }
 
 fn put_list<T>(data: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
@@ -77,7 +79,9 @@ impl Notice {
             bytes.encode(data);
         });
         if let Some((member, full_bytes, margin_bytes)) = self.machine {
-            for number in [member, full_bytes, margin_bytes, self.local_bytes] {
+            for number in
+                [member, full_bytes, margin_bytes, self.local_bytes, self.full_since.unwrap_or(-1)]
+            {
                 number.encode(data);
             }
         }
@@ -97,6 +101,7 @@ impl Notice {
             writers: read_list(r, |r| Some((r.long().ok()?, read_size(r)?)))?,
             machine: read_machine(r),
             local_bytes: read_size(r).unwrap_or(0),
+            full_since: read_size(r),
         })
     }
 }

@@ -144,7 +144,7 @@ impl Guarding {
     }
 
     fn find_levels(&mut self, server: Server<'_>) {
-        let Resources { memory: limit, machine, disk: (shortest, disk), .. } =
+        let Resources { memory: limit, machine, disk: (shortest, disk), full_since, .. } =
             self.voters.deciding(self.own_resources(server), server.leader());
         let (smallest, thresholds) =
             machine.filter(|(_, it)| it.short() < limit.1.short()).unwrap_or(limit);
@@ -154,7 +154,7 @@ impl Guarding {
         let own_level = status.memory.own_level.next(own_limit.min(own_machine), used);
         *limit_level = limit_level.next(limit, used);
         let level = rules.memory.next(thresholds, used).max(*limit_level);
-        let full_since = (*limit_level == Level::Full).then(|| rules.full_since.unwrap_or(used));
+        let full_since = (*limit_level == Level::Full).then(|| full_since.unwrap_or(used));
         *rules = Rules { memory: level, disk, thresholds, limit, full_since };
         status.is_exhausted = disk == Level::Full || rules.are_allowances_spent(used, 1);
         let shortage = |level, own_level, member| {
@@ -193,7 +193,13 @@ impl Guarding {
         let [own, machine] = self.own_thresholds(self.state_bytes);
         let disk = (me, self.status.disk.own_level);
         let local_bytes = self.status.used.watches + self.status.used.connections;
-        Resources { memory: (me, own), machine: Some((me, machine)), local_bytes, disk }
+        Resources {
+            memory: (me, own),
+            machine: Some((me, machine)),
+            local_bytes,
+            full_since: self.rules.full_since,
+            disk,
+        }
     }
 
     /// The notice for the other members: a learner's own resources, or those of a leader's ensemble.

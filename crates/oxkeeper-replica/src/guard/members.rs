@@ -28,6 +28,8 @@ pub struct Resources {
     pub machine: Option<(ServerId, Thresholds)>,
     /// The bytes of watches and connections, which only this member has.
     pub local_bytes: i64,
+    /// See [`Rules::full_since`](super::writes::Rules::full_since).
+    pub full_since: Option<i64>,
     pub disk: (ServerId, Level),
 }
 
@@ -39,6 +41,7 @@ impl Resources {
             memory: (notice.memory_member, thresholds),
             machine: notice.machine.map(|(id, full, margin)| (id, Thresholds { full, margin })),
             local_bytes: notice.local_bytes,
+            full_since: notice.full_since,
             disk: (notice.disk_member, LEVELS[usize::from(notice.disk_level)]),
         }
     }
@@ -59,6 +62,7 @@ impl Resources {
             disk_level: self.disk.1 as u8,
             machine: self.machine.map(|(member, it)| (member, it.full, it.margin)),
             local_bytes: self.local_bytes,
+            full_since: self.full_since,
             subtrees: subtrees.collect(),
             writers: ledger.map(|it| it.largest_writers(Notice::MAX_ACCOUNTS)).unwrap_or_default(),
         }
@@ -112,7 +116,10 @@ impl Voters {
             ),
         };
         let (memory, disk) = (memory.unwrap_or(own.memory), disk.unwrap_or(own.disk));
-        Resources { memory, machine: machine.or(own.machine), disk, ..own }
+        // A learner that has restarted must close connections before its leader refuses their writes.
+        let of_leader = self.ensemble.filter(|_| leader.is_none()).and_then(|it| it.full_since);
+        let full_since = own.full_since.into_iter().chain(of_leader).min();
+        Resources { memory, machine: machine.or(own.machine), disk, full_since, ..own }
     }
 
     /// The thresholds that the machines of a quorum have room for. A member that has less lowers
@@ -156,13 +163,14 @@ mod tests {
         memory: (2, Thresholds { full: -5, margin: 9 }),
         machine: Some((3, Thresholds { full: 70, margin: 8 })),
         local_bytes: 0,
+        full_since: None,
         disk: (2, Level::Full),
     };
 
     #[test]
     fn a_notice_carries_the_resources_of_a_member_with_or_without_a_memory_limit() {
         for resources in [
-            Resources { local_bytes: 7, ..SMALL },
+            Resources { local_bytes: 7, full_since: Some(80), ..SMALL },
             Resources { memory: (2, Thresholds::NONE), machine: None, ..SMALL },
         ] {
             let mut data = Vec::new();

@@ -169,6 +169,19 @@ fn sessions_and_small_writes_work_with_far_too_little_memory() {
 }
 
 #[test]
+fn a_restarted_learner_counts_the_allowances_as_its_leader_does() {
+    let mut world = guarded("ensemble 3", &[]);
+    let mut clients = ('C'..='Z').map(String::from);
+    clients.clone().for_each(|client| run(&mut world, &format!("{client} connects 2")));
+    world.input(3, Input::Memory(MemorySample { limit: 1 << 20, ..SMALL }));
+    run(&mut world, "pass 2000");
+    let write = |client: &str| format!("create /junk/{client} {}", "x".repeat(1700));
+    assert!(clients.any(|client| fate(&mut world, &client, &write(&client)) == Fate::Closed));
+    run(&mut world, "crash 1 | start 1 | pass 2000 | B resumes 1");
+    assert_eq!(fate(&mut world, "B", "create /junk/late x"), Fate::Closed);
+}
+
+#[test]
 fn short_disks_refuse_only_those_that_log_much_once_no_quorum_has_space() {
     use Fate::{Closed, Passes, Refused};
     let mut world = guarded("ensemble 3", &[]);
