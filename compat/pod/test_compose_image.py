@@ -19,7 +19,7 @@ SERVICES = {
     ),
     "official with a copied variable of Bitnami's": (
         {**BITNAMI, "ZOO_MY_ID": 1},
-        ["bash", "-c", "chown zookeeper /data* && exec gosu zookeeper /docker-entrypoint.sh zkServer.sh start-foreground"],
+        ["sh", "-c", "chown zookeeper /data*; exec gosu zookeeper /docker-entrypoint.sh zkServer.sh start-foreground"],
         "/data",
         1000,
         [RUOK, "/apache-zookeeper-3.9.3-bin/bin/zkCli.sh ls /"],
