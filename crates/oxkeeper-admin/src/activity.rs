@@ -198,6 +198,14 @@ impl Activity {
     ) -> Result<Activity, QueryError> {
         let command = ACTIVITY.request();
         let command = session.into_iter().fold(command, |it, id| it.with("session", id));
+        // With a password that may go to the AdminServer, one request is enough.
+        let access = inspector.admin_access();
+        if server.admin.as_ref().is_some_and(|admin| admin.password_proof(&access).is_some())
+            && let Ok(answer) = inspector.ask_own(server, &command.clone().authorized()).await
+            && !lacks_identities(&answer)
+        {
+            return Ok(Activity::of_json(&answer));
+        }
         if let Ok(answer) = inspector.ask_in_detail(server, &command, lacks_identities).await {
             return Ok(Activity::of_json(&answer));
         }

@@ -205,6 +205,10 @@ fn of_named(servers: &[Server]) -> (Availability, String) {
     if count(State::Serving) > 0 {
         let summary = match servers.iter().any(|server| server.mode() == Some(Mode::Standalone)) {
             true => "This is a standalone server: no other server takes over if it fails.",
+            false if unknown > 0 && !servers.iter().any(Server::leads) => {
+                "A member reports a quorum, but no leader has answered. The member list could not \
+                 be read, so only the servers in --connect are shown."
+            }
             false => {
                 "The ensemble has a quorum. Its member list could not be read, so only the \
                       servers in --connect are shown."

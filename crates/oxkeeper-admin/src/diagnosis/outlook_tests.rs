@@ -203,8 +203,9 @@ fn without_evidence_the_growth_of_counters_gives_the_findings() {
         (702, "cnt_fsynctime 905,sum_fsynctime 2400", "slow-disk!!"),
         (730, "cnt_fsynctime 915,sum_fsynctime 2410,p99_fsynctime 300", "slow-disk"),
         (750, "cnt_fsynctime 915,sum_fsynctime 2410,p99_fsynctime 300", "slow-disk"),
-        (752, "cnt_fsynctime 916,sum_fsynctime 2610,p99_fsynctime 300", "slow-disk!!"),
-        (754, "log_disk_free_bytes 3000,log_disk_used_bytes 97000", "disk-full!"),
+        (752, "cnt_fsynctime 916,sum_fsynctime 2610,p99_fsynctime 300", "slow-disk"),
+        (754, "cnt_fsynctime 919,sum_fsynctime 3210,p99_fsynctime 300", "slow-disk!!"),
+        (756, "log_disk_free_bytes 3000,log_disk_used_bytes 97000", "disk-full!"),
     ] {
         let mntr = format!("zk_{mntr}").replace(',', "\nzk_").replace(' ', "\t");
         seen.servers[0].metrics = Metrics::of_text(&mntr);

@@ -35,7 +35,7 @@ fn describe(names: &[String], next_sequence: u32, check: impl Fn(&Report<'_>)) {
 fn a_huge_counter_is_announced_with_its_cost() {
     describe(&["p".to_owned()], 2_000_000_000, |report| {
         let warning = text::counter_warning(report).unwrap();
-        for part in ["2,000,000,000", " hours", " GB", "--skip-counters"] {
+        for part in ["2,000,000,000", " hours", " GiB", "--skip-counters"] {
             assert!(warning.contains(part), "{warning}");
         }
         assert!(!report.atomic);

@@ -73,7 +73,8 @@ impl Worker {
         seen.tasks = self.parse_tasks(&pass.tasks).await?;
         let set = self.objects.get(STATEFUL_SET, &cluster.name).await?;
         // An ensemble that has served with fixed ids has a policy that allows them, and keeps them.
-        let has_served = seen.record.as_ref().is_some_and(|record| record.ensemble_id.is_some());
+        let has_served = cluster.spec.adopt
+            || seen.record.as_ref().is_some_and(|record| record.ensemble_id.is_some());
         let user =
             set.as_ref().and_then(|it| it.pointer("/spec/template/spec/securityContext/runAsUser"));
         cluster.has_assigned_ids = !(has_served && user.is_some())

@@ -27,6 +27,8 @@ pub(super) struct Leases {
     probes: VecDeque<ProbeSender>,
     /// Learner: when this server last asked to renew its lease, in ms.
     probed_ms: u64,
+    /// Learner: when the last measured round trip to the leader ended, in ms.
+    measured_ms: u64,
     /// Learner: see [`Probe::leader_ms`].
     leader_ms: u64,
     /// Learner: set if the leader sends no grants, as Apache ZooKeeper and Oxkeeper 0.2.0.
@@ -178,8 +180,12 @@ impl Replica {
     pub(super) fn on_probe_reply(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
         match self.leases.probes.pop_front() {
             Some(ProbeSender::Own { sent_ms }) => {
-                let round_trip_us = now.mono_ms.saturating_sub(sent_ms) * 1000;
-                self.shared.metrics.network_waits.add_if_slow(round_trip_us);
+                // The probes that one pause has held up are a single wait.
+                if self.leases.measured_ms <= sent_ms {
+                    let round_trip_us = now.mono_ms.saturating_sub(sent_ms) * 1000;
+                    self.shared.metrics.network_waits.add_if_slow(round_trip_us);
+                    self.leases.measured_ms = now.mono_ms;
+                }
                 let (reply, notice) = ProbeReply::of(data).unzip();
                 self.on_guard_notice(now, None, notice.unwrap_or_default());
                 if let Some(ProbeReply { age_ms }) = reply {

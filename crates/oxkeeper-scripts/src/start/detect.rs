@@ -241,8 +241,11 @@ impl Container {
                 Kind::Pod => self.mount_points().any(|point| point.starts_with(OWN_VOLUME)),
                 _ => self.is_on_volume(&place.data_dir),
             };
+        // Compose files keep Bitnami's volume when they move to the official image.
+        let has_bitnamis_volume =
+            place.kind == Kind::Bitnami && has_volume && !self.is_for_compose();
         let is_hinted = self.is_hinted(place.kind)
-            || place.kind == Kind::Bitnami && has_volume && variables.names().any(bitnami::reads);
+            || has_bitnamis_volume && variables.names().any(bitnami::reads);
         let existing = data_dir.ancestors().find(|dir| dir.exists());
         let fits = match self.is_for_compose() {
             // The answer must be the same before and after the switch from root to another user.

@@ -50,6 +50,7 @@ fn spec_has_the_fields_and_defaults_of_the_chart() {
     let differences = json!({
         "fullnameOverride": null,
         "scaling": null,
+        "podSecurityContext": null,
         "storage": {
             "retention": null,
             "data": {"labels": {}, "annotations": {}},

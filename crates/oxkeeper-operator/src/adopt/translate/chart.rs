@@ -68,10 +68,10 @@ pub fn translate(draft: &mut Draft<'_>) {
     if values["scaling"]["enabled"] == true {
         draft.set(json!({"layout": {"passwordSecret": values["scaling"]["passwordSecret"]}}));
     }
-    // The draft has the resources of the running container. `backup.restore` has done its work.
+    // The draft has the resources and ids of the running pods. `backup.restore` has done its work.
     let obsolete = json!({
         "scaling": null, "fullnameOverride": null, "global": null, "resources": null,
-        "storage": {"retention": null}, "backup": {"restore": null},
+        "storage": {"retention": null}, "backup": {"restore": null}, "podSecurityContext": null,
     });
     json_patch::merge(&mut values, &obsolete);
     live::user(draft, USER);

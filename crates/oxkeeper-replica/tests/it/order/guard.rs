@@ -177,7 +177,7 @@ fn a_restarted_learner_counts_the_allowances_as_its_leader_does() {
     run(&mut world, "pass 2000");
     let write = |client: &str| format!("create /junk/{client} {}", "x".repeat(1700));
     assert!(clients.any(|client| fate(&mut world, &client, &write(&client)) == Fate::Closed));
-    run(&mut world, "crash 1 | start 1 | pass 2000 | B resumes 1");
+    run(&mut world, "crash 1 | start 1 | pass 2000 | B resumes 1 | pass 2000");
     assert_eq!(fate(&mut world, "B", "create /junk/late x"), Fate::Closed);
 }
 

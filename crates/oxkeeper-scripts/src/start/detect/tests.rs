@@ -60,6 +60,8 @@ fn the_image_for_compose_is_not_misled_by_its_own_volumes_or_by_a_copied_variabl
     ] {
         assert_eq!(kind(variables, &[(COMPOSE_SCRIPT, "")], &volumes), expected, "{variables:?}");
     }
+    let moved = [("ZOO_DATA_DIR", "/bitnami/zookeeper/data"), SHARED];
+    assert_eq!(kind(&moved, &[(COMPOSE_SCRIPT, "")], &["/data", "/bitnami"]), Kind::Official);
 }
 
 #[test]

@@ -228,7 +228,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("failed_requests_total", Counter, "requests", "Number of requests answered with an error, except exists on a missing znode. A failed multi counts once.").own(),
         entry("failed_requests_per_error", Counter, "requests", "Number of requests answered with this error, except exists on a missing znode. A failed multi counts once.").label("`key`: error, such as `NoAuth`").own(),
         entry("connections_refused_total", Counter, "connections", "Number of connections that ended without a usable session.").label("`key`: `tls`, `authentication`, `newer_zxid`, `limit`").own(),
-        entry("client_wait_milliseconds_total", Counter, "ms", "Time in fsyncs and round trips to the leader that took over 100 ms, and in delays by a rate limit or the guard.").label("`key`: `disk`, `network`, `rate_limit`, `guard`").own(),
+        entry("client_wait_seconds_total", Counter, "seconds", "Whole seconds in fsyncs and round trips to the leader that took over 100 ms, and in delays by a rate limit or the guard.").label("`key`: `disk`, `network`, `rate_limit`, `guard`").own(),
         entry("connection_pauses_total", Counter, "pauses", "Number of times that a limit made the next request of a connection wait.").label("`key`: `outstanding`, `throttle`, `connection_queue`, `server_queue`, `output`, `queued_reads`, `fairness`, `rate_limit`, `guard`").own(),
         entry("oversized_requests_total", Counter, "requests", "Number of requests above jute.maxbuffer, each of which closed its connection.").own(),
         entry("large_child_lists_total", Counter, "requests", "Number of reads of a child list that has at least three quarters of the size of jute.maxbuffer.").own(),

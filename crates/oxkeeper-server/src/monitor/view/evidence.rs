@@ -94,7 +94,7 @@ impl View<'_> {
             metrics.push(Metric::counter("connections_refused_total", count).of(reason));
         }
         for (cause, waits) in evidence::waits(&self.port.shared, &self.inspector.disk) {
-            metrics.push(Metric::counter("client_wait_milliseconds_total", waits.ms()).of(cause));
+            metrics.push(Metric::counter("client_wait_seconds_total", waits.ms() / 1000).of(cause));
         }
         let failures = self.port.shared.usage.failures();
         metrics.push(Metric::counter("failed_requests_total", failures.total()));
