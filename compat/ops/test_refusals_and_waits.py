@@ -24,7 +24,7 @@ def connect(server, **fields):
 
 def kinds(run, server):
     found = run("status", "--connect", server.address, "-o", "json").json
-    return {finding["kind"] for finding in found["problems"] + found["warnings"]}
+    return {it["kind"] for it in found["problems"] + found["warnings"]}
 
 
 def with_a_newer_zxid(server):
@@ -44,14 +44,14 @@ def with_an_unknown_scheme(server):
 
 
 @pytest.mark.parametrize(
-    ("attempt", "kind", "title"),
+    ("attempt", "finding", "title"),
     [
         (with_a_newer_zxid, "newer-clients", "Clients of a lost history are refused"),
         (with_tls, "failed-handshakes", "TLS handshakes fail"),
         (with_an_unknown_scheme, "failed-logins", "Logins fail"),
     ],
 )
-def test_repeated_refusals_are_a_finding_and_a_single_one_is_none(run, tmp_path, attempt, kind, title):
+def test_repeated_refusals_are_a_finding_and_a_single_one_is_none(run, tmp_path, attempt, finding, title):
     server = start(tmp_path)
 
     def refuse(times):
@@ -60,9 +60,9 @@ def test_repeated_refusals_are_a_finding_and_a_single_one_is_none(run, tmp_path,
                 attempt(server)
 
     refuse(1)
-    assert kind not in kinds(run, server)
+    assert finding not in kinds(run, server)
     refuse(15)
-    until(lambda: kind in kinds(run, server), 10, kind)
+    until(lambda: finding in kinds(run, server), 10, finding)
     assert f"\n{title}" in run("status", "--connect", server.address).text
 
 

@@ -103,7 +103,7 @@ impl Kind {
         use Kind::*;
         match self {
             NameOnLoopback => &[NoQuorum, MemberNotServing, BrokenLink],
-            LostMajority | EmptyMembers => &[NoQuorum],
+            LostMajority => &[NoQuorum],
             MemberDown | BrokenLink => &[NoQuorum],
             StalledDisk => &[SlowDisk, Lagging, Overloaded],
             SlowDisk | SlowNetwork => &[Lagging, Overloaded],

@@ -177,7 +177,8 @@ fn copy_settings(new: &ServerConfig, config: &mut ServerConfig, outcome: &mut Ou
 fn copy_super_user(new: &SecurityConfig, config: &mut SecurityConfig, outcome: &mut Outcome) {
     let hash_length = |id: &Id| id.id.split_once(':').map(|(_, hash)| hash.len());
     let example = digest_identity(config.auth.digest_algorithm, b"user:password");
-    if new.auth.super_digest.as_ref().is_none_or(|id| hash_length(id) == hash_length(&example)) {
+    let is_meant = |id: &Id| id.id.is_empty() || hash_length(id) == hash_length(&example);
+    if new.auth.super_digest.as_ref().is_none_or(is_meant) {
         outcome.needs_restart.remove(SUPER_DIGEST);
         if set(&mut config.auth.super_digest, new.auth.super_digest.clone()) {
             outcome.applied.insert(SUPER_DIGEST.to_owned());
