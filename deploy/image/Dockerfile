@@ -1,8 +1,8 @@
 # The images of `cargo xtask image`, built with a container engine instead:
-#   docker build -f deploy/image/Dockerfile --target production -t oxkeeper:0.4.0 .
-#   docker build -f deploy/image/Dockerfile --target compose -t oxkeeper:0.4.0-compose .
+#   docker build -f deploy/image/Dockerfile --target production -t oxkeeper:VERSION .
+#   docker build -f deploy/image/Dockerfile --target compose -t oxkeeper:VERSION-compose .
 #   docker build -f deploy/image/Dockerfile --target tutorial -t oxkeeper:tutorial .
-#   docker build -f deploy/image/Dockerfile --target operator -t oxkeeper-operator:0.4.0 .
+#   docker build -f deploy/image/Dockerfile --target operator -t oxkeeper-operator:VERSION .
 # Files, links, users and modes come from the table `contents`, which the chore reads as well; a test keeps the rest
 # of this file in step with it.
 ARG DEBIAN=bookworm

@@ -1,11 +1,11 @@
-//! Builds the version that `srvr` reports, such as `3.9.5-oxkeeper-0.4.0, built on 2027-01-01 00:00
+//! Builds the version that `srvr` reports, such as `3.9.5-oxkeeper-1.2.3, built on 2027-01-01 00:00
 //! UTC`. Tools parse it, so it has the form of Apache ZooKeeper's.
 //!
 //! The date is that of `SOURCE_DATE_EPOCH` at build time, or else that of the release. The clock is
 //! not read, so builds are reproducible, and Cargo recompiles only when the variable changes.
 
-/// The current release, and the start of its day in Unix time (`date -u -d 2027-01-01 +%s`). A test
-/// fails if the version of the package changes and this does not.
+/// The current release, and the start of its day in Unix time. `cargo xtask release` sets both.
+/// A test fails if the version of the package changes and this does not.
 const RELEASE: (&str, u64) = ("0.4.0", 1_798_761_600);
 
 /// The time that the version line shows, in Unix time.
