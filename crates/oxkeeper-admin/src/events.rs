@@ -9,7 +9,7 @@ use oxkeeper_replica::events::{gravity, keep_gravest};
 use serde::{Deserialize, Serialize};
 
 use crate::ensemble::{Inspector, QueryError, Server};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 use crate::{join_all, now_ms};
 
 /// Maximum number of events in a [`History`]. [`keep_gravest`] chooses them.
@@ -147,7 +147,7 @@ impl History {
     }
 
     fn add(&mut self, servers: &[Server], pages: Vec<Result<Page, QueryError>>) -> Vec<Event> {
-        let (mut problems, mut new) = (Problems::default(), Vec::new());
+        let (mut problems, mut new) = (MissingAnswers::default(), Vec::new());
         self.sources.values_mut().for_each(|source| source.is_current = false);
         for (server, page) in servers.iter().zip(pages) {
             let Some(page) = problems.take("the events", server, page) else { continue };

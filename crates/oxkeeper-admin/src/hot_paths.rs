@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::activity::{Counts, Rates, Sample};
 use crate::ensemble::{Inspector, Server};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 
 /// The longest sample that a server takes.
 pub const MAX_SECONDS: u64 = 60;
@@ -94,7 +94,7 @@ impl HotPaths {
         let mut serving = servers.to_vec();
         serving.retain(|server| !server.leads_without_clients());
         let answers = inspector.ask_own_all(&serving, &command).await;
-        let (mut problems, mut tables) = (Problems::default(), Vec::new());
+        let (mut problems, mut tables) = (MissingAnswers::default(), Vec::new());
         for (server, answer) in serving.iter().zip(answers) {
             let table = problems.take("the hot paths", server, answer);
             tables.extend(table.map(|table| (server.name(), table)));

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::answers::Mode;
 use crate::ensemble::{Ensemble, Inspector, Server};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 
 /// An entry of a server's member list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +79,7 @@ impl Peers {
         members.retain(|server| server.mode() != Some(Mode::Standalone));
         let command = ZAB_STATE.answered_by().request();
         let answers = inspector.ask_own_all::<ZabState>(&members, &command).await;
-        let (mut problems, mut states) = (Problems::default(), Vec::new());
+        let (mut problems, mut states) = (MissingAnswers::default(), Vec::new());
         for (server, answer) in members.iter().zip(answers) {
             match problems.take(WHAT, server, answer) {
                 Some(ZabState { members: Some(members), vote, reachable: Some(reachable) }) => {

@@ -21,7 +21,7 @@ pub use self::watches::Watch;
 use crate::activity::Activity;
 use crate::answers::{Connection, Mode, SessionId};
 use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, QueryError, SETTINGS, Server};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 use crate::settings::Settings;
 use crate::{join_all, now_ms};
 
@@ -118,7 +118,7 @@ impl Clients {
         // Apache ZooKeeper's `cons` lists only the connections of the port that was asked.
         let mut by_port = servers.clone();
         by_port.retain(|server| server.is_apache() && server.admin.is_none());
-        let (mut gaps, mut details) = (Problems::default(), Problems::default());
+        let (mut gaps, mut details) = (MissingAnswers::default(), MissingAnswers::default());
         let (connections, owners, activities, settings) = tokio::join!(
             connections(inspector, &servers, wanted.only_session()),
             ephemerals::ask(inspector, all, wanted, &mut gaps),

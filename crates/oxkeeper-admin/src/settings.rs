@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::admin_server::Answer;
 use crate::ensemble::{Inspector, SETTINGS, Server};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 
 /// The settings that one server reports, by their names in `zoo.cfg`.
 pub type Settings = BTreeMap<String, String>;
@@ -37,7 +37,7 @@ impl Differences {
     /// Asks all servers for their settings, and compares them.
     pub async fn ask(inspector: &Arc<Inspector>, servers: &[Server]) -> Differences {
         let answers = inspector.ask_all(servers, &SETTINGS).await;
-        let (mut problems, mut all) = (Problems::default(), Vec::new());
+        let (mut problems, mut all) = (MissingAnswers::default(), Vec::new());
         for (server, answer) in servers.iter().zip(answers) {
             let mut settings = shared(server);
             settings.extend(problems.take("the settings", server, answer).unwrap_or_default());

@@ -9,7 +9,7 @@ pub use oxkeeper_live_tree::paced::{ChildSize, Sizes};
 use serde::Serialize;
 
 use crate::ensemble::{Inspector, QueryError, Server, Unreachable, followers_first};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 
 /// How long a server may take to measure a subtree.
 const MAX_DURATION: Duration = Duration::from_secs(60);
@@ -53,7 +53,7 @@ pub async fn ask(
         }
     }
     failures.sort_by_key(|(server, _)| server.id);
-    let mut problems = Problems::default();
+    let mut problems = MissingAnswers::default();
     for (server, reason) in failures {
         problems.add("the subtree sizes", server, reason);
     }

@@ -16,7 +16,7 @@ use super::read::name;
 use super::{Rank, Recipe, counter_problem};
 use crate::answers::Dump;
 use crate::ensemble::{DUMP, Inspector, QueryError, Server, Unreachable, followers_first};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 
 /// How long a server may take for its search.
 const MAX_DURATION: Duration = Duration::from_secs(60);
@@ -127,7 +127,7 @@ pub async fn discover(inspector: &Inspector, servers: &[Server], top: &str) -> D
         }
     }
     failures.sort_by_key(|(server, _)| server.id);
-    let mut problems = Problems::default();
+    let mut problems = MissingAnswers::default();
     for (server, reason) in failures {
         problems.add("the ephemeral znodes", server, reason);
     }

@@ -8,7 +8,7 @@ use oxkeeper_common::queries::{ENDED_SESSIONS, answers};
 use serde::Serialize;
 
 use crate::ensemble::{Inspector, Server};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 
 /// A session that has ended. A field is `None` if no server reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -69,7 +69,7 @@ impl Ended {
         let command = ENDED_SESSIONS.request();
         let answers = inspector.ask_own_all(servers, &command).await;
         let is_known = answers.iter().any(Result::is_ok);
-        let (mut problems, mut reports) = (Problems::default(), Vec::new());
+        let (mut problems, mut reports) = (MissingAnswers::default(), Vec::new());
         for (server, answer) in servers.iter().zip(answers) {
             let Some(list) = problems.take("the ended sessions", server, answer) else { continue };
             reports.extend(list.sessions.into_iter().map(|it| EndedSession::of(it, server)));

@@ -8,7 +8,7 @@ use super::pages::{self, Range, allows_fallback};
 use super::{Detail, Selection};
 use crate::answers::{Dump, SessionId};
 use crate::ensemble::{DUMP, Inspector, QueryError, Server, Unreachable};
-use crate::problems::Problems;
+use crate::missing_answers::MissingAnswers;
 
 #[derive(Default)]
 pub(super) struct Owner {
@@ -32,7 +32,7 @@ pub async fn open_sessions(
     servers: &[Server],
 ) -> Option<BTreeSet<SessionId>> {
     let wanted = Selection { ephemerals: Detail::Count, ..Selection::default() };
-    let owners = ask(inspector, servers, &wanted, &mut Problems::default()).await?;
+    let owners = ask(inspector, servers, &wanted, &mut MissingAnswers::default()).await?;
     Some(owners.sessions.into_keys().collect())
 }
 
@@ -44,7 +44,7 @@ pub(crate) async fn ephemerals_of(
 ) -> Option<Vec<(SessionId, String)>> {
     let sessions = Some(sessions.clone());
     let wanted = Selection { sessions, ephemerals: Detail::List, ..Selection::default() };
-    let owners = ask(inspector, servers, &wanted, &mut Problems::default()).await?.sessions;
+    let owners = ask(inspector, servers, &wanted, &mut MissingAnswers::default()).await?.sessions;
     let paths = |(id, owner): (_, Owner)| owner.paths.into_iter().map(move |path| (id, path));
     Some(owners.into_iter().flat_map(paths).collect())
 }
@@ -54,7 +54,7 @@ pub(super) async fn ask<'a>(
     inspector: &Inspector,
     servers: &'a [Server],
     wanted: &Selection,
-    gaps: &mut Problems<'a>,
+    gaps: &mut MissingAnswers<'a>,
 ) -> Option<Owners> {
     if wanted.ephemerals == Detail::Nothing {
         return None;

@@ -7,12 +7,12 @@ use crate::text::{join_names, name_list};
 
 /// The answers that are missing from a result.
 #[derive(Default)]
-pub(crate) struct Problems<'a> {
+pub(crate) struct MissingAnswers<'a> {
     /// The missing information, the reason and the servers, in the order of the first mention.
     missing: Vec<(&'static str, String, Vec<&'a Server>)>,
 }
 
-impl<'a> Problems<'a> {
+impl<'a> MissingAnswers<'a> {
     /// Notes that `server` did not give `what`, such as "the watches".
     pub fn add(&mut self, what: &'static str, server: &'a Server, reason: impl Display) {
         let reason = reason.to_string();
@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn servers_with_the_same_reason_share_a_sentence() {
         let servers = [1, 2, 3].map(|id| Server { id: Some(id), ..Server::default() });
-        let mut problems = Problems::default();
+        let mut problems = MissingAnswers::default();
         for what in ["the connections", "the watches"] {
             problems.add(what, &servers[0], "no answer");
             problems.add(what, &servers[2], "no answer");
