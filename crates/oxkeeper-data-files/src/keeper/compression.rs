@@ -139,7 +139,7 @@ impl Blocks<'_> {
         block.resize(len, 0);
         match header[0] {
             METHOD_NONE if payload.len() == len => block.copy_from_slice(payload),
-            METHOD_LZ4 if lz4_flex::decompress_into(payload, block).ok() == Some(len) => {}
+            METHOD_LZ4 if lz4_flex::block::decompress_into(payload, block).ok() == Some(len) => {}
             _ => return Err(damaged("a compressed block is not valid LZ4")),
         }
         self.block.set_position(0);

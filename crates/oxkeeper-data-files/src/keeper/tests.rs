@@ -99,7 +99,7 @@ fn zstd(content: &[u8]) -> Vec<u8> {
 
 fn lz4_blocks(content: &[u8]) -> Vec<u8> {
     let block = |part: &[u8]| {
-        let (mut stored, payload) = (vec![0x82], lz4_flex::compress(part));
+        let (mut stored, payload) = (vec![0x82], lz4_flex::block::compress(part));
         put(&mut stored, 4, &[payload.len() as i64 + 9, part.len() as i64]);
         stored.extend(payload);
         [block_checksum(&stored).to_vec(), stored].concat()
