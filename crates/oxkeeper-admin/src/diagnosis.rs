@@ -7,7 +7,7 @@ use oxkeeper_host::units::duration;
 use oxkeeper_proto::Zxid;
 
 use crate::answers::Phase;
-use crate::ensemble::{Ensemble, Server, Unreachable};
+use crate::ensemble::{Ensemble, Server, Unreachable, lag};
 use crate::health::{State, voters_in};
 use crate::problem::thresholds::MAX_LAG;
 use crate::problem::{Kind, Problem, Severity};
@@ -33,16 +33,6 @@ pub use resources::{disk_percent, free_disk_bytes, fsync_p99};
 
 /// The advice for every digest mismatch.
 const SEE_DIGESTS: &str = "See \"Digests do not match\" in the manual";
-
-/// How many transactions this server lacks that the leader had when it was asked, just before.
-pub fn lag(server: &Server, leader: Option<&Server>) -> Option<u64> {
-    let (own, first): (Zxid, Zxid) = (server.summary.zxid?, leader?.summary.zxid?);
-    Some(match own.epoch() == first.epoch() {
-        true => u64::try_from(first.0 - own.0).unwrap_or(0),
-        // At least all of this epoch; none, if nothing was written since the election.
-        false => u64::from(first.counter()),
-    })
-}
 
 /// Returns all problems and warnings except those of the backup.
 pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {

@@ -9,10 +9,10 @@
 mod catch_up;
 mod discovery;
 mod leader;
-mod outsiders;
 mod own_command;
 mod server;
 mod super_user;
+mod tracked;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -26,8 +26,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 pub(crate) use self::discovery::configured_addresses;
-pub use self::outsiders::settled;
-pub use self::server::{Server, Unreachable, is_ours, read_srvr};
+pub use self::server::{Server, Unreachable, is_ours, lag, read_srvr};
+pub use self::tracked::{LastKnown, Tracked};
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
 use crate::answers::{self, Connection, Dump, Metrics, Mode, Phase, SessionId, Summary};
 use crate::four_letter::{self, Refusal};

@@ -17,6 +17,7 @@
 //! | [`problem`] | the kinds of findings, their runbooks and their thresholds |
 //! | [`tracker`] | adds what only repeated looks show: trends, and the last state of a dead member |
 //! | [`situation`] | recognizes a split, a cut-off leader and members that have lost their data |
+//! | [`outsiders`] | finds the servers that the member list leaves out |
 //! | [`backup`] | summarizes the state of the continuous backup |
 //! | [`activity`] | measures request rates by operation, path and client |
 //! | [`hot_paths`] | samples the busiest paths |
@@ -58,6 +59,7 @@ pub mod locks;
 pub mod membership;
 pub mod migrate;
 mod missing_answers;
+pub mod outsiders;
 pub mod peers;
 pub mod problem;
 pub mod recover;

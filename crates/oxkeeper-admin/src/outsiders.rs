@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
-use super::{Ensemble, Inspector, Server};
 use crate::answers::Mode;
+use crate::ensemble::{Ensemble, Inspector, Server};
 use crate::join_all;
 use crate::problem::Kind;
 use crate::situation::{Situation, refuses_leader};

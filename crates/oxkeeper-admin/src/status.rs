@@ -4,7 +4,8 @@ use serde::Serialize;
 
 use crate::answers::Mode;
 use crate::backup::{self, Backup};
-use crate::diagnosis::{diagnose, ensembles, fsync_p99, guard, lag};
+use crate::diagnosis::{diagnose, ensembles, fsync_p99, guard};
+use crate::ensemble::lag;
 use crate::ensemble::{Ensemble, Server, unknown_addresses};
 use crate::health::{Availability, Health, State, any_serves, voters_in};
 use crate::problem::{Kind, Problem};

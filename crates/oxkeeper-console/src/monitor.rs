@@ -8,8 +8,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use oxkeeper_admin::ensemble::{Ensemble, Inspector, Unreachable, settled};
+use oxkeeper_admin::ensemble::{Ensemble, Inspector, Unreachable};
 use oxkeeper_admin::events::{Event, History};
+use oxkeeper_admin::outsiders::settled;
 use oxkeeper_admin::peers::Peers;
 use oxkeeper_admin::settings::Differences;
 use oxkeeper_admin::status::Overview;

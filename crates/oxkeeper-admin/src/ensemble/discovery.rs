@@ -240,7 +240,7 @@ impl Inspector {
 
     /// Reads the configuration from `server`. `conf` is tried first, because a session costs two
     /// transactions. A session needs no whitelist, though.
-    pub(super) async fn config(&self, server: &HostPort) -> Option<EnsembleConfig> {
+    pub(crate) async fn config(&self, server: &HostPort) -> Option<EnsembleConfig> {
         if let Some(conf) = self.conf(server).await.filter(|conf| conf.contains("serverId=")) {
             return EnsembleConfig::parse(answers::membership(&conf)?).ok();
         }
@@ -253,7 +253,7 @@ impl Inspector {
     }
 
     /// Returns the id in a server's answer to `conf`.
-    pub(super) async fn configured_id(&self, server: &HostPort) -> Option<ServerId> {
+    pub(crate) async fn configured_id(&self, server: &HostPort) -> Option<ServerId> {
         let conf = self.conf(server).await?;
         conf.lines().find_map(|line| line.strip_prefix("serverId="))?.parse().ok()
     }

@@ -7,14 +7,14 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use oxkeeper_client::{HostPort, TlsFailure};
-use oxkeeper_proto::ServerId;
+use oxkeeper_proto::{ServerId, Zxid};
 
+use super::Tracked;
 use crate::admin_server::Admin;
 use crate::answers::{Metrics, Mode, Phase, Summary};
 use crate::four_letter::{self, Refusal};
 use crate::problem::thresholds::MANY_OUTSTANDING;
 use crate::report::{Evidence, Report};
-use crate::tracker::Tracked;
 
 /// The reason why a server gave no answer at its client port.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -248,4 +248,14 @@ pub fn read_srvr(answer: &str) -> Result<Summary, Unreachable> {
         None => "its answer to srvr is not that of a ZooKeeper server. Check the port",
     };
     Err(Unreachable::Other(reason.to_owned()))
+}
+
+/// How many transactions this server lacks that the leader had when it was asked, just before.
+pub fn lag(server: &Server, leader: Option<&Server>) -> Option<u64> {
+    let (own, first): (Zxid, Zxid) = (server.summary.zxid?, leader?.summary.zxid?);
+    Some(match own.epoch() == first.epoch() {
+        true => u64::try_from(first.0 - own.0).unwrap_or(0),
+        // At least all of this epoch; none, if nothing was written since the election.
+        false => u64::from(first.counter()),
+    })
 }

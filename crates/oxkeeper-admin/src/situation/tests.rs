@@ -2,7 +2,8 @@ use oxkeeper_client::HostPort;
 use oxkeeper_proto::Zxid;
 
 use super::*;
-use crate::ensemble::{Ensemble, settled};
+use crate::ensemble::Ensemble;
+use crate::outsiders::settled;
 use crate::report::{HexZxid, Report};
 use crate::status::Overview;
 

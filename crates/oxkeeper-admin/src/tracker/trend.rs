@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use super::Tracked;
 use crate::answers::Metrics;
 use crate::diagnosis::fsync_p99;
 use crate::ensemble::Server;
+use crate::ensemble::Tracked;
 use crate::problem::thresholds::{REFUSED_CONNECTIONS, SLOW_FSYNC_MS};
 use crate::report::Recent;
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_admin::answers::Metrics;
-use oxkeeper_admin::diagnosis::{disk_percent, lag};
+use oxkeeper_admin::diagnosis::disk_percent;
+use oxkeeper_admin::ensemble::lag;
 use oxkeeper_admin::ensemble::{Ensemble, Server};
 use oxkeeper_proto::Zxid;
 

@@ -1,7 +1,8 @@
 //! The grounds on which Overview calls an ensemble healthy. A check without data is left out.
 
 use oxkeeper_admin::answers::Mode;
-use oxkeeper_admin::diagnosis::{free_disk_bytes, lag};
+use oxkeeper_admin::diagnosis::free_disk_bytes;
+use oxkeeper_admin::ensemble::lag;
 
 use crate::monitor::Snapshot;
 use crate::view::format::{count, duration, millis, size};
