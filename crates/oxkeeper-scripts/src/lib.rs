@@ -35,13 +35,17 @@ pub mod environment;
 mod fatal;
 mod flags;
 pub mod gen_config;
+#[cfg(feature = "shell")]
 mod initialize;
+#[cfg(feature = "shell")]
 mod kafka;
 pub mod launch;
+#[cfg(feature = "shell")]
 pub mod links;
 pub mod metrics;
 pub mod migration;
 mod own_access;
+#[cfg(feature = "shell")]
 pub mod purge;
 mod query;
 pub mod ready;
@@ -51,5 +55,7 @@ mod server_process;
 mod sh;
 pub mod start;
 mod supervise;
+#[cfg(feature = "shell")]
 pub mod toolkit;
+#[cfg(feature = "shell")]
 pub mod zkcli;
