@@ -24,7 +24,8 @@ be passed to `oxkeeper backup restore` as they are printed.
 The command needs no key for an encrypted backup. It shows the results of earlier verifications, \
 and checks that the objects of each chain exist. `oxkeeper backup verify` checks their contents.
 
-Exit codes: 0 success, also for an empty backup; 1 the store or a timeline cannot be read.
+Exit codes: 0 success, also for an empty backup; 1 the store or a timeline cannot be read. If the \
+folder or the bucket does not exist, the JSON output has the `error_code` `no-location`.
 
 Examples:
   oxkeeper backup list --config zoo.cfg
@@ -49,6 +50,16 @@ struct Listing<'a> {
 
 /// Runs `oxkeeper backup list`.
 pub fn run(args: &ListArgs) -> Outcome {
+    list(args).inspect_err(|failure| {
+        if let Some(code) = failure.reason
+            && args.output.is_json()
+        {
+            out!("{}", output::json(&serde_json::json!({"error_code": code})));
+        }
+    })
+}
+
+fn list(args: &ListArgs) -> Outcome {
     let backup = args.store.open()?;
     let catalog = backup.catalog()?;
     let activity = Activity::start(format!("Reading the indexes of {}", backup.name));

@@ -198,6 +198,11 @@ impl Bucket {
                     options.offset = None;
                     continue;
                 }
+                // A proxy or a wrong endpoint may also answer with 404, so only the code counts.
+                Err(error) if Answer::of(&error).is_some_and(|it| it.is_missing_bucket()) => {
+                    let cause = explain::of_bucket(&error, false, &self.secrets);
+                    return Err(RequestError::NoBucket(cause));
+                }
                 Err(error) => return Err(self.explain(&error, false)),
             };
             let name = |path: &Path| path.filename().map(str::to_owned);

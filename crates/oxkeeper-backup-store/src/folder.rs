@@ -58,23 +58,23 @@ impl Folder {
         let (threads, shown) = (Threads::of(&top), top.display().to_string());
         let opened = threads.clone().run(move |_| {
             let failed = |verb: &str, error: io::Error| {
-                format!(
+                OpenError::Unavailable(format!(
                     "cannot {verb} the backup folder {}: {error}. Check the path and its permissions",
                     top.display()
-                )
+                ))
             };
             if create {
                 repeat(|| create::top(&top, 0o700)).map_err(|error| failed("create", error))?;
             }
             let (_, device) = open_top(&top).map_err(|error| match error.kind() {
-                ErrorKind::NotFound => missing(&top),
+                ErrorKind::NotFound => OpenError::NoFolder(missing(&top)),
                 _ => failed("read", error),
             })?;
             Ok(Folder { top, device, threads })
         });
-        let opened =
-            opened.await.map_err(|cause| format!("cannot open the backup folder {shown}: {cause}"));
-        opened.flatten().map_err(OpenError::Unavailable)
+        opened.await.map_err(|cause| {
+            OpenError::Unavailable(format!("cannot open the backup folder {shown}: {cause}"))
+        })?
     }
 
     /// Runs `operation` on the top folder. Its second argument is that of [`Threads::run`].

@@ -60,7 +60,10 @@ pub enum OpenError {
     /// A setting or flag has an invalid value, so another attempt fails too.
     #[error("{0}")]
     Invalid(String),
-    /// A folder, credentials, certificates or keys are missing or cannot be read.
+    /// The backup's folder does not exist.
+    #[error("{0}")]
+    NoFolder(String),
+    /// A folder, credentials, certificates or keys cannot be read.
     #[error("{0}")]
     Unavailable(String),
 }

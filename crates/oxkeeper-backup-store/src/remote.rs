@@ -276,6 +276,9 @@ impl Backend {
             RequestError::NotFound => StoreError::NotFound(name.to_owned()),
             RequestError::AlreadyExists => StoreError::AlreadyExists(name.to_owned()),
             RequestError::FolderGone(message) => StoreError::Failed(message),
+            RequestError::NoBucket(cause) => {
+                StoreError::NoBucket(self.failed(verb, name, &cause).to_string())
+            }
             RequestError::Failed(cause) => self.failed(verb, name, &cause),
         }
     }

@@ -46,6 +46,8 @@ pub(crate) enum RequestError {
     AlreadyExists,
     /// The top folder is missing or on another file system. This holds the whole message.
     FolderGone(String),
+    /// A listing has found no bucket. This holds the cause and a hint.
+    NoBucket(String),
     /// Any other failure, as a cause and a hint without secrets.
     Failed(String),
 }

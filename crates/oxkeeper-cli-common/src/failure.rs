@@ -5,6 +5,9 @@ use std::io::ErrorKind;
 
 use oxkeeper_files::escape;
 
+/// The [`Failure::reason`] for a backup whose folder or bucket does not exist.
+pub const NO_LOCATION: &str = "no-location";
+
 /// A failure of a command, ready to be shown to the user.
 #[derive(Debug)]
 pub struct Failure {
@@ -14,17 +17,24 @@ pub struct Failure {
     pub hint: Option<String>,
     /// Exit code of the process.
     pub code: u8,
+    /// The cause as a fixed word for programs, if one is defined.
+    pub reason: Option<&'static str>,
 }
 
 impl Failure {
     /// A failure with exit code 1.
     pub fn new(what: impl Into<String>) -> Failure {
-        Failure { what: what.into(), hint: None, code: 1 }
+        Failure { what: what.into(), hint: None, code: 1, reason: None }
     }
 
     /// Wrong arguments: exit code 2, as for every other usage error.
     pub fn usage(what: impl Into<String>) -> Failure {
         Failure { code: 2, ..Failure::new(what) }
+    }
+
+    /// The folder or the bucket of a backup does not exist.
+    pub fn no_backup_location(what: impl Into<String>) -> Failure {
+        Failure { reason: Some(NO_LOCATION), ..Failure::new(what) }
     }
 
     /// Adds what to do about it.
@@ -80,8 +90,9 @@ impl From<oxkeeper_data_files::Error> for Failure {
 
 impl From<oxkeeper_backup::Error> for Failure {
     fn from(error: oxkeeper_backup::Error) -> Failure {
-        use oxkeeper_backup::Error;
+        use oxkeeper_backup::{Error, StoreError};
         let hint = match &error {
+            Error::Store(StoreError::NoBucket(what)) => return Failure::no_backup_location(what),
             Error::Object { .. } => {
                 "`oxkeeper backup verify --all` checks every object. Points that do not need this \
                  object can still be read."

@@ -47,7 +47,7 @@ pub mod variables;
 
 pub use access::AccessArgs;
 pub use activity::Activity;
-pub use failure::Failure;
+pub use failure::{Failure, NO_LOCATION};
 pub use inspect::{AskArgs, block_on, single_threaded_runtime};
 pub use outcome::{Format, OutputArgs, Verdict};
 pub use progress::ProgressBar;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use crate::error::{Error, Result};
-use crate::exec::{MAX_OUTPUT, quote};
+use crate::exec::{MAX_OUTPUT, error_code, quote};
 use crate::objects::{Objects, POD, items, name_of, only, text};
 
 /// The time between two readings of the pod's status.
@@ -70,7 +70,8 @@ async fn output(objects: &Objects, name: &str, container: &Value) -> Result<Stri
         return Ok(log);
     }
     let command = Vec::from_iter(items(&container["command"]).iter().map(text)).join(" ");
-    Err(Error::Command { command, pod: name.to_owned(), code, output: quote(&log) })
+    let error_code = error_code(&log);
+    Err(Error::Command { command, pod: name.to_owned(), code, output: quote(&log), error_code })
 }
 
 fn failure(pod: &str, what: &str) -> Error {

@@ -21,9 +21,10 @@ pub enum Error {
          recover need. Set rbac.exec=true in its Helm release."
     )]
     ExecForbidden,
-    /// A command in a pod has ended with an exit code other than 0.
+    /// A command in a pod has ended with an exit code other than 0. `error_code` is the key of
+    /// that name in its JSON output.
     #[error("`{command}` failed in {pod} with exit code {code}: {output}")]
-    Command { command: String, pod: String, code: i32, output: String },
+    Command { command: String, pod: String, code: i32, output: String, error_code: Option<String> },
     /// An observation is no longer a safe basis for a change.
     #[error("{0}")]
     Outdated(String),

@@ -6,6 +6,7 @@ use hyper::StatusCode;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, AttachParams};
 use kube::client::UpgradeConnectionError::ProtocolSwitch;
+use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -55,7 +56,27 @@ pub async fn exec(
     let code = (exit.and_then(|cause| cause.message?.parse().ok()))
         .ok_or_else(|| unanswered(&status.message.unwrap_or_default()))?;
     let output = quote(if stderr.trim().is_empty() { &stdout } else { &stderr });
-    Err(Error::Command { command: command.join(" "), pod: pod.to_owned(), code, output })
+    let error_code = error_code(&stdout);
+    Err(Error::Command {
+        command: command.join(" "),
+        pod: pod.to_owned(),
+        code,
+        output,
+        error_code,
+    })
+}
+
+/// Returns the first JSON object of a command's output, or null if there is none.
+pub fn json_in(output: &str) -> Value {
+    // The log of a pod also has the warnings from standard error.
+    let json = output.lines().skip_while(|line| !line.starts_with('{')).collect::<String>();
+    let first = serde_json::Deserializer::from_str(&json).into_iter().next();
+    first.and_then(Result::ok).unwrap_or_default()
+}
+
+/// Returns the code by which the JSON output of a failed command names the cause.
+pub fn error_code(output: &str) -> Option<String> {
+    json_in(output)["error_code"].as_str().map(str::to_owned)
 }
 
 /// Reads a stream to its end. If that fails, the command's status is missing too.

@@ -90,6 +90,7 @@ impl StoreArgs {
         let settings = self.settings()?;
         let store = open(&self.store_config(settings.as_ref())?).map_err(|error| match error {
             OpenError::Invalid(message) => Failure::usage(message),
+            OpenError::NoFolder(message) => Failure::no_backup_location(message),
             OpenError::Unavailable(message) => Failure::new(message),
         })?;
         Ok(Backup {

@@ -6,6 +6,7 @@
 
 use std::time::{Duration, Instant};
 
+use oxkeeper_cli_common::NO_LOCATION;
 use oxkeeper_operator_core::model::{Goal, Role, Timeline};
 use oxkeeper_operator_core::render;
 use serde_json::Value;
@@ -15,7 +16,7 @@ use tokio::time::timeout;
 use super::observe::Pass;
 use crate::command_pod;
 use crate::error::{Error, Result};
-use crate::exec::exec;
+use crate::exec::{exec, json_in};
 use crate::objects::{Objects, items, text};
 
 /// The time after which the command counts as failed.
@@ -76,14 +77,15 @@ impl Listing {
 }
 
 fn interpret(output: Result<String>) -> Result<Vec<Timeline>, String> {
-    let listing: Value = match output {
-        Ok(output) => {
-            // The log of a pod also has the warnings from standard error.
-            let json = output.lines().skip_while(|line| !line.starts_with('{')).collect::<String>();
-            let first = serde_json::Deserializer::from_str(&json).into_iter().next();
-            first.and_then(Result::ok).unwrap_or_default()
+    let listing = match output {
+        Ok(output) => json_in(&output),
+        // The volume of a folder is mounted, because the pod runs.
+        Err(Error::Command { error_code: Some(code), .. }) if code == NO_LOCATION => {
+            return Ok(Vec::new());
         }
-        Err(Error::Command { output, .. }) if is_absent(&output) => return Ok(Vec::new()),
+        Err(Error::Command { error_code: None, output, .. }) if is_absent(&output) => {
+            return Ok(Vec::new());
+        }
         Err(error) => return Err(error.to_string()),
     };
     let timelines =
@@ -91,10 +93,9 @@ fn interpret(output: Result<String>) -> Result<Vec<Timeline>, String> {
     timelines.ok_or_else(|| "The output of `oxkeeper backup list` is invalid or too long.".into())
 }
 
-/// Whether an error of the command proves that the backup's location does not exist yet.
-///
-/// The volume of a folder is mounted, because the pod runs. For a bucket, only the store's own error
-/// code counts, because a proxy or a wrong endpoint may also answer with the status 404.
+/// Whether an error of Oxkeeper 0.4.0 or earlier, which print no code, proves that the backup's
+/// location does not exist yet. For a bucket, only the store's own error code counts, because a
+/// proxy or a wrong endpoint may also answer with the status 404.
 fn is_absent(error: &str) -> bool {
     let has_code = |code| error.contains(&format!("HTTP status 404 ({code})"));
     (error.starts_with("the backup folder ") && error.contains(" does not exist."))
@@ -123,8 +124,11 @@ mod tests {
     fn only_an_empty_list_or_a_missing_location_counts_as_no_backup() {
         let failed = |output: &str| {
             let (command, pod) = Default::default();
-            interpret(Err(Error::Command { command, pod, code: 1, output: output.to_owned() }))
+            let (error_code, output) = (crate::exec::error_code(output), output.to_owned());
+            interpret(Err(Error::Command { command, pod, code: 1, output, error_code }))
         };
+        assert_eq!(failed("{\n\"error_code\": \"no-location\"\n}\nerror: any words"), Ok(vec![]));
+        assert!(failed(r#"{"error_code": "another"}"#).is_err());
         assert_eq!(interpret(Ok(r#"{"timelines": []}"#.into())), Ok(vec![]));
         assert_eq!(failed("the backup folder /b does not exist. Check the path."), Ok(vec![]));
         assert_eq!(interpret(Ok("warning: a\n{\n\"timelines\": []\n}\nb".into())), Ok(vec![]));
