@@ -21,12 +21,7 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # kubectl and MinIO come from conda-forge, and CI fails if their tests are skipped.
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - run: rustup toolchain install
+      - uses: ./.github/actions/set-up
       - run: .ci/run
       - uses: actions/upload-artifact@v4
         if: failure()

@@ -106,7 +106,7 @@ def previous(tmp_path):
 
 @pytest.fixture
 def current(release, tmp_path):
-    (name,) = re.findall(r"\S+\.deb$", (release / "SHA256SUMS").read_text(), re.MULTILINE)
+    (name,) = re.findall(r"\S+_amd64\.deb$", (release / "SHA256SUMS").read_text(), re.MULTILINE)
     return Package("current", release / name, tmp_path)
 
 

@@ -78,7 +78,9 @@ def test_the_chart_works_outside_the_checkout(release, tmp_path):
     monitoring = "podMonitor.enabled=true,prometheusRule.enabled=true,dashboard.enabled=true"
     text = pods.run("helm", "template", "zk", chart, "--kube-version=1.30.0", "--set", monitoring, cwd=tmp_path)
     objects = {one["kind"]: one for one in yaml.safe_load_all(text) if one}
-    assert objects["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["image"] == f"oxkeeper:{version}"
+    image = objects["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["image"]
+    # A published chart puts its registry in front.
+    assert image.rpartition("/")[2] == f"oxkeeper:{version}"
     assert objects["PrometheusRule"]["spec"]["groups"] and "panels" in objects["ConfigMap"]["data"]["zk.json"]
     with tarfile.open(chart) as archive:
         assert b"](../" not in archive.extractfile("oxkeeper/README.md").read()

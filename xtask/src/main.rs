@@ -13,6 +13,8 @@ mod loc;
 mod manual;
 mod mutations;
 mod notices;
+mod publish;
+mod release;
 mod screenshots;
 mod test;
 mod tools;
@@ -54,6 +56,10 @@ enum Chore {
     Image(image::ImageArgs),
     /// Build the release: tarball, deb, rpm, Python wheel, images, Helm charts and the operator
     Dist(dist::DistArgs),
+    /// Set the version everywhere, for the commit of a release
+    Release(release::ReleaseArgs),
+    /// Run a step of the workflow that a release's tag starts
+    Publish(publish::PublishArgs),
     /// Lines of code by crate, tests by level
     Loc,
     /// Build the manual as a site with search, and check all links
@@ -89,6 +95,8 @@ fn main() -> ExitCode {
         Chore::Mutations(args) => mutations::run(&args),
         Chore::Image(args) => image::run(&args),
         Chore::Dist(args) => dist::run(&args),
+        Chore::Release(args) => release::run(&args),
+        Chore::Publish(args) => publish::run(&args),
         Chore::Loc => loc::run(),
         Chore::Manual => manual::run(),
         Chore::Screenshots(args) => screenshots::run(&args.args),

@@ -26,10 +26,11 @@ pub use self::prerequisites::debian_packages;
 use crate::binary::{self, Kind, Target};
 use crate::image::{self, Image};
 use crate::notices::Notices;
+use crate::publish::Registry;
 use crate::tools::{self, Outcome, VERSION, command, output, root, target_dir};
 
 /// The file with the checksums, in the format of `sha256sum`.
-const CHECKSUMS: &str = "SHA256SUMS";
+pub const CHECKSUMS: &str = "SHA256SUMS";
 
 /// The builds of a release, for each processor.
 const KINDS: [Kind; 3] = [Kind::Static, Kind::Kerberos, Kind::Operator];
@@ -116,6 +117,9 @@ pub struct DistArgs {
     /// Package this static executable of the operator instead of building one
     #[arg(long, value_name = "FILE")]
     operator_binary: Option<PathBuf>,
+    /// The registry that the charts take their images from, as HOST/NAMESPACE [default: none]
+    #[arg(long)]
+    registry: Option<Registry>,
     /// Where to write the files [default: target/packages]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
@@ -161,12 +165,12 @@ pub fn run(args: &DistArgs) -> Outcome {
             multiarch::write(&out, image, kind)?;
         }
         match artifact {
-            Artifact::Chart => write_chart(&out, Kind::Static)?,
-            Artifact::OperatorChart => write_chart(&out, Kind::Operator)?,
+            Artifact::Chart => write_chart(args, &out, Kind::Static)?,
+            Artifact::OperatorChart => write_chart(args, &out, Kind::Operator)?,
             _ => {}
         }
     }
-    write(&out, CHECKSUMS, checksums(&out)?.as_bytes())?;
+    write_checksums(&out)?;
     println!("The files are in {}.", out.display());
     Ok(())
 }
@@ -213,8 +217,8 @@ fn write_for_target(
     Ok(())
 }
 
-fn write_chart(out: &Path, kind: Kind) -> Outcome {
-    let (name, bytes) = chart::build(kind.program())?;
+fn write_chart(args: &DistArgs, out: &Path, kind: Kind) -> Outcome {
+    let (name, bytes) = chart::build(kind.program(), args.registry.as_ref())?;
     write(out, &name, &bytes)
 }
 
@@ -255,7 +259,8 @@ fn stem(kind: Kind, machine: &str) -> String {
     format!("{}-{VERSION}{}-linux-{machine}", kind.program(), kind.suffix())
 }
 
-fn image_name(image: Image, kind: Kind, machine: &str) -> String {
+/// The name of an image's archive. `machine` is a processor, or `multiarch`.
+pub fn image_name(image: Image, kind: Kind, machine: &str) -> String {
     format!("{}{}.image.tar.gz", stem(kind, machine), image.suffix())
 }
 
@@ -269,6 +274,27 @@ fn write(out: &Path, name: &str, bytes: &[u8]) -> Outcome {
     fs::write(&path, bytes).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
     println!("{:>12}  {name}", bytes.len());
     Ok(())
+}
+
+/// Writes the checksums of the output directory.
+pub fn write_checksums(out: &Path) -> Outcome {
+    write(out, CHECKSUMS, checksums(out)?.as_bytes())
+}
+
+/// Unpacks the server from the tarball in `packages`, or with Kerberos from the deb, and returns
+/// its path.
+pub fn unpack_server(packages: &Path, kind: Kind, target: Target) -> Outcome<PathBuf> {
+    let stem = stem(kind, target.machine());
+    let directory = root().join(target_dir()).join("unpacked").join(&stem);
+    fs::create_dir_all(&directory)?;
+    if kind == Kind::Kerberos {
+        let deb = packages.join(format!("oxkeeper_{VERSION}_{}.deb", target.architecture()));
+        output(command("dpkg-deb", &["--extract"]).arg(deb).arg(&directory))?;
+        return Ok(directory.join("usr/bin/oxkeeper"));
+    }
+    let mut tar = command("tar", &["--extract", "--strip-components=1", "--file"]);
+    output(tar.arg(packages.join(format!("{stem}.tar.gz"))).current_dir(&directory))?;
+    Ok(directory.join("bin/oxkeeper"))
 }
 
 /// The checksums of this version's files in `out`, including those of earlier runs, so that the
@@ -329,8 +355,6 @@ mod tests {
             ("helm/oxkeeper/Chart.yaml", "\nappVersion: "),
             ("helm/oxkeeper-operator/Chart.yaml", "\nversion: "),
             ("helm/oxkeeper-operator/Chart.yaml", "\nappVersion: "),
-            ("image/Dockerfile", "-t oxkeeper-operator:"),
-            ("image/Dockerfile", "-t oxkeeper:"),
             ("kubernetes/migrate_there_and_back", "\"oxkeeper:"),
             ("kubernetes/production/base/kustomization.yaml", "newTag: "),
             ("kubernetes/production/base/statefulset.yaml", "image: oxkeeper:"),

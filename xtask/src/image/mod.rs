@@ -98,6 +98,24 @@ pub fn released(image: Image, executable: &Path, kind: Kind, target: Target) -> 
     Ok(inputs.archive(image, false)?.bytes)
 }
 
+/// Downloads the Debian packages that an image contains, and returns their files.
+pub fn debian_files(image: Image, kind: Kind, target: Target) -> Outcome<Vec<PathBuf>> {
+    let wanted = contents_of(image, kind)?.packages;
+    if wanted.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(debian::tree(&wanted, target)?.1.into_iter().map(|package| package.file).collect())
+}
+
+fn contents_of(image: Image, kind: Kind) -> Outcome<Contents> {
+    let mut contents = Contents::read(&table(), image)?;
+    if kind == Kind::Kerberos {
+        contents.packages.push(KERBEROS.to_owned());
+        contents.env.push(REPLAYS.to_owned());
+    }
+    Ok(contents)
+}
+
 /// Where archives are written.
 pub fn images() -> PathBuf {
     target_dir().join("images")
@@ -152,11 +170,7 @@ impl Inputs {
     /// With `describe`, also prints the image's packages and the sizes of its layers.
     fn archive(&self, image: Image, describe: bool) -> Outcome<Archive> {
         let time = tools::source_time()?;
-        let mut contents = Contents::read(&table(), image)?;
-        if self.kind == Kind::Kerberos {
-            contents.packages.push(KERBEROS.to_owned());
-            contents.env.push(REPLAYS.to_owned());
-        }
+        let contents = contents_of(image, self.kind)?;
         let mut own = contents.tree(&table(), &self.binary, &self.generated)?;
         let mut layers = Vec::new();
         if !contents.packages.is_empty() {

@@ -1,6 +1,7 @@
 //! Debian's packages. Servers are unpacked into the cache, because installing one would enable its
 //! service. Compilers, libraries and command-line tools are installed system-wide.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -119,6 +120,17 @@ pub fn prometheus() -> Outcome {
     })
 }
 
+/// Unpacks a container registry, for the test of `cargo xtask publish`.
+pub fn registry() -> Outcome {
+    once(&compat_cache().join("debian-registry/installed.txt"), "registry", || {
+        unpack("registry", &["docker-registry"])?;
+        add_program(
+            "docker-registry",
+            r#"exec "$cache/debian-registry/usr/bin/docker-registry" "$@""#,
+        )
+    })
+}
+
 /// Installs QEMU, and unpacks Debian's kernel and a static BusyBox for its guest.
 pub fn guest() -> Outcome {
     if !on_path("qemu-system-x86_64") {
@@ -176,14 +188,37 @@ fn unpack(name: &str, packages: &[&str]) -> Outcome<PathBuf> {
 
 /// Downloads a source package into `directory`, and unpacks it with Debian's patches. Returns the
 /// root of its files.
-///
-/// Most machines list no source archives. This reads those that belong to the machine's binary
-/// archives, and keeps their package lists in `directory`, so that apt's settings stay unchanged.
 pub fn source(package: &str, directory: &Path) -> Outcome<PathBuf> {
     let files = directory.join("source");
     if files.exists() {
         return Ok(files);
     }
+    output(apt_with_sources(directory)?.args(["source", package]))?;
+    let shown = directory.display();
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.join("debian/changelog").exists() {
+            fs::rename(path, &files)?;
+            return Ok(files);
+        }
+    }
+    Err(Failure(format!("apt-get did not unpack the sources of {package} in {shown}")))
+}
+
+/// Downloads the files of source packages into `out`. Each is named as `PACKAGE=VERSION`.
+pub fn download_sources(packages: &BTreeSet<String>, lists: &Path, out: &Path) -> Outcome {
+    fs::create_dir_all(out)?;
+    let mut apt = apt_with_sources(lists)?;
+    tools::run(
+        apt.args(["source", "--download-only", "--only-source"]).args(packages).current_dir(out),
+    )
+}
+
+/// An `apt-get` in `directory` that knows the source packages.
+///
+/// Most machines list no source archives. This reads those that belong to the machine's binary
+/// archives, and keeps their package lists in `directory`, so that apt's settings stay unchanged.
+fn apt_with_sources(directory: &Path) -> Outcome<Command> {
     fs::create_dir_all(directory.join("lists/partial"))?;
     fs::create_dir_all(directory.join("sources.list.d"))?;
     // `indextargets` shows only archives whose lists were downloaded.
@@ -193,22 +228,17 @@ pub fn source(package: &str, directory: &Path) -> Outcome<PathBuf> {
     archives.args(["Origin: Debian", "Identifier: Packages", "Component: main"]);
     fs::write(directory.join("sources.list"), output(&mut archives)?)?;
     let shown = directory.display();
-    for args in [&["update"][..], &["source", package]] {
+    let apt = || {
         let mut apt = command("apt-get", &["-qq", "-oAPT::Sandbox::User="]);
         apt.arg(format!("-oDir::Etc::SourceList={shown}/sources.list"))
             .arg(format!("-oDir::Etc::SourceParts={shown}/sources.list.d"))
             .arg(format!("-oDir::State::Lists={shown}/lists"))
-            .arg(format!("-oDir::Cache={shown}"));
-        output(apt.args(args).current_dir(directory))?;
-    }
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
-        if path.join("debian/changelog").exists() {
-            fs::rename(path, &files)?;
-            return Ok(files);
-        }
-    }
-    Err(Failure(format!("apt-get did not unpack the sources of {package} in {shown}")))
+            .arg(format!("-oDir::Cache={shown}"))
+            .current_dir(directory);
+        apt
+    };
+    output(apt().arg("update"))?;
+    Ok(apt())
 }
 
 fn update() -> Outcome {

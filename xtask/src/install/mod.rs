@@ -7,11 +7,12 @@
 //! | Debian | ZooKeeper 3.8.0, Prometheus, a KDC; unpacked, not installed | `debian-*`, `bin` |
 //! | Debian | the sources of ZooKeeper's C client, for the stage `clients` only | `zookeeper-c` |
 //! | Debian | a kernel and BusyBox, for the stage `cgroup-v2` only | `debian-guest` |
+//! | Debian | a container registry, for the stage `packages` only | `debian-registry` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
 //! | PyPI | chDB, for the stage `clickhouse` only | `chdb`, `chdb-<version>` |
 //! | PyPI, npm | Playwright and axe-core, for the web console only | `venv`, `axe-core` |
 //! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5, 3.8.6 and 3.7.1 | `zookeeper-<version>` |
-//! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee | `<package>-<version>`, `bin` |
+//! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee, actionlint | `<package>-<version>`, `bin` |
 //! | crates.io | cargo-semver-checks and cargo-fuzz, for the second tier | `<package>-<version>` |
 //!
 //! Only compilers, libraries, command-line tools and Chromium are installed system-wide. No service
@@ -29,8 +30,10 @@ use std::{env, fs, thread};
 
 pub use self::browser::{browser, screenshot_font};
 pub use self::clients::native_clients;
-pub use self::debian::{as_root, guest, kerberos};
-pub use self::prebuilt::{cargo_deny, cargo_fuzz, cargo_semver_checks, lychee, mdbook};
+pub use self::debian::{as_root, download_sources, guest, kerberos, registry};
+pub use self::prebuilt::{
+    actionlint, cargo_deny, cargo_fuzz, cargo_semver_checks, kubernetes_tools, lychee, mdbook,
+};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 
 /// The versions of Apache ZooKeeper that come from Maven Central. The first is the reference of the

@@ -11,6 +11,7 @@ const CARGO_DENY: &str = "0.19.0";
 const CARGO_SEMVER_CHECKS: &str = "0.51.0";
 const CARGO_FUZZ: &str = "0.13.2";
 const MDBOOK: &str = "0.5.2";
+const ACTIONLINT: &str = "1.7.11";
 const LYCHEE: &str = "0.23.0";
 /// The version of Helm that is installed if none is on the path. It renders the snapshots.
 const HELM: &str = "3.19.0";
@@ -42,6 +43,12 @@ pub fn mdbook() -> Outcome<PathBuf> {
 /// Installs the link checker lychee and returns its path.
 pub fn lychee() -> Outcome<PathBuf> {
     rust_program("lychee", LYCHEE)
+}
+
+/// Installs the linter of GitHub's workflows, and returns its path. It needs micromamba.
+pub fn actionlint() -> Option<PathBuf> {
+    let program = compat_cache().join(format!("actionlint-{ACTIONLINT}/bin/actionlint"));
+    from_conda("actionlint", "actionlint", ACTIONLINT).then_some(program)
 }
 
 /// Installs a program that has the same name in conda-forge and on crates.io.

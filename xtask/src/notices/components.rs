@@ -104,13 +104,18 @@ pub fn standard_library() -> Outcome<Component> {
     })
 }
 
-/// The GNU C Library, which is part of the static executable.
-pub fn c_library(target: Target) -> Outcome<Component> {
-    let package = if target == Target::host()? {
+/// The Debian package with the C library that is linked into the static executable.
+pub fn c_library_package(target: Target) -> Outcome<String> {
+    Ok(if target == Target::host()? {
         "libc6-dev".to_owned()
     } else {
         format!("libc6-dev-{}-cross", target.architecture())
-    };
+    })
+}
+
+/// The GNU C Library, which is part of the static executable.
+pub fn c_library(target: Target) -> Outcome<Component> {
+    let package = c_library_package(target)?;
     let versions = output(&mut command("dpkg-query", &["-W", "-f=${Version}\n", &package]))?;
     let version = versions.lines().next().unwrap_or_default().to_owned();
     let system = read_text(Path::new("/etc/os-release"))?;

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use self::components::Component;
+pub use self::components::c_library_package;
 use crate::binary::{Kind, Target};
 use crate::tools::{Outcome, VERSION};
 

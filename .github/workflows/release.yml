@@ -1,0 +1,125 @@
+# Publishes a release. docs/internals/releasing.md explains it, and `cargo xtask publish --help` lists its steps.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions:
+  contents: read
+
+env:
+  REGISTRY: ghcr.io/${{ github.repository_owner }}
+
+jobs:
+  check:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    # All jobs run on Debian 12, the oldest system that the deb supports.
+    container: rust:1-bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/set-up
+      - run: cargo xtask publish check "$GITHUB_REF_NAME"
+
+  test-sources:
+    needs: check
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    strategy:
+      matrix:
+        # The job test-packages runs the stage `packages`. The stage `pairs` judges nothing.
+        stages: ["--all --except released,upgrade,packages,pairs", "released upgrade"]
+    container:
+      image: rust:1-bookworm
+      # The tests create namespaces and containers.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The tests build the earlier releases from the history.
+          fetch-depth: 0
+      - uses: ./.github/actions/set-up
+      - run: cargo xtask test ${{ matrix.stages }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: test-logs-${{ strategy.job-index }}-${{ github.run_attempt }}
+          path: target/test-logs
+
+  build:
+    needs: check
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/set-up
+      - run: cargo xtask publish build "$REGISTRY"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: target/packages
+          compression-level: 0
+          overwrite: true
+
+  test-packages:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/set-up
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+          path: target/packages
+      - run: cargo xtask publish test
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: test-logs-packages-${{ github.run_attempt }}
+          path: target/test-logs
+
+  publish:
+    needs: [test-sources, test-packages]
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container: rust:1-bookworm
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/set-up
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+          path: target/packages
+      - run: cargo xtask publish images "$REGISTRY"
+        env:
+          REGISTRY_USER: ${{ github.actor }}
+          REGISTRY_PASSWORD: ${{ github.token }}
+      - run: cargo xtask publish files
+        env:
+          GH_TOKEN: ${{ github.token }}
+
+  # A published crate cannot be replaced, so the crates come last.
+  crates:
+    needs: publish
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container: rust:1-bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/set-up
+      - run: cargo xtask publish crates
+        env:
+          CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}

@@ -1,0 +1,56 @@
+//! Creates the release on GitHub with its command `gh`, which takes its login from `GH_TOKEN`.
+
+use std::env;
+use std::path::Path;
+
+use crate::dist::{self, CHECKSUMS};
+use crate::tools::{self, Failure, Outcome, VERSION, command, read_text, root};
+
+/// Attaches the files to the release of the tag. The release is a draft until it has all of them,
+/// and a second attempt continues with that draft.
+pub fn release(packages: &Path, files: &[String]) -> Outcome {
+    let variable = |name| env::var(name).map_err(|_| Failure(format!("{name} is not set")));
+    let repository =
+        format!("{}/{}", variable("GITHUB_SERVER_URL")?, variable("GITHUB_REPOSITORY")?);
+    let tag = format!("v{VERSION}");
+    let notes = with_absolute_links(&release_notes()?, &format!("{repository}/blob/{tag}"));
+    if !tools::on_path("gh") {
+        dist::debian_packages(&["gh"])?;
+    }
+    let gh = |verb: &str, args: &[&str]| {
+        let mut gh = command("gh", &["release", verb, &tag, "--repo", &repository]);
+        gh.args(args).current_dir(packages);
+        gh
+    };
+    if !gh("view", &[]).output()?.status.success() {
+        let title = format!("Oxkeeper {VERSION}");
+        tools::run(&mut gh("create", &["--draft", "--title", &title, "--notes", &notes]))?;
+    }
+    tools::run(gh("upload", &["--clobber", CHECKSUMS]).args(files))?;
+    tools::run(&mut gh("edit", &["--draft=false"]))
+}
+
+/// The section of this version in the changelog, without its heading.
+pub fn release_notes() -> Outcome<String> {
+    let changelog = read_text(&root().join("CHANGELOG.md"))?;
+    let (_, rest) = (changelog.split_once(&format!("\n## {VERSION}\n")))
+        .ok_or(format!("CHANGELOG.md has no section for {VERSION}"))?;
+    Ok(rest.split("\n## ").next().unwrap_or_default().trim().to_owned())
+}
+
+/// Points the links into the manual at `sources`, because a release is shown at another address.
+fn with_absolute_links(notes: &str, sources: &str) -> String {
+    notes.replace("](docs/", &format!("]({sources}/docs/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_notes_are_one_section_whose_links_are_all_absolute() {
+        let notes = with_absolute_links(&release_notes().unwrap(), "https://git.invalid/a");
+        assert!(!notes.is_empty() && !notes.contains("\n## "));
+        assert_eq!(notes.matches("](").count(), notes.matches("](https://").count(), "{notes}");
+    }
+}

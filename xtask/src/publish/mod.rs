@@ -1,0 +1,143 @@
+//! `cargo xtask publish`: the steps of `.github/workflows/release.yml`, which a tag starts.
+//!
+//! The steps pass the files of the release on in `target/packages`. No step after `build` changes
+//! them, so the files that are tested are those that are published.
+
+mod github;
+mod registry;
+mod sources;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand, ValueEnum};
+
+pub use self::registry::Registry;
+use crate::binary::{Kind, Target};
+use crate::tools::{self, Failure, Outcome, VERSION, cargo, command};
+use crate::{dist, install};
+
+#[derive(Args)]
+pub struct PublishArgs {
+    #[command(subcommand)]
+    step: Step,
+    /// The directory with the files of the release [default: target/packages]
+    #[arg(long, value_name = "DIR", global = true)]
+    packages: Option<PathBuf>,
+}
+
+#[derive(Subcommand)]
+enum Step {
+    /// Check that the tag has this version and release notes, and that no dependency has an advisory
+    Check {
+        /// The name of the tag
+        tag: String,
+    },
+    /// Build the optimized files for both processors, and collect the sources that go with them
+    Build {
+        /// The registry that the charts take their images from, as HOST/NAMESPACE
+        registry: Registry,
+    },
+    /// Only collect the sources of this commit, of glibc and of the images' Debian packages
+    Sources(Targets),
+    /// Install and run the files, those for arm64 under emulation
+    Test,
+    /// Push the images and the charts. REGISTRY_USER and REGISTRY_PASSWORD hold the login
+    Images {
+        /// The registry, as HOST/NAMESPACE
+        registry: Registry,
+        #[command(flatten)]
+        targets: Targets,
+    },
+    /// Attach the files and their checksums to the tag's release on GitHub
+    Files,
+    /// Publish the client and the crates that it needs. CARGO_REGISTRY_TOKEN holds the login
+    Crates,
+}
+
+#[derive(Args)]
+struct Targets {
+    /// The one processor that the files were built for [default: both]
+    #[arg(long)]
+    target: Option<Target>,
+}
+
+/// Runs one step.
+pub fn run(args: &PublishArgs) -> Outcome {
+    let packages = std::path::absolute(args.packages.clone().unwrap_or_else(dist::packages))?;
+    match &args.step {
+        Step::Check { tag } => check(tag),
+        Step::Build { registry } => build(registry, &packages),
+        Step::Sources(Targets { target }) => sources::write(
+            target.as_ref().map_or(Target::value_variants(), std::slice::from_ref),
+            &packages,
+        ),
+        Step::Test => test(&packages),
+        Step::Images { registry, targets } => {
+            registry.push(&packages, &verified_files(&packages)?, targets.target)
+        }
+        Step::Files => github::release(&packages, &verified_files(&packages)?),
+        Step::Crates => tools::run(&mut cargo(&["publish", "--workspace", "--locked"])),
+    }
+}
+
+fn check(tag: &str) -> Outcome {
+    if tag != format!("v{VERSION}") {
+        return Err(Failure(format!(
+            "the tag is {tag}, but the commit has the version {VERSION}. Run `cargo xtask release`, \
+             commit, and tag that commit"
+        )));
+    }
+    github::release_notes()?;
+    tools::run(&mut command(install::cargo_deny()?, &["--locked", "check", "advisories"]))
+}
+
+fn build(registry: &Registry, packages: &Path) -> Outcome {
+    // Debian offers the source of its current glibc only, so that is the one to link.
+    tools::run(&mut install::as_root(&["apt-get", "update", "-qq"])?)?;
+    tools::run(&mut install::as_root(&["apt-get", "install", "-qq", "-y", "libc6-dev"])?)?;
+    // A training run needs the real processor, so only this machine's build has a profile.
+    for build in ["--pgo", "--target=arm64"] {
+        let mut dist = cargo(&["xtask", "dist", build, "--registry", registry.as_str(), "--out"]);
+        tools::run(dist.arg(packages))?;
+    }
+    sources::write(Target::value_variants(), packages)
+}
+
+fn test(packages: &Path) -> Outcome {
+    verified_files(packages)?;
+    let executable = |target| dist::unpack_server(packages, Kind::Static, target);
+    let (host, arm64) = (executable(Target::Amd64)?, executable(Target::Arm64)?);
+    tools::run(cargo(&["xtask", "test", "packages"]).env("OXKEEPER_PACKAGES", packages))?;
+    tools::run(cargo(&["xtask", "arm64", "--binary"]).arg(arm64).arg("--host-binary").arg(host))
+}
+
+/// Checks the files against their checksums, and returns their names.
+fn verified_files(packages: &Path) -> Outcome<Vec<String>> {
+    let sums = tools::read_text(&packages.join(dist::CHECKSUMS))?;
+    let mut check = command("sha256sum", &["--check", "--strict", "--quiet", dist::CHECKSUMS]);
+    tools::run(check.current_dir(packages))?;
+    Ok(sums.lines().filter_map(|line| Some(line.split_once("  ")?.1.to_owned())).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_tag_of_another_version_is_refused() {
+        assert!(check("v0.0.1").unwrap_err().0.contains(VERSION));
+    }
+
+    #[test]
+    fn a_file_that_has_changed_since_the_build_is_not_published() {
+        let packages = tempfile::tempdir().unwrap();
+        let name = format!("oxkeeper-{VERSION}.tgz");
+        fs::write(packages.path().join(&name), "built").unwrap();
+        dist::write_checksums(packages.path()).unwrap();
+        assert_eq!(verified_files(packages.path()).unwrap(), [name.as_str()]);
+        fs::write(packages.path().join(&name), "changed").unwrap();
+        assert!(verified_files(packages.path()).is_err());
+    }
+}
