@@ -1,7 +1,8 @@
 """The pytest plugin of all suites. `pytest.ini` loads it.
 
-It gives every test a time limit, puts the tools of `cargo xtask install` on the path, keeps the
-files of a run that fails, and lists skipped tests in the form that `cargo xtask test` reads.
+It gives every test a time limit, leaves slow tests out of the first tier, puts the tools of
+`cargo xtask install` on the path, keeps the files of a run that fails, and lists skipped tests in
+the form that `cargo xtask test` reads.
 """
 
 import os
@@ -20,6 +21,16 @@ TOOLS = Path(__file__).resolve().parents[1] / ".cache/bin"
 FILES = pytest.StashKey[Path]()
 #: Whether the setup, the body or the teardown of a test has failed.
 HAS_FAILED = pytest.StashKey[bool]()
+#: Whether `--first-tier` has left out a test.
+HAS_SLOW_TESTS = pytest.StashKey[bool]()
+SLOW_MARKER = (
+    "slow(only=, but=): the test runs only in the second tier. With `only`, that holds for the cases whose ids start "
+    "with this text or one of these texts. With `but`, it holds for all cases except the one with this id"
+)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--first-tier", action="store_true", help="leave out the tests that have the marker `slow`")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -28,7 +39,22 @@ def pytest_configure(config: pytest.Config) -> None:
     if not config.option.basetemp:
         config.option.basetemp = config.stash[FILES] = Path(tempfile.mkdtemp(prefix="oxkeeper-test-"))
     config.addinivalue_line("markers", "limit(seconds): the time limit of the test, without setup and teardown")
+    config.addinivalue_line("markers", SLOW_MARKER)
     os.environ["PATH"] = f"{TOOLS}{os.pathsep}{os.environ.get('PATH', os.defpath)}"
+
+
+def _is_slow(item: pytest.Item) -> bool:
+    if not (marker := item.get_closest_marker("slow")):
+        return False
+    case = item.name.partition("[")[2].removesuffix("]")
+    return case.startswith(marker.kwargs.get("only", "")) and case != marker.kwargs.get("but")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.getoption("--first-tier") and (slow := [item for item in items if _is_slow(item)]):
+        config.stash[HAS_SLOW_TESTS] = True
+        config.hook.pytest_deselected(items=slow)
+        items[:] = [item for item in items if not _is_slow(item)]
 
 
 def _limited(seconds: int) -> Generator[None, object, object]:
@@ -70,6 +96,9 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 @pytest.hookimpl(trylast=True)
 def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
     """Removes the run's files, unless a test or a fixture has failed or was interrupted."""
+    # A file may have only tests of the second tier.
+    if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and session.config.stash.get(HAS_SLOW_TESTS, False):
+        session.exitstatus = pytest.ExitCode.OK
     if not (files := session.config.stash.get(FILES, None)):
         return
     if exitstatus == pytest.ExitCode.OK or not any(files.iterdir()):

@@ -23,6 +23,17 @@ pub fn deny(report: &Report) {
     }
 }
 
+/// Checks the syntax and the expressions of the workflows, which no test here can run.
+pub fn workflows(report: &Report) {
+    if !report.may_run(Stage::Workflows) {
+        return;
+    }
+    match install::actionlint() {
+        Some(lint) => _ = Job::new(Stage::Workflows, "actionlint", command(lint, &[])).run(report),
+        None => report.skip(Stage::Workflows, "actionlint could not be installed with micromamba"),
+    }
+}
+
 /// The checks that need the compiler. They share build scripts and macros with the build.
 ///
 /// Clippy and rustdoc both include the operator, so that they share all checked dependencies.

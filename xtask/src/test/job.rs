@@ -50,6 +50,10 @@ impl Job {
         self.stage
     }
 
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     pub fn is_rust_test(&self) -> bool {
         self.is_rust_test
     }

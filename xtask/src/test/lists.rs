@@ -27,7 +27,7 @@ pub enum Part<'a> {
 }
 
 impl LeftOut {
-    /// The tests that the first tier leaves out.
+    /// The Rust tests that the first tier leaves out.
     pub fn second_tier() -> Outcome<LeftOut> {
         read("second-tier.txt").map(LeftOut)
     }

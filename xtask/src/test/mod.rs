@@ -12,6 +12,7 @@ mod api;
 mod checks;
 mod job;
 mod lists;
+mod matching;
 mod progress;
 mod released;
 mod report;
@@ -48,6 +49,13 @@ pub struct TestArgs {
     /// Run both tiers: whole suites, more seeds, Kerberos, applications, upgrades and campaigns
     #[arg(long)]
     all: bool,
+    /// With `--all`, leave out these stages
+    #[arg(long, value_name = "STAGES", value_delimiter = ',', requires = "all")]
+    except: Vec<Stage>,
+    /// Run only the tests of the named stages whose names contain WORD. It builds only what they
+    /// need, and incrementally
+    #[arg(short = 'k', value_name = "WORD", requires = "stages")]
+    word: Option<String>,
     /// Number of tests that run at a time [default: one more than the number of cores]
     #[arg(long)]
     jobs: Option<usize>,
@@ -61,7 +69,7 @@ pub struct TestArgs {
 
 /// Runs the selected stages and prints the summary.
 pub fn run(args: &TestArgs) -> Outcome {
-    let selection = Selection::new(&args.stages, args.all);
+    let selection = Selection::new(&args.stages, args.all).without(&args.except);
     let left_out = if selection.whole { LeftOut::default() } else { LeftOut::second_tier()? };
     let allowed = AllowedSkips::read()?;
     let logs = target_dir().join("test-logs");
@@ -74,6 +82,11 @@ pub fn run(args: &TestArgs) -> Outcome {
     let suites = Suites { args, report: &report, left_out: &left_out };
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let workers = args.jobs.unwrap_or(cores + 1);
+    let is_ci = env::var("CI").is_ok_and(|ci| ci == "true");
+    if let Some(word) = &args.word {
+        matching::run(word, &suites, workers)?;
+        return report.summary(&allowed, is_ci);
+    }
 
     let binaries = install_and_build(&report);
     run_tests(&binaries, &suites, workers)?;
@@ -91,10 +104,10 @@ pub fn run(args: &TestArgs) -> Outcome {
     let clients = report.step(Stage::Clients, "install the clients", || suites.clients());
     job::run_all(clients.unwrap_or_default(), workers, &report);
     run_heavy_stages(&report, cores);
-    let packages = report.step(Stage::Packages, "cargo xtask dist", || suites.packages());
+    let packages = report.step(Stage::Packages, "get the packages", || suites.packages());
     job::run_all(packages.unwrap_or_default(), 1, &report);
     compare_with_last_release(&report);
-    report.summary(&allowed, env::var("CI").is_ok_and(|ci| ci == "true"))
+    report.summary(&allowed, is_ci)
 }
 
 fn install_and_build(report: &Report) -> Vec<TestBinary> {
@@ -104,6 +117,7 @@ fn install_and_build(report: &Report) -> Vec<TestBinary> {
             report.step(Stage::Install, "tools", install::run);
             checks::python(report);
             checks::deny(report);
+            checks::workflows(report);
             report.step(Stage::Manual, "site and links", manual::run);
         });
         progress::during(report, || BUILD_TIME.to_owned(), || rust::build(report))

@@ -6,12 +6,13 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::process::Command;
 
 use super::job::Job;
-use super::lists::LeftOut;
+use super::lists::{LeftOut, Part};
 use super::rust;
 use super::stages::Stage;
-use super::suites::{FOLDERS, KERBEROS_TESTS, Suites, select, test_files_in};
+use super::suites::{FOLDERS, KERBEROS_TESTS, Suites, test_files_in};
 use crate::tools::{Outcome, compat_cache, read_text, root};
 use crate::{earlier, install};
 
@@ -51,6 +52,20 @@ pub fn jobs(suites: &Suites<'_>) -> Outcome<Vec<Job>> {
         }
     }
     Ok(jobs)
+}
+
+/// Adds the tests of `file` that are not left out to a pytest command. `None` if none remains.
+fn select(mut pytest: Command, left_out: &LeftOut, file: &str) -> Option<Command> {
+    match left_out.part_of(file) {
+        Part::Only(tests) if tests.is_empty() => return None,
+        Part::Only(tests) => _ = pytest.args(tests),
+        Part::Except(tests) => {
+            // pytest matches these against ids that are relative to the folder of pytest.ini.
+            let ids = tests.iter().filter_map(|test| test.split_once('/'));
+            pytest.arg(file).args(ids.map(|(_, id)| format!("--deselect={id}")));
+        }
+    }
+    Some(pytest)
 }
 
 /// Puts the current version into the release's guides, so that they install what is being tested.

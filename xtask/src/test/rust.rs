@@ -76,7 +76,19 @@ pub fn build(report: &Report) -> Vec<TestBinary> {
     let with_tests = report.selection.has(Stage::Test) || report.selection.has(Stage::Java);
     // Examples also turn on the features of dev-dependencies, so both builds share all libraries.
     let targets = ["--bins", if with_tests { "--tests" } else { "--examples" }];
-    let Some(binaries) = build_targets(Stage::Build, &targets, report) else { return Vec::new() };
+    build_server_and(&targets, report)
+}
+
+/// Builds the server, and the Rust tests if they are selected, with the compiler's incremental
+/// cache. That makes the first build slower and the later ones faster.
+pub fn build_incrementally(report: &Report) -> Vec<TestBinary> {
+    // One small example turns on the features of dev-dependencies, as in `build`.
+    let more = if report.selection.has(Stage::Test) { "--tests" } else { "--example=greeting" };
+    build_server_and(&["--config=profile.quick.incremental=true", "--bin=oxkeeper", more], report)
+}
+
+fn build_server_and(targets: &[&str], report: &Report) -> Vec<TestBinary> {
+    let Some(binaries) = build_targets(Stage::Build, targets, report) else { return Vec::new() };
     report.step(Stage::Build, "copy the server", || copy(&program("oxkeeper"), &server()));
     binaries
 }

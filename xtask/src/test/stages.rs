@@ -13,6 +13,8 @@ pub enum Stage {
     Python,
     /// Licenses, sources and versions of dependencies
     Deny,
+    /// actionlint on the workflows of GitHub
+    Workflows,
     /// Build the manual as a site, and check all links
     Manual,
     /// Clippy on all targets, with the feature gssapi
@@ -113,9 +115,10 @@ impl Stage {
         match other {
             // These install and build for themselves.
             _ if matches!(self, Fuzzing | Mutations | Pairs) => false,
-            Install => {
-                !matches!(self, Install | Fmt | Deny | Manual | Fuzz | Build | Sim | Explore)
-            }
+            Install => !matches!(
+                self,
+                Install | Fmt | Deny | Workflows | Manual | Fuzz | Build | Sim | Explore
+            ),
             Build => Build < self && !matches!(self, Deploy | Kerberos | Operator | Api | Packages),
             Image => matches!(self, Pod | Released),
             _ => false,
@@ -142,6 +145,12 @@ impl Selection {
         Selection { stages: every().filter(needed).collect(), whole: all || !named.is_empty() }
     }
 
+    /// Leaves out these stages.
+    pub fn without(mut self, stages: &[Stage]) -> Selection {
+        self.stages.retain(|stage| !stages.contains(stage));
+        self
+    }
+
     /// The selected stages, in the order of the summary.
     pub fn stages(&self) -> &[Stage] {
         &self.stages
@@ -163,6 +172,8 @@ mod tests {
         assert!(!first.has(Stage::Console));
         let all = Selection::new(&[], true);
         assert!(all.stages() == Stage::value_variants() && all.whole);
+        let rest = all.without(&[Stage::Packages]);
+        assert!(rest.has(Stage::Upgrade) && !rest.has(Stage::Packages));
     }
 
     #[test]

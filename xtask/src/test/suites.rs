@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use super::TestArgs;
 use super::job::Job;
-use super::lists::{LeftOut, Part};
+use super::lists::LeftOut;
 use super::report::Report;
 use super::rust;
 use super::stages::Stage;
-use crate::tools::{Outcome, command, root};
-use crate::{earlier, image, install};
+use crate::binary::{Kind, Target};
+use crate::tools::{self, Outcome, command, root};
+use crate::{dist, earlier, image, install};
 
 /// The folders of pytest files. Those with the longest files come first, so that the run does not
 /// end with one long job.
@@ -44,7 +45,7 @@ pub const FOLDERS: [(Stage, &str); 17] = [
 pub const KERBEROS_TESTS: &str = "compat/security/test_kerberos.py";
 
 /// This file needs a large download, so it belongs to a stage of its own.
-const CLICKHOUSE_TESTS: &str = "compat/keeper/test_clickhouse.py";
+pub const CLICKHOUSE_TESTS: &str = "compat/keeper/test_clickhouse.py";
 
 /// Two ClickHouse servers on Apache ZooKeeper and on Oxkeeper.
 const CLICKHOUSE_SCENARIO: &str = "compat/clickhouse/test_scenario.py";
@@ -78,6 +79,9 @@ const CAMPAIGNS: [&str; 13] = [
 /// the four threads of a large machine, because a small one would test only a single thread.
 const NETWORK_THREADS: &str = "OXKEEPER_NETWORK_THREADS";
 
+/// The variable that names the directory with the files of a release.
+const PACKAGES: &str = "OXKEEPER_PACKAGES";
+
 /// The profile in which earlier releases are built; see `.cargo/config.toml`.
 const EARLIER_PROFILE: &str = "earlier";
 
@@ -89,6 +93,7 @@ const PACKAGES_LIMIT: Duration = Duration::from_secs(2 * 60 * 60);
 pub struct Suites<'a> {
     pub args: &'a TestArgs,
     pub report: &'a Report,
+    /// The Rust tests that do not run. Python's tests of the second tier have the marker `slow`.
     pub left_out: &'a LeftOut,
 }
 
@@ -105,12 +110,12 @@ impl Suites<'_> {
             jobs.push(Job::new(Stage::Differential, args, run));
         }
         if whole {
-            jobs.extend(self.file(Stage::Differential, "compat/differential/test_differential.py"));
+            jobs.push(self.file(Stage::Differential, "compat/differential/test_differential.py"));
         }
         for (stage, folder) in FOLDERS {
             for file in test_files(folder)? {
                 if ![KERBEROS_TESTS, CLICKHOUSE_TESTS].contains(&file.as_str()) {
-                    jobs.extend(self.file(stage, &file));
+                    jobs.push(self.file(stage, &file));
                 }
             }
         }
@@ -127,9 +132,14 @@ impl Suites<'_> {
         Ok(jobs)
     }
 
-    /// The job that runs the selected part of a file, if any test of it is selected.
-    fn file(&self, stage: Stage, file: &str) -> Option<Job> {
-        select(self.pytest(stage), self.left_out, file).map(|pytest| Job::new(stage, file, pytest))
+    /// The job that runs the tests of a file, or only those of the first tier.
+    fn file(&self, stage: Stage, file: &str) -> Job {
+        let mut pytest = self.pytest(stage);
+        pytest.arg(file);
+        if !self.report.selection.whole {
+            pytest.arg("--first-tier");
+        }
+        Job::new(stage, file, pytest)
     }
 
     /// The pytest command for a file of this stage, without the file.
@@ -143,7 +153,7 @@ impl Suites<'_> {
             pytest.env("ROUNDS", self.args.rounds.unwrap_or(default).to_string());
         }
         pytest.env("OXKEEPER_IMAGES", image::images());
-        pytest.env("OXKEEPER_XTASK", crate::tools::xtask());
+        pytest.env("OXKEEPER_XTASK", tools::xtask());
         pytest
     }
 
@@ -186,41 +196,59 @@ impl Suites<'_> {
     /// The tests with Kafka, Solr, HBase and recipes. A job installs its applications with Maven.
     pub fn applications(&self) -> Outcome<Vec<Job>> {
         let files = test_files("compat/applications")?;
-        Ok(files.iter().filter_map(|file| self.file(Stage::Applications, file)).collect())
+        Ok(files.iter().map(|file| self.file(Stage::Applications, file)).collect())
     }
 
     /// Installs QEMU and a kernel. The job runs tests with a memory limit in that virtual machine.
     pub fn cgroup_v2(&self) -> Outcome<Vec<Job>> {
         install::guest()?;
-        Ok(Vec::from_iter(self.file(Stage::CgroupV2, "compat/cgroup_v2/test_guest.py")))
+        Ok(vec![self.file(Stage::CgroupV2, "compat/cgroup_v2/test_guest.py")])
     }
 
     /// Installs Chromium and the tools that drive it. The jobs use the web console through them.
     pub fn console(&self) -> Outcome<Vec<Job>> {
         install::browser()?;
         let files = test_files("compat/console")?;
-        Ok(files.iter().filter_map(|file| self.file(Stage::Console, file)).collect())
+        Ok(files.iter().map(|file| self.file(Stage::Console, file)).collect())
     }
 
     /// Installs the C client and the Go client. The jobs compile programs that use them.
     pub fn clients(&self) -> Outcome<Vec<Job>> {
         install::native_clients()?;
         let files = test_files("compat/native_clients")?;
-        Ok(files.iter().filter_map(|file| self.file(Stage::Clients, file)).collect())
+        Ok(files.iter().map(|file| self.file(Stage::Clients, file)).collect())
     }
 
-    /// Builds the release. The jobs install its files on clean machines.
+    /// Builds the release, unless `$OXKEEPER_PACKAGES` names its files. The jobs install them on
+    /// clean machines, and run the black-box and Kerberos tests with the executables in them.
     pub fn packages(&self) -> Outcome<Vec<Job>> {
-        crate::dist::debian_packages(&["debootstrap", "lintian", "systemd-container"])?;
-        crate::tools::run(&mut crate::tools::cargo(&["xtask", "dist"]))?;
+        dist::debian_packages(&["debootstrap", "lintian", "skopeo", "systemd-container"])?;
+        install::kerberos()?;
+        install::registry()?;
+        let packages = match env::var_os(PACKAGES) {
+            Some(directory) => std::path::absolute(directory)?,
+            None => tools::run(&mut tools::cargo(&["xtask", "dist"])).map(|()| dist::packages())?,
+        };
         let previous = earlier::deb(&earlier::last_release()?)?;
-        let jobs = test_files("compat/packages")?.into_iter().map(|file| {
+        let mut jobs = Vec::new();
+        for file in test_files("compat/packages")? {
             let mut pytest = python(&["pytest", "-q", "--durations=0", &file]);
-            pytest.env("OXKEEPER_PACKAGES", crate::dist::packages());
-            pytest.env("OXKEEPER_PREVIOUS_DEB", &previous);
-            Job::new(Stage::Packages, file, pytest).with_limit(PACKAGES_LIMIT)
-        });
-        Ok(jobs.collect())
+            pytest.env(PACKAGES, &packages).env("OXKEEPER_PREVIOUS_DEB", &previous);
+            pytest.env("OXKEEPER_XTASK", tools::xtask());
+            jobs.push(Job::new(Stage::Packages, file, pytest).with_limit(PACKAGES_LIMIT));
+        }
+        let kerberos = vec![KERBEROS_TESTS.to_owned()];
+        for (kind, files) in
+            [(Kind::Static, test_files("compat/blackbox")?), (Kind::Kerberos, kerberos)]
+        {
+            let server = dist::unpack_server(&packages, kind, Target::host()?)?;
+            for file in files {
+                let mut pytest = self.pytest(Stage::Blackbox);
+                pytest.arg(&file).env("OXKEEPER_BIN", &server);
+                jobs.push(Job::new(Stage::Packages, file, pytest));
+            }
+        }
+        Ok(jobs)
     }
 
     /// Builds the earlier releases from this repository's history. The jobs open the data of every
@@ -242,20 +270,6 @@ impl Suites<'_> {
         }
         Ok(jobs)
     }
-}
-
-/// Adds the tests of `file` that are not left out to a pytest command. `None` if none remains.
-pub fn select(mut pytest: Command, left_out: &LeftOut, file: &str) -> Option<Command> {
-    match left_out.part_of(file) {
-        Part::Only(tests) if tests.is_empty() => return None,
-        Part::Only(tests) => _ = pytest.args(tests),
-        Part::Except(tests) => {
-            // pytest matches these against ids that are relative to the folder of pytest.ini.
-            let ids = tests.iter().filter_map(|test| test.split_once('/'));
-            pytest.arg(file).args(ids.map(|(_, id)| format!("--deselect={id}")));
-        }
-    }
-    Some(pytest)
 }
 
 /// The jobs of the stage `campaigns`.
