@@ -9,9 +9,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   podSelector:
     matchLabels:
@@ -56,9 +56,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   podSelector:
     matchLabels:
@@ -139,9 +139,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -160,9 +160,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/console.yaml
@@ -174,9 +174,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   type: ClusterIP
   selector:
@@ -197,9 +197,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -228,9 +228,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   type: ClusterIP
   selector:
@@ -251,9 +251,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -278,9 +278,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   # Logins are kept in memory, so there is never a second pod.
   replicas: 1
@@ -317,7 +317,7 @@ spec:
         operator: Exists
       containers:
       - name: console
-        image: oxkeeper:0.4.0
+        image: oxkeeper:0.5.0
         imagePullPolicy: IfNotPresent
         command:
         - "oxkeeper"
@@ -413,9 +413,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -474,7 +474,7 @@ spec:
         operator: Exists
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.4.0
+        image: oxkeeper:0.5.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper

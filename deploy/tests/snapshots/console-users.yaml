@@ -9,9 +9,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   podSelector:
     matchLabels:
@@ -60,9 +60,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   podSelector:
     matchLabels:
@@ -150,9 +150,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -171,9 +171,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/podcount.yaml
@@ -187,9 +187,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 data:
   count: "5"
 ---
@@ -202,9 +202,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
   annotations:
     example.com/internal: "true"
 spec:
@@ -227,9 +227,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -258,9 +258,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   type: ClusterIP
   selector:
@@ -281,9 +281,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -308,9 +308,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   # Logins are kept in memory, so there is never a second pod.
   replicas: 1
@@ -339,7 +339,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: console
-        image: oxkeeper:0.4.0
+        image: oxkeeper:0.5.0
         imagePullPolicy: IfNotPresent
         command:
         - "oxkeeper"
@@ -514,9 +514,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   serviceName: zk-hs
   # After more, and before fewer: oxkeeper members scale N, in a pod.
@@ -567,7 +567,7 @@ spec:
             app: zk
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.4.0
+        image: oxkeeper:0.5.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper

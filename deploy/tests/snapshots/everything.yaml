@@ -10,9 +10,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   podSelector:
     matchLabels:
@@ -93,9 +93,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -114,9 +114,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
   annotations:
     example.com/role: none
 automountServiceAccountToken: false
@@ -130,9 +130,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
     grafana_dashboard: "1"
   annotations:
     k8s-sidecar-target-directory: "default"
@@ -151,9 +151,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 data:
   count: "5"
 ---
@@ -167,9 +167,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -198,9 +198,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
   annotations:
     example.com/internal: "true"
 spec:
@@ -223,9 +223,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
     monitoring: coordination
 spec:
   clusterIP: None
@@ -250,9 +250,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   serviceName: coordination-hs
   # After more, and before fewer: oxkeeper members scale N, in a pod.
@@ -313,7 +313,7 @@ spec:
         value: coordination
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.4.0
+        image: oxkeeper:0.5.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
@@ -505,9 +505,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
     release: prometheus
 spec:
   # The job is the value of the pod's label `app`: the rules look for it.
@@ -531,9 +531,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
     release: prometheus
 spec:
   # Prometheus alerting rules for Oxkeeper. docs/monitoring.md explains them, and docs/operations.md has the runbooks.

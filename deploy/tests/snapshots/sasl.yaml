@@ -10,9 +10,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   podSelector:
     matchLabels:
@@ -81,9 +81,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -102,9 +102,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/podcount.yaml
@@ -118,9 +118,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 data:
   count: "3"
 ---
@@ -134,9 +134,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -165,9 +165,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   type: ClusterIP
   selector:
@@ -188,9 +188,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -215,9 +215,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.4.0
+    helm.sh/chart: oxkeeper-0.5.0
 spec:
   serviceName: zk-hs
   # After more, and before fewer: oxkeeper members scale N, in a pod.
@@ -268,7 +268,7 @@ spec:
             app: zk
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.4.0
+        image: oxkeeper:0.5.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
