@@ -35,6 +35,9 @@
 //! | [`local_process`] | finds the process behind an address of this machine |
 //! | [`text`] | formats lists and shell words in messages |
 //!
+//! There is one diagnosis for all tools. Servers only keep evidence, and this crate turns it into
+//! typed problems with one table of thresholds.
+//!
 //! This crate is internal to Oxkeeper, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe.

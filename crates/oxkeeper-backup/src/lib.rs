@@ -32,6 +32,12 @@
 //! | [`verify`] | checks chains, and records the result |
 //! | [`retention`] | removes what the retention window no longer needs |
 //!
+//! A *claim* is a member's request to take over a timeline. An *audit* checks that objects exist.
+//!
+//! A backup holds only committed transactions, and one member cannot weaken its retention or its
+//! encryption. A timeline continues only with proof of the same history, and is called restorable
+//! only while its objects exist. A restore begins another ensemble.
+//!
 //! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 pub mod abridge;

@@ -15,6 +15,8 @@
 //! | `pages` | one module for each page |
 //! | `view` | the blocks of a page, and their rendering |
 //!
+//! Pages write no markup themselves. They return blocks, which `view` renders.
+//!
 //! This crate is internal to Oxkeeper, and its API may change in any release.
 
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

@@ -21,6 +21,12 @@
 //!
 //! This crate uses no socket, thread or clock. It reaches files through [`oxkeeper_storage::Disk`].
 //!
+//! The interval between snapshots follows the size of the tree. A learner that has missed more than
+//! the buffers hold gets a streamed snapshot.
+//!
+//! A pod without data founds no ensemble while another pod has data or runs without answering, or
+//! while the operator has recorded an ensemble.
+//!
 //! This crate is internal to Oxkeeper, and its API may change in any release.
 
 pub mod backup;

@@ -11,6 +11,10 @@
 //! | [`read`] | turns Kubernetes objects into the types of [`model`] |
 //! | [`quantity`] | parses and formats sizes, such as `20Gi` |
 //!
+//! A missing record of an ensemble does not prove a first start. The operator first examines older
+//! volume claims and the backup. It deletes a volume that it has not compared only if a task names
+//! that volume.
+//!
 //! This crate is internal to Oxkeeper, and its API may change in any release.
 
 pub mod api;

@@ -31,6 +31,9 @@
 //! | [`large_lists`] | reads of child lists near `jute.maxbuffer` |
 //! | [`audit`] | events for the audit log |
 //!
+//! A *pinned read* is a read whose reply takes several turns of its connection, and which keeps its
+//! own view of the tree. Later writes of its session therefore do not wait for it.
+//!
 //! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
 
 pub mod activity;

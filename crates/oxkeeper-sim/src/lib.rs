@@ -33,6 +33,8 @@
 //! | `trace`, `tell`, `dice` | record, its words, and randomness |
 //! | `run`, `shrink` | one seed; a failing one made smaller |
 //!
+//! An *incarnation* is one run of a server's process, from its start to its end.
+//!
 //! This crate is internal to Oxkeeper, and its API may change in any release.
 
 mod backup;

@@ -27,6 +27,10 @@
 //! | [`path`] | which paths are legal |
 //! | [`targets`] | the paths that a request names |
 //!
+//! Siblings in the tree are *scattered* if they lie far apart in memory. About one child in 16 is a
+//! *waypoint*, which has a shortcut to the next waypoint. A *run* is the siblings from one waypoint
+//! to the next. A list of scattered siblings reads many runs at once, so its cache misses overlap.
+//!
 //! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 pub mod acl;

@@ -28,6 +28,11 @@
 //! This crate never retries a failed write or sync, never writes unless it is called, and leaves
 //! applying transactions to its caller.
 //!
+//! A *set-aside entry* is a history that a TRUNC, a SNAP or a restore has replaced. It is kept as
+//! hard links, or as a copy of an uncommitted tail.
+//!
+//! A flush should be one write to the device, so another thread prepares the log's space.
+//!
 //! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 pub mod acknowledged;
