@@ -103,7 +103,7 @@ section! {
 
 section! {
     OBSERVERS "Observers"
-        "See [Observers](observers.md) for the set-up.";
+        "See [Observers](membership.md#observers) for the set-up.";
 
     "syncEnabled" File Switch "true" "" Used
         "If true, an observer writes a transaction log and snapshots. If false, it keeps its data \
