@@ -38,6 +38,7 @@ def fill(server, count, name="n"):
     client.stop()
 
 
+@pytest.mark.slow(only=("apache-3.9.7-apache-3.9.7", "apache-3.9.7-oxkeeper"))
 @pytest.mark.parametrize("to", ["oxkeeper", "apache-3.9.7"])
 @pytest.mark.parametrize("source", ["oxkeeper", "apache-3.9.7"])
 def test_a_snapshot_of_either_kind_is_restored_by_the_other(source, to, tmp_path):

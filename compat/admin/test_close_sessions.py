@@ -61,6 +61,7 @@ def test_the_disconnected_and_local_sessions_of_a_host_are_closed_and_no_others(
     assert other.call_all([wire.sync(), wire.exists("/lock")])[1].err == -101
 
 
+@pytest.mark.slow
 def test_with_a_member_down_a_retrying_client_expires_by_its_timeout(tmp_path, clients):
     members = start_three(tmp_path)
     members.followers()[0].kill()

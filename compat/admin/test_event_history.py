@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from kazoo.client import KazooClient
 
 from compat.admin.servers import ask, open_ports
@@ -10,6 +12,8 @@ from compat.security.certificates import Authority
 from compat.support import harness
 from compat.support import rawclient as wire
 from compat.support.sessions import connect
+
+pytestmark = pytest.mark.slow
 
 
 def command(server, name):

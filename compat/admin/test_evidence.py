@@ -147,6 +147,7 @@ def unreachable(server):
     return [(it["server_id"], bool(it["election_port_ms"]), bool(it["quorum_port_ms"])) for it in voters]
 
 
+@pytest.mark.slow
 def test_ensemble_counts_a_killed_leader_but_no_handover_or_frozen_follower(tmp_path):
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, {"oxkeeper.leaderTimeout": 0}).start()
 
@@ -171,6 +172,7 @@ def test_ensemble_counts_a_killed_leader_but_no_handover_or_frozen_follower(tmp_
     assert elections() == 1
 
 
+@pytest.mark.slow
 def test_ensemble_notices_a_quorum_port_that_drops_packets(tmp_path):
     one, other = harness.Ensemble(["oxkeeper"] * 3, tmp_path).start().followers()
     # A listener with a full backlog drops packets, as a firewall does.
@@ -179,6 +181,7 @@ def test_ensemble_notices_a_quorum_port_that_drops_packets(tmp_path):
     harness.until(lambda: not unreachable(one), 30, "the port is reachable again")
 
 
+@pytest.mark.slow
 def test_ensemble_members_log_nothing_about_the_probes(tmp_path):
     apache = "apache-3.9.7"
     if reason := harness.unavailable(apache):

@@ -109,6 +109,7 @@ def test_a_restore_into_new_servers_keeps_every_znode_and_continues_above_the_ba
     assert min(epochs) > BACKUP_EPOCH
 
 
+@pytest.mark.slow
 def test_a_snapshot_file_under_a_low_name_loses_no_znode_in_later_snapshots(tmp_path):
     server = open_ports(harness.standalone("oxkeeper", tmp_path))
     (server.data / "version-2").mkdir()
@@ -120,6 +121,7 @@ def test_a_snapshot_file_under_a_low_name_loses_no_znode_in_later_snapshots(tmp_
     assert children(server.wait_serving(), "/app") == ["a", "b"]
 
 
+@pytest.mark.slow
 def test_a_fuzzy_backup_gives_all_members_the_same_tree_and_opens_no_acl(tmp_path):
     fuzzy = [
         node("/app"),
@@ -143,6 +145,7 @@ def test_a_fuzzy_backup_gives_all_members_the_same_tree_and_opens_no_acl(tmp_pat
         client.call(*wire.set_acl("/app/opened-acl", only("ben"))).ok()
 
 
+@pytest.mark.slow
 def test_a_backup_that_leaves_no_higher_epoch_is_refused(tmp_path):
     server = single("oxkeeper", tmp_path)
     status, answer = restore(server, snapshot_file([node("/app", epoch=0x7FFFFFFF)]))
@@ -175,6 +178,7 @@ def changing(server):
         changes.result()
 
 
+@pytest.mark.slow
 def test_a_backup_under_writes_is_exact_at_the_zxid_that_it_names(tmp_path):
     server = single("oxkeeper", tmp_path)
     with connect(server) as client:
@@ -208,6 +212,7 @@ def begin_upload(server, backup, sent):
     return connection
 
 
+@pytest.mark.slow
 def test_a_restore_is_refused_while_another_one_is_in_progress(tmp_path):
     server = single("oxkeeper", tmp_path)
     first, second = backup_of(["first"]), backup_of([f"n{number}" for number in range(20)], bytes(500_000))
@@ -221,6 +226,7 @@ def test_a_restore_is_refused_while_another_one_is_in_progress(tmp_path):
     assert children(server, "/app") == ["first"]
 
 
+@pytest.mark.slow
 def test_restores_whose_clients_go_away_do_not_disturb_the_next_one(tmp_path):
     server = single("oxkeeper", tmp_path)
     abandoned = backup_of([f"n{number}" for number in range(10)], bytes(200_000))
@@ -234,6 +240,7 @@ def test_restores_whose_clients_go_away_do_not_disturb_the_next_one(tmp_path):
         assert children(server, "/app") == [f"kept{number}"]
 
 
+@pytest.mark.slow
 def test_an_observer_without_a_log_starts_again_after_a_backup(tmp_path):
     group = harness.Ensemble(["oxkeeper"] * 4, tmp_path, {"syncEnabled": "false"})
     observer = open_ports(group[3])
@@ -249,6 +256,7 @@ def test_an_observer_without_a_log_starts_again_after_a_backup(tmp_path):
     assert children(observer.start().wait_serving(), "/") == ["before", "meanwhile", "zookeeper"]
 
 
+@pytest.mark.slow
 def test_a_member_without_a_quorum_takes_no_backup(tmp_path):
     """After a restart its tree may hold transactions that were never committed."""
     group = ensemble("oxkeeper", tmp_path)
@@ -263,6 +271,7 @@ def test_a_member_without_a_quorum_takes_no_backup(tmp_path):
     assert status == 500 and "quorum" in json.loads(answer)["error"]
 
 
+@pytest.mark.slow
 def test_a_member_in_read_only_mode_takes_no_backup(tmp_path):
     """It serves readers, but no quorum vouches for its tree."""
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path)

@@ -38,6 +38,7 @@ def test_the_bytes_of_replies_count(tmp_path):
     assert seconds_for(client, [wire.get_data("/a")] * 31) > 1.8
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("depth", [50, 5000])
 def test_a_client_whose_requests_wait_beyond_its_timeout_stays_connected(tmp_path, clients, depth):
     server, states = start_one(tmp_path), []

@@ -90,6 +90,7 @@ def test_mntr_and_the_adminserver_tell_all_that_the_references_do(tmp_path):
             assert ours[role][1][command] == answer, (role, command)
 
 
+@pytest.mark.slow
 def test_the_metrics_port_has_all_families_of_the_references(tmp_path):
     if not list((harness.CACHE / "zookeeper-3.9.5").glob("zookeeper-prometheus-metrics-*.jar")):
         pytest.fail("the metrics provider is missing; `cargo xtask install` brings it")

@@ -16,11 +16,13 @@ def start(apache_leads, directory):
     return start_led_by_last(harness.Ensemble(kinds, directory, PATIENT))
 
 
+@pytest.mark.slow(but="apache follows")
 @either_role
 def test_a_leader_that_is_stopped_for_less_than_the_sync_limit_stays(apache_leads, tmp_path):
     check_a_stopped_leader_stays(start(apache_leads, tmp_path))
 
 
+@pytest.mark.slow
 @either_role
 def test_no_write_is_lost_or_repeated_when_the_leader_is_killed(apache_leads, tmp_path):
     check_a_killed_leader_loses_nothing(start(apache_leads, tmp_path))

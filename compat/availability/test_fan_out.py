@@ -94,6 +94,7 @@ def test_a_trickle_for_watchers_that_do_not_read_stays_out_of_the_kernel(server,
         assert_receives(client, b"".join(expected))
 
 
+@pytest.mark.slow
 def test_thousands_of_watchers_that_do_not_read_are_closed_and_one_that_reads_stays(server, watch, summary):
     path, most_queued = "/" + "x" * 50_000, 0
     with connect(server, timeout_ms=300_000) as writer:

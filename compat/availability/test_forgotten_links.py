@@ -34,6 +34,7 @@ def test_followers_and_observers_keep_their_clients(fault, tmp_path):
         writers.assert_sound(survivors)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("apache", [1, 2, 4], ids=["lower id", "higher id", "observer"])
 def test_apache_members_find_the_next_leader(apache, tmp_path):
     group = harness.Ensemble([APACHE if sid == apache else "oxkeeper" for sid in range(1, 5)], tmp_path, PATIENT)

@@ -24,6 +24,8 @@ from compat.support import rawclient as wire
 from compat.support.commands import oxkeeper
 from compat.support.measure import memory_mib
 
+pytestmark = pytest.mark.slow
+
 REFUSED = -8
 EPHEMERAL = 1
 SETTINGS = {

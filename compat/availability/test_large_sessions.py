@@ -138,6 +138,7 @@ def test_a_close_that_a_crash_has_interrupted_is_finished(tmp_path, successor):
     until(lambda: CLOSE_SESSION in [op for _, op, _ in records(server)], LIMIT_S, "the session is closed")
 
 
+@pytest.mark.slow
 def test_closes_that_take_turns_keep_the_order_that_an_apache_follower_needs(tmp_path):
     if reason := unavailable(APACHE):
         pytest.skip(reason)

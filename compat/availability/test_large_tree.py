@@ -10,7 +10,7 @@ from compat.support import harness
 from compat.support import rawclient as wire
 from compat.support.measure import memory_mib
 
-pytestmark = pytest.mark.limit(900)
+pytestmark = [pytest.mark.slow, pytest.mark.limit(900)]
 LIMIT_MIB = 256
 
 

@@ -64,6 +64,7 @@ def limited(group, summary, request):
         summary(f"{request.node.name}: peak memory of {peaks} MiB")
 
 
+@pytest.mark.slow(but="50-snapshot")
 @pytest.mark.parametrize(("megabytes", "sent"), [(30, "diff"), (50, "snapshot")])
 def test_a_follower_of_a_small_tree_gets_only_a_small_diff(group, megabytes, sent):
     """The leader has the last 25 MB in its cache."""
@@ -78,6 +79,7 @@ def test_a_follower_of_a_small_tree_gets_only_a_small_diff(group, megabytes, sen
     assert f"Getting a {sent} from" in group[0].log_text()[earlier:]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "megabytes", "size"),
     [("stopped", 1000, 50_000), ("frozen", 400, 10_000), ("frozen", 400, 1_000_000), ("stalled", 400, 10_000)],
@@ -98,6 +100,7 @@ def test_no_member_is_killed_while_a_follower_misses_writes(limited, fault, mega
     assert_caught_up(group, version)
 
 
+@pytest.mark.slow
 def test_a_follower_keeps_its_clients_while_its_disk_is_80_megabytes_behind(limited):
     group, disk = limited
     with connect(group[0]) as client:
@@ -109,6 +112,7 @@ def test_a_follower_keeps_its_clients_while_its_disk_is_80_megabytes_behind(limi
     assert memory_limit.peak_mebibytes(group[0]) < LIMIT_MIB * 2 // 3, "the log has copied its whole queue"
 
 
+@pytest.mark.slow
 def test_no_member_is_killed_when_it_replays_large_transactions(limited):
     group, _ = limited
     version = write([group[2]], 300, 1_000_000)
@@ -117,6 +121,7 @@ def test_no_member_is_killed_when_it_replays_large_transactions(limited):
     assert_caught_up(group, version)
 
 
+@pytest.mark.slow
 def test_no_member_is_killed_by_clients_that_do_not_read_their_notifications(limited):
     group, _ = limited
     path = "/" + "x" * 20_000
@@ -129,6 +134,7 @@ def test_no_member_is_killed_by_clients_that_do_not_read_their_notifications(lim
         assert memory_limit.peak_mebibytes(group[2]) < LIMIT_MIB // 2
 
 
+@pytest.mark.slow
 def test_a_follower_whose_data_does_not_fit_twice_gets_a_diff(limited):
     group, _ = limited
     bench(group.hosts, 0.1, "--znodes", 12_000, "--size", 10_000, "--keep")
@@ -140,6 +146,7 @@ def test_a_follower_whose_data_does_not_fit_twice_gets_a_diff(limited):
     assert "Getting a diff from" in group[0].log_text()[earlier:]
 
 
+@pytest.mark.slow
 def test_no_member_is_killed_by_many_connections_with_large_writes(limited):
     group, _ = limited
     load = ["--workload", "write", "--connections", 240, "--outstanding", 2, "--size", 1_000_000, "--znodes", 4]
@@ -148,6 +155,7 @@ def test_no_member_is_killed_by_many_connections_with_large_writes(limited):
     assert not report["errors"]
 
 
+@pytest.mark.slow
 def test_listing_the_watches_takes_little_memory(tmp_path):
     digest = oxkeeper("digest", "super:secret").ok().text.split("->")[-1].strip()
     settings = {"4lw.commands.whitelist": "srvr", "DigestAuthenticationProvider.superDigest": digest}
@@ -162,6 +170,7 @@ def test_listing_the_watches_takes_little_memory(tmp_path):
         assert memory_limit.peak_mebibytes(server) - before < 50
 
 
+@pytest.mark.slow
 def test_a_follower_gives_back_the_memory_of_the_tree_that_a_snapshot_has_replaced(group):
     for server in group:
         server.settings["forceSnapshotSync"] = "true"
@@ -173,6 +182,7 @@ def test_a_follower_gives_back_the_memory_of_the_tree_that_a_snapshot_has_replac
     assert memory_mib(group[0], "VmRSS") - empty < 150, "the data takes about 100 MiB"
 
 
+@pytest.mark.slow
 def test_the_mapped_executable_does_not_make_a_small_container_look_full(tmp_path):
     group = production("oxkeeper", tmp_path, {"4lw.commands.whitelist": "*"}, members=1)
     parent = memory_limit.own_cgroup()

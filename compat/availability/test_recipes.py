@@ -62,6 +62,7 @@ def test_a_schedule_depends_on_its_seed_and_has_every_kind_of_fault():
     assert {fault.kind for fault in faults.schedule(1, 600)} == set(faults.KINDS)
 
 
+@pytest.mark.slow
 @pytest.mark.limit(600)
 def test_real_recipes_have_no_overlap_and_no_orphan_under_faults(tmp_path):
     kinds = ["break-all", "partition-follower", "isolate-minority", "freeze-leader", "stall-leader"]

@@ -10,6 +10,8 @@ from compat.availability.servers import LIMIT_S, connect, leader_of, slow_disk
 from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
 
+pytestmark = pytest.mark.slow
+
 #: Much longer than a failover on a busy machine, and much shorter than `initLimit`.
 FAILOVER_LIMIT_S = 8
 

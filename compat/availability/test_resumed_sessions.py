@@ -46,6 +46,7 @@ def test_a_standalone_server_shows_a_create_that_waited_for_its_disk(tmp_path):
     check_the_create_is_seen(server.start().wait_serving(LIMIT_S), server, [disk])
 
 
+@pytest.mark.slow(but="follower-leader")
 @pytest.mark.parametrize(
     ("home", "destination"),
     [
@@ -68,6 +69,7 @@ def test_every_member_shows_a_create_that_waited_for_a_quorum(home, destination,
     check_the_create_is_seen(members[home], members[destination], disks)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("home", [0, 1, 2], ids=["same follower", "other follower", "leader"])
 def test_a_follower_of_apache_shows_a_create_that_waited_for_a_quorum(home, tmp_path):
     if reason := harness.unavailable(APACHE):
@@ -79,6 +81,7 @@ def test_a_follower_of_apache_shows_a_create_that_waited_for_a_quorum(home, tmp_
     check_the_create_is_seen(group[home], group[0], disks)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_a_create_that_reaches_the_leader_after_the_session_has_moved_is_not_applied(role, tmp_path):
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
@@ -96,6 +99,7 @@ def test_a_create_that_reaches_the_leader_after_the_session_has_moved_is_not_app
                 assert later.call(*ops.get_children("/lock")).ok() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", [ops.set_data("/lock", b"new"), ops.close_session()], ids=["setData", "closeSession"])
 def test_the_refusal_of_a_late_create_does_not_close_the_new_connection(write, tmp_path):
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)

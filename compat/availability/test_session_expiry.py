@@ -36,6 +36,7 @@ def lock_holder(server):
     return client
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["stopped", "cut off", "stopped, and its successor killed"])
 def test_after_a_silent_leader_no_session_expires_earlier_than_on_apache(fault, tmp_path):
     group = production("oxkeeper", tmp_path, members=5)
@@ -76,6 +77,7 @@ def check_clients_move_in_time(home, refuge, cut):
 every_way = pytest.mark.parametrize("way", ["both", "incoming", "outgoing"])
 
 
+@pytest.mark.slow(but="follower-both")
 @every_way
 @pytest.mark.parametrize("role", ["follower", "observer", "leader"])
 def test_clients_of_a_member_that_is_cut_off_move_and_keep_their_sessions(role, way, tmp_path):
@@ -86,6 +88,7 @@ def test_clients_of_a_member_that_is_cut_off_move_and_keep_their_sessions(role, 
         check_clients_move_in_time(home, refuge, lambda: proxies.cut(links.around(group, [home], way)))
 
 
+@pytest.mark.slow
 def test_clients_of_a_follower_that_is_cut_off_with_its_leader_move_and_keep_their_sessions(tmp_path):
     group = production("oxkeeper", tmp_path, members=5)
     with links.between(group) as proxies:
@@ -93,6 +96,7 @@ def test_clients_of_a_follower_that_is_cut_off_with_its_leader_move_and_keep_the
         check_clients_move_in_time(home, refuge, lambda: proxies.cut(links.around(group, [leader, home])))
 
 
+@pytest.mark.slow
 @every_way
 @pytest.mark.parametrize("side", ["observer", "observer and master"])
 def test_clients_behind_an_observer_master_move_and_keep_their_sessions(side, way, tmp_path):
@@ -114,6 +118,7 @@ def test_clients_behind_an_observer_master_move_and_keep_their_sessions(side, wa
         check_clients_move_in_time(observer, refuge, lambda: proxies.cut(directions))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["follower", "observer", "leader", "all"])
 def test_a_stalled_disk_disconnects_nobody(role, tmp_path):
     group = with_observer(tmp_path)
@@ -136,6 +141,7 @@ def test_a_stalled_disk_disconnects_nobody(role, tmp_path):
     assert epoch(leader) == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_a_session_is_reported_as_expired_only_after_its_close_is_committed(role, tmp_path):
     """If the close is lost, kazoo's Lock finds the old session's znode in its new session, and takes it for its own."""

@@ -13,6 +13,8 @@ from compat.availability.servers import APACHE, LIMIT_S, PRODUCTION, connect, pr
 from compat.support import harness
 from compat.support import rawclient as wire
 
+pytestmark = pytest.mark.slow
+
 
 @contextlib.contextmanager
 def narrow_link(port, bytes_per_s):

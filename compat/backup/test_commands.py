@@ -213,6 +213,7 @@ def test_a_standalone_server_starts_from_a_restore(store, history, tmp_path, req
     check_restored(server, history)
 
 
+@pytest.mark.slow(only="apache")
 @pytest.mark.parametrize("kind_name", ["oxkeeper", "apache"])
 def test_an_ensemble_starts_from_copies_of_a_restore(store, history, tmp_path, request, kind_name):
     kind = request.getfixturevalue("apache") if kind_name == "apache" else kind_name
@@ -514,6 +515,7 @@ def test_now_reads_a_member_that_has_not_written_since_its_election(backup, tmp_
     assert result.code == 1 and "connection refused" in result.errors, result
 
 
+@pytest.mark.slow
 def test_now_saves_the_exact_state_of_apache_under_writes(apache, tmp_path):
     server, flags = with_admin_server(apache, tmp_path / "server", **{"admin.snapshot.enabled": "true"})
     zxids, stop = {}, threading.Event()

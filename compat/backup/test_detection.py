@@ -9,6 +9,7 @@ from compat.backup.site import LIMIT_S
 from compat.support import harness
 
 
+@pytest.mark.slow(but="missing-mount")
 @pytest.mark.parametrize("name", FAULTS, ids=lambda name: name.replace(" ", "-"))
 def test_a_fault_is_reported(name, tmp_path):
     scene = Scene(FAULTS[name], tmp_path, interval_ms=300)

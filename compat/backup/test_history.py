@@ -139,6 +139,7 @@ def test_every_change_is_listed_with_its_session_and_values(server, backup):
     assert summary.ok().json["zxid"] == hex(set_zxid)
 
 
+@pytest.mark.slow(only="apache")
 @pytest.mark.limit(180)
 def test_a_recursive_delete_is_one_entry_whose_command_undoes_it(server, backup):
     top = "/prod/config"

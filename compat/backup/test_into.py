@@ -433,6 +433,7 @@ def test_the_whole_tree_goes_into_another_ensemble_with_a_warning(backup, tmp_pa
     assert "another ensemble" in result.errors and ids[0] != ids[1] and all(it in result.errors for it in ids)
 
 
+@pytest.mark.slow(only="apache")
 @pytest.mark.parametrize("server_kind", ["oxkeeper", "apache"])
 def test_kinds_acls_and_counters_survive(case, server_kind, request, tmp_path):
     top = case.top

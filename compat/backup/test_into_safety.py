@@ -105,6 +105,7 @@ def test_a_refused_write_leaves_no_entry(case):
     assert case.contents() == {case.top: (b"newest", acl)}
 
 
+@pytest.mark.slow(only="apache")
 @pytest.mark.parametrize(("server_kind", "flags"), [("oxkeeper", ()), ("oxkeeper", AS_ANN), ("apache", AS_ANN)])
 def test_the_entry_of_a_killed_run_is_removed_above_an_ephemeral(case, server_kind, flags, request, tmp_path):
     lose_read_only_tree(case)
@@ -118,6 +119,7 @@ def test_the_entry_of_a_killed_run_is_removed_above_an_ephemeral(case, server_ki
 
 
 # An unoptimized build uploads 200 MB, and restores it six times.
+@pytest.mark.slow
 @pytest.mark.limit(900)
 def test_a_restore_takes_less_memory_than_its_data(tmp_path):
     results = into_memory.measure(argparse.Namespace(znodes=200, bytes=1_000_000, seed=0), tmp_path)

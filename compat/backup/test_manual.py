@@ -111,6 +111,7 @@ def finished(tmp_path_factory):
     return backup, tree
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("jq"), reason="jq is not installed")
 def test_apache_zookeeper_starts_from_files_that_were_unpacked_without_oxkeeper(finished, apache, tmp_path):
     backup, tree = finished

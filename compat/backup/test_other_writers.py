@@ -28,6 +28,7 @@ def mismatches(server):
     return float(server.metrics()["zk_digest_mismatches_count"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("charset", ["US-ASCII", "ISO-8859-1"])
 def test_the_files_and_the_backup_of_apache_are_read_without_a_mismatch(charset, apache, backup, tmp_path):
     server = Server(apache, tmp_path / "server", settings=OLD_TTL)
@@ -49,6 +50,7 @@ def test_the_files_and_the_backup_of_apache_are_read_without_a_mismatch(charset,
     assert {"/köln", "/lease"} <= paths(start_from(tmp_path / "restored", tmp_path / "copy", **OLD_TTL))
 
 
+@pytest.mark.slow
 def test_only_apache_reports_its_locale_as_a_mismatch_in_a_mixed_ensemble(apache, tmp_path):
     group = Ensemble(["oxkeeper", "oxkeeper", apache], tmp_path, {"tickTime": 2000})
     *ours, theirs = group

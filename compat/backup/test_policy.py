@@ -1,5 +1,7 @@
 """A backup keeps its encryption and its retention until all members or an operator change them."""
 
+import pytest
+
 from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, PREFIX
 from compat.backup.test_commands import DAY_MS
 from compat.backup.test_retention import RECIPIENT
@@ -18,6 +20,7 @@ def kinds(*flags):
     return [problem["kind"] for problem in result.json["problems"]]
 
 
+@pytest.mark.slow
 def test_a_rolling_change_takes_effect_with_the_last_member(backup, tmp_path):
     # Without the private key, the members could not verify the earlier objects after the change.
     group = backup.ensemble(

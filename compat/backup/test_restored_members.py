@@ -2,6 +2,8 @@
 
 import shutil
 
+import pytest
+
 from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Ensemble, last_zxid
 from compat.lost_disks.runbook import shell
 from compat.lost_disks.site import Site, report, write
@@ -17,6 +19,7 @@ def ensemble_id(site):
     return harness.until(lambda: report(site[0]).get("ensemble_id"), LIMIT_S, "the ensemble has an id")
 
 
+@pytest.mark.slow
 def test_both_runbooks_begin_a_new_ensemble_in_the_home_of_the_servers_user(backup, tmp_path):
     [rename] = blocks("operations.md", "Replacing a member's data")
     [copy] = blocks("backup.md", "Copying the data files")

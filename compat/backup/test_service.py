@@ -253,6 +253,7 @@ def sidecar(backup, server, *flags):
         print((server.directory / "run.log").read_text())
 
 
+@pytest.mark.slow
 def test_run_backs_up_apache_across_a_restart(apache, backup, tmp_path):
     server = Server(apache, tmp_path / "server").start().wait_serving(LIMIT_S)
     zxid, port = write(server), harness.free_port()
@@ -272,6 +273,7 @@ def test_run_backs_up_apache_across_a_restart(apache, backup, tmp_path):
     assert not list(server.data.rglob(".oxkeeper*")) and not list(server.data.rglob("backup-hold"))
 
 
+@pytest.mark.slow(only="apache")
 @pytest.mark.parametrize("kind_name", ["oxkeeper", "apache"])
 def test_run_follows_an_ensemble_through_an_election(kind_name, backup, request, tmp_path):
     kind = request.getfixturevalue("apache") if kind_name == "apache" else kind_name

@@ -21,6 +21,7 @@ def _only_oxkeeper(kind):
         pytest.skip("Apache ZooKeeper has no such limits")
 
 
+@pytest.mark.slow
 def test_a_burst_of_large_writes_waits_and_keeps_its_sessions(kind, tmp_path):
     # The leader must stay while both followers are stopped.
     ensemble = Ensemble([kind] * 3, tmp_path, {"syncLimit": 120, "oxkeeper.leaderTimeout": 0}).start()
@@ -75,11 +76,13 @@ def test_large_reads_between_two_requests_are_all_answered_in_order(kind, tmp_pa
     assert replies == list(zip(xids, [False] * 2 + [True] * 200 + [False] * 2, strict=True))
 
 
+@pytest.mark.slow
 def test_only_a_client_that_reads_keeps_its_session(kind, tmp_path):
     server = standalone(kind, tmp_path, **slow_link.SETTINGS).start().wait_serving()
     slow_link.check_only_the_reader_survives(server.client_port, server.client_port)
 
 
+@pytest.mark.slow
 def test_a_session_outlives_the_slow_upload_of_a_large_write(kind, tmp_path):
     server = standalone(kind, tmp_path, **slow_link.SETTINGS).start().wait_serving()
     with connect(server, timeout_ms=1000) as client:
@@ -90,6 +93,7 @@ def test_a_session_outlives_the_slow_upload_of_a_large_write(kind, tmp_path):
         client.reply(xid).ok()
 
 
+@pytest.mark.slow
 def test_connections_to_every_port_leave_descriptors_for_the_disk_and_the_peers(kind, tmp_path):
     ensemble = Ensemble([kind] * 3, tmp_path, {"snapCount": 20})
     for server in ensemble:

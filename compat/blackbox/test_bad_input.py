@@ -286,6 +286,7 @@ def test_frames_that_break_the_rules_close_only_their_own_connection(kind, tmp_p
     assert_serves(server)
 
 
+@pytest.mark.slow
 @pytest.mark.limit(150)
 def test_ten_thousand_connections_that_never_send_a_byte(kind, summary, tmp_path):
     _soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -336,6 +337,7 @@ def wait_closed(connections, seconds):
     return len(connections) - len(waiting)
 
 
+@pytest.mark.slow
 @pytest.mark.limit(150)
 def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_path):
     """It asks for far more than it takes; the server must not keep all of it in memory."""

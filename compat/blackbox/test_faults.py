@@ -118,6 +118,7 @@ def test_killing_all_servers_at_once_loses_nothing(group, clients, summary):
     summary(campaign.report())
 
 
+@pytest.mark.slow
 @pytest.mark.limit(60 + 60 * OTHER_ROUNDS)
 @pytest.mark.parametrize("role", ["follower", "leader"])
 def test_pausing_a_server_past_the_sync_limit_loses_nothing(group, clients, summary, role):

@@ -56,6 +56,7 @@ def assert_refuses_until_recovered(site):
     site.wait_for_data(["/precious"], absent=["/stray-0"])
 
 
+@pytest.mark.slow(but="oxkeeper-0-0")
 @pytest.mark.parametrize(
     ("writer", "epochs", "strays"),
     [("oxkeeper", 0, 0), ("oxkeeper", 1, 9), (APACHE, 0, 9), (APACHE, 1, 0), (APACHE, 1, 9), (APACHE, 2, 9)],
@@ -68,6 +69,7 @@ def test_the_old_server_starts_last(site, writer, epochs, strays):
     assert_refuses_until_recovered(site)
 
 
+@pytest.mark.slow
 def test_the_old_server_starts_first(site):
     run_alone(site[0], "oxkeeper", 0)
     site.form(site[:2])
@@ -75,6 +77,7 @@ def test_the_old_server_starts_first(site):
     site.wait_for_data(["/precious"])
 
 
+@pytest.mark.slow
 def test_recover_runs_before_the_old_server_has_met_the_others(site):
     run_alone(site[0], "oxkeeper", 0)
     site.form(site[1:])
@@ -83,6 +86,7 @@ def test_recover_runs_before_the_old_server_has_met_the_others(site):
     site.wait_for_data(["/precious"])
 
 
+@pytest.mark.slow
 def test_a_standalone_server_that_has_only_had_sessions_joins(site):
     run_alone(site[0], "oxkeeper", 0, znodes=())
     site.form(site[1:])
@@ -91,6 +95,7 @@ def test_a_standalone_server_that_has_only_had_sessions_joins(site):
     site.wait_for_data(["/theirs"])
 
 
+@pytest.mark.slow
 def test_an_apache_directory_is_not_truncated_by_a_leader_without_transactions(site):
     run_alone(site[0], APACHE, 1)
     for _ in range(2):
@@ -105,6 +110,7 @@ def test_an_apache_directory_is_not_truncated_by_a_leader_without_transactions(s
     site.wait_for_data(["/precious"])
 
 
+@pytest.mark.slow
 def test_an_apache_directory_that_wins_the_election_replaces_the_tree_of_the_others(site):
     """Their last zxid occurs in its log too, so a DIFF would leave them with another tree."""
     run_alone(site[0], APACHE, 1, znodes=["/precious", *(f"/more-{n}" for n in range(9))])
@@ -118,6 +124,7 @@ def test_an_apache_directory_that_wins_the_election_replaces_the_tree_of_the_oth
     site.wait_for_data(["/precious"], absent=["/stray-0"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("deleted", [False, True])
 def test_an_apache_member_of_an_ensemble_that_oxkeeper_founded_is_migrated(site, deleted):
     use(site[0], APACHE)
@@ -134,6 +141,7 @@ def test_an_apache_member_of_an_ensemble_that_oxkeeper_founded_is_migrated(site,
     site.wait_for_data(["/late"])
 
 
+@pytest.mark.slow
 def test_the_old_server_starts_last_with_reconfiguration_enabled(site):
     run_alone(site[0], "oxkeeper", 0)
     for server in site:
@@ -142,6 +150,7 @@ def test_the_old_server_starts_last_with_reconfiguration_enabled(site):
     assert_refuses_until_recovered(site)
 
 
+@pytest.mark.slow
 def test_new_servers_that_have_only_had_sessions_count_as_empty(site):
     run_alone(site[0], "oxkeeper", 0)
     for server in site[1:]:
@@ -150,6 +159,7 @@ def test_new_servers_that_have_only_had_sessions_count_as_empty(site):
     assert_refuses_until_recovered(site)
 
 
+@pytest.mark.slow
 def test_the_writes_of_a_member_that_ran_standalone_are_kept_and_reported(site):
     site.form(site[:])
     write(site[0], "/early")

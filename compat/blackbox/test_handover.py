@@ -37,14 +37,17 @@ def assert_handed_over(server, clients, writer, reader):
     assert any("ephemeral" in path for path in before)
 
 
+@pytest.mark.slow
 def test_a_directory_of_ours_starts_under_apache(kind, apache, clients, tmp_path):
     assert_handed_over(standalone(kind, tmp_path, snapCount=SNAP_COUNT), clients, kind, apache)
 
 
+@pytest.mark.slow
 def test_a_directory_of_apache_starts_under_ours(kind, apache, clients, tmp_path):
     assert_handed_over(standalone(kind, tmp_path, snapCount=SNAP_COUNT), clients, apache, kind)
 
 
+@pytest.mark.slow(but="apache-3.9.7-oxkeeper")
 def test_a_cleanly_stopped_directory_goes_back_and_forth(kind, apache, clients, tmp_path):
     server = standalone(kind, tmp_path, snapCount=SNAP_COUNT)
     for number, writer in enumerate([kind, apache, kind, apache]):
@@ -59,6 +62,7 @@ def test_a_cleanly_stopped_directory_goes_back_and_forth(kind, apache, clients, 
     assert not (found := differences(before, shown(clients, server))), found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("direction", ["to apache", "from apache"])
 def test_the_directories_of_an_ensemble_start_as_an_ensemble_of_the_other_kind(
     kind, apache, clients, tmp_path, direction

@@ -95,6 +95,7 @@ def write(server, root, count):
         client.close()
 
 
+@pytest.mark.slow(but="oxkeeper-apache-3.9.7-True")
 @pytest.mark.parametrize(
     "partner, ours_leads",
     [*((partner, leads) for partner in PARTNERS for leads in (False, True)), ("apache-3.9.5", True)],
@@ -123,6 +124,7 @@ def test_reads_and_writes_go_through_both_kinds(kind, partner, ours_leads, clien
     group.assert_alike(clients)
 
 
+@pytest.mark.slow
 @either_role
 def test_the_ensemble_survives_the_kill_of_either_kind(kind, partner, ours_leads, clients, summary, tmp_path):
     group = Mixed(kind, partner, tmp_path, ours_leads)
@@ -141,6 +143,7 @@ def test_the_ensemble_survives_the_kill_of_either_kind(kind, partner, ours_leads
     summary(f"{kind} {led} {partner}: 4 kills, {writers.acknowledged()} writes acknowledged, longest gap {gap_ms:.0f} ms")
 
 
+@pytest.mark.slow
 @only_newest_partner
 @either_role
 @pytest.mark.parametrize("missed", [50, FAR_BEHIND])
@@ -158,6 +161,7 @@ def test_a_member_that_was_away_catches_up(kind, partner, ours_leads, missed, cl
     group.assert_alike(clients)
 
 
+@pytest.mark.slow
 @only_newest_partner
 @either_role
 def test_a_wiped_member_is_filled_again(kind, partner, ours_leads, clients, tmp_path):
@@ -176,6 +180,7 @@ def test_a_wiped_member_is_filled_again(kind, partner, ours_leads, clients, tmp_
     group.assert_alike(clients)
 
 
+@pytest.mark.slow
 @only_newest_partner
 @either_role
 def test_a_leader_that_logged_what_no_other_did_gives_it_up(kind, partner, ours_leads, clients, tmp_path):
@@ -207,6 +212,7 @@ def test_a_leader_that_logged_what_no_other_did_gives_it_up(kind, partner, ours_
     assert viewer.exists("/lonely-9") is None and viewer.exists("/after/19")
 
 
+@pytest.mark.slow
 def test_a_timeout_that_was_raised_under_our_leader_holds_under_the_partner(kind, partner, tmp_path):
     group = Mixed(kind, partner, tmp_path, True, maxSessionTimeout=60_000)
     first = connect(group.ours, timeout_ms=3000)

@@ -232,6 +232,7 @@ def test_recover_asks_members_that_speak_only_tls_with_the_servers_own_keys(site
     assert [other["state"] for other in done["others"]] == ["not serving", "address unknown"], done
 
 
+@pytest.mark.slow
 def test_the_campaign_passes_in_each_of_its_four_kinds_of_run(tmp_path):
     """`python3 -m compat.lost_disks` makes many more."""
     with ThreadPoolExecutor(2) as pool:

@@ -17,6 +17,8 @@ from compat.support.harness import Ensemble, unavailable, until
 from compat.support.rawclient import ops
 from compat.support.sessions import connect
 
+pytestmark = pytest.mark.slow
+
 APACHE = ("apache-3.8.0", "apache-3.9.7")
 SETTINGS = {"snapCount": 100000, "preAllocSize": 64}
 WRITES = 20

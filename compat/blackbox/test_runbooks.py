@@ -90,6 +90,7 @@ def test_accept_empty_voters(site):
     site.wait_for_data(["/precious"])
 
 
+@pytest.mark.slow
 def test_a_survivor_under_an_apache_leader_gets_its_history_back(site):
     """No ensemble id can protect it: Apache ZooKeeper has none, and the directory is from before they existed."""
     if reason := harness.unavailable(APACHE):

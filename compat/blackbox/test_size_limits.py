@@ -35,6 +35,7 @@ def records(server):
     return [record for path in log_files(server.data) for record in log_records(path)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("expire", [False, True], ids=["close", "expiry"])
 def test_a_session_with_many_ephemerals_ends(mixed, expire):
     steps.close_large_session(mixed, f"/many-{expire}", MANY, expire, timeout_ms=4000)
@@ -70,6 +71,7 @@ def test_a_transaction_may_reach_the_record_limit_but_not_exceed_it(mixed, throu
     assert f"longer than the {RECORD_LIMIT} bytes that jute.maxbuffer" in mixed[2].log_text()
 
 
+@pytest.mark.slow
 def test_a_multi_of_50000_creates_works_with_a_raised_limit(kind, tmp_path):
     server = standalone(kind, tmp_path)
     server.jvm_flags = ["-Djute.maxbuffer=8000000"]
@@ -79,6 +81,7 @@ def test_a_multi_of_50000_creates_works_with_a_raised_limit(kind, tmp_path):
         assert {result.err for result in reply.ok()} == {ops.OK}
 
 
+@pytest.mark.slow
 def test_close_session_txn_disabled_matches_apache(kind, tmp_path):
     """Apache ZooKeeper with this setting takes a path list for the digest, so the record must have none."""
     server = standalone(kind, tmp_path, **{"closeSessionTxn.enabled": "false"})
@@ -103,6 +106,7 @@ def write_snapshot(path, session, nodes):
     path.write_bytes(body + Out().long(zlib.adler32(body)).string("/").bytes())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reader", ["oxkeeper", PARTNER])
 def test_a_large_close_is_replayed_over_a_fuzzy_snapshot(kind, reader, tmp_path):
     """The snapshot has the parent from before the close, and none of its children (ZOOKEEPER-3145)."""

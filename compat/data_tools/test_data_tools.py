@@ -48,6 +48,7 @@ def write(path, offset, content):
         file.write(content)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "words"), SNAPSHOT_TOOLS)
 def test_a_snapshot_is_shown_as_by_the_reference(data, name, words):
     code, text = same(name, *words(by_zxid(data, "snapshot")[-1]))
@@ -60,6 +61,7 @@ def test_logs_are_dumped_as_by_the_reference(data):
         assert code == 0 and "EOF reached after" in text
 
 
+@pytest.mark.slow
 def test_snapshots_are_compared_as_by_the_reference(data):
     first, *_, last = by_zxid(data, "snapshot")
     words = ["-l", first, "-r", last, "-b", 2, "-n", 1]
@@ -68,6 +70,7 @@ def test_snapshots_are_compared_as_by_the_reference(data):
     same("zkSnapshotComparer.sh", *words, "-i", script="\n1\n99\n/round-0\nx\n" + "\n" * 20)
 
 
+@pytest.mark.slow(only="apache")
 def test_a_damaged_log_is_repaired_as_by_the_reference(copy):
     path = by_zxid(copy, "log")[0]
     third = offsets(path)[2]
@@ -108,6 +111,7 @@ def test_old_files_are_purged_as_by_the_reference(data, tmp_path):
     assert results[0][1], "nothing was there to purge"
 
 
+@pytest.mark.slow
 def test_mistakes_have_the_exit_code_of_the_reference(data, tmp_path):
     snapshot = by_zxid(data, "snapshot")[0]
     for name, words in [

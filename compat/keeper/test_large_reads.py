@@ -13,6 +13,8 @@ from compat.support import rawclient
 from compat.support.measure import memory_mib
 from compat.support.rawclient import ops
 
+pytestmark = pytest.mark.slow
+
 VALUE = bytes(range(250)) * 4000
 #: Bytes of the result of a getData of `VALUE`, and of the rest of a multiRead's reply.
 RESULT, ENVELOPE = 9 + 4 + len(VALUE) + 68, 16 + 9

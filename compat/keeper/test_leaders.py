@@ -11,6 +11,7 @@ from compat.support import harness
 from compat.support.rawclient import ops
 
 
+@pytest.mark.slow
 def test_an_apache_leader_takes_the_writes_away(tmp_path):
     if reason := harness.unavailable(APACHE):
         pytest.fail(reason)

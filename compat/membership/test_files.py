@@ -8,6 +8,8 @@ from compat.membership.group import Group, member_lines
 from compat.support import harness
 from compat.support.harness import until
 
+pytestmark = pytest.mark.slow
+
 REFERENCE = "apache-3.9.7"
 
 

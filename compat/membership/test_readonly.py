@@ -85,6 +85,7 @@ def alone(kinds, tmp_path_factory):
     group[2].kill()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("survivor", [0, 2], ids=["a follower", "the leader"])
 def test_a_server_that_is_left_alone_becomes_read_only_after_a_while(kinds, survivor, tmp_path):
     group = start(kinds, tmp_path, "true")
@@ -166,6 +167,7 @@ def test_without_local_sessions_there_are_no_new_clients(kinds, tmp_path):
     assert served(group[2], read_only=False) is None
 
 
+@pytest.mark.slow
 @local_sessions
 def test_a_global_session_waits_for_the_quorum_and_lives_on(kinds, local, tmp_path):
     """No leader counts its time, so it survives even when that was longer than its timeout."""

@@ -58,6 +58,7 @@ def test_a_new_voter_counts(group, clients):
     assert clients.open(group[0]).exists("/three-of-four")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("through", [FOLLOWER, LEADER])
 def test_a_removed_follower_stays_without_a_vote_until_it_is_stopped(group, through):
     removed = group[0]

@@ -46,6 +46,7 @@ def bring_back(group):
     group.wait_serving()
 
 
+@pytest.mark.slow(only=("A", "OAA"))
 @pytest.mark.limit(180)
 def test_weights_decide_who_leads_and_what_is_a_quorum(weighted, clients):
     one, two, three = weighted

@@ -57,6 +57,7 @@ def convert(source, to, *flags):
     return subprocess.run(words, capture_output=True, text=True, timeout=90)
 
 
+@pytest.mark.slow(only="apache-3.9.7-ensemble")
 @pytest.mark.parametrize("members", [1, 3], ids=["standalone", "ensemble"])
 @pytest.mark.parametrize("server_kind", ["oxkeeper", "apache-3.9.7"])
 def test_servers_start_with_keepers_data(server_kind, members, tree, snapshots, clients, tmp_path):

@@ -14,6 +14,7 @@ from compat.support import harness  # noqa: E402  (the package above shows where
 SEED, LOAD_S = 1, 0.3
 
 
+@pytest.mark.slow(but="3.9.5 with SASL, there")
 @pytest.mark.parametrize(
     "cell, targets",
     [
@@ -27,6 +28,7 @@ def test_an_ensemble_of_apache_is_replaced_and_nothing_is_lost(cell, targets, tm
     migrate(cell, targets, tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.limit(600)
 @pytest.mark.parametrize("order", cells.ORDERS)
 @pytest.mark.parametrize("reconfig", ["false", "true"], ids=["static", "reconfig"])

@@ -79,6 +79,7 @@ def test_top_names_the_hosts_behind_short_sessions_errors_and_a_herd(access, run
     assert (rates["herds"][0]["from"], rates["herds"][0]["path"]) == (WRITER, "/config" if auth else None), rates
 
 
+@pytest.mark.slow
 def test_top_blames_no_host_for_the_short_sessions_of_apache_zookeeper(run, tmp_path):
     if reason := harness.unavailable(APACHE):
         pytest.skip(reason)

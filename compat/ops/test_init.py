@@ -222,6 +222,7 @@ def site(request, tmp_path):
     return site
 
 
+@pytest.mark.slow(only="tls")
 def test_the_tools_and_the_monitoring_work_at_once(site, request):
     client = site.client()
     client.start()
@@ -245,6 +246,7 @@ def test_the_tools_and_the_monitoring_work_at_once(site, request):
     site.run("members transfer-leader").ok()
 
 
+@pytest.mark.slow(only="plaintext")
 def test_a_member_is_added_by_the_printed_steps_and_removed(site):
     site.run("shell create /hello world").ok()
     steps = site.shell("oxkeeper init --add 127.0.0.4").ok().text
@@ -270,6 +272,7 @@ def test_a_lost_host_is_rebuilt_with_the_present_settings(site):
     assert "retention=90d" in (site.files / HOSTS[1] / "zoo.cfg").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("site", ["tls"], indirect=True)
 def test_the_ca_is_changed_by_the_steps_of_the_manual(site, request):
     def follow(step):
@@ -310,6 +313,7 @@ def test_the_ca_is_changed_by_the_steps_of_the_manual(site, request):
     site.wait_for(f"shell --connect 127.0.0.4:{site.ports['client']} get /hello", "world")
 
 
+@pytest.mark.slow
 def test_the_backup_restores_all_members(site):
     config = f"--config {site.files / HOSTS[0]}/zoo.cfg"
     site.run("shell create /hello world").ok()
@@ -325,6 +329,7 @@ def test_the_backup_restores_all_members(site):
     site.wait_for("shell get /hello", "world")
 
 
+@pytest.mark.slow
 def test_backup_now_reads_the_files_of_a_member_with_and_without_admin_env(site):
     member = site.files / HOSTS[0]
     site.run("shell create /hello world").ok()
@@ -340,6 +345,7 @@ def test_backup_now_finds_the_admin_server_by_its_port(site):
     assert said.json["source"].startswith("https:" if site.tls else "http:")
 
 
+@pytest.mark.slow
 def test_one_member_recovers_the_ensemble(site):
     site.run("shell create /hello world").ok()
     site.run("migrate verify").ok()

@@ -13,6 +13,8 @@ from compat.ops.shapes import APACHE, OURS, Layout, Shape, Site
 from compat.support import commands, harness
 from compat.support import rawclient as wire
 
+pytestmark = pytest.mark.slow
+
 SUPER = ["--auth", "digest:" + wire.SUPER_PASSWORD.decode()]
 WITHOUT_FEATURE = "Apache ZooKeeper does not have this feature"
 #: The kind of the servers and their shape. The first two are the two ways to ask Oxkeeper.

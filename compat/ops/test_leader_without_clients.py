@@ -29,6 +29,7 @@ def started(name, product, directory):
     return site, next(member for member in site.members if not member.serving())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SHAPES)
 @pytest.mark.parametrize("product", [OURS, APACHE])
 def test_the_ensemble_is_healthy_until_a_follower_stops(run, tmp_path, product, name):

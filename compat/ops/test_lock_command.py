@@ -174,6 +174,7 @@ def test_a_process_that_is_left_behind_may_finish_its_output(lock):
     assert result.warnings == ["warning: the server's maxSessionTimeout limits the session timeout to 1m"]
 
 
+@pytest.mark.slow
 def test_timing_processes_that_are_left_behind_end_before_the_release(start, zk, path):
     process = start(STUBBORN.replace("setsid ", "").replace("exec sleep 100", "exit 3"))
     _, *pids = pids_of(process)
@@ -222,6 +223,7 @@ def test_the_command_dies_with_both_of_its_supervisors(start):
     harness.until(lambda: not is_alive(command), 15, "the command has died")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "stop", "kill group", "stop group", "kill watchdog"])
 def test_timing_the_command_is_dead_before_the_next_holder(fault, start, zk, path):
     process = start(STUBBORN, *SHORT)
@@ -235,6 +237,7 @@ def test_timing_the_command_is_dead_before_the_next_holder(fault, start, zk, pat
     assert process.wait(30) == (-9 if fault in ("kill", "kill group") else 125)
 
 
+@pytest.mark.slow
 def test_timing_a_black_hole_stops_the_command_within_the_negotiated_timeout(kind, tmp_path, start, clients, path):
     server = harness.standalone(kind, tmp_path, maxSessionTimeout=6000)
     server.start()
@@ -251,6 +254,7 @@ def test_timing_a_black_hole_stops_the_command_within_the_negotiated_timeout(kin
         assert (process.wait(30), process.stdout.read()) == (125, "TERM\n")
 
 
+@pytest.mark.slow
 def test_timing_a_follower_that_is_cut_off_cannot_keep_the_command_alive(kind, tmp_path, start, clients, path):
     group = harness.Ensemble([kind] * 3, tmp_path, {"syncLimit": 60})
     with links.between(group) as proxies:
@@ -263,6 +267,7 @@ def test_timing_a_follower_that_is_cut_off_cannot_keep_the_command_alive(kind, t
             assert not any(map(is_alive, pids))
 
 
+@pytest.mark.slow
 @pytest.mark.limit(300)
 def test_timing_a_replaced_apache_leader_cannot_keep_the_command_alive(tmp_path, start, clients, path):
     """Such a leader still answers syncs (ZOOKEEPER-1675)."""
@@ -280,6 +285,7 @@ def test_timing_a_replaced_apache_leader_cannot_keep_the_command_alive(tmp_path,
             assert not any(map(is_alive, pids))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["kill", "pause"])
 def test_timing_the_command_survives_the_loss_of_its_leader(fault, kind, tmp_path, start):
     group = harness.Ensemble([kind] * 3, tmp_path).start(90)
@@ -295,6 +301,7 @@ def test_timing_the_command_survives_the_loss_of_its_leader(fault, kind, tmp_pat
         assert process.wait(60) == 0
 
 
+@pytest.mark.slow
 def test_timing_the_command_is_dead_before_an_operator_has_closed_its_session(tmp_path, start, clients, path, run):
     settings = {"DigestAuthenticationProvider.superDigest": make_digest_acl_credential("super", "secret")}
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, settings).start(90)
@@ -312,6 +319,7 @@ def test_timing_the_command_is_dead_before_an_operator_has_closed_its_session(tm
     assert process.wait(30) == 125
 
 
+@pytest.mark.slow
 def test_timing_the_command_survives_a_restart_of_its_only_server(start, server):
     process = start("echo $$; sleep 15")
     pids_of(process)
@@ -321,6 +329,7 @@ def test_timing_the_command_survives_a_restart_of_its_only_server(start, server)
     assert process.wait(60) == 0
 
 
+@pytest.mark.slow
 def test_timing_the_release_and_a_wait_with_a_timeout_outlast_an_outage(start, server):
     holder = start("echo $$; cat")
     pids_of(holder)
@@ -333,11 +342,13 @@ def test_timing_the_release_and_a_wait_with_a_timeout_outlast_an_outage(start, s
     assert (holder.wait(30), waiter.wait(30)) == (0, 0)
 
 
+@pytest.mark.slow
 def test_timing_a_stopped_command_can_handle_its_sigterm(start):
     process = start("trap 'echo TERM; exit' TERM; kill -STOP 0; sleep 100", *SHORT)
     assert process.stdout.readline() == "TERM\n"
 
 
+@pytest.mark.slow
 def test_timing_a_waiter_whose_session_expires_joins_again(start, zk, path):
     with zk.Lock(path):
         waiter = start("true", *SHORT)

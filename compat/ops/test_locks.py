@@ -39,6 +39,7 @@ def wait_for_children(client, path, count):
     harness.until(lambda: client.exists(path) and len(client.get_children(path)) == count, 30, f"{count} in {path}")
 
 
+@pytest.mark.slow(but="search")
 def test_the_holder_of_kazoos_inner_mutex_waits(server, locks, clients):
     owners = [clients.open(server) for _ in range(4)]
     semaphores = [owner.Semaphore("/pool", max_leases=2) for owner in owners]
@@ -57,6 +58,7 @@ def test_the_holder_of_kazoos_inner_mutex_waits(server, locks, clients):
     assert holders_and_waiters(locks("/pool")) == [sessions[2:], []]
 
 
+@pytest.mark.slow(but="search")
 def test_roles_have_a_holder_and_registries_have_none(server, locks, clients):
     client = clients.open(server)
     for prefix in ["/service/member_"] * 4 + ["/odd/worker-"] * 3 + ["/hive/LOCK-SHARED-"] * 3 + ["/job/lock-"] * 2:
@@ -83,6 +85,7 @@ def test_roles_have_a_holder_and_registries_have_none(server, locks, clients):
     assert [it["path"] for it in locks(last)["contenders"] if it["waits"]] == [last]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", ["search"], indirect=True)
 def test_curator_agrees_on_its_holders(server, locks, clients, tmp_path):
     source, client = Path(__file__).with_name("LockLayouts.java"), clients.open(server)
@@ -103,6 +106,7 @@ def test_curator_agrees_on_its_holders(server, locks, clients, tmp_path):
         program.end()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", ["walk"], indirect=True)
 def test_the_search_reveals_nothing_unless_dump_is_allowed(server, run, clients):
     owner = clients.open(server)

@@ -175,6 +175,7 @@ def test_a_directory_is_compared_as_it_is(run, tmp_path):
     assert files() == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("watching", [[], ["--watch-each"]], ids=["one watch", "a watch on each"])
 def test_a_copy_follows_until_the_source_is_quiet(run, tmp_path, watching):
     source = harness.standalone("apache-3.9.7", tmp_path / "source").start().wait_serving()

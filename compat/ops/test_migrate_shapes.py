@@ -28,6 +28,7 @@ def test_a_healthy_ensemble_of_oxkeeper_passes(run, tmp_path, name):
     passes(run, started(SHAPES[name], (OURS,), tmp_path))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SHAPES)
 def test_a_healthy_ensemble_with_apache_zookeeper_passes(run, tmp_path, name):
     site = started(SHAPES[name], (APACHE, OURS, APACHE), tmp_path)

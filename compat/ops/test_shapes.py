@@ -149,6 +149,12 @@ def assert_not_serving(run, site):
     assert ALARM.search(bundle(run, site, site.members[0], "down")["status.txt"])
 
 
+@pytest.mark.slow(
+    only=(
+        "apache", "mixed", "oxkeeper-standalone_", "oxkeeper-classic_", "oxkeeper-one_host",
+        "oxkeeper-other_ports", "oxkeeper-ports_in_lines", "oxkeeper-dynamic_file",
+    )
+)
 @pytest.mark.limit(400)
 @pytest.mark.parametrize(("shape", "servers"), CASES)
 def test_commands_tell_the_truth(shape, servers, run, tmp_path):
@@ -226,6 +232,7 @@ def test_a_leader_that_takes_no_clients_is_healthy(run, tmp_path):
     assert not problems and result.json["margin"].startswith("3 of 3"), result
 
 
+@pytest.mark.slow(only="apache")
 @pytest.mark.parametrize("products", ["oxkeeper", "apache"])
 def test_adding_a_member_with_reconfig_off_names_the_setting(products, run, tmp_path):
     site = Site(Shape(Layout.PORTS_IN_LINES), KINDS[products], tmp_path).start()

@@ -45,6 +45,7 @@ def test_empty_members_become_a_lost_majority_and_the_advice_repairs_it(run, tmp
     assert status(run, site).json["situation"] is None
 
 
+@pytest.mark.slow
 def test_a_leader_whose_followers_are_silent_is_cut_off(run, tmp_path):
     site = Site(tmp_path, syncLimit=1000).start()
     for follower in site.followers():
@@ -52,6 +53,7 @@ def test_a_leader_whose_followers_are_silent_is_cut_off(run, tmp_path):
     assert named(run, site, "cut-off-leader", 3, "check", timeout="500ms")["availability"] == "unknown"
 
 
+@pytest.mark.slow(but="false-oxkeeper-split")
 @pytest.mark.parametrize(("product", "situation"), [("oxkeeper", "split"), (APACHE, "two-leaders")])
 @pytest.mark.parametrize("standalone", ["true", "false"])
 def test_a_member_that_lists_only_itself_does_not_hide_the_others(product, situation, standalone, run, tmp_path):
@@ -68,6 +70,7 @@ def test_a_member_that_lists_only_itself_does_not_hide_the_others(product, situa
         assert result.json["situation"] == ("split" if standalone == "true" else situation), result
 
 
+@pytest.mark.slow
 def test_two_standalone_servers_are_a_split_but_two_names_of_one_are_not(run, tmp_path):
     one, other = (harness.standalone("oxkeeper", tmp_path / name).start().wait_serving() for name in ("one", "other"))
     for alias in (one.address, f"localhost:{one.client_port}"):
@@ -77,6 +80,7 @@ def test_two_standalone_servers_are_a_split_but_two_names_of_one_are_not(run, tm
     assert status(run, [one, other]).json["situation"] == "split"
 
 
+@pytest.mark.slow
 def test_a_clone_is_a_second_leader_but_another_name_of_a_member_is_not(run, tmp_path):
     site, copy = Site(tmp_path / "site").start(), Site(tmp_path / "copy")
     write(site[0], "/kept")
@@ -91,6 +95,7 @@ def test_a_clone_is_a_second_leader_but_another_name_of_a_member_is_not(run, tmp
     assert aliases.json["situation"] is None and len(aliases.json["servers"]) == 3, aliases
 
 
+@pytest.mark.slow
 def test_a_member_refuses_a_leader_that_has_started_from_an_old_copy(run, tmp_path):
     site = Site(tmp_path).start()
     write(site[1], "/old")

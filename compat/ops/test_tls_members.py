@@ -33,6 +33,7 @@ def restart(member):
     member.start(write_config=False).wait_serving(120)
 
 
+@pytest.mark.slow(only="apache")
 @pytest.mark.limit(240)
 @pytest.mark.parametrize("product", [OURS, APACHE])
 def test_a_member_joins_and_leaves_without_a_plaintext_port(product, run, tmp_path):

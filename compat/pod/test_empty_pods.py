@@ -13,7 +13,7 @@ from compat.support.harness import until
 GRACE_S = 12
 WAITING = "does not start a new ensemble"
 
-pytestmark = pytest.mark.limit(180)
+pytestmark = [pytest.mark.slow, pytest.mark.limit(180)]
 
 
 @pytest.fixture

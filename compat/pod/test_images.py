@@ -66,6 +66,7 @@ def of_apache(ensemble, file):
     return exported(file)
 
 
+@pytest.mark.slow
 @pytest.mark.limit(150)
 def test_services_of_the_official_image_keep_their_data_there_and_back(apache, container, tmp_path):
     apache.start()

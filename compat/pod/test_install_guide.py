@@ -70,6 +70,7 @@ def test_three_hosts_form_an_ensemble(start_host):
     install_guide.start_ensemble(hosts, tls=False)
 
 
+@pytest.mark.slow
 def test_the_files_of_init_form_an_ensemble_that_gains_a_member(start_host):
     hosts = [start_host(name) for name in (*install_guide.NAMES, "zk4")]
     for host in hosts:

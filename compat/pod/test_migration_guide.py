@@ -11,6 +11,8 @@ from compat.support import harness
 from compat.support.harness import until
 from compat.support.manual import blocks_in
 
+pytestmark = pytest.mark.slow
+
 GUIDE = pods.COMPAT.parent / "docs/migrate.md"
 UNIT = """[Unit]
 Description=Apache ZooKeeper

@@ -10,7 +10,7 @@ from compat.support.harness import until
 
 VOLUME = "/var/lib/zookeeper"
 
-pytestmark = pytest.mark.limit(300)
+pytestmark = [pytest.mark.slow, pytest.mark.limit(300)]
 
 
 class Cluster:

@@ -142,6 +142,7 @@ def test_the_dockerfile_would_lay_out_the_same_files(name, images, tmp_path):
     assert applied == built
 
 
+@pytest.mark.slow
 def test_the_image_is_small(image, summary):
     """The executable does not count, because it may be an unoptimized one here."""
     files = [path for path in image.root.rglob("*") if path.is_file() and not path.is_symlink()]

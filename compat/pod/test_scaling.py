@@ -8,6 +8,8 @@ import pytest
 
 from compat.support.oracle import Defects, Ledger, audit, longest_gap_s
 
+pytestmark = pytest.mark.slow
+
 COMMAND = ["start-zookeeper", "--servers=3", "--reconfig=true", "--data_dir=/var/lib/zookeeper/data"]
 
 

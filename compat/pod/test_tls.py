@@ -11,6 +11,8 @@ import trustme
 from compat.pod import pods
 from compat.support.harness import until
 
+pytestmark = pytest.mark.slow
+
 COMMAND = [
     "start-zookeeper",
     "--servers=3",

@@ -17,6 +17,8 @@ from compat.support.harness import free_port, until
 from compat.support.sessions import connect
 from compat.support.writers import Writers
 
+pytestmark = pytest.mark.slow
+
 ROUNDS = int(os.environ.get("ROUNDS", 2))
 #: What each server keeps as its files are: its port for clients, its ports for servers, its calls to them.
 FOLLOWERS = 3

@@ -5,6 +5,8 @@ import pytest
 from compat.security.test_clients import secure
 from compat.support import slow_link
 
+pytestmark = pytest.mark.slow
+
 
 def test_only_a_client_that_reads_keeps_its_session(kind, tmp_path, authority):
     if kind != "oxkeeper":

@@ -15,7 +15,7 @@ from compat.support.harness import Ensemble, free_port
 from compat.support.measure import memory_mib
 
 WAIT_S = 60
-pytestmark = pytest.mark.limit(180)
+pytestmark = [pytest.mark.slow, pytest.mark.limit(180)]
 
 
 @pytest.fixture

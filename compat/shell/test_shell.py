@@ -136,6 +136,7 @@ def test_a_single_command_closes_its_session_unless_something_ephemeral_hangs_on
     assert shell("stat", "/short").returncode == 0
 
 
+@pytest.mark.slow
 def test_a_reader_that_goes_away_ends_the_command(server, tmp_path):
     script = "create /many\n" + "".join(f"create /many/{'n' * 100}{n}\n" for n in range(2000))
     command = ["oxkeeper", "shell", "-c", server.address]
@@ -147,6 +148,7 @@ def test_a_reader_that_goes_away_ends_the_command(server, tmp_path):
     assert process.wait(20) == 141
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("answer", [None, b"HTTP/1.1 400 Bad Request\r\n\r\n", b"\x00\x00\x00\x08nonsense"])
 def test_a_server_that_answers_nonsense_or_never_is_told_in_time(shell, answer):
     listener = socket.create_server(("127.0.0.1", 0))
@@ -290,6 +292,7 @@ def test_a_pasted_line_break_within_quotes_is_data(server, shell, tmp_path):
     assert ok(shell("get", "/pasted")) == "one\ntwo\n"
 
 
+@pytest.mark.slow
 def test_a_lost_connection_is_told_and_its_return(server, tmp_path):
     again = lambda: server.start().wait_serving()  # noqa: E731
     shown = typed(server, tmp_path, ["create -e /mine x\r", server.stop, again, "get /mine\r"])

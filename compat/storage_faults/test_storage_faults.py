@@ -14,6 +14,8 @@ FIXED_SEED = 1
 TRIALS, HISTORIES = 10, 2
 
 
+# A new seed in each run could fail for a reason other than the change under test.
+@pytest.mark.slow(only="oxkeeper-drawn")
 @pytest.mark.parametrize("worst", [True, False], ids=["a damaged log beside a late member", "drawn"])
 def test_no_damage_loses_what_was_acknowledged(kind, worst, tmp_path):
     """FIRST_SEED chooses what the new seed would be."""

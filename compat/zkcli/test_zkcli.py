@@ -165,6 +165,7 @@ def test_a_chroot_is_honoured(server):
     assert "type:NodeCreated path:/b zxid: " in shells.ours(inside, script=script).stdout
 
 
+@pytest.mark.slow(only="5000")
 @pytest.mark.parametrize("number", [0, 5000])
 def test_long_lists_come_whole(server, number):
     script = "create /many\n" + "".join(f"create /many/{n:05}\n" for n in range(number))
