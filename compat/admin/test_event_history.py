@@ -3,14 +3,13 @@
 import json
 
 import pytest
-
 from kazoo.client import KazooClient
 
 from compat.admin.servers import ask, open_ports
-from compat.availability.servers import slow_disk
 from compat.security.certificates import Authority
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.servers import slow_disk
 from compat.support.sessions import connect
 
 pytestmark = pytest.mark.slow

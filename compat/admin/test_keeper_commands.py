@@ -1,8 +1,8 @@
 """The four-letter commands and the metric that monitoring scripts know from ClickHouse Keeper."""
 
-from compat.availability.checks import PATIENT
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.checks import PATIENT
 from compat.support.sessions import connect
 
 UNSUPPORTED = "apiv clrs csnp jmdp jmep jmfp jmst lgif lgrq pfev rclc rcvr rqld ydld".split()

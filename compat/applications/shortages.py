@@ -10,10 +10,10 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from compat.availability.servers import LIMIT_S, connect
 from compat.console.processes import SUPER
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.servers import LIMIT_S, connect
 
 #: An application must work again this soon after there is room.
 RECOVERY_S = 60

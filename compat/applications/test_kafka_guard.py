@@ -4,10 +4,9 @@ import pytest
 
 from compat.applications.conftest import SETTINGS
 from compat.applications.steps import STEP_LIMIT_S, wait_for_writes
-from compat.availability import memory_limit
 from compat.hostile import leaks, limited
 from compat.migration.applications.kafka import Kafka
-from compat.support import harness
+from compat.support import harness, memory_limit
 
 pytestmark = pytest.mark.limit(1200)
 

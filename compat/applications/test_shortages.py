@@ -14,13 +14,13 @@ from compat.applications import shortages
 from compat.applications.conftest import SETTINGS
 from compat.applications.steps import STEP_LIMIT_S, wait_for_writes
 from compat.applications.test_solr import OVERSEER, holder, in_sync
-from compat.availability.servers import APACHE, connect
 from compat.migration.applications import jvm
 from compat.migration.applications.hbase import HBase
 from compat.migration.applications.kafka import Kafka
 from compat.migration.applications.solr import Solr
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.servers import APACHE, connect
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")
 CHILDREN = 500

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 
-from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS
 from compat.support import harness
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, SESSION_TIMEOUT_MS
 from compat.support.sessions import connect
 
 PATH = "/bystander"

@@ -7,8 +7,8 @@ import urllib.request
 from pathlib import Path
 from typing import Self
 
-from compat.availability.servers import LIMIT_S
 from compat.support import harness
+from compat.support.servers import LIMIT_S
 
 UNPACKED = harness.CACHE / "debian-clickhouse"
 CONFIG = """<yandex>

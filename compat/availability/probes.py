@@ -14,8 +14,8 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import NamedTuple
 
-from compat.availability.servers import LIMIT_S, connect
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, connect
 
 #: The time between two actions of a probe.
 INTERVAL_S = 0.01

@@ -6,9 +6,9 @@ import time
 from collections.abc import Sequence
 from typing import Self
 
-from compat.availability.servers import LIMIT_S, SHORT_SESSION_S
 from compat.support import harness, rawclient
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, SHORT_SESSION_S
 
 PING_INTERVAL_S = SHORT_SESSION_S / 3
 READ_TIMEOUT_S = 2 * SHORT_SESSION_S / 3

@@ -2,9 +2,9 @@
 
 import pytest
 
-from compat.availability.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
-from compat.availability.servers import APACHE, start_led_by_last
 from compat.support import harness
+from compat.support.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
+from compat.support.servers import APACHE, start_led_by_last
 
 either_role = pytest.mark.parametrize("apache_leads", [False, True], ids=["apache follows", "apache leads"])
 

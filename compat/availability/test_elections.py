@@ -2,11 +2,11 @@
 
 import pytest
 
-from compat.availability import links
-from compat.availability.checks import HOLD_TIME, PATIENT
-from compat.availability.servers import LIMIT_S, connect, epoch, leader_of
+from compat.support import links
+from compat.support.checks import HOLD_TIME, PATIENT
 from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, connect, epoch, leader_of
 from compat.support.writers import Writers
 
 

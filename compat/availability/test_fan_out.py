@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from compat.availability import bulk, memory_limit
-from compat.availability.servers import LIMIT_S, connect, production
+from compat.support import bulk, memory_limit
 from compat.support import rawclient as wire
+from compat.support.servers import LIMIT_S, connect, production
 
 RECURSIVE = 1
 CREATED, DELETED, CHANGED = 1, 2, 3

@@ -4,10 +4,9 @@ import time
 
 import pytest
 
-from compat.availability import links
-from compat.availability.checks import LEADER_TIMEOUT, PATIENT
-from compat.availability.servers import APACHE, LIMIT_S, leader_of
-from compat.support import harness
+from compat.support import harness, links
+from compat.support.checks import LEADER_TIMEOUT, PATIENT
+from compat.support.servers import APACHE, LIMIT_S, leader_of
 from compat.support.writers import Writers
 
 

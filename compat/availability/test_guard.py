@@ -16,13 +16,12 @@ import pytest
 from kazoo.client import KazooClient
 from kazoo.exceptions import LockTimeout
 
-from compat.availability import memory_limit
-from compat.availability.servers import APACHE, LIMIT_S, PRODUCTION, connect, slow_disk, start_led_by_last
 from compat.console.processes import SUPER
-from compat.support import harness
+from compat.support import harness, memory_limit
 from compat.support import rawclient as wire
 from compat.support.commands import oxkeeper
 from compat.support.measure import memory_mib
+from compat.support.servers import APACHE, LIMIT_S, PRODUCTION, connect, slow_disk, start_led_by_last
 
 pytestmark = pytest.mark.slow
 

@@ -2,14 +2,14 @@
 
 import pytest
 
-from compat.availability.bulk import create_many, name
-from compat.availability.checks import PATIENT
-from compat.availability.servers import APACHE, LIMIT_S, connect, leader_of, start_led_by_last
 from compat.support import rawclient
+from compat.support.bulk import create_many, name
+from compat.support.checks import PATIENT
 from compat.support.disk import CLOSE_SESSION, log_files, log_records
 from compat.support.harness import Ensemble, standalone, unavailable, until
 from compat.support.rawclient import ops
 from compat.support.rawclient.client import connect_request, frame
+from compat.support.servers import APACHE, LIMIT_S, connect, leader_of, start_led_by_last
 
 #: Ephemerals below each of the two parents. Together they are more than one transaction deletes.
 COUNT = 8000

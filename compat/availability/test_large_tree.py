@@ -4,11 +4,10 @@ import shutil
 
 import pytest
 
-from compat.availability import memory_limit
-from compat.availability.servers import LIMIT_S, connect, production, start_led_by_last
-from compat.support import harness
+from compat.support import harness, memory_limit
 from compat.support import rawclient as wire
 from compat.support.measure import memory_mib
+from compat.support.servers import LIMIT_S, connect, production, start_led_by_last
 
 pytestmark = [pytest.mark.slow, pytest.mark.limit(900)]
 LIMIT_MIB = 256

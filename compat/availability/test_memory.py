@@ -6,11 +6,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from compat.availability import memory_limit
-from compat.availability.servers import LIMIT_S, connect, production, slow_disk, start_led_by_last
+from compat.support import memory_limit
 from compat.support import rawclient as wire
 from compat.support.commands import oxkeeper
 from compat.support.measure import bench, memory_mib
+from compat.support.servers import LIMIT_S, connect, production, slow_disk, start_led_by_last
 
 LIMIT_MIB = 256
 

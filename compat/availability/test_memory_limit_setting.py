@@ -3,8 +3,8 @@
 import pytest
 
 from compat.admin.controls import run, start_one
-from compat.availability.servers import connect
 from compat.support import rawclient as wire
+from compat.support.servers import connect
 
 REFUSED = -8
 

@@ -4,11 +4,11 @@ import time
 
 import pytest
 
-from compat.availability import links
-from compat.availability.checks import PATIENT
-from compat.availability.servers import LIMIT_S, connect, leader_of, slow_disk
+from compat.support import links
+from compat.support.checks import PATIENT
 from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, connect, leader_of, slow_disk
 
 pytestmark = pytest.mark.slow
 

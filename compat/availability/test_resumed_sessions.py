@@ -4,11 +4,10 @@ import threading
 
 import pytest
 
-from compat.availability import links
-from compat.availability.checks import PATIENT
-from compat.availability.servers import APACHE, LIMIT_S, connect, leader_of, production, slow_disk, start_led_by_last
-from compat.support import harness
+from compat.support import harness, links
+from compat.support.checks import PATIENT
 from compat.support.rawclient import ops
+from compat.support.servers import APACHE, LIMIT_S, connect, leader_of, production, slow_disk, start_led_by_last
 
 CREATE = ops.create("/lock/mine", flags=ops.EPHEMERAL)
 STALL_S = 0.7

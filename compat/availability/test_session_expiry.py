@@ -5,8 +5,10 @@ import time
 
 import pytest
 
-from compat.availability import links
-from compat.availability.servers import (
+from compat.availability.short_sessions import ShortSession
+from compat.support import harness, links, rawclient
+from compat.support.rawclient import ops
+from compat.support.servers import (
     LIMIT_S,
     PRODUCTION,
     SHORT_SESSION_S,
@@ -16,9 +18,6 @@ from compat.availability.servers import (
     production,
     slow_disk,
 )
-from compat.availability.short_sessions import ShortSession
-from compat.support import harness, rawclient
-from compat.support.rawclient import ops
 
 TICK_S = PRODUCTION["tickTime"] / 1000
 SYNC_LIMIT_S = PRODUCTION["syncLimit"] * TICK_S

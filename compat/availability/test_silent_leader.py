@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from compat.availability import links
-from compat.availability.checks import LEADER_TIMEOUT, PATIENT, StaleReadCheck, check_a_stopped_leader_stays
-from compat.availability.servers import LIMIT_S, connect, epoch, leader_of, slow_disk
+from compat.support import links
+from compat.support.checks import LEADER_TIMEOUT, PATIENT, StaleReadCheck, check_a_stopped_leader_stays
 from compat.support.commands import oxkeeper
 from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, connect, epoch, leader_of, slow_disk
 from compat.support.writers import Writers
 
 either_fault = pytest.mark.parametrize("fault", ["stopped", "cut off"])

@@ -8,8 +8,8 @@ import socket
 import struct
 import time
 
-from compat.availability.servers import LIMIT_S
 from compat.support import harness
+from compat.support.servers import LIMIT_S
 
 LOOKING = 0
 FOLLOWERINFO = 11

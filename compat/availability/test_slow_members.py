@@ -9,9 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from compat.availability.servers import APACHE, LIMIT_S, PRODUCTION, connect, production, slow_disk, start_led_by_last
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.servers import APACHE, LIMIT_S, PRODUCTION, connect, production, slow_disk, start_led_by_last
 
 pytestmark = pytest.mark.slow
 

@@ -7,10 +7,10 @@ import subprocess
 
 import pytest
 
-from compat.availability.servers import APACHE, LIMIT_S, connect, production
 from compat.hostile.limited import small_disk
 from compat.support import commands, harness
 from compat.support import rawclient as wire
+from compat.support.servers import APACHE, LIMIT_S, connect, production
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")]
 PURGING = {"autopurge.purgeInterval": 1}

@@ -5,12 +5,12 @@ import subprocess
 
 import pytest
 
-from compat.availability.servers import start_led_by_last
 from compat.backup.site import INTERVAL, LIMIT_S, Ensemble, Server, last_zxid, start_from
 from compat.lost_disks.site import paths
 from compat.support import harness
 from compat.support.commands import environment, oxkeeper
 from compat.support.rawclient import ops
+from compat.support.servers import start_led_by_last
 from compat.support.sessions import connect
 
 OLD_TTL = {"extendedTypesEnabled": "true", "emulate353TTLNodes": "true"}

@@ -4,8 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from compat.availability import bulk
-from compat.support import harness
+from compat.support import bulk, harness
 from compat.support.rawclient import ops
 from compat.support.sessions import connect
 

@@ -1,7 +1,6 @@
 """Reads between pipelined writes see exactly the writes before them, and do not stop the pipeline."""
 
-from compat.availability import bulk
-from compat.support import harness
+from compat.support import bulk, harness
 from compat.support.rawclient import ops
 from compat.support.sessions import connect
 

@@ -5,9 +5,9 @@ import itertools
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from compat.availability.servers import PRODUCTION, connect, leader_of
 from compat.clickhouse.server import LIMIT_S, ClickHouse, Rows
 from compat.support import harness, rawclient
+from compat.support.servers import PRODUCTION, connect, leader_of
 
 
 def table_path(table: str) -> str:

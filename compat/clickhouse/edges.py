@@ -6,12 +6,12 @@ import subprocess
 import time
 from collections.abc import Iterator
 
-from compat.availability.servers import APACHE, leader_of
 from compat.backup import s3
 from compat.clickhouse.cluster import Cluster, table_path
 from compat.clickhouse.replication import Observed, insert
 from compat.clickhouse.server import HERE, LIMIT_S, ClickHouse, QueryError
 from compat.support import harness, rawclient
+from compat.support.servers import APACHE, leader_of
 
 
 def alters_of_a_wide_table(cluster: Cluster) -> Observed:

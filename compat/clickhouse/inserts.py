@@ -14,10 +14,10 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from compat.availability.servers import APACHE, PRODUCTION
 from compat.clickhouse.cluster import replicated
 from compat.clickhouse.server import ClickHouse
 from compat.support import harness, report, testbed
+from compat.support.servers import APACHE, PRODUCTION
 
 #: The kind and the settings of each server that is measured.
 SERVERS: dict[str, tuple[str, dict[str, str]]] = {

@@ -6,10 +6,10 @@ import os
 import pytest
 
 from compat.applications import shortages
-from compat.availability import memory_limit
 from compat.clickhouse.cluster import Cluster
 from compat.clickhouse.server import VERSIONS
 from compat.hostile import leaks, limited
+from compat.support import memory_limit
 
 pytestmark = pytest.mark.limit(900)
 

@@ -4,12 +4,12 @@ import itertools
 
 import pytest
 
-from compat.availability.servers import APACHE
 from compat.backup import s3
 from compat.clickhouse import edges, replication
 from compat.clickhouse.cluster import Cluster
 from compat.clickhouse.server import VERSIONS
 from compat.support import harness
+from compat.support.servers import APACHE
 
 pytestmark = pytest.mark.limit(600)
 

@@ -14,10 +14,9 @@ from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError, SequentialThreadingHandler
 from kazoo.security import make_acl, make_digest_acl
 
-from compat.availability import slow_fsync
 from compat.console import content
 from compat.console.processes import LIMIT_S, SUPER, Console, admin_addresses, secured_ensemble
-from compat.support import harness
+from compat.support import harness, slow_fsync
 from compat.support.clients import Clients
 from compat.support.commands import oxkeeper
 

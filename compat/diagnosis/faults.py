@@ -14,15 +14,14 @@ import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from compat.availability import bulk, memory_limit
 from compat.availability.grey import network
-from compat.availability.servers import LIMIT_S, leader_of, slow_disk
 from compat.diagnosis.scene import Scene
 from compat.hostile import leaks
-from compat.support import harness, rawclient
+from compat.support import bulk, harness, memory_limit, rawclient
 from compat.support.commands import oxkeeper
 from compat.support.measure import memory_mib
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, leader_of, slow_disk
 from compat.support.sessions import address_of
 
 Steps = Iterator[None]

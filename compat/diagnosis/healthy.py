@@ -10,12 +10,12 @@ import subprocess
 import time
 from pathlib import Path
 
-from compat.availability.servers import LIMIT_S, connect
 from compat.diagnosis.scene import Scene
 from compat.support import harness
 from compat.support.commands import environment
 from compat.support.rawclient import ops
 from compat.support.report import progress, table
+from compat.support.servers import LIMIT_S, connect
 
 ROLLING_RESTARTS = 3
 #: The time for which the console may show the state before the end of a restart.

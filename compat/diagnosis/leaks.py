@@ -11,8 +11,8 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from compat.availability import bulk
 from compat.diagnosis.scene import Scene
+from compat.support import bulk
 from compat.support.measure import memory_mib
 from compat.support.rawclient import ops
 from compat.support.report import progress, table

@@ -7,12 +7,12 @@ from typing import Any
 
 from compat.admin.servers import PROMETHEUS
 from compat.availability.grey import network
-from compat.availability.servers import LIMIT_S, PRODUCTION, connect, start_led_by_last
 from compat.console.bench.tab import Tab
 from compat.console.processes import SUPER, Console, admin_addresses, secured_ensemble
 from compat.diagnosis.prometheus import Prometheus
 from compat.support import harness, rawclient
 from compat.support.commands import Result, oxkeeper
+from compat.support.servers import LIMIT_S, PRODUCTION, connect, start_led_by_last
 
 _SETTINGS = {
     **PRODUCTION,

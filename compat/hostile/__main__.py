@@ -6,10 +6,10 @@ is 1 unless $OXKEEPER_BIN comes through unharmed.
 """
 
 from compat.availability.grey import network
-from compat.availability.servers import APACHE, is_apache
 from compat.hostile.campaign import VARIANTS, Campaign
 from compat.support import runner
 from compat.support.report import table_by_kind
+from compat.support.servers import APACHE, is_apache
 
 
 def main() -> None:

@@ -8,12 +8,11 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from compat.availability import memory_limit
-from compat.availability.servers import LIMIT_S, is_apache, production
 from compat.hostile import leaks, limited, shared_host
 from compat.recipes import contenders, events
-from compat.support import harness
+from compat.support import harness, memory_limit
 from compat.support.report import progress
+from compat.support.servers import LIMIT_S, is_apache, production
 from compat.support.writers import Writers
 
 DISK_MIB = 1024

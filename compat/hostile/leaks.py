@@ -8,8 +8,8 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Any, Self
 
-from compat.availability.bulk import Request
 from compat.support import harness, rawclient
+from compat.support.bulk import Request
 from compat.support.rawclient import ops
 from compat.support.rawclient.client import request
 from compat.support.sessions import address_of

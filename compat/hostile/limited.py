@@ -4,10 +4,9 @@ import contextlib
 import re
 from collections.abc import Iterator
 
-from compat.availability import memory_limit
 from compat.availability.grey import network
 from compat.console.processes import SUPER
-from compat.support import harness, rawclient
+from compat.support import harness, memory_limit, rawclient
 from compat.support.commands import Result, oxkeeper
 
 MEMORY_MIB = 256

@@ -11,8 +11,7 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
-from compat.availability import memory_limit
-from compat.support import harness
+from compat.support import harness, memory_limit
 
 MACHINE_MIB, NEIGHBOR_MIB = 512, 240
 _HIDE = 'mount -t tmpfs none /sys/fs/cgroup && mount --bind "$0" /proc/meminfo && exec "$@"'

@@ -6,10 +6,10 @@ and the files of that run are kept.
 """
 
 
-from compat.availability.servers import APACHE
 from compat.keeper import apache_follows, workload
 from compat.support import runner
 from compat.support.report import table
+from compat.support.servers import APACHE
 
 
 def report(outcome: apache_follows.Outcome) -> None:

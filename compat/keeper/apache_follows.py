@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from compat.availability.checks import PATIENT
-from compat.availability.servers import APACHE, LIMIT_S, start_led_by_last
 from compat.keeper import workload
 from compat.keeper.servers import connect, wait_for_equal_zxids
 from compat.support import harness
+from compat.support.checks import PATIENT
 from compat.support.clients import LOCAL_NODE, Clients, differences, tree_digest, walk
 from compat.support.disk import digests, last_digest, log_files, log_records
+from compat.support.servers import APACHE, LIMIT_S, start_led_by_last
 
 #: The number of extension writes that are pipelined at a time.
 BATCH = 500

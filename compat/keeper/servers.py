@@ -3,10 +3,10 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from compat.availability.checks import PATIENT
-from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS
 from compat.keeper import wire
 from compat.support import harness, rawclient
+from compat.support.checks import PATIENT
+from compat.support.servers import LIMIT_S, SESSION_TIMEOUT_MS
 
 EXTENSIONS = "oxkeeper.keeperExtensions"
 ROLES = ("leader", "follower", "observer", "behind-observer-master")

@@ -4,12 +4,12 @@ import contextlib
 from collections.abc import Mapping
 from pathlib import Path
 
-from compat.availability.checks import PATIENT
-from compat.availability.servers import LIMIT_S, leader_of, start_led_by_last
 from compat.keeper import wire
 from compat.keeper.servers import connect, open_socket, wait_for_equal_zxids
 from compat.support import harness
+from compat.support.checks import PATIENT
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, leader_of, start_led_by_last
 
 
 def check_the_writes_follow_the_leader(

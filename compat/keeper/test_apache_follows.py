@@ -2,10 +2,10 @@
 
 import pytest
 
-from compat.availability.servers import APACHE
 from compat.keeper import apache_follows
 from compat.keeper.workload import CHANGED, FAILED, UNCHANGED
 from compat.support import harness
+from compat.support.servers import APACHE
 
 
 @pytest.mark.limit(280)

@@ -4,12 +4,12 @@ import threading
 
 import pytest
 
-from compat.availability.checks import PATIENT
-from compat.availability.servers import APACHE, LIMIT_S, leader_of, start_led_by_last
 from compat.keeper import embedded
 from compat.keeper.embedded import ClickHouse, QueryError
 from compat.keeper.servers import EXTENSIONS, connect, standalone
 from compat.support import harness
+from compat.support.checks import PATIENT
+from compat.support.servers import APACHE, LIMIT_S, leader_of, start_led_by_last
 
 pytestmark = pytest.mark.skipif(
     not (embedded.INSTALLED / "installed.txt").exists(),

@@ -2,11 +2,11 @@
 
 import pytest
 
-from compat.availability.servers import LIMIT_S
 from compat.keeper import wire
 from compat.keeper.servers import EXTENSIONS, connect, open_socket, standalone
 from compat.support.harness import Ensemble, four_letter_word, until
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S
 
 PATHS = (wire.FEATURE_FLAGS, wire.API_VERSION, wire.MAX_REQUEST_SIZE, wire.AVAILABILITY_ZONE)
 APACHE_NO_NODE = ops.Result(ops.ERROR, ops.NO_NODE, ops.NO_NODE)

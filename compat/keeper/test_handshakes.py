@@ -5,13 +5,13 @@ import time
 
 import pytest
 
-from compat.availability.servers import LIMIT_S
 from compat.keeper import wire, workload
 from compat.keeper.servers import connect, open_socket
 from compat.support import rawclient
 from compat.support.disk import log_files, log_records
 from compat.support.harness import until
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S
 
 MAX_BUFFER = 0xFFFFF
 #: The xid of ClickHouse's closeSession.

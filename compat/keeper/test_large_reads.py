@@ -6,12 +6,12 @@ from contextlib import ExitStack
 
 import pytest
 
-from compat.availability.servers import LIMIT_S
 from compat.keeper import wire
 from compat.keeper.servers import connect, standalone
 from compat.support import rawclient
 from compat.support.measure import memory_mib
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S
 
 pytestmark = pytest.mark.slow
 

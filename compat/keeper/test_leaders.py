@@ -2,13 +2,13 @@
 
 import pytest
 
-from compat.availability.checks import PATIENT
-from compat.availability.servers import APACHE, LIMIT_S, leader_of
 from compat.keeper import wire, workload
 from compat.keeper.servers import EXTENSIONS, ROLES, EveryRole, connect
 from compat.keeper.takeover import check_the_writes_follow_the_leader
 from compat.support import harness
+from compat.support.checks import PATIENT
 from compat.support.rawclient import ops
+from compat.support.servers import APACHE, LIMIT_S, leader_of
 
 
 @pytest.mark.slow

@@ -2,13 +2,13 @@
 
 import pytest
 
-from compat.availability.checks import PATIENT
-from compat.availability.servers import LIMIT_S
 from compat.keeper import wire
 from compat.keeper.servers import connect, standalone
 from compat.support import rawclient
+from compat.support.checks import PATIENT
 from compat.support.harness import Ensemble
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S
 
 
 def create_children(client, parent, count, data=b"", width=8):

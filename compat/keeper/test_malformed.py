@@ -7,11 +7,11 @@ import struct
 
 import pytest
 
-from compat.availability.servers import LIMIT_S
 from compat.keeper import wire
 from compat.keeper.servers import connect, open_socket
 from compat.support import rawclient
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S
 
 
 @pytest.fixture(params=["leader", "follower"])

@@ -2,12 +2,12 @@
 
 import re
 
-from compat.availability.checks import PATIENT
-from compat.availability.servers import LIMIT_S
 from compat.keeper import wire
 from compat.keeper.servers import connect, standalone
+from compat.support.checks import PATIENT
 from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S
 
 
 def audit_records(server):

@@ -3,7 +3,7 @@
 import sys
 import time
 
-from compat.availability.servers import PRODUCTION
+from compat.support.servers import PRODUCTION
 from compat.large_join import paced
 from compat.support import harness, runner
 from compat.support.measure import bench, memory_mib, percentile

@@ -1,9 +1,9 @@
 """python3 -m compat.large_session: see the package."""
 
 
-from compat.availability.servers import PRODUCTION
 from compat.large_session import steps
 from compat.support import harness, runner
+from compat.support.servers import PRODUCTION
 
 SESSION_TIMEOUT_MS = 20000
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from compat.availability import links
+from compat.support import links
 from compat.membership.group import Group
 from compat.support import harness
 from compat.support import rawclient as wire

@@ -13,9 +13,8 @@ from pathlib import Path
 import pytest
 from kazoo.security import make_digest_acl, make_digest_acl_credential
 
-from compat.availability import links
-from compat.availability.servers import APACHE, start_led_by_last
-from compat.support import commands, harness
+from compat.support import commands, harness, links
+from compat.support.servers import APACHE, start_led_by_last
 
 #: Prints the ids of the watchdog, of itself, and of an orphan in another session. The last two ignore SIGTERM.
 STUBBORN = "trap '' TERM; echo $PPID $$ $(setsid sleep 100 >/dev/null 2>&1 & echo $!); exec sleep 100"

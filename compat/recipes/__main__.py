@@ -18,10 +18,10 @@ The logs and `timeline.txt` are kept.
 
 import sys
 
-from compat.availability.servers import APACHE
 from compat.recipes import campaign, faults, report
 from compat.support import runner
 from compat.support.report import title
+from compat.support.servers import APACHE
 
 
 def main() -> int:

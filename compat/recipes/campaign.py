@@ -6,13 +6,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from compat.availability.servers import LIMIT_S, connect, leader_of
 from compat.recipes import contenders
 from compat.recipes.events import Event, Overlap, backward_tokens, overlaps
 from compat.recipes.faults import RECOVERY_S, Fault, FaultyEnsemble
 from compat.recipes.orphans import CONFIRM_S, Orphan, Orphans
 from compat.support import rawclient
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, connect, leader_of
 
 #: Without faults, each lock must get a new holder in this time. kazoo's Lock can sleep for over a minute in a retry.
 PROGRESS_LIMIT_S = 120

@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from compat.availability import curator
-from compat.availability.servers import SHORT_SESSION_S
 from compat.recipes.events import Event, parse
 from compat.support import harness
+from compat.support.servers import SHORT_SESSION_S
 
 HERE = Path(__file__).resolve().parent
 #: Each of these recipes has locks of its own.

@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from compat.availability.servers import SHORT_SESSION_S
+from compat.support.servers import SHORT_SESSION_S
 
 
 class Event(NamedTuple):

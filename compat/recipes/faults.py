@@ -7,9 +7,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from compat.availability import links
-from compat.availability.servers import leader_of, production, slow_disk
-from compat.support import harness
+from compat.support import harness, links
+from compat.support.servers import leader_of, production, slow_disk
 
 VOTERS = 5
 #: The time between two faults, unless the ensemble needs longer to recover.

@@ -12,11 +12,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from compat.availability.servers import connect
 from compat.recipes.contenders import LOCKS
 from compat.recipes.events import Event, connected_sessions, holds
 from compat.support import harness, rawclient
 from compat.support.rawclient import ops
+from compat.support.servers import connect
 
 #: A recipe has this long to delete a znode in the background.
 CONFIRM_S = 4

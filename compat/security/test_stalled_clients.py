@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from compat.availability import memory_limit
+from compat.support import memory_limit
 from compat.support import rawclient as wire
 from compat.support.harness import Ensemble, free_port
 from compat.support.measure import memory_mib

@@ -5,6 +5,9 @@
     writers, resuming, oracle      a write load that runs through faults, and the check of its acknowledged writes
     population, slow_link, disk    a tree with every type of znode, slow readers, and a reader of transaction logs
     testbed                        slow volumes that can lose power, and delayed links
+    servers, checks                servers with production settings, and checks of their failover
+    links, slow_fsync              proxies that delay or cut the links between members, and delayed disks
+    memory_limit, bulk             a cgroup for each server, and requests in great numbers
     manual                         the code blocks of the docs
     runner, measure, report        the frame, the measurements and the tables of the benchmarks
 """

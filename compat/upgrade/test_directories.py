@@ -2,13 +2,12 @@
 
 import pytest
 
-from compat.availability import links
-from compat.availability.servers import LIMIT_S, connect, leader_of
-from compat.support import harness
+from compat.support import harness, links
 from compat.support.clients import differences
 from compat.support.harness import PREVIOUS, Ensemble, until
 from compat.support.population import populate, shown
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, connect, leader_of
 
 SETTINGS = {"snapCount": 100}
 

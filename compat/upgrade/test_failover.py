@@ -2,9 +2,9 @@
 
 import pytest
 
-from compat.availability.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
-from compat.availability.servers import start_led_by_last
+from compat.support.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
 from compat.support.harness import PREVIOUS, Ensemble
+from compat.support.servers import start_led_by_last
 from compat.support.writers import Writers
 from compat.upgrade.releases import is_before_ensemble_ids, is_before_leases
 

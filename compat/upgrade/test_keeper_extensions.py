@@ -1,11 +1,11 @@
 """The previous release can lead and follow members that serve ClickHouse Keeper's extensions."""
 
-from compat.availability.checks import PATIENT
-from compat.availability.servers import start_led_by_last
 from compat.keeper import workload
 from compat.keeper.servers import EXTENSIONS, connect
 from compat.keeper.takeover import check_the_writes_follow_the_leader
+from compat.support.checks import PATIENT
 from compat.support.harness import PREVIOUS, Ensemble
+from compat.support.servers import start_led_by_last
 from compat.upgrade.releases import is_before_ensemble_ids
 
 

@@ -16,11 +16,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from compat.availability import clickhouse, curator
-from compat.availability.servers import LIMIT_S, connect, is_apache, leader_of, production, start_led_by_last
 from compat.migration.applications import jvm
 from compat.support import harness
 from compat.support.rawclient import ops
 from compat.support.report import progress, table_by_kind
+from compat.support.servers import LIMIT_S, connect, is_apache, leader_of, production, start_led_by_last
 
 #: The time limit for an application to recover. ClickHouse can need a minute to get a new session.
 RECOVERY_S = 180

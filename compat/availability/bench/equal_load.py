@@ -18,11 +18,11 @@ from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 
-from compat.availability.servers import APACHE, LIMIT_S, production
 from compat.support import harness
 from compat.support.charts import line_charts
 from compat.support.measure import bench
 from compat.support.report import progress, table, title
+from compat.support.servers import APACHE, LIMIT_S, production
 
 ETCD = "etcd"
 #: The machine counts as idle when its CPUs do nothing for this share of `IDLE_S` seconds.

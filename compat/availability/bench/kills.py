@@ -18,11 +18,11 @@ from pathlib import Path
 
 from compat.availability.bench.failover import audit_cells, disconnects
 from compat.availability.bench.steady import LOAD
-from compat.availability.servers import LIMIT_S, leader_of, production
 from compat.support import harness
 from compat.support.measure import bench
 from compat.support.oracle import Defects
 from compat.support.report import progress, table_by_kind
+from compat.support.servers import LIMIT_S, leader_of, production
 from compat.support.writers import Writer, Writers
 
 #: The duration of the saturating load around each kill.

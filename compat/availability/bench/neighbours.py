@@ -13,13 +13,12 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from compat.availability import bulk
 from compat.availability.bystanders import bystanders
-from compat.availability.servers import APACHE, connect, production, start_led_by_last
-from compat.support import harness, report
+from compat.support import bulk, harness, report
 from compat.support.measure import bench, percentile
 from compat.support.rawclient import ops
 from compat.support.rawclient.client import request
+from compat.support.servers import APACHE, connect, production, start_led_by_last
 
 #: Loads a server for this many seconds, and returns its requests per second.
 Neighbour = Callable[[harness.Server, float], float]

@@ -15,10 +15,10 @@ from typing import NamedTuple
 
 from compat.availability.bench.equal_load import wait_until_idle
 from compat.availability.probes import Span, machine_probes, pauses, probe, znode_write
-from compat.availability.servers import LIMIT_S, is_apache, production
 from compat.support import harness
 from compat.support.measure import bench
 from compat.support.report import progress, spread, table, title
+from compat.support.servers import LIMIT_S, is_apache, production
 
 CAUSES = ("server", "disk", "CPU")
 #: A file that was last written within this many seconds of a pause is printed with it.

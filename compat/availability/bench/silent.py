@@ -14,12 +14,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from compat.availability import links
 from compat.availability.bench.failover import audit_cells, disconnects
-from compat.availability.checks import StaleReadCheck
-from compat.availability.servers import LIMIT_S, leader_of, production
+from compat.support import links
+from compat.support.checks import StaleReadCheck
 from compat.support.oracle import Defects, longest_gap_s
 from compat.support.report import progress, table_by_kind
+from compat.support.servers import LIMIT_S, leader_of, production
 from compat.support.writers import Writer, Writers
 
 FAULTS = {"stop": "stopped", "cut": "cut off"}

@@ -8,11 +8,10 @@ import argparse
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from compat.availability import memory_limit
-from compat.availability.servers import LIMIT_S, production, start_led_by_last
-from compat.support import harness
+from compat.support import harness, memory_limit
 from compat.support.measure import bench
 from compat.support.report import progress, table
+from compat.support.servers import LIMIT_S, production, start_led_by_last
 
 #: The manual's figure for the data of a million znodes of 100 bytes.
 MIB_PER_MILLION = 160

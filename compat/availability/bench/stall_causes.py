@@ -10,14 +10,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from compat.admin.servers import ask, open_ports
-from compat.availability.bulk import BATCH, call_all, count_of, create_many, name, read_reply
 from compat.availability.bystanders import Waits, bystanders
-from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS, connect, is_apache, production
 from compat.keeper import wire
 from compat.support import harness, rawclient
+from compat.support.bulk import BATCH, call_all, count_of, create_many, name, read_reply
 from compat.support.measure import bench
 from compat.support.rawclient import ops
 from compat.support.rawclient.client import connect_request, frame
+from compat.support.servers import LIMIT_S, SESSION_TIMEOUT_MS, connect, is_apache, production
 
 Rows = Iterator[tuple[str, Waits]]
 #: A snapshot that the preparation had started would disturb the measurement.

@@ -10,10 +10,10 @@ import traceback
 from pathlib import Path
 
 from compat.availability.bench.stall_causes import CAUSES, Setup
-from compat.availability.servers import is_apache
 from compat.support import harness
 from compat.support.measure import percentile
 from compat.support.report import progress, table, title
+from compat.support.servers import is_apache
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

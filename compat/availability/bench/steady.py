@@ -12,12 +12,12 @@ import time
 from pathlib import Path
 
 from compat.availability import cpu_limit
-from compat.availability.bulk import create_many
-from compat.availability.servers import LIMIT_S, connect, epoch, is_apache, leader_of, production
 from compat.availability.short_sessions import ShortSession
 from compat.support import harness, rawclient
+from compat.support.bulk import create_many
 from compat.support.measure import bench
 from compat.support.report import progress, table, title
+from compat.support.servers import LIMIT_S, connect, epoch, is_apache, leader_of, production
 
 #: The load runs in parts of this length, between which the progress is shown.
 PART_S = 30

@@ -20,9 +20,9 @@ from compat.availability.grey.cells import ACCEPTED_LOSSES, CELLS, SAMPLE, Cell
 from compat.availability.grey.results import Run
 from compat.availability.grey.scene import archive_classes
 from compat.availability.grey.verdict import Comparison, measures
-from compat.availability.servers import APACHE
 from compat.support import harness, testbed
 from compat.support.report import progress
+from compat.support.servers import APACHE
 
 #: How often a run is tried if it proves nothing.
 ATTEMPTS = 2

@@ -43,7 +43,7 @@ _TIME_TO_RECONNECT = AcceptedLoss(("lock delay",), "A live client would have nee
 _SLOW_ELECTION = "The paused leader is replaced, and the election and its return wait for slow fsyncs."
 
 #: The cells that may be worse, by name. Either Apache ZooKeeper's behaviour is unsafe there, or the loss is the price
-#: of a larger gain that a setting can give up. docs/limits.md must name each of them.
+#: of a larger gain that a setting can give up. docs/limits.md must describe each of them.
 ACCEPTED_LOSSES: dict[str, AcceptedLoss] = {
     "pause-3s/behind-master/defaults": _LEASE,
     "pause-3s/mixed-leader/defaults": _LEASE,

@@ -19,9 +19,9 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from compat.availability.bulk import Request
 from compat.availability.grey.results import Suffered
 from compat.support import rawclient
+from compat.support.bulk import Request
 from compat.support.rawclient import ops
 from compat.support.rawclient.client import request
 

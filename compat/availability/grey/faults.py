@@ -14,9 +14,9 @@ from compat.availability.grey.clients import IDLE, Client, Work
 from compat.availability.grey.proxy import IdleProxy
 from compat.availability.grey.results import BULK
 from compat.availability.grey.scene import LEADER, Member, Scene, wait_for
-from compat.availability.servers import LIMIT_S, slow_disk
 from compat.support import rawclient
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, slow_disk
 
 
 class Fault:

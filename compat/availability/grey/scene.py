@@ -9,15 +9,15 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
-from compat.availability.bulk import Request
 from compat.availability.grey import network
 from compat.availability.grey.clients import LOCKS, Address, Client, Work
 from compat.availability.grey.proxy import IdleProxy
 from compat.availability.grey.results import BULK, OTHERS, VICTIM
-from compat.availability.servers import APACHE, LIMIT_S, PRODUCTION, connect, is_apache
-from compat.availability.slow_fsync import Disk
 from compat.support import harness, rawclient
+from compat.support.bulk import Request
 from compat.support.rawclient import ops
+from compat.support.servers import APACHE, LIMIT_S, PRODUCTION, connect, is_apache
+from compat.support.slow_fsync import Disk
 
 #: The session timeouts of each member's clients that only ping.
 IDLE_SESSIONS_S = (4, 10, 20, 40)

@@ -18,14 +18,13 @@ import traceback
 from collections.abc import Iterator
 from pathlib import Path
 
-from compat.availability import memory_limit
 from compat.availability.grey import network
 from compat.availability.grey.cells import CELLS, Cell
 from compat.availability.grey.clients import IDLE
 from compat.availability.grey.results import Run
 from compat.availability.grey.scene import WRITE, Scene, wait_for
-from compat.availability.servers import LIMIT_S, is_apache
-from compat.support import harness
+from compat.support import harness, memory_limit
+from compat.support.servers import LIMIT_S, is_apache
 from compat.support.testbed import Volume
 
 #: The clients go on writing for this long after the fault, because its harm can come late.

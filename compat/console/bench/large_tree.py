@@ -8,13 +8,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlencode
 
-from compat.availability import bulk
-from compat.availability.servers import connect
 from compat.console.bench.servers import DEEP, WIDE, child
 from compat.console.bench.tab import Tab, rows
 from compat.console.processes import Console
-from compat.support import harness, report
+from compat.support import bulk, harness, report
 from compat.support.rawclient import ops
+from compat.support.servers import connect
 
 #: One request in this many reads the deep path.
 DEEP_EVERY = 5

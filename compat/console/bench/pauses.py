@@ -3,12 +3,11 @@
 import time
 from collections import defaultdict
 
-from compat.availability import bulk
 from compat.availability.bystanders import bystanders
-from compat.availability.servers import connect
 from compat.console.bench.servers import WIDE, ask, checked, child
-from compat.support import harness, rawclient, report
+from compat.support import bulk, harness, rawclient, report
 from compat.support.rawclient import ops
+from compat.support.servers import connect
 
 CONTROL = "no command"
 COMMANDS = [

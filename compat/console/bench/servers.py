@@ -7,11 +7,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from compat.availability import bulk
-from compat.availability.servers import LIMIT_S, PRODUCTION, connect
 from compat.console.processes import SUPER, secured_ensemble
-from compat.support import harness
+from compat.support import bulk, harness
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, PRODUCTION, connect
 
 #: The parent of the many znodes.
 WIDE = "/wide"

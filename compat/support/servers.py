@@ -4,8 +4,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from compat.availability import slow_fsync
-from compat.support import harness, sessions
+from compat.support import harness, sessions, slow_fsync
 
 #: The time limit for anything that should happen soon.
 LIMIT_S = 60

@@ -2,9 +2,9 @@
 
 import time
 
-from compat.availability.servers import LIMIT_S, connect, epoch, leader_of
 from compat.support import harness, rawclient
 from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, connect, epoch, leader_of
 from compat.support.writers import Writers
 
 HOLD_TIME, LEADER_TIMEOUT = "oxkeeper.electionHoldTime", "oxkeeper.leaderTimeout"
