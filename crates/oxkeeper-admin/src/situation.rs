@@ -281,8 +281,9 @@ fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<
     }
     let advice = match survivor {
         Some(survivor) => format!(
-            "an empty member cannot stand in for one that has data. Start the other members. Only \
-             if their data is lost too, run `oxkeeper recover` on {}. {SEE_MAJORITY}",
+            "an empty member cannot stand in for one that has data. Start the other members. If \
+             they run, `oxkeeper check` on their hosts shows why they cannot connect. Only if \
+             their data is lost too, run `oxkeeper recover` on {}. {SEE_MAJORITY}",
             survivor.name()
         ),
         None => format!(

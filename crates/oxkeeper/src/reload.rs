@@ -11,7 +11,7 @@ use oxkeeper_host::units::parse_timeout;
 
 const AFTER_HELP: &str = "\
 The server reads its files again, and applies the log level (oxkeeper.logLevel), \
-oxkeeper.guard, oxkeeper.rateLimits, enforceQuota, \
+oxkeeper.guard, oxkeeper.rateLimits, enforceQuota, the super user's digest, \
 4lw.commands.whitelist, maxClientCnxns, maxCnxns, the JAAS passwords and the backup credentials. It \
 also reopens its audit file. Clients stay connected. Other changed settings are listed, and apply \
 after a restart. If a file is broken, no setting changes.

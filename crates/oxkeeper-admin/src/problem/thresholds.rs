@@ -64,7 +64,7 @@ pub const LINK_GRACE_MS: u64 = 20_000;
 /// A sequence counter with fewer numbers left is more than a warning.
 pub const SEQUENCE_NUMBERS_LEFT: u32 = 10_000_000;
 /// A backup is overdue after this many intervals. An idle ensemble writes a manifest every 12,
-/// and a member that stands by reads it as often.
+/// and a member that stands by reads it every 6.
 pub const OVERDUE_INTERVALS: u64 = 36;
 /// No upload or verification counts as overdue before this time, in ms.
 pub const MIN_OVERDUE_MS: u64 = 60_000;
