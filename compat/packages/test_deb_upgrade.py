@@ -18,7 +18,7 @@ import pytest
 from compat.packages.service import unit
 from compat.packages.sessions import Session
 from compat.pod import install_guide, pods
-from compat.support import oracle
+from compat.support import oracle, testbed
 from compat.support.harness import until
 from compat.support.manual import blocks
 
@@ -111,13 +111,29 @@ def current(release, tmp_path):
 
 
 @pytest.fixture
-def hosts(previous, current, boot, tmp_path):
-    """Three machines that run the previous release, and share the folder of the backup."""
+def volumes(tmp_path):
+    """A slow volume with ext4 for each machine."""
+    if reason := testbed.unavailable("ext4"):
+        pytest.skip(reason)
+    with ExitStack() as stack:
+        paths = [tmp_path / f"{name}-data" for name in install_guide.NAMES]
+        volumes = [stack.enter_context(testbed.Volume(path, "ext4")) for path in paths]
+        for volume in volumes:
+            volume.set_speed(latency_ms=3)
+        yield volumes
+
+
+@pytest.fixture
+def hosts(previous, current, volumes, boot, tmp_path):
+    """Three machines that run the previous release on slow volumes, and share the folder of the backup."""
     (tmp_path / "backup").mkdir()
     mounts, shared = previous.mount | current.mount, {BACKUP: tmp_path / "backup"}
-    hosts = [boot(name, mounts, shared=shared) for name in install_guide.NAMES]
+    hosts = [
+        boot(name, mounts, shared=shared | {"/var/lib/oxkeeper": volume.path})
+        for name, volume in zip(install_guide.NAMES, volumes, strict=True)
+    ]
     for host in hosts:
-        host.do(f"apt-get install -y {previous.path}")
+        host.do(f"apt-get install -y {previous.path}\nchown oxkeeper: /var/lib/oxkeeper")
     servers = "".join(f"oxkeeper certs server {host.name}\n" for host in hosts)
     hosts[0].do(f"oxkeeper certs ca\n{servers}oxkeeper certs client admin")
     for host in hosts[1:]:

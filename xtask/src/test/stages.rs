@@ -119,7 +119,7 @@ impl Stage {
                 self,
                 Install | Fmt | Deny | Workflows | Manual | Fuzz | Build | Sim | Explore
             ),
-            Build => Build < self && !matches!(self, Deploy | Kerberos | Operator | Api | Packages),
+            Build => Build < self && !matches!(self, Deploy | Kerberos | Operator | Api),
             Image => matches!(self, Pod | Released),
             _ => false,
         }
