@@ -4,7 +4,6 @@
 //! mismatch. Otherwise one slow minute would raise an alarm until the next restart.
 
 use oxkeeper_host::units::duration;
-use oxkeeper_proto::Zxid;
 
 use crate::answers::Phase;
 use crate::ensemble::{Ensemble, Server, Unreachable, lag};
@@ -181,6 +180,8 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
 
 #[cfg(test)]
 mod tests {
+    use oxkeeper_proto::Zxid;
+
     use oxkeeper_client::HostPort;
 
     use super::*;

@@ -59,7 +59,7 @@
 //! | `maxClientCnxns` | 0 (no limit) | All clients come from one address. |
 //! | `4lw.commands.whitelist` | `*` | Tests can use every four-letter command. |
 //! | `forceSync` | `no` | The data need not survive a loss of power. |
-//! | `preAllocSize` | 1024 (KiB) | The log takes 1 MiB instead of 64 MiB. |
+//! | `preAllocSize` | 1024 (KiB) | The log reserves at most 1 MiB, instead of 4 MiB. |
 //!
 //! You cannot set `clientPort`, `clientPortAddress`, `dataDir`, `dataLogDir`, `dynamicConfigFile`
 //! or `server.N`. Other ports, such as `secureClientPort`, also listen on the loopback address. Use

@@ -209,7 +209,8 @@ const INTRODUCTION: &str = "\
 
 This page lists every key of `zoo.cfg`. The keys and defaults are those of Apache ZooKeeper unless a description says
 otherwise. `oxkeeper config explain KEY` prints one entry, and `oxkeeper check --config-only zoo.cfg` checks a file.
-A change takes effect when the server restarts. [Configuration files](configuration-files.md) describes the syntax.
+A change takes effect when the server restarts, unless [a reload](reload.md#what-a-reload-applies) applies it.
+[Configuration files](configuration-files.md) describes the syntax.
 
 Many settings can also be given as a `-D` flag, either to `oxkeeper server` or in [`SERVER_JVMFLAGS`](jvm-flags.md). If a
 setting is given in both places, `zoo.cfg` wins. The column Flag shows what to put in front of the key:

@@ -23,7 +23,7 @@ const BLOCK: usize = 4096;
 const SLOW_MS: f64 = 20.0;
 /// A higher p99 fsync latency, in ms, is a problem: it leads to elections and lost sessions.
 const TOO_SLOW_MS: f64 = 200.0;
-/// Bytes that should be free whatever the data: a log is made 64 MiB at a time.
+/// Bytes that should be free whatever the data.
 const LEAST_FREE: u64 = 1 << 30;
 /// The advice for a read-only file system.
 const REMOUNT: &str =

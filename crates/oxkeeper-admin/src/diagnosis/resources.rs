@@ -4,8 +4,7 @@ use oxkeeper_config::report::DataFiles;
 use oxkeeper_host::units::{duration, size};
 
 use super::waits;
-use crate::ensemble::Server;
-use crate::ensemble::Tracked;
+use crate::ensemble::{Server, Tracked};
 use crate::problem::thresholds::{
     DISK_AMPLE_BYTES, DISK_AMPLE_PERCENT, DISK_FULL_BYTES, DISK_FULL_PERCENT, DISK_LOW_PERCENT,
     FREE_INODES, MEMORY_PERCENT, MIN_FSYNCS, MIN_FSYNCS_FOR_P99, SLOW_FSYNC_MS, STALLED_DISK_S,

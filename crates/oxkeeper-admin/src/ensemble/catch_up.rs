@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::lag;
-use super::{Ensemble, Inspector, Server};
+use super::{Ensemble, Inspector, Server, lag};
 use crate::join_all;
 use crate::problem::thresholds::{CATCH_UP_MS, MAX_LAG};
 

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::readiness::{member_findings, unknown_members, unread_membership, why_none_serves};
 use crate::answers::SessionId;
-use crate::diagnosis::{diagnose, lag};
-use crate::ensemble::{DIGESTS, Ensemble, Inspector, Server, Unreachable};
+use crate::diagnosis::diagnose;
+use crate::ensemble::{DIGESTS, Ensemble, Inspector, Server, Unreachable, lag};
 use crate::join_all;
 use crate::problem::Problem;
 use crate::tracker::Tracker;

@@ -5,8 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::answers::Metrics;
 use crate::diagnosis::fsync_p99;
-use crate::ensemble::Server;
-use crate::ensemble::Tracked;
+use crate::ensemble::{Server, Tracked};
 use crate::problem::thresholds::{REFUSED_CONNECTIONS, SLOW_FSYNC_MS};
 use crate::report::Recent;
 

@@ -75,7 +75,7 @@ section! {
 }
 
 section! {
-    RESCUE "Recovery switches"
+    RESCUE "Rescue settings"
         "Set one of these for a single start, and then remove it. While one is on, every start \
          logs an error. Read [Disaster recovery](operations.md#disaster-recovery) first.";
 
