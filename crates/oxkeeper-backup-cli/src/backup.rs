@@ -9,6 +9,7 @@ mod store_args;
 
 use clap::Args;
 use oxkeeper_backup::{Catalog, Point, Store, Until};
+use oxkeeper_backup_store::Remote;
 use oxkeeper_cli_common::point_in_time::{Time, TimeOrZxid, parse_zxid, with_local_time};
 use oxkeeper_cli_common::{Activity, Failure, errln};
 use oxkeeper_config::BackupSettings;
@@ -51,6 +52,8 @@ pub struct Backup {
     pub settings: Option<BackupSettings>,
     /// The value of `--timeline`.
     pub timeline: Option<u32>,
+    /// The same store, for the details of its failures.
+    remote: Remote,
 }
 
 impl Backup {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
@@ -98,7 +99,9 @@ impl Remote {
             BackupLocation::Bucket { .. } => unreachable!("check_features refuses buckets"),
         };
         let (url, conditional_put) = (config.url.clone(), config.conditional_put);
-        let backend = Backend { objects, prefix, url, description, conditional_put };
+        let found_no_bucket = AtomicBool::new(false);
+        let backend =
+            Backend { objects, prefix, url, description, conditional_put, found_no_bucket };
         Ok(Remote {
             backend: Arc::new(backend),
             keys: Arc::new(keys),
@@ -110,6 +113,12 @@ impl Remote {
     /// The URL or path of the backup. It contains no secret.
     pub fn url(&self) -> &str {
         &self.backend.url
+    }
+
+    /// Whether a listing has failed with the store's own code for a missing bucket. `StoreError`
+    /// cannot say so, because it is part of the offered API.
+    pub fn has_found_no_bucket(&self) -> bool {
+        self.backend.found_no_bucket.load(Ordering::Relaxed)
     }
 
     /// Whether new objects are encrypted.
@@ -251,6 +260,7 @@ struct Backend {
     /// The URL and the endpoint.
     description: String,
     conditional_put: bool,
+    found_no_bucket: AtomicBool,
 }
 
 impl Backend {
@@ -277,7 +287,8 @@ impl Backend {
             RequestError::AlreadyExists => StoreError::AlreadyExists(name.to_owned()),
             RequestError::FolderGone(message) => StoreError::Failed(message),
             RequestError::NoBucket(cause) => {
-                StoreError::NoBucket(self.failed(verb, name, &cause).to_string())
+                self.found_no_bucket.store(true, Ordering::Relaxed);
+                self.failed(verb, name, &cause)
             }
             RequestError::Failed(cause) => self.failed(verb, name, &cause),
         }

@@ -216,9 +216,10 @@ fn refusals_are_explained_without_the_answer() {
     assert!(text.contains("403 (SignatureDoesNotMatch). Check the credentials"), "{text}");
     let no_bucket = s3(404, "<Error><Code>NoSuchBucket</Code></Error>");
     assert!(failure(block_on(no_bucket.get("a"))).contains("bucket does not exist"));
-    let listed = block_on(no_bucket.list(""));
-    assert!(matches!(listed, Err(StoreError::NoBucket(text)) if text.contains("does not exist")));
-    assert!(failure(block_on(s3(404, "").list(""))).contains("404"));
+    assert!(failure(block_on(no_bucket.list(""))).contains("bucket does not exist"));
+    let proxy = s3(404, "");
+    assert!(block_on(proxy.list("")).is_err());
+    assert!(no_bucket.has_found_no_bucket() && !proxy.has_found_no_bucket());
     let no_key = s3(404, "<Error><Code>NoSuchKey</Code></Error>");
     assert_eq!(block_on(no_key.get("a")), Err(StoreError::NotFound("a".into())));
     assert!(failure(block_on(s3(501, "").create("a", vec![]))).contains("conditionalPut=false"));

@@ -24,10 +24,6 @@ pub enum StoreError {
     /// [`Store::create`] has found an object with this name.
     #[error("the object {0} exists already")]
     AlreadyExists(String),
-    /// The store has answered a listing with its own code for a missing bucket. This holds the
-    /// whole message.
-    #[error("{0}")]
-    NoBucket(String),
     /// Any other failure, as a whole message without secrets. A write may have taken effect.
     #[error("{0}")]
     Failed(String),

@@ -99,7 +99,7 @@ impl<'a> Tolerant<'a> {
         if matches!(answer, Err(StoreError::Failed(_))) {
             answer = block_on(send());
         }
-        if let Err(cause @ (StoreError::Failed(_) | StoreError::NoBucket(_))) = &answer {
+        if let Err(cause @ StoreError::Failed(_)) = &answer {
             self.refused.borrow_mut().insert(name.to_owned(), cause.clone());
             answer = missing;
         }

@@ -90,9 +90,8 @@ impl From<oxkeeper_data_files::Error> for Failure {
 
 impl From<oxkeeper_backup::Error> for Failure {
     fn from(error: oxkeeper_backup::Error) -> Failure {
-        use oxkeeper_backup::{Error, StoreError};
+        use oxkeeper_backup::Error;
         let hint = match &error {
-            Error::Store(StoreError::NoBucket(what)) => return Failure::no_backup_location(what),
             Error::Object { .. } => {
                 "`oxkeeper backup verify --all` checks every object. Points that do not need this \
                  object can still be read."

@@ -13,6 +13,9 @@ const MAX_LISTED_RANGES: usize = 5;
 impl Backup {
     /// Converts an error, and names this backup if the message names only one of its objects.
     pub fn failure(&self, error: Error) -> Failure {
+        if self.remote.has_found_no_bucket() {
+            return Failure::no_backup_location(error.to_string());
+        }
         let is_damage = error.is_damage();
         let mut failure = Failure::from(error);
         if is_damage {

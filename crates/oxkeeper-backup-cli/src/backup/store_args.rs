@@ -95,7 +95,8 @@ impl StoreArgs {
         })?;
         Ok(Backup {
             name: store.url().to_owned(),
-            store: Box::new(store),
+            store: Box::new(store.clone()),
+            remote: store,
             settings,
             timeline: self.timeline,
         })
