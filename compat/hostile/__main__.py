@@ -7,6 +7,7 @@ is 1 unless $OXKEEPER_BIN comes through unharmed.
 
 from compat.availability.grey import network
 from compat.hostile.campaign import VARIANTS, Campaign
+from compat.migration.applications import jvm
 from compat.support import runner
 from compat.support.report import table_by_kind
 from compat.support.servers import APACHE, is_apache
@@ -19,6 +20,8 @@ def main() -> None:
     parser.add_argument("--kinds", nargs="+", default=[APACHE, "oxkeeper"], help="the servers to compare")
     parser.add_argument("--variant", choices=VARIANTS, default=VARIANTS[0], help="the memory and the leaks")
     args = parser.parse_args()
+    # Maven cannot reach its registry from the isolated network.
+    jvm.install("curator")
     network.isolate_this_program()
     with runner.workspace("hostile", args.tmp, args.kinds) as directory:
         figures, is_sound = {}, {}
