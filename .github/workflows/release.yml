@@ -19,14 +19,20 @@ jobs:
     container: rust:1-bookworm
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - uses: ./.github/actions/set-up
       - run: cargo xtask publish check "$GITHUB_REF_NAME"
+        env:
+          GH_TOKEN: ${{ github.token }}
+          HAS_CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN != '' }}
 
   test-sources:
     needs: check
     runs-on: ubuntu-latest
     timeout-minutes: 360
     strategy:
+      fail-fast: false
       matrix:
         # The job test-packages runs the stage `packages`. The stage `pairs` judges nothing.
         stages: ["--all --except released,upgrade,packages,pairs", "released upgrade"]

@@ -2,6 +2,7 @@
 
 use std::env;
 use std::path::Path;
+use std::process::Command;
 
 use crate::dist::{self, CHECKSUMS};
 use crate::tools::{self, Failure, Outcome, VERSION, command, read_text, root};
@@ -9,25 +10,47 @@ use crate::tools::{self, Failure, Outcome, VERSION, command, read_text, root};
 /// Attaches the files to the release of the tag. The release is a draft until it has all of them,
 /// and a second attempt continues with that draft.
 pub fn release(packages: &Path, files: &[String]) -> Outcome {
+    let sources = format!("{}/blob/v{VERSION}", repository()?);
+    let notes = with_absolute_links(&release_notes()?, &sources);
+    if !has_draft()? {
+        let title = format!("Oxkeeper {VERSION}");
+        tools::run(&mut gh("create", &["--draft", "--title", &title, "--notes", &notes])?)?;
+    }
+    tools::run(gh("upload", &["--clobber", CHECKSUMS])?.args(files).current_dir(packages))?;
+    tools::run(&mut gh("edit", &["--draft=false"])?)
+}
+
+/// Whether the tag has the draft of a release.
+///
+/// # Errors
+///
+/// The release is public already. Its files must never change, and no two optimized builds are equal.
+pub fn has_draft() -> Outcome<bool> {
+    let shown = gh("view", &["--json=isDraft", "--jq=.isDraft"])?.output()?;
+    let error = String::from_utf8_lossy(&shown.stderr);
+    match shown.stdout.trim_ascii() {
+        b"true" => Ok(true),
+        b"false" => Err(Failure(format!("{VERSION} is published already; release a new version"))),
+        _ if error.contains("release not found") => Ok(false),
+        _ => Err(Failure(format!("cannot look for the release v{VERSION}: {}", error.trim()))),
+    }
+}
+
+/// The URL of the repository that runs the workflow.
+fn repository() -> Outcome<String> {
     let variable = |name| env::var(name).map_err(|_| Failure(format!("{name} is not set")));
-    let repository =
-        format!("{}/{}", variable("GITHUB_SERVER_URL")?, variable("GITHUB_REPOSITORY")?);
-    let tag = format!("v{VERSION}");
-    let notes = with_absolute_links(&release_notes()?, &format!("{repository}/blob/{tag}"));
+    Ok(format!("{}/{}", variable("GITHUB_SERVER_URL")?, variable("GITHUB_REPOSITORY")?))
+}
+
+/// A subcommand of `gh release` for the tag of this version.
+fn gh(verb: &str, args: &[&str]) -> Outcome<Command> {
     if !tools::on_path("gh") {
         dist::debian_packages(&["gh"])?;
     }
-    let gh = |verb: &str, args: &[&str]| {
-        let mut gh = command("gh", &["release", verb, &tag, "--repo", &repository]);
-        gh.args(args).current_dir(packages);
-        gh
-    };
-    if !gh("view", &[]).output()?.status.success() {
-        let title = format!("Oxkeeper {VERSION}");
-        tools::run(&mut gh("create", &["--draft", "--title", &title, "--notes", &notes]))?;
-    }
-    tools::run(gh("upload", &["--clobber", CHECKSUMS]).args(files))?;
-    tools::run(&mut gh("edit", &["--draft=false"]))
+    let mut gh =
+        command("gh", &["release", verb, &format!("v{VERSION}"), "--repo", &repository()?]);
+    gh.args(args);
+    Ok(gh)
 }
 
 /// The section of this version in the changelog, without its heading.

@@ -7,6 +7,7 @@ mod github;
 mod registry;
 mod sources;
 
+use std::env;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
@@ -14,7 +15,7 @@ use clap::{Args, Subcommand, ValueEnum};
 pub use self::registry::Registry;
 use crate::binary::{Kind, Target};
 use crate::tools::{self, Failure, Outcome, VERSION, cargo, command};
-use crate::{dist, install};
+use crate::{dist, earlier, install};
 
 #[derive(Args)]
 pub struct PublishArgs {
@@ -27,7 +28,7 @@ pub struct PublishArgs {
 
 #[derive(Subcommand)]
 enum Step {
-    /// Check that the tag has this version and release notes, and that no dependency has an advisory
+    /// Check the tag, the release notes, the crates and the advisories before anything is built
     Check {
         /// The name of the tag
         tag: String,
@@ -88,7 +89,32 @@ fn check(tag: &str) -> Outcome {
         )));
     }
     github::release_notes()?;
+    check_previous_release()?;
+    if env::var_os("GITHUB_ACTIONS").is_some() {
+        github::has_draft()?;
+        if env::var("HAS_CARGO_REGISTRY_TOKEN").is_ok_and(|has| has != "true") {
+            return Err("the repository has no secret CARGO_REGISTRY_TOKEN".into());
+        }
+    }
+    tools::run(&mut cargo(&["publish", "--workspace", "--locked", "--dry-run"]))?;
     tools::run(&mut command(install::cargo_deny()?, &["--locked", "check", "advisories"]))
+}
+
+/// Checks that the upgrade tests use the release before this one, if an earlier tag exists.
+fn check_previous_release() -> Outcome {
+    let found = command("git", &["describe", "--tags", "--abbrev=0", "--match=v[0-9]*", "HEAD^"])
+        .output()?;
+    let tag = String::from_utf8_lossy(&found.stdout);
+    if found.status.success() {
+        let commit = tools::output(&mut command("git", &["rev-list", "-1", tag.trim()]))?;
+        if commit.trim() != earlier::last_release()? {
+            let (tag, commit) = (tag.trim(), commit.trim());
+            return Err(Failure(format!(
+                "add {commit} ({tag}) to the end of compat/upgrade/previous"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn build(registry: &Registry, packages: &Path) -> Outcome {
