@@ -12,7 +12,7 @@ use super::budget::proposal_window;
 use super::hosts::Hosts;
 use super::members::{Resources, Voters};
 use super::recovery::Recovery;
-use super::writes::Rules;
+use super::writes::{Bound, Rules};
 use super::{Level, MemorySample, MemoryUse, Mode, Shortage, Status};
 use crate::events::EventLog;
 use crate::shared::Shared;
@@ -156,7 +156,8 @@ impl Guarding {
         let level = rules.memory.next(thresholds, used).max(*limit_level);
         let full_since = (*limit_level == Level::Full).then(|| full_since.unwrap_or(used));
         *rules = Rules { memory: level, disk, thresholds, limit, full_since };
-        status.is_exhausted = disk == Level::Full || rules.are_allowances_spent(used, 1);
+        status.is_exhausted =
+            disk == Level::Full || rules.are_allowances_spent(used, Bound::NewSession);
         let shortage = |level, own_level, member| {
             let member = (Level::Normal < level && server.zab.is_some()).then_some(member);
             Shortage { level, own_level, member }

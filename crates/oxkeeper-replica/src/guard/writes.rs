@@ -26,6 +26,18 @@ pub enum Verdict {
     Close(Resource),
 }
 
+/// The bounds on all allowances together, as divisors of the margin.
+#[derive(Clone, Copy)]
+pub enum Bound {
+    /// For a session that began while the memory was short. A leak through many short sessions
+    /// stops here, and leaves memory for the locks of the older ones.
+    NewSession = 8,
+    /// For any other session.
+    OldSession = 4,
+    /// For a write that a learner has forwarded.
+    Forwarded = 2,
+}
+
 /// The accounts of the session that writes.
 #[derive(Clone, Copy, Debug)]
 pub struct Writer {
@@ -68,9 +80,9 @@ impl Rules {
         Level::Short <= self.memory.max(self.disk)
     }
 
-    /// Whether the allowances of all sessions together have reached their bound, `times` over.
-    pub fn are_allowances_spent(&self, used: i64, times: i64) -> bool {
-        self.full_since.is_some_and(|since| times * (self.limit.margin / 4) <= used - since)
+    /// Whether the allowances of all sessions together have reached a bound.
+    pub fn are_allowances_spent(&self, used: i64, bound: Bound) -> bool {
+        self.full_since.is_some_and(|since| self.limit.margin / bound as i64 <= used - since)
     }
 
     /// Whether a host that has grown by `bytes` has had its share.
@@ -107,14 +119,48 @@ impl Rules {
             if lacks_disk && SMALL_WRITE_BYTES < len {
                 return Some(Verdict::Refuse(Resource::Disk));
             }
-            let lacks_memory = grows && self.are_allowances_spent(used, 2);
+            let lacks_memory = grows && self.are_allowances_spent(used, Bound::Forwarded);
             return lacks_memory.then_some(Verdict::Refuse(Resource::Memory));
         }
         if lacks_disk {
             return Some(Verdict::Close(Resource::Disk));
         }
-        let is_spent = self.are_allowances_spent(used, 1)
-            || writer.host_grown.is_some_and(|bytes| self.is_above_host_share(bytes, used));
+        let is_spent = match writer.host_grown {
+            Some(bytes) => {
+                self.are_allowances_spent(used, Bound::NewSession)
+                    || self.is_above_host_share(bytes, used)
+            }
+            None => self.are_allowances_spent(used, Bound::OldSession),
+        };
         (grows && is_spent).then_some(Verdict::Close(Resource::Memory))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_sessions_leave_allowances_for_the_older_ones() {
+        let (since, margin) = (100 << 20, 8 << 20);
+        let limit = Thresholds { margin, ..Thresholds::NONE };
+        let full_since = Some(since);
+        let rules =
+            Rules { memory: Level::Full, thresholds: limit, limit, full_since, ..Rules::default() };
+        let verdicts = |spent| {
+            [Some(0), None].map(|host_grown| {
+                let writer = Writer { grown: 0, host_grown, may_log: true, is_forwarded: false };
+                rules.verdict(
+                    since + spent,
+                    writer,
+                    100,
+                    &Growth { bytes: 100, ..Growth::default() },
+                )
+            })
+        };
+        let closed = Some(Verdict::Close(Resource::Memory));
+        assert_eq!(verdicts(0), [None, None]);
+        assert_eq!(verdicts(margin / 8), [closed, None]);
+        assert_eq!(verdicts(margin / 4), [closed, closed]);
     }
 }
