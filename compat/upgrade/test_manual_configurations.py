@@ -274,7 +274,8 @@ def sections():
 
 @functools.cache
 def help_of(*command):
-    return oxkeeper(*command, "--help").ok().output
+    """The help of a command. Without one, it is the list of all commands, which `--help` shortens."""
+    return (oxkeeper(*command, "--help") if command else oxkeeper("help", "--all")).ok().output
 
 
 def mentions(text, word):
