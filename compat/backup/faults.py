@@ -263,13 +263,14 @@ FAULTS = {
         "PruneFailing",
         is_scheduled=True,
     ),
+    # The other members know nothing of this backup, so only the alert can report that it has stopped.
     "only uploading member down": Fault(
-        lambda scene: scene.group[0].kill(), None, "backup has stopped", None, "NoUploader", uploaders="first"
+        lambda scene: scene.group[0].kill(), None, None, None, "NoUploader", uploaders="first"
     ),
     "only backup run down": Fault(
         lambda scene: scene.sidecar.kill(), None, None, None, "NoUploader", uploaders="sidecar"
     ),
     "server of the only backup run down": Fault(
-        lambda scene: scene.group[0].kill(), None, "backup has stopped", "waiting", "NoUploader", uploaders="sidecar"
+        lambda scene: scene.group[0].kill(), None, None, "waiting", "NoUploader", uploaders="sidecar"
     ),
 }
