@@ -72,11 +72,11 @@ class Register:
                 self.judge.find(READS, f"{self.path}: version {version} acknowledged to who came after {before}")
             self.shows(value, version, before)
 
-    def shows(self, value, version, least):
-        """A reader sees this, and must see `least` or a later version."""
+    def shows(self, value, version, least, how=""):
+        """A reader sees this, and must see `least` or a later version. `how` describes the read."""
         with self.judge.lock:
             if version < least:
-                self.judge.find(READS, f"{self.path}: version {version} read after version {least}")
+                self.judge.find(READS, f"{self.path}: version {version} read after version {least}{how}")
             if (known := self.values.setdefault(version, value)) != value:
                 self.judge.find(READS, f"{self.path}: version {version} is {value} and {known}")
             self.newest = max(self.newest, version)

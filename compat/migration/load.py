@@ -58,7 +58,8 @@ class Reader(Client):
             least = max(least, self.register.newest)
             self.ask(ops.sync(self.register.path))
         value, stat = self.ask(ops.get_data(self.register.path, watch)).ok()
-        self.register.shows(value, stat.version, least)
+        how = f" by {self.name} on {self.servers[0]}" + (" with a sync" if synced else "")
+        self.register.shows(value, stat.version, least, how)
         self.version = stat.version
 
 
