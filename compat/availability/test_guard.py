@@ -309,7 +309,7 @@ def test_listing_a_leak_kills_no_member(start):
     client = leaking_client(server)
     leak(client, LEAKS["names"][0])
     assert client.call(*wire.get_children("/junk")).err == REFUSED
-    assert "refused a read" in server.log_text()
+    harness.until(lambda: "refused a read" in server.log_text(), 10, "the refusal is logged")
     assert_others_work(server)
     count = client.call(*wire.exists("/junk")).ok().numChildren
     assert len(oxkeeper("shell", "-c", server.address, "ls", "/junk").ok().text.split()) == count
