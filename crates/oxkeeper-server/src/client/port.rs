@@ -329,7 +329,8 @@ impl ClientPort {
             _ => self.shake_hands(client, socket, tcp, acceptor).await?,
         };
         let stream = entered.inspect_err(|error| {
-            // Load balancers and probes connect and leave all the time.
+            // Load balancers and probes connect and leave all the time, and a four-letter command
+            // has not asked for a session.
             if error.kind() == io::ErrorKind::InvalidData {
                 count(&self.shared.metrics.refused_tls);
             }

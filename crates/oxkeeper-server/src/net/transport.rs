@@ -252,11 +252,21 @@ async fn begins_tls(socket: &TcpStream) -> io::Result<bool> {
 }
 
 impl TlsAcceptor {
+    /// Runs the handshake. A violation of TLS is `InvalidData`, but a four-letter command in
+    /// plaintext is `InvalidInput`.
     async fn enter(&self, socket: TcpStream) -> io::Result<Stream> {
         let newest = self.config.clone();
-        let shake = async move |socket| {
-            let begun =
-                LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
+        let shake = async move |socket: TcpStream| {
+            let mut first = [0];
+            socket.peek(&mut first).await?;
+            let begun = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await;
+            let begun = match begun {
+                Err(error) if first[0].is_ascii_lowercase() => {
+                    let cause = error.into_inner().unwrap_or_else(|| "it is not TLS".into());
+                    return Err(io::Error::new(io::ErrorKind::InvalidInput, cause));
+                }
+                begun => begun?,
+            };
             let config = newest(&begun.client_hello());
             let (socket, connection) = begun.into_stream(config).await?.into_inner();
             Ok((socket, connection.into()))
