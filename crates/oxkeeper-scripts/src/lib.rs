@@ -29,6 +29,8 @@
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
+// Only `links` calls the entry points of some scripts.
+#![cfg_attr(not(feature = "shell"), allow(dead_code))]
 
 pub mod control;
 pub mod environment;
