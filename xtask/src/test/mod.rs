@@ -38,7 +38,7 @@ use crate::{image, install, manual};
 const SHORT_SIM_SEEDS: &str = "0..50";
 const WHOLE_SIM_SEEDS: &str = "0..1000";
 const FIRST_TIER_TIME: &str =
-    "On two cores, the first tier takes 15 to 25 minutes, or half of that if it is already built.";
+    "On two cores, the first tier takes 15 to 45 minutes, or half of that if it is already built.";
 const BUILD_TIME: &str = "The build is running. The first one takes about 10 minutes on two cores.";
 
 #[derive(Args)]
