@@ -37,7 +37,8 @@ enum Wait {
     Epoch,
     /// A quorum must acknowledge the epoch. This server writes acceptedEpoch meanwhile.
     EpochAcks,
-    /// A changed identity and currentEpoch are being written. Most leaders skip this stage.
+    /// currentEpoch is being written, after a changed identity or during a reconfig. Most leaders
+    /// skip this stage.
     SavingCurrent,
     /// A quorum must acknowledge NEWLEADER. This server writes currentEpoch meanwhile.
     NewLeaderAcks,

@@ -197,8 +197,9 @@ impl Leader {
         }
         self.enter_epoch_with_identity(core, out);
         self.save_epoch(core, DiskRequest::SaveCurrentEpoch(self.epoch), out);
-        if core.identities.saving > 0 {
-            // No learner may adopt an identity that this server could still forget.
+        // No learner may adopt an identity that this server could still forget. Nor may a joining
+        // voter be the only one in this epoch: it is no candidate, and supports no older history.
+        if core.identities.saving > 0 || core.members.proposed().is_some() {
             self.enter_for_init_limit(core, Wait::SavingCurrent);
         } else {
             self.begin_synchronization(core, out);

@@ -6,7 +6,7 @@ use oxkeeper_proto::ensemble::{EnsembleConfig, Role};
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_zab::{Input, Membership};
 
-use crate::common::alone::{Alone, config, vote};
+use crate::common::alone::{Alone, config, to_learner, vote};
 use crate::common::{Settings, World, ensemble};
 
 /// Three of five servers are voters and serve. The other two only know the same configuration.
@@ -230,4 +230,23 @@ fn a_change_that_needs_a_voter_without_data_is_dropped_unless_it_is_logged() {
     assert!(!keeps_change(&[(1, 1)], Zxid::ZERO));
     assert!(keeps_change(&[(1, 1)], Zxid::new(1, 1)), "server 2 can still complete the change");
     assert!(keeps_change(&[(1, 1), (1, 2)], Zxid::ZERO), "a logged change may be committed");
+}
+
+/// A new voter with a newer epoch supports no old voter, and cannot be elected itself.
+#[test]
+fn a_new_voter_does_not_enter_an_epoch_before_the_leader() {
+    use oxkeeper_proto::Zxid;
+    use oxkeeper_proto::quorum::PacketKind::NewLeader;
+    let version = |version, voters: &[ServerId]| EnsembleConfig { version, ..members(voters, &[]) };
+    let mut settings = config(1, 1, 0);
+    let (last, proposed) = (Zxid::new(1, 1), version(0x1_0000_0001, &[1, 2]));
+    settings.members = Membership::dynamic(version(0x1_0000_0000, &[1]), Some(proposed));
+    let mut server = Alone::new(settings, 1, 1, &[(1, 1)]);
+    server.notify(2, vote(ServerState::Looking, 1, last, 1, 1));
+    server.timeout();
+    server.info(1, 2, 1);
+    server.input(Input::AcceptedEpochSaved(2));
+    assert_eq!(to_learner(&server.ack_epoch(1, last, Some(1)), 1), []);
+    let sent = to_learner(&server.input(Input::CurrentEpochSaved(2)), 1);
+    assert_eq!(sent.last(), Some(&(NewLeader, Zxid::new(2, 0))));
 }
