@@ -87,6 +87,12 @@ pub fn read<D: Disk>(disk: &D) -> Result<Found, DiskError> {
     }
 }
 
+/// Whether the file is missing from a usable directory.
+pub(crate) fn is_deleted<D: Disk>(disk: &D) -> bool {
+    disk.open(Dir::Logs, ACKNOWLEDGED).is_err_and(|error| error.is_not_found())
+        && disk.check_access(Dir::Logs).is_ok()
+}
+
 /// Writes the watermark. A directory must have only one writer at a time.
 pub(crate) struct WatermarkWriter<D: Disk> {
     file: D::File,

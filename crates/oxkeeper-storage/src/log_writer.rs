@@ -16,7 +16,7 @@ use oxkeeper_proto::txn::payload_zxid;
 use oxkeeper_proto::{Epoch, Zxid};
 
 use crate::HistoryRelation;
-use crate::acknowledged::{Watermark, WatermarkWriter};
+use crate::acknowledged::{self, Watermark, WatermarkWriter};
 use crate::continuity::PreviousZxids;
 use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::epochs::current_epoch;
@@ -280,7 +280,10 @@ impl<D: Disk> TxnLog<D> {
     /// counts as acknowledged afterwards.
     pub(crate) fn enter_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
         self.sync()?;
-        if self.pairing == Pairing::Lost {
+        if acknowledged::is_deleted(&self.disk) {
+            // Without a watermark, a start would take an empty history for that of the new epoch.
+            self.restore_files()?;
+        } else if self.pairing == Pairing::Lost {
             self.pairing.pair(&self.disk, None).map_err(|error| self.poison(error.into()))?;
         }
         let known = self.watermark.watermark().zxid.min(self.synced);

@@ -4,6 +4,7 @@ use oxkeeper_node::{Done, FileState, Inventory, Op, SnapshotStep, Started, load_
 use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
 use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_replica::Input;
+use oxkeeper_storage::acknowledged::{self, Found};
 use oxkeeper_storage::{Dir, Disk, MemDisk};
 use oxkeeper_zab::{DiskRequest, Proposal};
 
@@ -122,4 +123,19 @@ fn a_truncation_that_finds_the_files_deleted_leaves_a_lost_tail() {
         _ => None,
     });
     assert_eq!(reloaded, Some((Zxid::ZERO, Some(Zxid(1)))));
+}
+
+/// Otherwise the member would restart with the newest epoch and no history, and win the election.
+#[test]
+fn an_epoch_that_is_saved_before_the_next_check_leaves_a_lost_tail() {
+    let mut server = Server::with_writes(2);
+    server.delete("");
+    server.execute(Op::Request(DiskRequest::SaveAcceptedEpoch(3)));
+    server.execute(Op::Request(DiskRequest::SaveCurrentEpoch(3)));
+    let mut disk = server.disk.copy();
+    disk.crash(|_| 0);
+    let Ok(Found::Intact(watermark)) = acknowledged::read(&disk) else {
+        panic!("nothing shows that transactions are missing")
+    };
+    assert_eq!((watermark.zxid, watermark.epoch), (Zxid(2), 3));
 }
