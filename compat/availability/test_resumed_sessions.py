@@ -1,5 +1,6 @@
 """The first read of a resumed session shows whether its unanswered write has happened. Lock recipes rely on that."""
 
+import socket
 import threading
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from compat.support import harness, links
 from compat.support.checks import PATIENT
 from compat.support.rawclient import ops
+from compat.support.rawclient.client import Client, Closed, connect_request, frame
 from compat.support.servers import APACHE, LIMIT_S, connect, leader_of, production, slow_disk, start_led_by_last
 
 CREATE = ops.create("/lock/mine", flags=ops.EPHEMERAL)
@@ -121,3 +123,22 @@ def test_the_refusal_of_a_late_create_does_not_close_the_new_connection(write, t
             connect(home).close()
             proxies.restore()
             assert resumed.reply(xid).err == 0
+
+
+def test_a_handshake_that_is_given_up_during_an_election_does_not_move_the_session(tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
+    leader, (home, other) = leader_of(group.start(LIMIT_S)), group.followers()
+    with connect(home) as client:
+        client.call(*ops.create("/lock")).ok()
+        home.pause()
+        leader.kill()
+        harness.until(lambda: not other.serving(), LIMIT_S, "the beginning of the election")
+        with Client(("127.0.0.1", other.client_port)) as abandoned:
+            abandoned.send_raw(frame(connect_request(session=client.session, passwd=client.passwd)))
+            abandoned.sock.shutdown(socket.SHUT_WR)
+            with pytest.raises(Closed):
+                abandoned.read_handshake()
+        home.resume()
+        # The creation of this session follows the abandoned handshake.
+        connect(other.wait_serving(LIMIT_S)).close()
+        client.call(*ops.set_data("/lock", b"new")).ok()

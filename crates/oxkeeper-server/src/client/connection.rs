@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use oxkeeper_replica::client::pause::Pause;
 use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::{Client, Input, Login, Progress};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
@@ -99,6 +100,8 @@ pub(super) struct Task<'a> {
     login: Exchange,
     /// Whether the first frame, which asks for a session, has been consumed.
     greeted: bool,
+    /// Whether that frame has asked for an existing session.
+    resumes_session: bool,
     /// Why the input has ended, if reading ahead has found its end. The requests before the end
     /// are still served.
     input_end: Option<CloseReason>,
@@ -125,6 +128,7 @@ impl<'a> Task<'a> {
             inputs: Vec::new(),
             login: Exchange::default(),
             greeted: false,
+            resumes_session: false,
             input_end: None,
             checks: CheckTimer::default(),
             long_reply_since: None,
@@ -186,6 +190,10 @@ impl<'a> Task<'a> {
         match progress.pause {
             // The pause may have been due to the output that was just written, or to the login.
             Some(_) if written > 0 || progress.login.is_some() => Ok(()),
+            // The replica must not move a session to a connection that its client has given up.
+            Some(Pause::Handshake) if self.resumes_session && self.input.is_empty() => {
+                self.wait_for_input().await
+            }
             Some(pause) => self.wait_for_server(pause.until_us()).await,
             None if progress.is_partial => Box::pin(self.wait_for_next_part()).await,
             None if self.lacks_upload_slot() => {
@@ -217,7 +225,9 @@ impl<'a> Task<'a> {
         if self.upload_slot.take_if(|_| progress.consumed > 0).is_some() {
             self.input.shrink_to_fit();
         }
-        if !self.inputs.is_empty() {
+        if let Some(first) = self.inputs.first() {
+            self.resumes_session |=
+                matches!(first, Input::Connect { session, .. } if *session != 0);
             self.port.mailbox.extend(self.inputs.drain(..).map(Event::input));
             if MANY_INPUTS < self.inputs.capacity() {
                 self.inputs = Vec::new();

@@ -262,3 +262,14 @@ fn a_member_that_is_dropped_for_its_stalled_disk_lets_its_clients_go_at_once() {
     run(&mut world, "hold 1 | B connects 3 | pass 1050");
     assert_eq!(heard(&mut world, "A"), ["is closed"]);
 }
+
+#[test]
+fn a_handshake_that_is_given_up_during_a_hold_does_not_move_the_session() {
+    for (home, other) in [(1, 2), (2, 1)] {
+        let mut world = with_client(THREE, home);
+        run(&mut world, &format!("hold 1 2 | crash 3 | B resumes {other} as A | B vanishes"));
+        run(&mut world, "release | settle | A: set /a new");
+        assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"], "server {home}");
+        assert_eq!(move_records(&world, 1), 0, "server {home}");
+    }
+}
