@@ -546,6 +546,7 @@ impl World<'_> {
                 self.queue_disk(server, [Op::Publish { history, complete: Some(complete) }]);
             }
             Ok(SnapshotStep::Outdated) => {
+                self.note_abandoned_snapshot(server);
                 self.queue_disk(server, [Op::Publish { history, complete: None }]);
             }
             Err(error) => {

@@ -55,6 +55,8 @@ struct Timeline {
 pub(crate) struct Observations {
     /// When the operator last called a chain damaged.
     pub damage_recorded_at: u64,
+    /// When a server last had no room for a snapshot.
+    pub snapshot_skipped_at: u64,
     /// When a part of a snapshot last reached a timeline whose end was not restorable.
     needed_snapshot_part_at: u64,
     /// When a part last arrived of a snapshot after its timeline's end, which begins a new range.
@@ -75,6 +77,8 @@ pub(crate) struct Observations {
     expired: BTreeSet<String>,
     /// The objects that prunes have deleted.
     swept: BTreeSet<String>,
+    /// Whether a manifest that was deleted from outside has been created again.
+    has_reused_generation: bool,
     /// The claims that were found true since an object was last deleted.
     true_claims: BTreeSet<Claim>,
     /// The uploaders that have not noticed a deletion yet.
@@ -100,6 +104,22 @@ impl Observations {
         self.deleted.append(&mut self.swept);
         self.deleted_at = now;
         self.true_claims.clear();
+    }
+
+    /// Notes that a prune has deleted objects.
+    fn swept(&mut self, names: &[String]) {
+        let known = if self.has_reused_generation { &mut self.deleted } else { &mut self.swept };
+        known.extend(names.iter().cloned());
+        self.true_claims.clear();
+    }
+
+    /// Notes that the manifest `name` was created. If its predecessor of the same name was deleted
+    /// from outside, a prune may rely on that one, and delete objects that this one names.
+    fn manifest_created(&mut self, name: &str) {
+        if self.deleted.contains(name) {
+            self.has_reused_generation = true;
+            self.deleted.append(&mut self.swept);
+        }
     }
 
     /// Notes that the part `name` of a snapshot has reached the store. An upload of more than

@@ -17,6 +17,8 @@ use crate::world::World;
 
 /// Selects an RNG stream of its own.
 const STREAM: u64 = 0x7370_6163_655f_706c;
+/// After the faults, a disk has more free bytes than this.
+const PLENTY: u64 = 1 << 39;
 
 /// The disks of a run with [`Feature::SmallDisks`].
 #[derive(Clone, Copy, Debug)]
@@ -51,9 +53,19 @@ impl World<'_> {
                 let left = self.dice.pick(&[0, total / 12, total / 6, total / 4, total, total]);
                 Capacity { total, foreign: free.saturating_sub(left), is_enforced: false }
             }
-            false => Capacity { total: 1 << 40, foreign: 0, is_enforced: false },
+            false => Capacity { total: 2 * PLENTY, foreign: 0, is_enforced: false },
         };
         self.servers[server].disk.mem.set_capacity(capacity);
+    }
+
+    /// Notes that a server has abandoned a snapshot. On a small disk, the backup may then lack one.
+    pub fn note_abandoned_snapshot(&mut self, server: usize) {
+        let space = self.servers[server].disk.mem.space(Dir::Snapshots);
+        if let Some(uploads) = &mut self.uploads
+            && space.is_some_and(|space| space.free < PLENTY)
+        {
+            uploads.seen.snapshot_skipped_at = self.now;
+        }
     }
 
     /// The names of a server's logs and snapshots, for [`World::check_reclaimed`].
@@ -89,7 +101,7 @@ impl World<'_> {
     /// Checks the level that a server has after it has looked at its disk.
     pub fn check_disk_level(&self, server: usize, level: Level) -> Result<(), Violation> {
         let Some(space) = self.servers[server].disk.space(Dir::Logs) else { return Ok(()) };
-        if space.free == 0 && level != Level::Full || 1 << 39 < space.free && level != Level::Normal
+        if space.free == 0 && level != Level::Full || PLENTY < space.free && level != Level::Normal
         {
             return Err(
                 Rule::Storage.broken(format!("s{} is {level:?} with {space:?}", server + 1))

@@ -137,7 +137,9 @@ impl World<'_> {
                     cause_at = cause_at.max(uploads.seen.range_snapshot_part_at);
                 }
                 if problem == Problem::OldSnapshot {
-                    cause_at = cause_at.max(uploads.seen.overdue_snapshot_part_at);
+                    let seen = &uploads.seen;
+                    cause_at =
+                        cause_at.max(seen.overdue_snapshot_part_at).max(seen.snapshot_skipped_at);
                 }
                 self.now < cause_at + CLEARED_WITHIN_INTERVALS * uploads.interval_us()
                     || uploads.limits.latency_us > 0

@@ -52,8 +52,7 @@ impl World<'_> {
         let name = match change {
             Change::Create(name, _) if name.contains("/manifests/") => name,
             Change::Delete(names) if names.iter().any(|name| name.contains("/objects/")) => {
-                uploads.seen.true_claims.clear();
-                uploads.seen.swept.extend(names.iter().cloned());
+                uploads.seen.swept(names);
                 return self.check_deletion(uploads, names);
             }
             Change::Put(name, _) if name.contains(".part") => {
@@ -63,6 +62,7 @@ impl World<'_> {
             }
             _ => return Ok(()),
         };
+        uploads.seen.manifest_created(name);
         let manifest = Manifest::decode(name, &uploads.objects.objects.borrow()[name])
             .map_err(|error| Rule::Uploaded.broken(error.to_string()).by(actor))?;
         let Some(known) = uploads.seen.timelines.get(&manifest.id) else {
