@@ -450,8 +450,11 @@ impl<D: Disk> Store<D> {
             load_state(&self.disk, &self.settings.load, &reached)?
         };
         let last = loaded.history.last_zxid;
-        loaded.history.lost_tail = loaded.history.lost_tail.max(lost.filter(|zxid| last < *zxid));
         self.log = TxnLog::open(self.disk.clone(), self.settings.log.clone(), last)?;
+        if let Some(lost) = lost.filter(|zxid| last < *zxid) {
+            loaded.history.lost_tail = loaded.history.lost_tail.max(Some(lost));
+            self.log.record_lost_tail(lost)?;
+        }
         self.old_proposals.prove_from(loaded.contiguous_from);
         done(Done::Input(Input::Reloaded(Box::new(loaded.state), loaded.history)));
         Ok(())

@@ -99,7 +99,9 @@ impl<D: Disk> EpochFiles<D> {
     /// `log` counts as acknowledged.
     pub fn save_current(&self, epoch: Epoch, log: &mut TxnLog<D>) -> Result<(), StorageError> {
         log.enter_epoch(epoch)?;
-        self.write(epoch)
+        self.write(epoch)?;
+        // The files may have been deleted during the sync of the watermark.
+        log.restore_deleted_watermark()
     }
 
     /// Writes both files again, after another program has deleted them.

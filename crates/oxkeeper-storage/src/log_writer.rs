@@ -258,11 +258,24 @@ impl<D: Disk> TxnLog<D> {
     pub fn restore_files(&mut self) -> Result<(), StorageError> {
         self.roll()?;
         let Watermark { zxid, epoch, .. } = self.watermark.watermark();
-        self.watermark = WatermarkWriter::open(&self.disk, zxid, epoch)?;
+        // With `forceSync=no`, the watermark lags. The roll has made the log durable.
+        self.watermark = WatermarkWriter::open(&self.disk, zxid.max(self.synced), epoch)?;
         // The spare file may have been replaced by a copy, which the next log would then not be.
         self.preallocator.discard_spare();
         self.pairing = Pairing::Lost;
         Ok(self.pairing.pair(&self.disk, None)?)
+    }
+
+    /// Restores the files if the watermark is gone. A start that finds currentEpoch without it
+    /// would take an empty history for that of the epoch.
+    pub(crate) fn restore_deleted_watermark(&mut self) -> Result<(), StorageError> {
+        if acknowledged::is_deleted(&self.disk) { self.restore_files() } else { Ok(()) }
+    }
+
+    /// Durably records that the transactions up to `lost` are missing, for the next start.
+    pub fn record_lost_tail(&mut self, lost: Zxid) -> Result<(), StorageError> {
+        let Watermark { zxid, epoch, .. } = self.watermark.watermark();
+        self.watermark.set(zxid.max(lost), epoch).map_err(|error| self.poison(error.into()))
     }
 
     fn end_file(&mut self) -> Result<(), StorageError> {
@@ -280,10 +293,8 @@ impl<D: Disk> TxnLog<D> {
     /// counts as acknowledged afterwards.
     pub(crate) fn enter_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
         self.sync()?;
-        if acknowledged::is_deleted(&self.disk) {
-            // Without a watermark, a start would take an empty history for that of the new epoch.
-            self.restore_files()?;
-        } else if self.pairing == Pairing::Lost {
+        self.restore_deleted_watermark()?;
+        if self.pairing == Pairing::Lost {
             self.pairing.pair(&self.disk, None).map_err(|error| self.poison(error.into()))?;
         }
         let known = self.watermark.watermark().zxid.min(self.synced);

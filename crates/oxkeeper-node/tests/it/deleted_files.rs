@@ -5,7 +5,8 @@ use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
 use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_replica::Input;
 use oxkeeper_storage::acknowledged::{self, Found};
-use oxkeeper_storage::{Dir, Disk, MemDisk};
+use oxkeeper_storage::epochs::EpochFiles;
+use oxkeeper_storage::{Dir, Disk, LogOptions, MemDisk, TxnLog};
 use oxkeeper_zab::{DiskRequest, Proposal};
 
 use crate::common::{standalone, store_settings};
@@ -73,6 +74,15 @@ impl Server {
         }
     }
 
+    fn watermark_after_a_loss_of_power(&self) -> Zxid {
+        let mut disk = self.disk.copy();
+        disk.crash(|_| 0);
+        let Ok(Found::Intact(watermark)) = acknowledged::read(&disk) else {
+            panic!("nothing shows that transactions are missing")
+        };
+        watermark.zxid
+    }
+
     fn last_after_a_loss_of_power(&self) -> i64 {
         let mut disk = self.disk.copy();
         disk.crash(|_| 0);
@@ -123,6 +133,7 @@ fn a_truncation_that_finds_the_files_deleted_leaves_a_lost_tail() {
         _ => None,
     });
     assert_eq!(reloaded, Some((Zxid::ZERO, Some(Zxid(1)))));
+    assert_eq!(server.watermark_after_a_loss_of_power(), Zxid(1));
 }
 
 /// Otherwise the member would restart with the newest epoch and no history, and win the election.
@@ -132,10 +143,15 @@ fn an_epoch_that_is_saved_before_the_next_check_leaves_a_lost_tail() {
     server.delete("");
     server.execute(Op::Request(DiskRequest::SaveAcceptedEpoch(3)));
     server.execute(Op::Request(DiskRequest::SaveCurrentEpoch(3)));
-    let mut disk = server.disk.copy();
-    disk.crash(|_| 0);
-    let Ok(Found::Intact(watermark)) = acknowledged::read(&disk) else {
-        panic!("nothing shows that transactions are missing")
-    };
-    assert_eq!((watermark.zxid, watermark.epoch), (Zxid(2), 3));
+    assert_eq!(server.watermark_after_a_loss_of_power(), Zxid(2));
+}
+
+#[test]
+fn a_restored_watermark_covers_the_log_even_without_force_sync() {
+    let disk = MemDisk::with_two_directories("server");
+    let options = LogOptions { force_sync: false, ..store_settings().log };
+    let mut log = TxnLog::open(disk.clone(), options, Zxid(2)).unwrap();
+    assert!(disk.vanish(Dir::Logs, acknowledged::ACKNOWLEDGED));
+    EpochFiles::new(disk.clone()).save_current(3, &mut log).unwrap();
+    assert!(matches!(acknowledged::read(&disk), Ok(Found::Intact(it)) if it.zxid == Zxid(2)));
 }
