@@ -77,8 +77,8 @@ pub(crate) struct Observations {
     expired: BTreeSet<String>,
     /// The objects that prunes have deleted.
     swept: BTreeSet<String>,
-    /// Whether a manifest that was deleted from outside has been created again.
-    has_reused_generation: bool,
+    /// The objects that a timeline had when one of its deleted manifests was created again.
+    unprotected: BTreeSet<String>,
     /// The claims that were found true since an object was last deleted.
     true_claims: BTreeSet<Claim>,
     /// The uploaders that have not noticed a deletion yet.
@@ -108,16 +108,20 @@ impl Observations {
 
     /// Notes that a prune has deleted objects.
     fn swept(&mut self, names: &[String]) {
-        let known = if self.has_reused_generation { &mut self.deleted } else { &mut self.swept };
-        known.extend(names.iter().cloned());
+        for name in names {
+            let known =
+                if self.unprotected.contains(name) { &mut self.deleted } else { &mut self.swept };
+            known.insert(name.clone());
+        }
         self.true_claims.clear();
     }
 
-    /// Notes that the manifest `name` was created. If its predecessor of the same name was deleted
-    /// from outside, a prune may rely on that one, and delete objects that this one names.
-    fn manifest_created(&mut self, name: &str) {
+    /// Notes that the manifest `name` was created beside the objects `stored`. If one of that name
+    /// was deleted from outside, a prune may still rely on it, and delete what the new one names.
+    fn manifest_created<'a>(&mut self, name: &str, stored: impl Iterator<Item = &'a String>) {
         if self.deleted.contains(name) {
-            self.has_reused_generation = true;
+            let folder = name.split_inclusive('/').next().unwrap_or(name);
+            self.unprotected.extend(stored.filter(|it| it.starts_with(folder)).cloned());
             self.deleted.append(&mut self.swept);
         }
     }

@@ -62,7 +62,7 @@ impl World<'_> {
             }
             _ => return Ok(()),
         };
-        uploads.seen.manifest_created(name);
+        uploads.seen.manifest_created(name, uploads.objects.objects.borrow().keys());
         let manifest = Manifest::decode(name, &uploads.objects.objects.borrow()[name])
             .map_err(|error| Rule::Uploaded.broken(error.to_string()).by(actor))?;
         let Some(known) = uploads.seen.timelines.get(&manifest.id) else {
