@@ -8,7 +8,7 @@ import pytest
 from compat.support import harness, links
 from compat.support.checks import PATIENT
 from compat.support.rawclient import ops
-from compat.support.rawclient.client import Client, Closed, connect_request, frame
+from compat.support.rawclient.client import Client, Closed, connect_request, frame, request
 from compat.support.servers import APACHE, LIMIT_S, connect, leader_of, production, slow_disk, start_led_by_last
 
 CREATE = ops.create("/lock/mine", flags=ops.EPHEMERAL)
@@ -125,7 +125,8 @@ def test_the_refusal_of_a_late_create_does_not_close_the_new_connection(write, t
             assert resumed.reply(xid).err == 0
 
 
-def test_a_handshake_that_is_given_up_during_an_election_does_not_move_the_session(tmp_path):
+@pytest.mark.parametrize("requests", [b"", request(*ops.exists("/lock"), 1)], ids=["alone", "with a request"])
+def test_a_handshake_that_is_given_up_during_an_election_does_not_move_the_session(requests, tmp_path):
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
     leader, (home, other) = leader_of(group.start(LIMIT_S)), group.followers()
     with connect(home) as client:
@@ -134,7 +135,9 @@ def test_a_handshake_that_is_given_up_during_an_election_does_not_move_the_sessi
         leader.kill()
         harness.until(lambda: not other.serving(), LIMIT_S, "the beginning of the election")
         with Client(("127.0.0.1", other.client_port)) as abandoned:
-            abandoned.send_raw(frame(connect_request(session=client.session, passwd=client.passwd)))
+            abandoned.send_raw(frame(connect_request(session=client.session, passwd=client.passwd)) + requests)
+            with pytest.raises(TimeoutError):
+                abandoned.recv_frame(0.3)
             abandoned.sock.shutdown(socket.SHUT_WR)
             with pytest.raises(Closed):
                 abandoned.read_handshake()
@@ -142,3 +145,18 @@ def test_a_handshake_that_is_given_up_during_an_election_does_not_move_the_sessi
         # The creation of this session follows the abandoned handshake.
         connect(other.wait_serving(LIMIT_S)).close()
         client.call(*ops.set_data("/lock", b"new")).ok()
+
+
+def test_a_handshake_that_is_given_up_at_a_paused_member_does_not_move_the_session(tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
+    home, other = group.start(LIMIT_S).followers()
+    clients = [connect(home) for _ in range(20)]
+    other.pause()
+    for client in clients:
+        with Client(("127.0.0.1", other.client_port)) as abandoned:
+            abandoned.send_raw(frame(connect_request(session=client.session, passwd=client.passwd)))
+    other.resume()
+    connect(other).close()
+    for client in clients:
+        with client:
+            client.call(*ops.set_data("/", b"new")).ok()

@@ -65,7 +65,7 @@ impl Replica {
         let (is_global, is_ending) = (state.session(session).is_some(), state.is_ending(session));
         drop(state);
         // A client that has stopped waiting may have resumed its session at another server since.
-        let is_abandoned = is_global && client.is_closing();
+        let is_abandoned = client.is_closing() && !self.local_sessions.contains(session);
         if is_abandoned || !self.accepts_handshake(now, is_global, timeout_ms) {
             if self.serving.service() == Service::Full && has_valid_password {
                 // The client is alive and may know no other server, so its session must not expire.

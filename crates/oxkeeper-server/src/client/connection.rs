@@ -31,7 +31,7 @@ use super::socket::Socket;
 use super::upload_slots::Slot;
 use crate::auth::identities::Exchange;
 use crate::driver::task::Event;
-use crate::net::stream::ReadHalf;
+use crate::net::stream::{ReadHalf, WriteHalf};
 use crate::net::transport;
 
 /// Bytes read at once.
@@ -191,7 +191,7 @@ impl<'a> Task<'a> {
             // The pause may have been due to the output that was just written, or to the login.
             Some(_) if written > 0 || progress.login.is_some() => Ok(()),
             // The replica must not move a session to a connection that its client has given up.
-            Some(Pause::Handshake) if self.resumes_session && self.input.is_empty() => {
+            Some(Pause::Handshake) if self.resumes_session && !self.input_is_full() => {
                 self.wait_for_input().await
             }
             Some(pause) => self.wait_for_server(pause.until_us()).await,
@@ -225,9 +225,14 @@ impl<'a> Task<'a> {
         if self.upload_slot.take_if(|_| progress.consumed > 0).is_some() {
             self.input.shrink_to_fit();
         }
-        if let Some(first) = self.inputs.first() {
-            self.resumes_session |=
-                matches!(first, Input::Connect { session, .. } if *session != 0);
+        if matches!(self.inputs.first(), Some(Input::Connect { session, .. }) if *session != 0) {
+            self.resumes_session = true;
+            // After a pause of this server, the client may have given up already.
+            if self.socket.writer.lock().half.as_ref().is_some_and(WriteHalf::peer_has_closed) {
+                self.client.close();
+            }
+        }
+        if !self.inputs.is_empty() {
             self.port.mailbox.extend(self.inputs.drain(..).map(Event::input));
             if MANY_INPUTS < self.inputs.capacity() {
                 self.inputs = Vec::new();

@@ -5,6 +5,7 @@
 //! same on both.
 
 use std::io::{self, IoSlice};
+use std::mem::MaybeUninit;
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -103,6 +104,13 @@ impl WriteHalf {
             WriteHalf::Plain(half) => half.as_ref(),
             WriteHalf::Tls(half) => half.socket(),
         }
+    }
+
+    /// Whether the peer has closed its side, and all input is read. This asks the kernel, because
+    /// the runtime may not have seen any event of a new socket yet.
+    pub fn peer_has_closed(&self) -> bool {
+        let peeked = socket2::SockRef::from(self.socket()).peek(&mut [MaybeUninit::uninit()]);
+        matches!(peeked, Ok(0))
     }
 
     /// The most bytes that this half keeps in memory while the socket is full.
