@@ -83,6 +83,9 @@ pub fn start<D: Disk>(
     );
     space.start(history.last_zxid, log_tail)?;
     if needs_snapshot {
+        if zab.is_some() && history.last_zxid == Zxid::ZERO && history.lost_tail.is_none() {
+            EpochFiles::new(disk.clone()).forget_current()?;
+        }
         let job = SnapshotJob::new(
             disk.clone(),
             shared.clone(),

@@ -453,7 +453,7 @@ impl<D: Disk> Store<D> {
         self.log = TxnLog::open(self.disk.clone(), self.settings.log.clone(), last)?;
         if let Some(lost) = lost.filter(|zxid| last < *zxid) {
             loaded.history.lost_tail = loaded.history.lost_tail.max(Some(lost));
-            self.log.record_lost_tail(lost)?;
+            self.log.record_lost_tail(lost, self.files.epochs.unwrap_or_default().current)?;
         }
         self.old_proposals.prove_from(loaded.contiguous_from);
         done(Done::Input(Input::Reloaded(Box::new(loaded.state), loaded.history)));

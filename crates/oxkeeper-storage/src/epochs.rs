@@ -104,6 +104,16 @@ impl<D: Disk> EpochFiles<D> {
         log.restore_deleted_watermark()
     }
 
+    /// Resets currentEpoch to 0 at a start that has found no snapshot and no log. The server would
+    /// otherwise win elections with an epoch whose history it lacks. acceptedEpoch still binds it.
+    pub fn forget_current(&self) -> Result<(), StorageError> {
+        if current_epoch(&self.disk)?.is_some_and(|current| current > 0) {
+            self.load(Zxid::ZERO)?;
+            self.write(0)?;
+        }
+        Ok(())
+    }
+
     /// Writes both files again, after another program has deleted them.
     pub fn restore(&self, epochs: Epochs) -> Result<(), StorageError> {
         self.save_accepted(epochs.accepted)?;

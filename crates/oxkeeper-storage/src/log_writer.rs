@@ -273,9 +273,12 @@ impl<D: Disk> TxnLog<D> {
     }
 
     /// Durably records that the transactions up to `lost` are missing, for the next start.
-    pub fn record_lost_tail(&mut self, lost: Zxid) -> Result<(), StorageError> {
+    /// `current` is the server's currentEpoch, whose file may be missing too.
+    pub fn record_lost_tail(&mut self, lost: Zxid, current: Epoch) -> Result<(), StorageError> {
         let Watermark { zxid, epoch, .. } = self.watermark.watermark();
-        self.watermark.set(zxid.max(lost), epoch).map_err(|error| self.poison(error.into()))
+        self.watermark
+            .set(zxid.max(lost), epoch.max(current))
+            .map_err(|error| self.poison(error.into()))
     }
 
     fn end_file(&mut self) -> Result<(), StorageError> {

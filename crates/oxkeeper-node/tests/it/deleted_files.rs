@@ -9,7 +9,8 @@ use oxkeeper_storage::epochs::EpochFiles;
 use oxkeeper_storage::{Dir, Disk, LogOptions, MemDisk, TxnLog};
 use oxkeeper_zab::{DiskRequest, Proposal};
 
-use crate::common::{standalone, store_settings};
+use crate::common::{server, standalone, store_settings};
+use crate::roles::member_config;
 
 struct Server {
     started: Started<MemDisk>,
@@ -154,4 +155,14 @@ fn a_restored_watermark_covers_the_log_even_without_force_sync() {
     assert!(disk.vanish(Dir::Logs, acknowledged::ACKNOWLEDGED));
     EpochFiles::new(disk.clone()).save_current(3, &mut log).unwrap();
     assert!(matches!(acknowledged::read(&disk), Ok(Found::Intact(it)) if it.zxid == Zxid(2)));
+}
+
+#[test]
+fn a_member_without_history_files_does_not_keep_its_current_epoch() {
+    let disk = MemDisk::new("member");
+    disk.put(Dir::Snapshots, "currentEpoch", b"3");
+    for _ in 0..2 {
+        let epochs = server(&disk, Some(member_config())).epochs.unwrap();
+        assert_eq!((epochs.accepted, epochs.current), (3, 0));
+    }
 }

@@ -13,11 +13,15 @@ use crate::common::{Calls, NOW};
 
 /// Server 1 of three, with an empty disk.
 fn member() -> Node {
+    common::server(&MemDisk::new("d"), Some(member_config())).node
+}
+
+pub fn member_config() -> oxkeeper_zab::Config {
     let mut ensemble = EnsembleConfig::default();
     for id in 1..=3 {
         ensemble.set(&format!("server.{id}"), "host:2888:3888:participant", false).unwrap();
     }
-    let zab = oxkeeper_zab::Config {
+    oxkeeper_zab::Config {
         me: 1,
         members: Membership::fixed(ensemble),
         tick_ms: 2000,
@@ -30,8 +34,7 @@ fn member() -> Node {
         failover: oxkeeper_zab::Failover::default(),
         keeper_writes: true,
         limits: oxkeeper_zab::Limits::default(),
-    };
-    common::server(&MemDisk::new("d"), Some(zab)).node
+    }
 }
 
 /// `from` votes for server 3.
