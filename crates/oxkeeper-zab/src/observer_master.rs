@@ -30,14 +30,22 @@ pub struct ObserverMaster {
     /// The origins of the syncs that the leader has not answered, oldest first.
     syncs: VecDeque<SyncFor>,
     next_ping_ms: u64,
+    /// Until when this server caches more than `commitLogCount` proposals for joining observers.
+    pub holds_end_ms: u64,
 }
 
 impl ObserverMaster {
     /// Opens the observer master port.
     pub fn new(core: &Core, epoch: Epoch, identity: Identity, out: &mut Vec<Output>) -> Self {
         out.push(Output::Port(PortRequest::ListenForObservers));
-        let next_ping_ms = core.next_ping_ms();
-        Self { epoch, identity, links: Links::default(), syncs: VecDeque::new(), next_ping_ms }
+        Self {
+            epoch,
+            identity,
+            links: Links::default(),
+            syncs: VecDeque::new(),
+            next_ping_ms: core.next_ping_ms(),
+            holds_end_ms: core.now_ms + core.config.failover.hold_ms,
+        }
     }
 
     /// The next deadline of any kind.

@@ -111,6 +111,7 @@ impl Learner {
         match &mut self.observers {
             None => core.apply(proposal, out),
             Some(observers) => {
+                core.log.set_extended(core.now_ms < observers.holds_end_ms);
                 core.apply(proposal.clone(), out);
                 observers.committed(core, proposal, new_leader, out);
             }

@@ -100,6 +100,11 @@ impl Zab {
             if observer && self.core.config.observers.in_memory {
                 self.core.keep_in_memory();
             }
+            // An observer master must spare the observers that hold clients a SNAP, like a leader.
+            let has_holds = self.core.config.failover.hold_ms > 0;
+            self.core
+                .log
+                .set_extended(self.core.config.observers.masters && !observer && has_holds);
             let master = if observer { self.next_master(vote.leader) } else { None };
             let learner = Learner::new(&self.core, vote, observer, master, self.failures, out);
             self.role = Role::Learning(Box::new(learner));
@@ -213,6 +218,7 @@ impl Zab {
     fn close_role(&mut self, lost: &Lost, out: &mut Vec<Output>) -> EndedRole {
         (self.last_sync, self.sync_counts) = (self.last_sync_kind(), self.sync_counts());
         self.expired_waits += u64::from(matches!(lost, Lost::NoQuorumInTime { .. }));
+        self.core.log.set_extended(false);
         match std::mem::replace(&mut self.role, Role::Stopping) {
             Role::Learning(learner) => {
                 if learner.observers.is_some() {
@@ -224,7 +230,6 @@ impl Zab {
             }
             Role::Leading(leader) => {
                 out.push(Output::Port(PortRequest::StopListening));
-                self.core.log.set_extended(false);
                 if leader.steps_down() {
                     self.abstain_until_ms =
                         Some(self.core.now_ms + self.core.ticks_ms(ABSTAIN_TICKS));

@@ -172,3 +172,29 @@ fn a_promoted_observer_writes_its_history_before_it_leads() {
     world.start(4);
     assert_eq!(world.server(4).tree.len(), 2);
 }
+
+/// A SNAP would disconnect the clients that the observer has held through the election.
+#[test]
+fn a_master_keeps_more_proposals_in_memory_for_the_hold_time() {
+    const HOLD_MS: u64 = 10_000;
+    for (delay_ms, reads_log) in [(0, false), (HOLD_MS, true)] {
+        let settings =
+            Settings { observers: 1, masters: true, commit_log_count: 2, ..Settings::default() };
+        let mut world = World::new(&settings);
+        world.servers.values_mut().for_each(|server| server.config.failover.hold_ms = HOLD_MS);
+        let write = |world: &mut World, count| {
+            (0..count).for_each(|_| world.propose(leader(world)));
+            world.pass(1);
+        };
+        world.ids().into_iter().for_each(|id| world.start(id));
+        assert!(world.settle(60_000, World::all_serve));
+        write(&mut world, 1);
+        world.crash(4);
+        world.pass(delay_ms);
+        write(&mut world, 10);
+        world.start(4);
+        let is_reading = |world: &World| world.servers.values().any(|it| !it.reads.is_empty());
+        assert!(world.settle(60_000, |world| world.all_serve() || is_reading(world)));
+        assert_eq!(is_reading(&world), reads_log, "after {delay_ms} ms");
+    }
+}
