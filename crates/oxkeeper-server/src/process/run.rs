@@ -2,7 +2,7 @@
 
 use std::io::Write;
 use std::mem::ManuallyDrop;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use oxkeeper_replica::Service;
 use sd_notify::NotifyState;
@@ -67,21 +67,24 @@ fn run(
     let mut resources = ManuallyDrop::new(Resources::new(&config, lifecycle.clone(), None, audit)?);
     // The socket opens first, so that a reload during the start waits instead of failing.
     let reload_socket = reload::listen(resources.runtime());
-    let result = Running::start(&resources, config, oxkeeper_host::heap::give_back_free_memory)
-        .map(|server| {
-            let mut server = ManuallyDrop::new(server);
-            if let Some(socket) = reload_socket {
-                let reloader = Reloader::new(&server, &resources, loaded);
-                resources.runtime().spawn(reload::serve(socket, invocation.clone(), reloader));
-            }
-            // Ready means that the data is loaded and the ports are open. Waiting for a quorum
-            // would block `systemctl start` on the first server of an ensemble.
-            let ready = || system::notify_systemd(NotifyState::Ready);
-            let code = signals.wait(dump(server.port.clone()), ready);
-            system::notify_systemd(NotifyState::Stopping);
-            server.shut_down(&resources);
-            code
-        });
+    // Once a client may have been served, a signal must lead to an orderly shutdown.
+    let (stop, stopped) = mpsc::channel();
+    let redirect_signals = |server: &Running| signals.redirect(stop, dump(server.port.clone()));
+    let after_load = oxkeeper_host::heap::give_back_free_memory;
+    let result = Running::start(&resources, config, after_load, redirect_signals).map(|server| {
+        let mut server = ManuallyDrop::new(server);
+        if let Some(socket) = reload_socket {
+            let reloader = Reloader::new(&server, &resources, loaded);
+            resources.runtime().spawn(reload::serve(socket, invocation.clone(), reloader));
+        }
+        // Ready means that the data is loaded and the ports are open. Waiting for a quorum
+        // would block `systemctl start` on the first server of an ensemble.
+        system::notify_systemd(NotifyState::Ready);
+        let code = stopped.recv().unwrap_or(1);
+        system::notify_systemd(NotifyState::Stopping);
+        server.shut_down(&resources);
+        code
+    });
     resources.abandon();
     result
 }

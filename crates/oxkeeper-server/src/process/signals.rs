@@ -61,16 +61,19 @@ impl Signals {
         Ok(signals)
     }
 
-    /// Waits for the signal that stops the running server, and returns the exit code. The process
-    /// then ends within [`SHUTDOWN_LIMIT`], whatever the caller does.
-    ///
-    /// Calls `ready` first, as soon as a signal would lead to an orderly shutdown.
+    /// From now on, a signal sends its exit code to `stop`. The process then ends within
+    /// [`SHUTDOWN_LIMIT`], whatever the receiver does.
+    pub(crate) fn redirect(&self, stop: mpsc::Sender<i32>, dump: Dump) {
+        *self.phase.lock() = Phase::Running(stop, dump);
+    }
+
+    /// Redirects the signals, calls `ready`, and waits for the exit code of a signal.
     pub(crate) fn wait(&self, dump: Dump, ready: impl FnOnce()) -> i32 {
-        let (tell, told) = mpsc::channel();
-        *self.phase.lock() = Phase::Running(tell, dump);
+        let (stop, stopped) = mpsc::channel();
+        self.redirect(stop, dump);
         ready();
         // The sender lives in `phase` until it has sent.
-        told.recv().unwrap_or(1)
+        stopped.recv().unwrap_or(1)
     }
 }
 

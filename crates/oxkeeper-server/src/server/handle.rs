@@ -146,7 +146,7 @@ fn supervise(
 ) -> Result<(), StartError> {
     let workers = options.worker_threads;
     let resources = Resources::new(&config, lifecycle.clone(), workers, AuditOutput::default())?;
-    let mut running = Running::start(&resources, config, || ())?;
+    let mut running = Running::start(&resources, config, || (), |_| ())?;
     // The receiver waits for this report, so sending cannot fail.
     let _ = report.send(Ok((running.addresses.clone(), Arc::downgrade(&running.inspector))));
     lifecycle.stopping.wait();

@@ -67,18 +67,20 @@ struct Prepared {
 }
 
 impl Running {
-    /// Opens the ports, loads the data, calls `after_load` and begins to accept clients. It blocks,
-    /// so the calling thread must not run async tasks.
+    /// Opens the ports, loads the data, and begins to accept clients. It calls `after_load` and
+    /// `before_clients` in between. It blocks, so the calling thread must not run async tasks.
     pub fn start(
         resources: &Resources,
         mut config: ServerConfig,
         after_load: fn(),
+        before_clients: impl FnOnce(&Running),
     ) -> Result<Running, StartError> {
         let _inside = resources.runtime().enter();
         let store = settings::store_settings(&config);
         let started = Prepared::new(resources, &mut config, &store, after_load)
             .and_then(|prepared| prepared.connect(resources, config, store));
         if let Ok(running) = &started {
+            before_clients(running);
             running.accept();
         }
         if let Some(audit) = &resources.audit {

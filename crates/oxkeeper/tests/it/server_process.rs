@@ -137,10 +137,8 @@ fn signals_end_a_server_with_their_code() {
         assert_eq!(found, code);
         assert!(took < END_LIMIT, "{took:?}");
         let output = server.stdout();
-        // A server answers a moment before its start has ended, and the start may then log more.
-        let last = format!("Exiting with code {code}\n");
-        let was_starting = output.contains("received while starting") && output.contains(&last);
-        assert!(output.ends_with(&last) || was_starting, "{output}");
+        assert!(output.contains("received, stopping"), "{output}");
+        assert!(output.ends_with(&format!("Exiting with code {code}\n")), "{output}");
         assert!(server.termination_log().is_none(), "a signal is no failure");
     }
 }
