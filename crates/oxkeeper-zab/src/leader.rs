@@ -83,6 +83,8 @@ pub struct Leader {
     summary: HistorySummary,
     /// The identity that this leader announces to its learners.
     identity: Identity,
+    /// Whether a learner on which an operator has run `oxkeeper recover` has connected.
+    has_recovering_learner: bool,
     epoch_acks: BTreeSet<ServerId>,
     new_leader_acks: BTreeSet<ServerId>,
     pub links: Links,

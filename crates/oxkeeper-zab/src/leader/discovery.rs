@@ -37,6 +37,7 @@ impl Leader {
         link.observer = packet.known_kind() == Some(PacketKind::ObserverInfo);
         link.promised = promised;
         link.stage = Stage::WaitingForEpoch;
+        self.has_recovering_learner |= link.identity.as_ref().is_some_and(|it| it.recovering);
         self.begin_heartbeats(core, id, out);
         if self.wait == Wait::Epoch {
             self.epoch = self.epoch.max(promised + 1);
@@ -98,7 +99,7 @@ impl Leader {
         // During a reconfig, a quorum of the new members must report too. They may already use the
         // new configuration, and must not elect another leader with an older epoch.
         if core.members.is_quorum(|id| self.reported.contains(&id)) {
-            if core.identities.is_recovery() {
+            if self.leads_recovery(core) {
                 let skipped = self.epoch.saturating_add(RECOVERY_EPOCH_GAP).min(MAX_EPOCH);
                 self.epoch = self.epoch.max(skipped);
             }

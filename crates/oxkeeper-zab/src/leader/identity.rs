@@ -35,6 +35,12 @@ impl Leader {
         }
     }
 
+    /// Whether the new epoch continues a recovery. The election alone does not always show that,
+    /// because the recovering server may already follow when its first notification arrives.
+    pub(super) fn leads_recovery(&self, core: &Core) -> bool {
+        core.identities.is_recovery() || self.has_recovering_learner
+    }
+
     /// Saves the ensemble id for the new epoch. Call it before saving currentEpoch, so that a crash
     /// cannot leave the founder of an ensemble with an epoch but no ensemble id.
     pub(super) fn enter_epoch_with_identity(&mut self, core: &mut Core, out: &mut Vec<Output>) {
@@ -42,7 +48,7 @@ impl Leader {
         match identity.standing {
             Standing::Proposed(_) => identity.standing = Standing::Proposed(self.epoch),
             Standing::Confirmed => {
-                let recovery = core.identities.is_recovery();
+                let recovery = self.leads_recovery(core);
                 for theirs in self.links.values().filter_map(|link| link.identity.as_ref()) {
                     if theirs.confirmed() == Some(identity.id) {
                         identity.add_replaced(theirs.replaces.iter().copied());

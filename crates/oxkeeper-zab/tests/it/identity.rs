@@ -10,7 +10,7 @@ use oxkeeper_zab::{HistoryRelation, Input, Membership, Proposal, RECOVERY_EPOCH_
 
 use crate::common;
 use crate::common::random::Random;
-use crate::common::{Settings, World};
+use crate::common::{Event, Settings, World};
 
 const LONG_MS: u64 = 60_000;
 
@@ -467,6 +467,26 @@ fn an_older_survivor_does_not_lead_the_recovery_that_a_newer_one_has_requested()
     world.mute_links = false;
     world.heal();
     assert_all_serve(&mut world, &history);
+}
+
+/// A server that sees a quorum in the first vote it gets is FOLLOWING before its own vote arrives.
+#[test]
+fn a_leader_that_the_recovering_server_already_follows_skips_epochs_too() {
+    let mut world = serving(&Settings::default(), &[1, 2, 3]);
+    let history = lose(&mut world, &[]);
+    recover(&mut world, 1);
+    [1, 2].into_iter().for_each(|id| world.start(id));
+    let notification = world.slots.remove(&(2, 1)).expect("server 2 has sent its vote");
+    world.input(1, Input::Notified { from: 2, notification });
+    while world.zab(1).state() == ServerState::Looking {
+        world.slots.remove(&(1, 2));
+        world.now += 1;
+        world.run(Event::Timeout(1));
+    }
+    assert_eq!(world.zab(1).state(), ServerState::Following);
+    assert_all_serve(&mut world, &history);
+    assert!(RECOVERY_EPOCH_GAP < world.zab(2).epoch());
+    assert_ne!(world.zab(2).identity().recovery, 0);
 }
 
 /// The newer survivor follows a leader that the empty servers have elected while it was down.
