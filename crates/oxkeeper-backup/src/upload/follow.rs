@@ -55,6 +55,8 @@ pub(super) struct Timeline {
     pub claimed_ms: Option<u64>,
     /// When a member without proof has found that the store accepts writes, and nobody uploads.
     pub writable_ms: Option<u64>,
+    /// When it has last confirmed that the store accepts writes.
+    probed_ms: u64,
     /// The longest estimate of a round since the last upload. Other members wait longer on a slow
     /// store, so their time must not run out at the moment at which it becomes fast again.
     slowest_round_ms: u64,
@@ -294,15 +296,18 @@ impl Uploader {
         Ok(Next::Wait)
     }
 
-    /// Returns since when the store is known to accept writes, and tries a write if it is not.
+    /// Returns since when the store is known to accept writes. It tries a write in each interval,
+    /// because a store that is full for a while still answers this member's reads.
     async fn probe_store(
         &mut self,
         store: &dyn Store,
         source: &impl Source,
         timeline: &mut Timeline,
     ) -> Result<u64, Error> {
-        if timeline.writable_ms.is_none() {
+        let is_due = timeline.probed_ms + self.settings.interval_ms <= source.mono_ms();
+        if timeline.writable_ms.is_none() || is_due {
             self.write_probe(store, timeline).await?;
+            timeline.probed_ms = source.mono_ms();
         }
         Ok(*timeline.writable_ms.get_or_insert(source.mono_ms()))
     }

@@ -342,6 +342,24 @@ fn a_member_without_proof_stays_if_the_store_fills_up_during_its_wait() {
 }
 
 #[test]
+fn a_member_without_proof_stays_if_the_store_is_full_only_in_the_middle_of_its_wait() {
+    for full_after_ms in (2_000..7_000).step_by(250) {
+        let store = MemoryStore::default();
+        let [_, mut proven] = original_and_copy(&store, false, ["zk:2888"; 2]);
+        let mut unproven = Member::new(1, 3);
+        proven.server.write(1);
+        unproven.server.state.set_last_zxid(proven.server.last());
+        unproven.run(&store, full_after_ms);
+        let full = Ruled(&store, |kind: &str, _: &str| refuse_if(matches!(kind, "put" | "create")));
+        unproven.run(&full, 3_000);
+        // The others have found the store full, and get time to try again.
+        unproven.run(&store, 2_000);
+        let timelines = Catalog::read(&store).unwrap().timelines.len();
+        assert_eq!(timelines, 1, "the store was full after {full_after_ms} ms");
+    }
+}
+
+#[test]
 fn an_uploader_that_is_cut_off_is_not_taken_for_another_ensemble_within_the_sync_limit() {
     let store = MemoryStore::default();
     let [mut cut_off, mut other] = original_and_copy(&store, false, ["zk:2888"; 2]);
