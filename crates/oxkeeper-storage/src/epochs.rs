@@ -107,7 +107,11 @@ impl<D: Disk> EpochFiles<D> {
     /// Resets currentEpoch to 0 at a start that has found no snapshot and no log. The server would
     /// otherwise win elections with an epoch whose history it lacks. acceptedEpoch still binds it.
     pub fn forget_current(&self) -> Result<(), StorageError> {
-        if current_epoch(&self.disk)?.is_some_and(|current| current > 0) {
+        if let Some(current) = current_epoch(&self.disk)?.filter(|current| *current > 0) {
+            tracing::warn!(
+                "Resetting currentEpoch from {current} to 0, because this server has no snapshot \
+                 and no transaction log. It will copy its data from the leader"
+            );
             self.load(Zxid::ZERO)?;
             self.write(0)?;
         }
