@@ -31,7 +31,9 @@ class FaultyBucket(http.server.ThreadingHTTPServer):
         self.objects: dict[str, bytes] = {}
         self.hangs: str | None = None
         self.denies: str | None = None
-        #: The monotonic time of the first request that hung or was denied.
+        #: Whether the next copy of a manifest, which ends an upload, deletes all objects.
+        self.empties = False
+        #: The monotonic time of the first request that hung, was denied or emptied the bucket.
         self.first_hit: float | None = None
         self.closed = threading.Event()
 
@@ -66,6 +68,9 @@ class _Request(http.server.BaseHTTPRequestHandler):
             if "If-None-Match" in self.headers and objects.setdefault(key, body) is not body:
                 return 412, b""
             objects[key] = body
+            if self.server.empties and key.endswith("/manifest.json"):
+                self.server.empties, self.server.first_hit = False, time.monotonic()
+                objects.clear()
             return 200, b""
         if self.command == "DELETE":
             objects.pop(key, None)
@@ -228,8 +233,13 @@ def _deny(requests: str) -> Callable[[Scene], None]:
 
 SNAPSHOT_PART = r".*/snapshot\..*\.part"
 FAULTS = {
+    # A store that is emptied during an upload gets its manifest back, and has deleted objects instead.
     "emptied store": Fault(
-        lambda scene: scene.bucket.objects.clear(), "has lost", "has lost its earlier", "history_lost", "HistoryLost"
+        lambda scene: setattr(scene.bucket, "empties", True),
+        "has lost",
+        "has lost its earlier",
+        "history_lost",
+        "HistoryLost",
     ),
     "deleted object": Fault(
         _delete_snapshot_part, "missing", "is not restorable|damaged", "not_restorable|damaged", "NotRestorable|Damaged"

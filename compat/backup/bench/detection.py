@@ -104,7 +104,7 @@ def measure(name: str, scene: Scene, port: int, args: argparse.Namespace) -> lis
                 pause()
         for watcher in watchers:
             watcher.result()
-        if fault.is_scheduled:
+        if fault.is_scheduled or name == "emptied store":
             began = scene.bucket.first_hit or began
         cells = dict.fromkeys(checks, NEVER) | {place: f"{at - began:.0f}" for place, at in seen.items()}
         row = [name, *(cells.get(place, "-") for place in PLACES), firing(port, name)]
