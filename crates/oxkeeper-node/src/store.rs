@@ -499,6 +499,7 @@ impl<D: Disk> Store<D> {
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
         let zxid = complete.zxid();
+        self.log.restore_deleted_watermark()?;
         if self.log.appended() < zxid {
             // The tree is ahead of the log, as on an observer with `syncEnabled=false`. Raise the
             // epoch files first: the server refuses to start from a snapshot of a newer epoch.

@@ -266,9 +266,9 @@ impl<D: Disk> TxnLog<D> {
         Ok(self.pairing.pair(&self.disk, None)?)
     }
 
-    /// Restores the files if the watermark is gone. A start that finds currentEpoch without it
-    /// would take an empty history for that of the epoch.
-    pub(crate) fn restore_deleted_watermark(&mut self) -> Result<(), StorageError> {
+    /// Restores the files if the watermark is gone. Call it before writing currentEpoch or a
+    /// snapshot: a start that finds one without the watermark would take its history for complete.
+    pub fn restore_deleted_watermark(&mut self) -> Result<(), StorageError> {
         if acknowledged::is_deleted(&self.disk) { self.restore_files() } else { Ok(()) }
     }
 

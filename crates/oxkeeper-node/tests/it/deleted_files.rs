@@ -147,6 +147,31 @@ fn an_epoch_that_is_saved_before_the_next_check_leaves_a_lost_tail() {
     assert_eq!(server.watermark_after_a_loss_of_power(), Zxid(2));
 }
 
+/// Otherwise the member would restart from that snapshot, and vote as if it had acknowledged no more.
+#[test]
+fn a_snapshot_that_is_published_before_the_next_check_does_not_hide_the_deletion() {
+    for writes_during_snapshot in [0, 1] {
+        let mut server = Server::with_writes(1);
+        let job = server.execute(Op::Snapshot).into_iter().find_map(|done| match done {
+            Done::TakeSnapshot(job) => Some(job),
+            _ => None,
+        });
+        let history = job.as_ref().unwrap().history();
+        let SnapshotStep::Complete(complete) = job.unwrap().run().unwrap() else {
+            panic!("the snapshot was abandoned")
+        };
+        (0..writes_during_snapshot).for_each(|_| server.write());
+        ["log.", "snapshot.", "acknowledged"].into_iter().for_each(|prefix| server.delete(prefix));
+        server.execute(Op::Publish { history, complete: Some(complete) });
+        if writes_during_snapshot == 0 {
+            server.write();
+            assert_eq!(server.last_after_a_loss_of_power(), 2);
+        } else {
+            assert_eq!(server.watermark_after_a_loss_of_power(), Zxid(2));
+        }
+    }
+}
+
 #[test]
 fn a_restored_watermark_covers_the_log_even_without_force_sync() {
     let disk = MemDisk::with_two_directories("server");
