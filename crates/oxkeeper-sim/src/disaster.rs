@@ -105,14 +105,18 @@ impl World<'_> {
             self.give_up(link, 1);
         }
         let initialize = !self.dice.one_in(3);
+        let newest_epoch = self.servers.iter().map(|server| server.trust.accepted).max();
         for (server, lost) in disaster.lost.iter().copied().enumerate() {
             // A new leader would count the acknowledgements of the lost disks, and look recovered.
+            // So would a replaced one, which has not noticed that its followers have left.
             let process = self.servers[server].process.as_ref();
-            let begins_to_lead = process.is_some_and(|process| {
-                let zab = process.replica().zab();
-                !process.seen.serving && zab.is_some_and(|zab| zab.state() == ServerState::Leading)
+            let leads_without_quorum = process.is_some_and(|process| {
+                process.replica().zab().is_some_and(|zab| {
+                    zab.state() == ServerState::Leading
+                        && (!process.seen.serving || Some(zab.epoch()) < newest_epoch)
+                })
             });
-            let stops = lost || self.dice.one_in(2) || begins_to_lead;
+            let stops = lost || self.dice.one_in(2) || leads_without_quorum;
             if stops && self.servers[server].is_up() {
                 self.crash(server, Death::Kill);
             }
