@@ -99,6 +99,17 @@ impl Shortages {
         }
     }
 
+    /// Whether the guard may refuse this write, given the version and the number of children of
+    /// each znode. Checks and failing deletes are logged, so they pay from a short disk's allowance.
+    pub fn may_refuse_in(self, op: &Op, znode: impl Fn(&str) -> Option<(i32, i32)>) -> bool {
+        let is_futile = match op {
+            Op::Delete { path, version } => znode(path)
+                .is_none_or(|(actual, children)| children > 0 || ![-1, actual].contains(version)),
+            op => only_checks(op),
+        };
+        self.may_refuse(op) || Level::Short <= self.disk && is_futile
+    }
+
     /// Whether `err` may be the guard's answer to this read.
     pub fn may_refuse_watch(self, op: &Op, err: i32) -> bool {
         let codes = [ErrorCode::BadArguments.code(), CONNECTION_LOSS];
@@ -116,11 +127,10 @@ fn stores(op: &Op) -> bool {
     )
 }
 
-/// Whether `op` is a delete that would fail in `state`.
-fn fails(state: &State, op: &Op) -> bool {
-    let Op::Delete { path, version } = op else { return false };
-    let stat = state.tree.lookup(path).map(|node| state.tree.stat(node));
-    stat.is_none_or(|stat| stat.num_children > 0 || ![-1, stat.version].contains(version))
+/// The version and the number of children of a znode.
+fn version_and_children(state: &State, path: &str) -> Option<(i32, i32)> {
+    let stat = state.tree.stat(state.tree.lookup(path)?);
+    Some((stat.version, stat.num_children))
 }
 
 fn only_checks(op: &Op) -> bool {
@@ -232,15 +242,14 @@ impl World<'_> {
             };
             self.summary.count_event("write refused by the guard");
             let op = checks.writes.refuse(connection, xid);
-            // Checks and failing deletes are logged too, so they pay from a short disk's allowance.
             let process = self.servers[server].process.as_ref();
-            let is_futile = |op: &Op| {
-                only_checks(op) || process.is_some_and(|it| fails(&it.shared.state.read(), op))
+            let may_refuse = |op: &Op| match process {
+                Some(process) => checks.shortages.may_refuse_in(op, |path| {
+                    version_and_children(&process.shared.state.read(), path)
+                }),
+                None => checks.shortages.may_refuse(op),
             };
-            let is_disk_short = Level::Short <= checks.shortages.disk;
-            if !op
-                .is_some_and(|op| checks.shortages.may_refuse(op) || is_disk_short && is_futile(op))
-            {
+            if !op.is_some_and(may_refuse) {
                 return Err(Rule::Guard.broken(format!("s{} refuses {xid}: {op:?}", server + 1)));
             }
         }

@@ -428,8 +428,9 @@ impl ClientChecks {
             );
         }
         let (standing, other) = self.standings(header.client_id, conn, &asked.op, txn)?;
+        let znode = |path: &str| self.model.get(path).map(|it| (it.version, it.children));
         let (standing, other) = match self.refused_at.contains(&header.zxid) {
-            true if !self.shortages.may_refuse(&asked.op) => {
+            true if !self.shortages.may_refuse_in(&asked.op, znode) => {
                 return Err(Rule::Guard.broken(format!("the leader refuses {:?}", asked.op)));
             }
             true => (Standing::refused(ErrorCode::BadArguments), None),
