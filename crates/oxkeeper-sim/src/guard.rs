@@ -102,9 +102,14 @@ impl Shortages {
     /// Whether the guard may refuse this write, given the version and the number of children of
     /// each znode. Checks and failing deletes are logged, so they pay from a short disk's allowance.
     pub fn may_refuse_in(self, op: &Op, znode: impl Fn(&str) -> Option<(i32, i32)>) -> bool {
+        let misses = |op: &Op| {
+            matches!(op, Op::Delete { path, version }
+                if znode(path).is_none_or(|(actual, _)| ![-1, actual].contains(version)))
+        };
         let is_futile = match op {
-            Op::Delete { path, version } => znode(path)
-                .is_none_or(|(actual, children)| children > 0 || ![-1, actual].contains(version)),
+            Op::Delete { path, .. } => misses(op) || znode(path).is_some_and(|it| it.1 > 0),
+            // Children do not count here, because an earlier part may delete them.
+            Op::Multi(ops) if ops.iter().any(misses) => true,
             op => only_checks(op),
         };
         self.may_refuse(op) || Level::Short <= self.disk && is_futile
