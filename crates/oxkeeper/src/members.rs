@@ -110,7 +110,7 @@ enum MembershipCommand {
         #[arg(long)]
         force: bool,
     },
-    /// Transfer leadership to another member, without an election
+    /// Transfer leadership to another member, normally without an election
     ///
     /// Use this before maintenance on the leader's host. Both servers must run Oxkeeper. It needs
     /// the same permission as a membership change, but not reconfigEnabled.

@@ -159,9 +159,9 @@ section! {
          second, as in `10.0.0.7=100;digest:app=500,1MiB`. `oxkeeper reload` applies a change. \
          Apache ZooKeeper does not have this setting.";
     "oxkeeper.guard" Process Word "enforce" "" Used
-        "With `enforce`, the server refuses growth with BadArguments shortly before its memory or \
-         its disk ends. With `warn`, it only reports what it would refuse, and with `off` it does \
-         neither. `oxkeeper reload` applies a change. Apache ZooKeeper does not have this setting.";
+        "With `enforce`, the server refuses growth shortly before its memory or its disk is full. \
+         With `warn`, it only reports what it would refuse, and with `off` it does neither. \
+         `oxkeeper reload` applies a change. Apache ZooKeeper does not have this setting.";
     "oxkeeper.memoryLimit" Process Word "" "" Used
         "The most memory that the server should use, such as `2GiB`. The guard and the buffers \
          treat it like the limit of a container. Set it on a shared host, in place of `-Xmx`. \
