@@ -157,7 +157,9 @@ impl ContextFile {
         let mut warnings: Vec<_> = unknown.collect();
         for (name, context) in &mut self.context {
             let file = context.unknown.get("auth-file").and_then(toml::Value::as_str);
-            if let Some(file) = file.filter(|_| context.auth_file.is_none()) {
+            if let Some(file) = file
+                && context.auth_file.is_none()
+            {
                 context.auth_file = Some(file.into());
                 context.unknown.remove("auth-file");
                 warnings.push(format!(

@@ -159,7 +159,7 @@ impl Pairing {
     /// Pairs the directories unless they are paired. `reaches` is a transaction that no earlier
     /// directory can have, or else the last one.
     pub fn pair<D: Disk>(&mut self, disk: &D, reaches: Option<Zxid>) -> Result<(), DiskError> {
-        let reaches = reaches.filter(|_| *self != Pairing::Lost);
+        let reaches = if *self == Pairing::Lost { None } else { reaches };
         if *self != Pairing::Paired && pair(disk, reaches)? {
             *self = Pairing::Paired;
         }

@@ -79,7 +79,8 @@ impl Group {
         }
         let advice = texts.first().and_then(|(text, _)| Some(&text[text.find(". ")?..]));
         let line = |(index, (text, subjects)): (usize, &(&str, Vec<&str>))| {
-            let repeated = advice.filter(|_| index > 0).and_then(|it| text.strip_suffix(it));
+            let repeated =
+                if index > 0 { advice.and_then(|it| text.strip_suffix(it)) } else { None };
             let is_verb = text.starts_with("is ") && subjects.len() == 1;
             format!(
                 "{}{} {}",

@@ -86,7 +86,7 @@ pub fn check(view: &View<'_>, backup: Option<&BackupStatus>) -> Check {
 /// Says why the Service sends no client to an ensemble that serves, if that is so.
 fn closed_service(view: &View<'_>) -> Option<Check> {
     if view.seen.pods.iter().any(|pod| pod.ready_since.is_some()) {
-        return view.seen.services.clone().filter(|_| view.seen.is_client_service_empty);
+        return if view.seen.is_client_service_empty { view.seen.services.clone() } else { None };
     }
     let blocked = view.member_pods().find(|pod| pod.unready_cause.is_some());
     // The probes of a new quorum succeed a few seconds after the operator has seen it.

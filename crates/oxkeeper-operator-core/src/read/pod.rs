@@ -27,7 +27,7 @@ pub fn pod(cluster: &Cluster, object: &Value) -> Option<Pod> {
         stopped: stopped(object),
         ready_since: (ready["status"] == "True").then(|| since(ready)),
         unready_since: (containers["status"] != "True").then(|| since(containers)),
-        unready_cause: unready_cause(object).filter(|_| ready["status"] != "True"),
+        unready_cause: if ready["status"] == "True" { None } else { unready_cause(object) },
         answer: Err("the server has not been asked".to_owned()),
     })
 }

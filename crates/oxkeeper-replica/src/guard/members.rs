@@ -117,7 +117,8 @@ impl Voters {
         };
         let (memory, disk) = (memory.unwrap_or(own.memory), disk.unwrap_or(own.disk));
         // A learner that has restarted must close connections before its leader refuses their writes.
-        let of_leader = self.ensemble.filter(|_| leader.is_none()).and_then(|it| it.full_since);
+        let of_leader =
+            if leader.is_none() { self.ensemble.and_then(|it| it.full_since) } else { None };
         let full_since = own.full_since.into_iter().chain(of_leader).min();
         Resources { memory, machine: machine.or(own.machine), disk, full_since, ..own }
     }

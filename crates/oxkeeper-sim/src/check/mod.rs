@@ -305,7 +305,8 @@ impl World<'_> {
     fn note_base(&mut self, server: usize, epoch: Epoch) {
         let durable = self.servers[server].durable;
         // Counter 0 is no transaction: the history is the one that epoch began with.
-        let begin = self.checks.bases.get(&durable.epoch()).filter(|_| durable.counter() == 0);
+        let begin =
+            if durable.counter() == 0 { self.checks.bases.get(&durable.epoch()) } else { None };
         self.checks.bases.insert(epoch, begin.copied().unwrap_or(durable));
     }
 

@@ -191,8 +191,8 @@ impl Device {
     fn send_delayed_replies(&self) -> ! {
         let mut state = self.state.lock();
         loop {
-            let is_cut = state.is_cut;
-            match state.pending.first_entry().filter(|_| !is_cut) {
+            let first = if state.is_cut { None } else { state.pending.first_entry() };
+            match first {
                 None => self.earlier_reply.wait(&mut state),
                 Some(first) if first.key().0 <= Instant::now() => {
                     let reply = first.remove();

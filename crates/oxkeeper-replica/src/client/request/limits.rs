@@ -74,7 +74,8 @@ impl Batch<'_> {
 
     /// Counts a limit once for each request that it holds back. `buf` is the input of this call.
     pub(super) fn count_pause(&self, inner: &mut Inner, progress: &Progress, buf: &[u8]) {
-        let limit = progress.pause.and_then(Pause::limit).filter(|_| progress.consumed < buf.len());
+        let has_input = progress.consumed < buf.len();
+        let limit = if has_input { progress.pause.and_then(Pause::limit) } else { None };
         let before = std::mem::replace(&mut inner.limited_by, limit);
         if let Some(limit) = limit
             && (progress.consumed > 0 || before != Some(limit))

@@ -50,7 +50,9 @@ pub(super) fn watch(
             if let Some(inventory) = Inventory::take(&disk) {
                 queue.push(Job::CheckFiles(Box::new(inventory)));
             }
-            if let Some(id) = id.as_ref().filter(|_| disk.check_access(Dir::Snapshots).is_ok()) {
+            if let Some(id) = &id
+                && disk.check_access(Dir::Snapshots).is_ok()
+            {
                 restore_id(&myid, id);
             }
         }

@@ -23,7 +23,9 @@ pub(super) async fn watch(inspector: Arc<Inspector>) {
     loop {
         let found = oxkeeper_names::hidden_on_loopback(&own, &peers).await;
         let before = std::mem::replace(&mut *inspector.loopback_address.lock(), found);
-        if let Some(address) = found.filter(|_| before.is_none()) {
+        if let Some(address) = found
+            && before.is_none()
+        {
             tracing::warn!(
                 "This server's host name {} resolves to the loopback address {address}, so the \
                  other members cannot connect to it. Remove the name from that line of /etc/hosts, \
