@@ -121,7 +121,7 @@ def test_owners_and_modes_depend_neither_on_the_user_nor_on_the_umask(backup, um
 
 def test_a_listing_names_a_missing_folder_by_a_code(tmp_path):
     missing = oxkeeper("backup", "list", "--store", tmp_path / "missing", "-o", "json")
-    assert (missing.code, missing.json) == (1, {"error_code": "no-location"})
+    assert (missing.code, missing.json["error_code"], missing.json["timelines"]) == (1, "no-location", [])
     (tmp_path / "file").touch()
     unreadable = oxkeeper("backup", "list", "--store", tmp_path / "file", "-o", "json")
     assert unreadable.code != 0 and not unreadable.text

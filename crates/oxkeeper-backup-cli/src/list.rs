@@ -48,13 +48,22 @@ struct Listing<'a> {
     summary: &'a Summary,
 }
 
+/// A failure that has a code. It has the lists of an empty backup, because scripts that wait for
+/// the first upload read them from any JSON output.
+#[derive(Serialize)]
+struct FailedListing {
+    error_code: &'static str,
+    #[serde(flatten)]
+    summary: Summary,
+}
+
 /// Runs `oxkeeper backup list`.
 pub fn run(args: &ListArgs) -> Outcome {
     list(args).inspect_err(|failure| {
-        if let Some(code) = failure.reason
+        if let Some(error_code) = failure.reason
             && args.output.is_json()
         {
-            out!("{}", output::json(&serde_json::json!({"error_code": code})));
+            out!("{}", output::json(&FailedListing { error_code, summary: Summary::default() }));
         }
     })
 }
