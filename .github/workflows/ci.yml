@@ -16,9 +16,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      # The tests install Debian's packages, and they create namespaces and containers.
+      # The tests install Debian's packages.
       image: rust:1-bookworm
-      options: --privileged --init
+      # They create namespaces, containers, cgroups and loop devices, and mount XFS.
+      options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/set-up

@@ -35,11 +35,17 @@ jobs:
       fail-fast: false
       matrix:
         # The job test-packages runs the stage `packages`. The stage `pairs` judges nothing.
-        stages: ["--all --except released,upgrade,packages,pairs", "released upgrade"]
+        # The first entry has all stages that no other names. The split spares a runner's time and disk.
+        stages:
+          - --all --except released,upgrade,campaigns,applications,clickhouse,operator,api,fuzzing,mutations,packages,pairs
+          - released upgrade
+          - campaigns
+          - applications clickhouse
+          - operator api fuzzing mutations
     container:
       image: rust:1-bookworm
-      # The tests create namespaces and containers.
-      options: --privileged --init
+      # The tests create namespaces, containers, cgroups and loop devices, and mount XFS.
+      options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
     steps:
       - uses: actions/checkout@v4
         with:
@@ -77,7 +83,7 @@ jobs:
     timeout-minutes: 360
     container:
       image: rust:1-bookworm
-      options: --privileged --init
+      options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
     steps:
       - uses: actions/checkout@v4
         with:
@@ -113,6 +119,7 @@ jobs:
         env:
           REGISTRY_USER: ${{ github.actor }}
           REGISTRY_PASSWORD: ${{ github.token }}
+          GH_TOKEN: ${{ github.token }}
       - run: cargo xtask publish files
         env:
           GH_TOKEN: ${{ github.token }}
