@@ -74,11 +74,19 @@ pub fn run(args: &PublishArgs) -> Outcome {
         ),
         Step::Test => test(&packages),
         Step::Images { registry, targets } => {
+            // A job that runs again after `build` would replace the images of a published release.
+            if is_on_github() && !registry.is_on_loopback() {
+                github::has_draft()?;
+            }
             registry.push(&packages, &verified_files(&packages)?, targets.target)
         }
         Step::Files => github::release(&packages, &verified_files(&packages)?),
         Step::Crates => tools::run(&mut cargo(&["publish", "--workspace", "--locked"])),
     }
+}
+
+fn is_on_github() -> bool {
+    env::var_os("GITHUB_ACTIONS").is_some()
 }
 
 fn check(tag: &str) -> Outcome {
@@ -90,7 +98,7 @@ fn check(tag: &str) -> Outcome {
     }
     github::release_notes()?;
     check_previous_release()?;
-    if env::var_os("GITHUB_ACTIONS").is_some() {
+    if is_on_github() {
         github::has_draft()?;
         if env::var("HAS_CARGO_REGISTRY_TOKEN").is_ok_and(|has| has != "true") {
             return Err("the repository has no secret CARGO_REGISTRY_TOKEN".into());
@@ -121,12 +129,14 @@ fn build(registry: &Registry, packages: &Path) -> Outcome {
     // Debian offers the source of its current glibc only, so that is the one to link.
     tools::run(&mut install::as_root(&["apt-get", "update", "-qq"])?)?;
     tools::run(&mut install::as_root(&["apt-get", "install", "-qq", "-y", "libc6-dev"])?)?;
+    // The sources come first, so that a missing one fails before the long builds.
+    sources::write(Target::value_variants(), packages)?;
     // A training run needs the real processor, so only this machine's build has a profile.
     for build in ["--pgo", "--target=arm64"] {
         let mut dist = cargo(&["xtask", "dist", build, "--registry", registry.as_str(), "--out"]);
         tools::run(dist.arg(packages))?;
     }
-    sources::write(Target::value_variants(), packages)
+    Ok(())
 }
 
 fn test(packages: &Path) -> Outcome {
@@ -134,7 +144,8 @@ fn test(packages: &Path) -> Outcome {
     let executable = |target| dist::unpack_server(packages, Kind::Static, target);
     let (host, arm64) = (executable(Target::Amd64)?, executable(Target::Arm64)?);
     tools::run(cargo(&["xtask", "test", "packages"]).env("OXKEEPER_PACKAGES", packages))?;
-    tools::run(cargo(&["xtask", "arm64", "--binary"]).arg(arm64).arg("--host-binary").arg(host))
+    let mut emulated = cargo(&["xtask", "arm64", "ensemble", "blackbox", "--binary"]);
+    tools::run(emulated.arg(arm64).arg("--host-binary").arg(host))
 }
 
 /// Checks the files against their checksums, and returns their names.

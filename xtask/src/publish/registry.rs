@@ -51,7 +51,7 @@ impl Registry {
     }
 
     /// A registry on loopback is reached without TLS, as Docker does.
-    fn is_on_loopback(&self) -> bool {
+    pub fn is_on_loopback(&self) -> bool {
         self.host().parse().is_ok_and(|address: net::SocketAddr| address.ip().is_loopback())
     }
 

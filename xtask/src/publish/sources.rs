@@ -10,7 +10,7 @@ use std::path::Path;
 use super::registry::IMAGES;
 use crate::binary::Target;
 use crate::tools::{self, Outcome, VERSION, command, output};
-use crate::{dist, image, install, notices};
+use crate::{cross, dist, image, install, notices};
 
 /// The format in which dpkg prints the source of a package, as `apt-get source` takes it.
 const SOURCE: &str = "${source:Package}=${source:Version}";
@@ -24,6 +24,7 @@ pub fn write(targets: &[Target], packages: &Path) -> Outcome {
 
     let mut wanted = BTreeSet::new();
     for target in targets {
+        cross::install_tools(*target)?;
         wanted.insert(linked_glibc(*target)?);
         for (image, kind) in IMAGES {
             for deb in image::debian_files(image, kind, *target)? {
