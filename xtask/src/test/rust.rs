@@ -79,12 +79,13 @@ pub fn build(report: &Report) -> Vec<TestBinary> {
     build_server_and(&targets, report)
 }
 
-/// Builds the server, and the Rust tests if they are selected, with the compiler's incremental
-/// cache. That makes the first build slower and the later ones faster.
+/// Builds the server, the testbed, and the Rust tests if they are selected, with the compiler's
+/// incremental cache. That makes the first build slower and the later ones faster.
 pub fn build_incrementally(report: &Report) -> Vec<TestBinary> {
     // One small example turns on the features of dev-dependencies, as in `build`.
     let more = if report.selection.has(Stage::Test) { "--tests" } else { "--example=greeting" };
-    build_server_and(&["--config=profile.quick.incremental=true", "--bin=oxkeeper", more], report)
+    let incremental = "--config=profile.quick.incremental=true";
+    build_server_and(&[incremental, "--bin=oxkeeper", "--bin=oxkeeper-testbed", more], report)
 }
 
 fn build_server_and(targets: &[&str], report: &Report) -> Vec<TestBinary> {
