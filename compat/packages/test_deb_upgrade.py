@@ -211,6 +211,8 @@ def roll(hosts, package, install, sessions):
         assert "Configuration file '" not in output, output
         assert host.do("dpkg-query --show --showformat='${Version}' oxkeeper") == package.version
         assert unit(host, "MainPID") == process and not package.runs_on(host), "the installation restarted the server"
+        # The restart resets this count.
+        assert unit(host, "NRestarts") == "0", "a server has crashed"
         host.do(restart)
         assert package.runs_on(host)
         assert configuration(host) == files

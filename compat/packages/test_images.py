@@ -61,4 +61,5 @@ def test_a_client_logs_in_with_the_libraries_of_the_kerberos_image(start, tmp_pa
     alice = ["oxkeeper", "shell", "--connect", "127.0.0.1:2181", "--jaas", str(jaas)]
     pod.says(*alice, "create", "/own", "secret", "auth::cdrwa")
     assert f"alice@{REALM}" in pod.says(*alice, "getAcl", "/own")
-    assert pod.exec("oxkeeper", "shell", "get", "/own").returncode != 0
+    refused = pod.exec("oxkeeper", "shell", "get", "/own")
+    assert refused.returncode != 0 and "Insufficient permission" in refused.stdout + refused.stderr, refused
