@@ -1,7 +1,7 @@
 """The commands of README.md, run as printed on a host of their own.
 
 A stand-in for `cargo` uses the server that is under test, because a release build takes too long
-for this suite. The release checklist runs the real `cargo install` and `cargo xtask dist`.
+for this suite. The stage `packages` runs the real `cargo install` and `cargo xtask dist`.
 """
 
 import os
