@@ -115,7 +115,7 @@ const VERSION: Question<Option<String>> = Question {
     },
 };
 
-/// The reason why a [`Question`] or an [`OwnCommand`] was not answered.
+/// The reason why a [`Question`] or another command was not answered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
     /// It is not in the whitelist, and no AdminServer answers.

@@ -4,10 +4,9 @@
 //! writes in series. A flush that overwrites zeros is one device write. So the log keeps zeros after
 //! its last record, and the next file is created before its first record arrives.
 //!
-//! At most one job exists at a time, and it owns its range of the file. The log
-//! [finishes](Preallocator::finish) the job before it writes there, and
-//! [cancels](Preallocator::cancel) it before it closes the file. Zeros therefore never overwrite a
-//! record, and a closed file never changes.
+//! At most one job exists at a time, and it owns its range of the file. The log calls
+//! `Preallocator::finish` before it writes there, and `Preallocator::cancel` before it closes the
+//! file. Zeros therefore never overwrite a record, and a closed file never changes.
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
