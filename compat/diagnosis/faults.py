@@ -101,9 +101,8 @@ def wrong_quorum_port(scene: Scene) -> Steps:
 def _limit_memory(scene: Scene) -> None:
     parent = memory_limit.own_cgroup()
     assert parent, memory_limit.NEEDS_CGROUP
-    # Files in memory would count against the limit.
-    for server in scene.ensemble:
-        server.settings["dataLogDir"] = server.directory / "log"
+    # Logs and snapshots on a tmpfs would count against the limit.
+    scene.keep_data_on_disk()
     scene.enter_context(memory_limit.limited(scene.ensemble, parent, 256))
 
 

@@ -42,6 +42,14 @@ class Scene(contextlib.ExitStack):
         self.callback(network.run, "umount", "-n", "--lazy", str(directory))
         return directory
 
+    def keep_data_on_disk(self) -> None:
+        """Covers each member's tmpfs with a directory on the machine's disk."""
+        for server in self.ensemble:
+            on_disk = server.directory / "data-on-disk"
+            on_disk.mkdir()
+            network.run("mount", "-n", "--bind", str(on_disk), str(server.data))
+            self.callback(network.run, "umount", "-n", "--lazy", str(server.data))
+
     def configure(self, settings: dict[str, object]) -> None:
         for server in self.ensemble:
             server.settings |= settings
