@@ -70,6 +70,7 @@ fuzz_target!(|data: &[u8]| {
         ..PrepareSettings::default()
     };
     let (all_ids, auth) = ([Id::new("digest", "a:b")], AuthSettings::default());
+    let refusal = std::cell::Cell::default();
     let state = State::new(1);
     let mut server = Server {
         prepare: Prepare::new(&state, settings),
@@ -83,7 +84,6 @@ fuzz_target!(|data: &[u8]| {
         let (op, session, work) = (pieces.int(), pieces.byte(), pieces.byte());
         let Some(body) = pieces.piece() else { break };
         let max_response_bytes = if mode & 0x20 == 0 { 1 << 20 } else { 200 };
-        let refusal = std::cell::Cell::default();
         let context = ReadContext {
             watcher: session.into(),
             session: session.into(),
