@@ -79,7 +79,10 @@ impl World<'_> {
         let trust = &self.servers[server].trust;
         let forgot = trust.harm.as_ref().is_some_and(|harm| harm.kind == HarmKind::Forgot);
         let (accepted, current) = (trust.accepted, trust.current);
-        let kept = told.accepted <= accepted && told.current <= current && current <= told.accepted;
+        // A start resets currentEpoch if damage has taken the only file of an empty history.
+        let may_reset = trust.harm.as_ref().is_some_and(|harm| harm.told <= Zxid::ZERO);
+        let keeps_current = told.current <= current || may_reset && current == 0;
+        let kept = told.accepted <= accepted && keeps_current && current <= told.accepted;
         if kept || forgot || self.servers[server].incarnation == 1 {
             return Ok(());
         }
