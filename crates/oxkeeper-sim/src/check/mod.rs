@@ -379,6 +379,7 @@ impl World<'_> {
             before.state != ServerState::Looking && seen.state == ServerState::Looking;
         if begins_election && let Some(lost) = loss {
             self.summary.count_loss(lost);
+            self.trace.line(self.now, || format!("s{} has left its role: {lost}", server + 1));
             if lost == health::LEADER_GIVEN_UP {
                 process.lease.left_silent_leader(self.plan.sync_limit_us());
             }
