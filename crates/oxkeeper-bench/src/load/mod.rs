@@ -258,7 +258,10 @@ impl Plan {
     }
 
     fn data(&self) -> Vec<u8> {
-        (0..self.size).map(|i| b'a' + (i % 26) as u8).collect()
+        const ALPHABET: &[u8] = b"abcdefghijklmnopqrstuvwxyz";
+        let mut data = ALPHABET.repeat(self.size.div_ceil(ALPHABET.len()));
+        data.truncate(self.size);
+        data
     }
 
     fn data_root(&self) -> String {
