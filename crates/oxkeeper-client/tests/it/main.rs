@@ -62,6 +62,16 @@ async fn the_example_of_the_documentation_runs() {
 }
 
 #[tokio::test]
+async fn a_client_and_its_lock_can_be_used_across_a_caught_panic() {
+    let server = TestServer::start().unwrap();
+    let client = connect(&server).await;
+    let lock = oxkeeper_client::Lock::new(&client, "/job");
+    let caught = std::panic::catch_unwind(|| panic!("{client:?} {lock:?}"));
+    assert!(caught.is_err());
+    client.sync("/").await.unwrap();
+}
+
+#[tokio::test]
 async fn every_operation_is_answered() {
     let server = TestServer::start().unwrap();
     let client = connect(&server).await;

@@ -1,5 +1,6 @@
 //! The write by which all holders of one session renew its lease together.
 
+use std::panic::AssertUnwindSafe;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
@@ -11,8 +12,11 @@ use crate::client::{lock, multi};
 use crate::{ANY_VERSION, Client, Error, OpCode, Operation, Reply};
 
 /// The latest renewal of a session. The mutex is held while the next one is pending.
+///
+/// [`Client`] must be unwind safe, which Tokio's mutex is not. A panic cannot leave a partial value
+/// here, because the value is only replaced whole.
 #[derive(Debug, Default)]
-pub(in crate::client) struct Renewals(Mutex<Option<Renewal>>);
+pub(in crate::client) struct Renewals(AssertUnwindSafe<Mutex<Option<Renewal>>>);
 
 /// One write, with its result.
 #[derive(Clone, Debug)]
