@@ -8,7 +8,7 @@
 //! | `http` | sends one HTTP GET; needs the feature `http` |
 //! | `listener` | accepts and bounds HTTP connections; needs the feature `http` |
 //! | [`machine`] | reads the memory of the machine |
-//! | [`memory`] | tells whether this process has memory to spare |
+//! | [`memory`] | reads how much memory this process uses and may use |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
 //! | [`process`] | reads the resident memory of a process |
 //! | `tcp` | limits TCP's backoff on Linux |

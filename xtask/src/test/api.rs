@@ -6,15 +6,19 @@
 use std::fs;
 use std::path::Path;
 
+use serde_json::Value;
+
 use super::job::Job;
 use super::rust;
 use super::stages::Stage;
-use crate::tools::{self, Outcome, command, root, target_dir};
+use crate::tools::{self, Outcome, command, read_text, root, target_dir};
 use crate::{earlier, install};
 
 /// The offered crates, and the two that the root of `oxkeeper-server` re-exports.
 const CRATES: [&str; 9] =
     ["proto", "files", "names", "client", "security", "testkit", "server", "config", "host"];
+/// The modules of `oxkeeper-host` that `oxkeeper-server` re-exports. The others are internal.
+const HOST_MODULES: [&str; 3] = ["control_group", "port_owner", "termination"];
 /// The flags with which cargo-semver-checks itself calls rustdoc.
 const RUSTDOC_FLAGS: &str = "-Zunstable-options --output-format=json --document-private-items \
                              --document-hidden-items --cap-lints=allow";
@@ -29,6 +33,7 @@ pub fn jobs() -> Outcome<Vec<Job>> {
     if !CRATES.iter().all(|name| released.join(file(name)).exists()) {
         describe(&earlier::unpack(&release)?, &released)?;
     }
+    keep_only_modules(&released.join(file("host")), &HOST_MODULES)?;
     describe(&root(), &current)?;
     let job = |name| {
         let mut check = command(&checker, &["semver-checks", "--release-type", "minor"]);
@@ -63,6 +68,25 @@ fn describe(workspace: &Path, out: &Path) -> Outcome {
         fs::rename(target_dir().join("doc").join(&file), out.join(&file))?;
     }
     Ok(())
+}
+
+/// Removes everything but `modules` from the root of a crate's description, so that the rest is
+/// not compared.
+fn keep_only_modules(description: &Path, modules: &[&str]) -> Outcome {
+    let failure = |why: &str| format!("{}: {why}", description.display());
+    let mut json: Value = serde_json::from_str(&read_text(description)?)
+        .map_err(|error| failure(&error.to_string()))?;
+    let pointer = format!("/index/{}/inner/module/items", json["root"]);
+    let items = json.pointer(&pointer).and_then(Value::as_array).into_iter().flatten();
+    let is_kept = |id: &&Value| {
+        json["index"][id.to_string()]["name"].as_str().is_some_and(|name| modules.contains(&name))
+    };
+    let kept: Vec<Value> = items.filter(is_kept).cloned().collect();
+    match json.pointer_mut(&pointer) {
+        Some(items) if kept.len() == modules.len() => *items = kept.into(),
+        _ => return Err(failure("an offered module is missing").into()),
+    }
+    Ok(fs::write(description, json.to_string())?)
 }
 
 fn file(name: &str) -> String {
