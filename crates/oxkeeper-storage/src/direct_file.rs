@@ -1,6 +1,6 @@
-//! Writes with `O_DIRECT`, bypassing the page cache. For the log, a write and its fdatasync become
-//! one disk request, which saves about a third of the time. A snapshot leaves no dirty pages that
-//! would delay the log's next write.
+//! Writes with `O_DIRECT`, bypassing the page cache. On ext4 and XFS, a write of the log and its
+//! fdatasync become one disk request, which saves about a third of the time. A snapshot leaves no
+//! dirty pages that would delay the log's next write.
 //!
 //! Direct writes must be aligned to blocks, in the file and in memory. The bytes of the last write
 //! therefore stay in memory, and the next write repeats their partly filled final block.
@@ -46,6 +46,21 @@ pub(crate) fn open_direct(path: &Path, durable: bool) -> Option<File> {
     // rustix's `OFlags::DSYNC` has the value of `O_SYNC`, which commits the journal at each write.
     let flags = if durable { libc::O_DIRECT | libc::O_DSYNC } else { libc::O_DIRECT };
     OpenOptions::new().write(true).custom_flags(flags).open(path).ok()
+}
+
+/// Whether the file system of `file` is known to make a direct write with `O_DSYNC` durable. Linux
+/// leaves that flag to a FUSE daemon, and many daemons ignore it.
+#[cfg(target_os = "linux")]
+pub(crate) fn obeys_dsync(file: &File) -> bool {
+    const EXT4: rustix::fs::FsWord = 0xEF53;
+    const XFS: rustix::fs::FsWord = 0x5846_5342;
+    rustix::fs::fstatfs(file).is_ok_and(|volume| [EXT4, XFS].contains(&volume.f_type))
+}
+
+/// Returns false, because direct writes are implemented for Linux only.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn obeys_dsync(_file: &File) -> bool {
+    false
 }
 
 /// Writes up to `len` zeros at `offset`, in one system call so that the file grows only once. No

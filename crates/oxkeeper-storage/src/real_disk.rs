@@ -16,7 +16,7 @@ use self::lock::DirectoryLock;
 pub use self::lock::is_locked;
 pub use self::removed::RemovedFile;
 pub use self::volume::{Limitation, probe};
-use crate::direct_file::{DirectFile, open_direct, write_zeros};
+use crate::direct_file::{DirectFile, obeys_dsync, open_direct, write_zeros};
 use crate::disk::{Dir, Disk, DiskError, DiskFile, Space, copy_bytes, copy_file};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
@@ -181,7 +181,9 @@ impl RealDisk {
         let path = self.directory(dir).join(name);
         let label = path.display().to_string();
         match options.open(&path) {
-            Ok(file) => Ok(RealFile { file, direct: None, zeroing: None, path: label }),
+            Ok(file) => {
+                Ok(RealFile { file, direct: None, is_durable: false, zeroing: None, path: label })
+            }
             Err(error) => Err(DiskError::new(op, label, error)),
         }
     }
@@ -299,7 +301,8 @@ impl Disk for RealDisk {
             created => created?,
         };
         let (path, is_log) = (self.directory(dir).join(name), dir == Dir::Logs);
-        file.direct = DirectFile::open(&path, is_log).map(Mutex::new);
+        file.is_durable = is_log && obeys_dsync(&file.file);
+        file.direct = DirectFile::open(&path, file.is_durable).map(Mutex::new);
         if is_log {
             let buffered = || OpenOptions::new().write(true).open(&path).ok();
             file.zeroing = open_direct(&path, false).or_else(buffered);
@@ -404,9 +407,11 @@ fn sync_directory(directory: &Path) -> Result<bool, DiskError> {
 #[derive(Debug)]
 pub struct RealFile {
     file: File,
-    /// The `O_DIRECT` handle of a newly created file. For [`Dir::Logs`], its writes are durable.
-    /// Only one thread writes, so the lock is uncontended.
+    /// The `O_DIRECT` handle of a newly created file. Only one thread writes, so the lock is
+    /// uncontended.
     direct: Option<Mutex<DirectFile>>,
+    /// Whether a write through `direct` is durable without a sync.
+    is_durable: bool,
     /// The handle for the zeros of a newly created log. The kernel reports a write error once for
     /// each handle, so a shared one could hide the error from an append. Its writes are not durable,
     /// because ext4 would keep the file locked during their sync.
@@ -419,7 +424,9 @@ impl RealFile {
     pub fn open(path: &Path) -> Result<RealFile, DiskError> {
         let label = path.display().to_string();
         match File::open(path) {
-            Ok(file) => Ok(RealFile { file, direct: None, zeroing: None, path: label }),
+            Ok(file) => {
+                Ok(RealFile { file, direct: None, is_durable: false, zeroing: None, path: label })
+            }
             Err(error) => Err(DiskError::new("open", label, error)),
         }
     }
@@ -494,11 +501,14 @@ impl DiskFile for RealFile {
 
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
         let start = Instant::now();
-        if self.write_directly(bytes, offset)? {
-            return Ok(start.elapsed());
+        if !self.write_directly(bytes, offset)? {
+            self.write_at(bytes, offset)?;
+            return self.sync();
         }
-        self.write_at(bytes, offset)?;
-        self.sync()
+        if !self.is_durable {
+            self.sync()?;
+        }
+        Ok(start.elapsed())
     }
 }
 
@@ -526,6 +536,17 @@ mod tests {
         disk.rename(Dir::Snapshots, "new", "old").unwrap();
         assert_eq!(disk.0.unlinking.lock().unwrap().len(), 1);
         assert_eq!(disk.open(Dir::Snapshots, "old").unwrap().len().unwrap(), 1);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_log_relies_on_dsync_only_on_ext4_and_xfs() {
+        let Ok(dir) = tempfile::tempdir_in("/dev/shm") else {
+            eprintln!("skipped: there is no tmpfs at /dev/shm");
+            return;
+        };
+        let disk = RealDisk::open(dir.path(), dir.path(), true).unwrap();
+        assert!(!disk.create(Dir::Logs, "log.1").unwrap().is_durable);
     }
 
     #[test]
