@@ -33,9 +33,9 @@ section! {
     "snapCount" Property Number "100000" "transactions" Used
         "Sets the number of transactions between two snapshots. Each server picks a random number \
          between half of this value and all of it, so that the members do not all take a snapshot \
-         at once. The minimum is 2. If this is not set, a snapshot also waits until the log has \
-         grown by about half of the last snapshot, and 128 MiB of log count like 100000 \
-         transactions.";
+         at once. The minimum is 2. If this is not set and autopurge is on, a snapshot also waits \
+         until the log has grown by about half of the last snapshot, and 128 MiB of log count \
+         like 100000 transactions.";
     "snapSizeLimitInKb" Property Number "4194304" "KiB" Used
         "Also takes a snapshot when about this many KiB of transactions have been logged since \
          the last one, even if `snapCount` has not been reached. A value of 0 or less turns this \

@@ -189,7 +189,8 @@ pub fn store_settings(config: &ServerConfig) -> StoreSettings {
         },
         roll: RollSettings {
             snap_count: i64::try_from(storage.snap_count).unwrap_or(i64::MAX),
-            follows_tree: !config.sets_snap_count(),
+            // Without autopurge, a purge job and a disk were sized for Apache ZooKeeper's counts.
+            follows_tree: !config.sets_snap_count() && !storage.purge_interval.is_zero(),
             snap_size_kib: kib(storage.snap_size_limit_kib),
             log_size_kib: kib(storage.log_size_limit_kib),
         },
