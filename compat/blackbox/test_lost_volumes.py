@@ -1,6 +1,7 @@
 """A lost log volume is no fresh start, and a running server notices that its files were deleted."""
 
 import shutil
+import subprocess
 
 import pytest
 
@@ -103,16 +104,19 @@ def test_a_standalone_server_refuses_to_start_until_its_log_volume_is_back(tmp_p
     assert "/precious" in paths(server.start().wait_serving())
 
 
-def test_members_save_their_deleted_files_again(site):
+def save(server):
+    command = [harness.binary(), "save", server.config]
+    return subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_S, check=False)
+
+
+def test_members_save_their_deleted_files_on_request(site):
     for server in site:
         for file in [*server.directory.glob("*/version-2/[!.]*"), server.data / "myid"]:
             file.unlink(missing_ok=True)
-
-    def all_have_saved():
-        has_saved = ("data_files_saved_again_ms" in report(server)["evidence"] for server in site)
-        return all(has_saved) and all((server.data / "myid").exists() for server in site)
-
-    until(all_have_saved, LIMIT_S, "all have saved their data")
+    until(lambda: [kind for kind, _ in problems(site)].count("data-files-missing") == 3, LIMIT_S, "all report it")
+    assert "oxkeeper save" in dict(problems(site))["data-files-missing"]
+    assert not list(site[0].data.glob("version-2/snapshot.*"))
+    assert [save(server).returncode for server in site] == [0] * 3
     assert {warning["kind"] for warning in site.status()["warnings"]} >= {"data-files-missing"}
     write(site[0], "/later")
     site.kill_all()
@@ -122,7 +126,7 @@ def test_members_save_their_deleted_files_again(site):
 
 
 @pytest.mark.parametrize("name", ["data", "logs"])
-def test_a_missing_directory_is_reported_and_not_created(site, name):
+def test_a_missing_directory_is_reported_and_saved_once_it_is_back(site, name):
     member = site.followers()[0]
     directory = member.directory / name / "version-2"
     shutil.rmtree(directory)
@@ -132,8 +136,10 @@ def test_a_missing_directory_is_reported_and_not_created(site, name):
     site.wait_for_data(["/precious", "/later"])
     assert not directory.exists()
 
+    assert "create the directory" in save(member).stderr
     directory.mkdir()
-    until(lambda: "data-files-missing" not in dict(problems(site)), LIMIT_S, "the member has saved its data")
+    assert save(member).returncode == 0
+    assert "data-files-missing" not in dict(problems(site))
     member.kill()
     for server in site.lose_all_but(member):
         lose_logs(server)
@@ -143,7 +149,7 @@ def test_a_missing_directory_is_reported_and_not_created(site, name):
     site.wait_for_data(["/precious", "/later"])
 
 
-def test_a_server_does_not_go_on_with_its_deleted_log_after_a_copy_is_put_back(tmp_path):
+def test_a_server_reports_a_copy_of_its_log_until_it_has_saved(tmp_path):
     server = harness.standalone("oxkeeper", tmp_path)
     server.settings["dataLogDir"] = logs(server)
     write(server.start().wait_serving(), "/first")
@@ -153,7 +159,67 @@ def test_a_server_does_not_go_on_with_its_deleted_log_after_a_copy_is_put_back(t
     with connect(server) as client:
         client.call(*ops.create("/meanwhile")).ok()
     copy.rename(logs(server) / "version-2")
-    until(lambda: "data_files" not in report(server)["evidence"], LIMIT_S, "the server has saved its data")
+    until(lambda: report(server)["evidence"].get("data_files") == "replaced", LIMIT_S, "the server reports the copy")
+    assert save(server).returncode == 0
     write(server, "/later")
     server.kill()
     assert {"/first", "/meanwhile", "/later"} <= paths(server.start().wait_serving())
+
+
+def test_a_server_does_not_save_its_empty_tree_onto_a_volume_that_is_mounted_late(tmp_path):
+    server = harness.standalone("oxkeeper", tmp_path)
+    write(server.start().wait_serving(), "/precious")
+    server.stop()
+    volume = server.data.rename(tmp_path / "volume")
+    server.data.mkdir()
+    server.start().wait_serving()
+    server.data.rename(tmp_path / "below")
+    volume.rename(server.data)
+    until(lambda: report(server)["evidence"].get("data_files") == "replaced", LIMIT_S, "the server notices it")
+    refused = save(server)
+    assert refused.returncode == 1 and "restart the server" in refused.stderr
+    server.kill()
+    assert "/precious" in paths(server.start().wait_serving())
+
+
+@pytest.mark.parametrize("restored", [1, 3])
+def test_a_snapshot_with_znodes_is_not_empty_under_the_name_of_zxid_0(tmp_path, restored):
+    source = harness.standalone("oxkeeper", tmp_path / "source")
+    write(source.start().wait_serving(), "/precious")
+    assert save(source).returncode == 0
+    source.stop()
+    snapshot = max(source.data.glob("version-2/snapshot.*"), key=lambda file: int(file.suffix[1:], 16))
+    with Site(tmp_path / "site") as site:
+        for server in site[:restored]:
+            (server.data / "version-2").mkdir()
+            shutil.copy(snapshot, server.data / "version-2/snapshot.0")
+        site.form(site.servers[:2])
+        site.form(site.servers[2:])
+        site.wait_for_data(["/precious"])
+
+
+def test_a_copy_of_a_running_server_is_named_as_the_first_cause(tmp_path):
+    server = harness.standalone("oxkeeper", tmp_path)
+    write(server.start().wait_serving(), "/first")
+    log = server.data / "version-2/log.1"
+    copy = log.read_bytes()
+    write(server, "/later")
+    server.stop()
+    log.write_bytes(copy)
+    assert server.start().wait_exit(LIMIT_S) != 0
+    verified = subprocess.run([harness.binary(), "log", "verify", log], capture_output=True, text=True, check=False)
+    for text, other_cause in ((server.log_text(), "truncated"), (" ".join(verified.stdout.split()), "has lost")):
+        assert text.index("copy of a running server") < text.index("acceptLostTail") < text.index(other_cause)
+    server.jvm_flags = [ACCEPT]
+    assert "/first" in paths(server.start().wait_serving())
+
+
+def test_the_first_log_of_a_process_does_not_need_the_snapshot_directory(tmp_path):
+    server = harness.standalone("oxkeeper", tmp_path)
+    server.settings["dataLogDir"] = logs(server)
+    write(server.start().wait_serving(), "/first")
+    server.stop()
+    server.start().wait_serving()
+    (server.data / "version-2").rename(tmp_path / "away")
+    write(server, "/second")
+    assert "/second" in paths(server)

@@ -82,6 +82,10 @@ def filled(directory, clients, starts=1, data=b"data", flags=(), **settings):
             client.create(f"/{start}-{number}", data)
         client.stop()
         server.stop()
+    if "snapCount" not in settings:
+        # Without the snapshots that follow a restart, a start needs every log.
+        for snapshot in server.data.glob("version-2/snapshot.[!0]*"):
+            snapshot.unlink()
     return server
 
 

@@ -38,6 +38,8 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
     let servers = &ensemble.servers;
     let situation = Situation::of(ensemble.config.as_ref(), servers);
     let mut found = Vec::from_iter(situation.map(|it| Problem::of_ensemble(it.kind, it.advice)));
+    // A lost tail explains why members do not serve, so it comes before them.
+    found.extend(servers.iter().filter(|server| server.is_known()).filter_map(metrics::lost_tail));
     for server in servers.iter().filter(|server| server.is_known()) {
         found.extend(why_unavailable(server, servers));
         if let Some(lag) = lag(server, ensemble.leader()).filter(|lag| MAX_LAG < *lag) {

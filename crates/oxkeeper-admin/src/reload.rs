@@ -1,4 +1,4 @@
-//! Finds a server of this host, and asks it to reload its configuration.
+//! Finds a server of this host, and asks it to reload its configuration or to save its data.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -32,22 +32,27 @@ pub async fn reload(
     request: Request,
     timeout: Duration,
 ) -> Result<Outcome, Error> {
-    let (pid, stream) = connect(target).await?;
+    let (pid, stream) = connect(target, request).await?;
+    let (kept, late) = match request.save {
+        true => ("Keep the server running. Its data is not saved.", "It may still be saving."),
+        false => (
+            "The server keeps running with its previous settings.",
+            "It may be loading its data, and still reload afterwards.",
+        ),
+    };
     match tokio::time::timeout(timeout, ask(stream, request)).await {
-        Ok(Some(answer)) => answer.map_err(|reason| {
-            Error::failed(reason).hint("The server keeps running with its previous settings.")
-        }),
+        Ok(Some(answer)) => answer.map_err(|reason| Error::failed(reason).hint(kept)),
         Ok(None) => Err(Error::failed(format!("the server with pid {pid} gave no valid answer"))
             .hint("It may have stopped. Check its log.")),
         Err(_) => {
             Err(Error::failed(format!("the server with pid {pid} did not answer in {timeout:?}"))
-                .hint("It may be loading its data, and still reload afterwards. Check its log."))
+                .hint(format!("{late} Check its log.")))
         }
     }
 }
 
 /// Connects to the one server that `target` selects, and returns its process id too.
-async fn connect(target: Target<'_>) -> Result<(u32, UnixStream), Error> {
+async fn connect(target: Target<'_>, request: Request) -> Result<(u32, UnixStream), Error> {
     let table = std::fs::read(SOCKET_TABLE).map_err(|error| {
         Error::failed(format!("cannot look for servers in {SOCKET_TABLE}: {error}"))
     })?;
@@ -66,7 +71,7 @@ async fn connect(target: Target<'_>) -> Result<(u32, UnixStream), Error> {
         let what = format!("several servers are running, with the pids {}", pids.join(", "));
         return Err(Error::invalid(what).hint("Select one by its zoo.cfg, or with --pid."));
     }
-    servers.pop().ok_or_else(|| target.not_found())
+    servers.pop().ok_or_else(|| target.not_found(request))
 }
 
 /// Returns the names of the reload sockets in the kernel's table, each with its process id.
@@ -93,10 +98,14 @@ impl Target<'_> {
         }
     }
 
-    fn not_found(self) -> Error {
+    fn not_found(self, request: Request) -> Error {
+        let (verb, others) = match request.save {
+            true => ("save", "do not have this command"),
+            false => ("reload", "need a restart instead"),
+        };
         let what = match self {
-            Target::Only => "found no server to reload".to_owned(),
-            Target::Pid(pid) => format!("found no server with pid {pid} to reload"),
+            Target::Only => format!("found no server to {verb}"),
+            Target::Pid(pid) => format!("found no server with pid {pid} to {verb}"),
             Target::File(file) => match file.metadata() {
                 Ok(_) => format!("found no server that was started with {}", file.display()),
                 Err(error) => {
@@ -105,9 +114,9 @@ impl Target<'_> {
                 }
             },
         };
-        Error::failed(what).hint(
+        Error::failed(what).hint(format!(
             "Run the command on the server's host, or inside its container.\n\
-             Apache ZooKeeper, test servers and earlier releases need a restart instead.",
-        )
+             Apache ZooKeeper, test servers and earlier releases {others}."
+        ))
     }
 }

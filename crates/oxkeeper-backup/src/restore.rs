@@ -11,7 +11,7 @@ use oxkeeper_proto::{Epoch, Zxid};
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_state::{State, Walk};
 use oxkeeper_storage::snapshot_threads::write_chunks;
-use oxkeeper_storage::{Compression, Disk, EpochFiles, Sections, SnapshotWriter};
+use oxkeeper_storage::{ClosedDirectory, Compression, Disk, Sections, SnapshotWriter};
 
 pub use crate::sequences::later_sequence_numbers;
 pub use crate::tolerant::readable_catalog;
@@ -139,7 +139,8 @@ pub fn write_snapshot<D: Disk>(
     }
     let digest = SnapshotDigest { zxid, version: DIGEST_VERSION, tree: state.digest() as i64 };
     let digest = state.digests_enabled().then_some(digest);
-    Ok(writer.finish(&Sections { digest, last_zxid: digest.map(|_| zxid) })?)
+    let snapshot = writer.complete(&Sections { digest, last_zxid: digest.map(|_| zxid) })?;
+    Ok(ClosedDirectory::new(disk.clone()).publish(snapshot)?)
 }
 
 /// Writes the snapshot and the epoch files of a [prepared](prepare) tree to an empty `disk`.
@@ -150,6 +151,6 @@ pub fn write_directory<D: Disk>(
 ) -> Result<(), Error> {
     write_snapshot(disk, state, progress)?;
     // Loading creates both missing files with the epoch of the history.
-    EpochFiles::new(disk.clone()).load(state.last_zxid())?;
+    ClosedDirectory::new(disk.clone()).load_epochs(state.last_zxid())?;
     Ok(())
 }

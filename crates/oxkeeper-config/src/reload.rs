@@ -1,4 +1,4 @@
-//! The messages between `oxkeeper reload` and a server on the same host.
+//! The messages between `oxkeeper reload` or `oxkeeper save` and a server on the same host.
 //!
 //! The server listens on a Unix socket in Linux's abstract namespace. Such a socket needs no
 //! writable directory, and leaves no file behind. The command sends a [`Request`] and receives an
@@ -30,6 +30,9 @@ pub fn pid_in_socket_name(name: &str) -> Option<u32> {
 pub struct Request {
     /// If true, the server only reopens its audit file.
     pub audit_only: bool,
+    /// If true, the server reloads nothing, and saves its data. Release 0.5.0 refuses this key.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub save: bool,
 }
 
 /// The outcome of a reload, or the reason why no setting has changed.
@@ -50,4 +53,7 @@ pub struct Outcome {
     pub needs_restart: BTreeSet<String>,
     /// The warnings about the configuration that the server did not have at its start.
     pub warnings: Vec<String>,
+    /// The path of the snapshot that the server has written for [`Request::save`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<String>,
 }

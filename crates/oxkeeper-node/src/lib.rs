@@ -11,7 +11,6 @@
 //! | [`store`] | orders appends, epoch files, truncations, reloads and snapshots on the disk |
 //! | [`snapshot`] | writes a snapshot in steps while the tree changes |
 //! | `space` | watches the free disk space, reclaims it, and reports a shortage |
-//! | [`inventory`] | notices deleted data files and unusable directories |
 //! | [`stream`] | encodes the tree for a learner in steps |
 //! | [`loading`] | loads the state and the history from a data directory |
 //! | [`old_proposals`] | reads the log for a learner that is far behind |
@@ -21,8 +20,8 @@
 //!
 //! This crate uses no socket, thread or clock. It reaches files through [`oxkeeper_storage::Disk`].
 //!
-//! The interval between snapshots follows the size of the tree. A learner that has missed more than
-//! the buffers hold gets a streamed snapshot.
+//! With autopurge on, the interval between snapshots follows the size of the tree. A learner that
+//! has missed more than the buffers hold gets a streamed snapshot.
 //!
 //! A pod without data founds no ensemble while another pod has data or runs without answering, or
 //! while the operator has recorded an ensemble.
@@ -31,7 +30,6 @@
 
 pub mod backup;
 pub mod founding;
-pub mod inventory;
 pub mod loading;
 pub mod node;
 pub mod old_proposals;
@@ -43,7 +41,6 @@ pub mod start;
 pub mod store;
 pub mod stream;
 
-pub use inventory::{FileState, Inventory};
 pub use loading::{LoadSettings, LoadedState, Milestone, load_at_start, load_state};
 pub use node::{Driver, Event, Node};
 pub use old_proposals::OldProposals;

@@ -55,7 +55,7 @@ impl StepSize {
 pub enum SnapshotStep<D: Disk> {
     /// There is more to write.
     More,
-    /// The file is durable, but lacks its final name; see [`CompleteSnapshot::publish`].
+    /// The file is durable, but lacks its final name; see [`Op::Publish`](crate::Op::Publish).
     Complete(FinishedSnapshot<D>),
     /// The snapshot was abandoned. Either the state was replaced, or the tree changed so fast that
     /// the old znode versions kept for the snapshot exceeded their memory limit, or the disk
@@ -222,6 +222,12 @@ impl<D: Disk> SnapshotJob<D> {
             {
                 self.skip()
             }
+            // The directory was deleted or moved, which the check of the files reports.
+            Err(StorageError::SnapshotWrite(error))
+                if self.purpose == Purpose::Periodic && error.is_not_found() =>
+            {
+                Progress::Ended
+            }
             next => next?,
         };
         Ok(match *progress {
@@ -242,8 +248,8 @@ impl<D: Disk> SnapshotJob<D> {
     fn skip(&self) -> Progress<D> {
         tracing::warn!(
             target: crate::space::TARGET,
-            "Skipped a snapshot, because {} has no room for it. No data is lost: the log has all \
-             transactions. See \"A disk is full\" in the manual",
+            "Skipped a snapshot, because {} has no room for it. No data is lost, unless the \
+             log was deleted. See \"A disk is full\" in the manual",
             self.disk.path(Dir::Snapshots, "")
         );
         Progress::Ended
@@ -305,8 +311,8 @@ impl<D: Disk> SnapshotJob<D> {
             if reader.walk.is_abandoned() {
                 tracing::warn!(
                     "Abandoned the snapshot of zxid {}, because znodes change faster than the \
-                     disk can write it. No data is lost: the log has all transactions, and the \
-                     server will try again later",
+                     disk can write it. No data is lost, unless the log was deleted. The server \
+                     will try again later",
                     reader.walk.zxid()
                 );
                 return None;

@@ -17,7 +17,7 @@ use oxkeeper_state::Walk;
 use oxkeeper_storage::purge::urgent;
 use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{
-    Compression, Dir, Disk, DiskFile, Purger, Space, StorageError, TxnLog, ballast,
+    ClosedDirectory, Compression, Dir, Disk, DiskFile, Purger, Space, StorageError, TxnLog, ballast,
 };
 
 use self::budget::{Budget, is_half_full, unit};
@@ -30,6 +30,17 @@ use crate::store::{Done, StoreSettings};
 pub(crate) const TARGET: &str = "oxkeeper_node::space";
 /// A start needs about this many free bytes for its small files and the first log.
 const START_BYTES: u64 = 256 << 10;
+
+/// How a snapshot in the background deals with a lack of space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// It leaves the reserve free. Without the guard, a full disk ends the server.
+    Regular,
+    /// It leaves the reserve free, and a full disk never ends the server.
+    Optional,
+    /// It may use the reserve, because files are missing. A full disk never ends the server.
+    Rescue,
+}
 
 /// The state of a server's disks. All sizes are in bytes.
 pub(crate) struct SpaceKeeper<D: Disk> {
@@ -131,7 +142,8 @@ impl<D: Disk> SpaceKeeper<D> {
         if budget.space.free < START_BYTES {
             goal.min_gain = 1;
         }
-        self.reclaim(goal)
+        let directory = ClosedDirectory::new(self.disk.clone());
+        self.reclaim(goal, &mut |snapshot| directory.publish(snapshot).map(Some))
     }
 
     /// The most bytes that one fsync may write.
@@ -217,13 +229,16 @@ impl<D: Disk> SpaceKeeper<D> {
             let goal = Goal::for_log(budget, self.level, queued, log.synced(), snapshots);
             if (std::mem::take(&mut self.retries) || self.level < Level::Short)
                 && self.settings.purge_retain.is_some()
+                // Another program's files are not this server's to purge or to replace.
+                && log.may_publish()
             {
                 // Closing the file at each attempt would waste the last space on small files.
                 let closes = log.file_len() == 0 || goal.min_gain / 2 <= log.file_len();
                 if closes {
                     log.close_file()?;
                 }
-                self.reclaim(Goal { is_log_closed: closes, ..goal })?;
+                let goal = Goal { is_log_closed: closes && log.file_len() == 0, ..goal };
+                self.reclaim(goal, &mut |snapshot| log.publish(snapshot))?;
             }
             self.measure(queued);
         }
@@ -314,14 +329,19 @@ impl<D: Disk> SpaceKeeper<D> {
     }
 
     /// Registers a periodic snapshot, and limits it to the space that it may take.
-    pub fn begin(&mut self, job: SnapshotJob<D>) -> Result<SnapshotJob<D>, StorageError> {
+    pub fn begin(
+        &mut self,
+        job: SnapshotJob<D>,
+        urgency: Urgency,
+    ) -> Result<SnapshotJob<D>, StorageError> {
         self.since_snapshot = 0;
-        let mut room = None;
+        let mut room = (urgency != Urgency::Regular).then_some(Room { bytes: 0, spare: 0 });
         if let Some((budget, data)) = self.budget.zip(self.data) {
             // Without purges a snapshot frees nothing, so it must not cause refusals.
             let takes_from_log = self.one_volume && self.settings.purge_retain.is_none();
             let spare = if takes_from_log { budget.reserve() } else { unit(data) / 4 };
-            let spare = if std::mem::take(&mut self.awaits_snapshot) { 0 } else { spare };
+            let is_awaited = std::mem::take(&mut self.awaits_snapshot);
+            let spare = if is_awaited || urgency == Urgency::Rescue { 0 } else { spare };
             if data.free < 4 * (self.snapshot_bytes + self.since_estimate) + unit(data) {
                 self.estimate();
                 self.make_room(self.snapshot_bytes + 2 * spare)?;
@@ -329,6 +349,13 @@ impl<D: Disk> SpaceKeeper<D> {
             room = Some(Room { bytes: self.snapshot_bytes, spare });
         }
         Ok(self.running.insert(job.within(room)).clone())
+    }
+
+    /// Waits for another interval, because the snapshot that was due cannot be taken. Otherwise
+    /// every batch would begin a new log.
+    pub fn skip_snapshot(&mut self) {
+        self.since_snapshot = 0;
+        self.awaits_snapshot = false;
     }
 
     /// Records the new snapshot `name`, and asks for a purge if the disk needs one.
@@ -366,7 +393,9 @@ impl<D: Disk> SpaceKeeper<D> {
     /// Purges until the disk of the snapshots has `wanted` free bytes, as far as that is possible.
     fn make_room(&mut self, wanted: u64) -> Result<(), StorageError> {
         match self.space(Dir::Snapshots) {
-            Some(space) if space.free < wanted => self.reclaim(Goal::for_data(space, wanted)),
+            Some(space) if space.free < wanted => {
+                self.reclaim(Goal::for_data(space, wanted), &mut |_| Ok(None))
+            }
             _ => Ok(()),
         }
     }

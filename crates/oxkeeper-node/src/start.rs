@@ -12,14 +12,17 @@ use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_storage::identity::{self, RecoveryRequest, Stored};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{Disk, EpochFiles, RollPolicy, StorageError};
+use oxkeeper_storage::{ClosedDirectory, Dir, Disk, RollPolicy, StorageError};
 use oxkeeper_zab::{IdentityAtStart, Membership};
 
 use crate::loading::LoadedState;
 use crate::node::Node;
 use crate::snapshot::{Purpose, SnapshotJob};
 use crate::space::SpaceKeeper;
-use crate::store::{HistoryId, LogEnds, Store, StoreSettings};
+use crate::store::{Found, HistoryId, Store, StoreSettings};
+
+/// The lowest zxid of a history that is not empty.
+const FIRST_ZXID: Zxid = Zxid(1);
 
 /// The settings with which a server starts.
 pub struct NodeSettings {
@@ -60,16 +63,27 @@ pub fn start<D: Disk>(
     now: Now,
 ) -> Result<Started<D>, StorageError> {
     let LoadedState {
-        state,
-        history,
-        contiguous_from,
-        needs_snapshot,
+        mut state,
+        mut history,
+        mut contiguous_from,
+        mut needs_snapshot,
+        replayed,
         replayed_bytes,
         snapshot_bytes,
         log_tail,
         ..
     } = loaded;
     let NodeSettings { store, clients, replica, mut zab, guard, watch_seed, mut random } = settings;
+    let is_unnumbered = history.last_zxid == Zxid::ZERO && history.lost_tail.is_none();
+    if zab.is_some() && is_unnumbered && has_client_znodes(&state) {
+        // Scripts restore a downloaded snapshot as `snapshot.0`. Peers take zxid 0 for an empty
+        // member, so this tree continues like a standalone server's, with a zxid of epoch 0.
+        history.last_zxid = FIRST_ZXID;
+        contiguous_from = FIRST_ZXID;
+        state.set_last_zxid(FIRST_ZXID);
+        needs_snapshot = true;
+    }
+    let directory = ClosedDirectory::new(disk.clone());
     let shared = Arc::new(Shared::new(state, clients, watch_seed));
     shared.guard.set_memory_limit(store.memory_bytes);
     shared.guard.set_mode(guard);
@@ -84,7 +98,7 @@ pub fn start<D: Disk>(
     space.start(history.last_zxid, log_tail)?;
     if needs_snapshot {
         if zab.is_some() && history.last_zxid == Zxid::ZERO && history.lost_tail.is_none() {
-            EpochFiles::new(disk.clone()).forget_current()?;
+            directory.forget_current_epoch()?;
         }
         let job = SnapshotJob::new(
             disk.clone(),
@@ -94,13 +108,14 @@ pub fn start<D: Disk>(
             Purpose::Periodic,
         );
         let Some(complete) = job.finish()? else {
-            panic!("nobody else has the state yet");
+            let reason = "the directory was removed while the server was starting".to_owned();
+            return Err(StorageError::Directory { path: disk.path(Dir::Snapshots, ""), reason });
         };
-        complete.publish()?;
+        directory.publish(complete)?;
     }
     let last = history.last_zxid;
     let epochs = match &zab {
-        Some(_) => Some(EpochFiles::new(disk.clone()).load(last)?),
+        Some(_) => Some(directory.load_epochs(last)?),
         None => None,
     };
     if let Some((zab, epochs)) = zab.as_mut().zip(epochs) {
@@ -110,10 +125,14 @@ pub fn start<D: Disk>(
     } else {
         fork_identity(&disk, last)?;
     }
-    let ends = LogEnds { proven_from: contiguous_from, last: last.max(Zxid::ZERO) };
-    let roll = RollPolicy::new(store.roll, snapshot_bytes, replayed_bytes, random());
-    let mut store = Store::new(disk, store, ends, shared.clone(), space, roll, random)?;
-    store.remember_small_files(epochs);
+    let found = Found {
+        proven_from: contiguous_from,
+        last: last.max(Zxid::ZERO),
+        is_ahead_of_snapshot: replayed > 0 && !needs_snapshot,
+        epochs,
+    };
+    let roll = RollPolicy::new(store.roll, snapshot_bytes, random());
+    let store = Store::new(disk, store, found, shared.clone(), space, roll, random)?;
     let mut outputs = Vec::new();
     let replica = match (zab, epochs) {
         (Some(mut zab), Some(epochs)) => {

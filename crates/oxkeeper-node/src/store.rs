@@ -4,25 +4,24 @@
 //! disk is unknown, so the server must end. Only a restart reads the disk again.
 //! Source: `docs/spec/operations.md` 9.3.
 
-mod repair;
+mod snapshots;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_proto::Zxid;
+use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_replica::{Input, Shared};
-use oxkeeper_state::Walk;
 use oxkeeper_storage::{
-    CompleteSnapshot, Disk, EpochFiles, LogOptions, Preallocation, Purger, Roll, RollPolicy,
+    Disk, FileState, Inventory, LogOptions, OnLostTail, Preallocation, Purger, RollPolicy,
     RollSettings, Space, StorageError, Synced, TxnLog, WatermarkSync, identity, names,
 };
 use oxkeeper_zab::{DiskRequest, HistoryRelation, Input as Z};
 
-use self::repair::Files;
-use crate::inventory::FileState;
+pub(crate) use self::snapshots::log_published;
+use self::snapshots::{Cause, Schedule};
 use crate::loading::{LoadSettings, Milestone, load_state};
 use crate::old_proposals::OldProposals;
-use crate::snapshot::{FinishedSnapshot, Purpose, SnapshotJob, SnapshotSettings};
+use crate::snapshot::{FinishedSnapshot, SnapshotJob, SnapshotSettings};
 use crate::space::{Snapshots, SpaceKeeper};
 
 /// Appends share an fsync up to about this many bytes. The log copies a batch, so a long queue would
@@ -44,8 +43,12 @@ pub enum Op<D: Disk> {
         /// The finished snapshot, or `None` if it was abandoned.
         complete: Option<FinishedSnapshot<D>>,
     },
-    /// Starts a snapshot of the current state, as soon as no other snapshot is running.
+    /// Starts a snapshot that an operator has asked for, as soon as no other snapshot is running.
+    /// It also makes up for files that were deleted, moved or replaced.
     Snapshot,
+    /// Starts a snapshot for the backup, as soon as no other snapshot is running. It is skipped if
+    /// files of the history were deleted, moved or replaced.
+    BackupSnapshot,
     /// Closes the open log, so that the next transaction begins a new file.
     RollLog,
 }
@@ -58,8 +61,11 @@ pub enum Done<D: Disk> {
     /// The statistics of an fsync of the log. Its `Flushed` input has already been reported.
     Synced(Synced),
     /// A periodic snapshot was discarded, because it was abandoned, its history was replaced, or its
-    /// directory is unusable.
+    /// files were deleted or replaced.
     Outdated,
+    /// A snapshot was not begun. An error gives a reason that will not pass by itself. Without
+    /// one, the directory is unusable, its files have changed, or the tree is being replaced.
+    NotBegun(Option<StorageError>),
     /// A periodic snapshot is due. Run it in parallel with the queue, then queue [`Op::Publish`].
     TakeSnapshot(SnapshotJob<D>),
     /// The queue begins to write a snapshot that the replica waits for.
@@ -101,13 +107,17 @@ pub struct StoreSettings {
     pub load: LoadSettings,
 }
 
-/// The range of the history that the log on disk covers.
+/// The history that a start has found on the disk.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LogEnds {
+pub(crate) struct Found {
     /// The log is known to have no gap from this zxid on.
     pub proven_from: Zxid,
     /// The history's last zxid.
     pub last: Zxid,
+    /// Whether the start has replayed transactions that no snapshot has.
+    pub is_ahead_of_snapshot: bool,
+    /// The epochs of an ensemble member.
+    pub epochs: Option<Epochs>,
 }
 
 /// Identifies the history on the disk. It changes with each truncation, reload and installed
@@ -119,23 +129,21 @@ pub struct HistoryId(u64);
 pub struct Store<D: Disk> {
     disk: D,
     log: TxnLog<D>,
-    epochs: EpochFiles<D>,
     roll: RollPolicy,
     settings: StoreSettings,
     shared: Arc<Shared>,
     old_proposals: OldProposals<D>,
     space: SpaceKeeper<D>,
-    /// True from a reload to the next append. The replica may still have the previous tree.
+    /// True from a reload to the next append or epoch. The replica may still have the previous
+    /// tree.
     reloaded: bool,
-    /// Whether another snapshot must start when the running one ends.
-    snapshot_wanted: bool,
+    schedule: Schedule,
     history: HistoryId,
     /// How the incoming history relates to the one on disk, from the last `DiskRequest::Replacing`.
     /// A reload does not reset this, because the snapshot that follows a truncation needs it too.
     relation: HistoryRelation,
     /// True while the history is being replaced, so the tree in memory may not match the files.
     replacing: bool,
-    files: Files,
     /// The moving average of the durations of the log's fsyncs.
     recent_fsync: Duration,
     /// Randomizes the snapshot thresholds, so that members do not all take a snapshot at once.
@@ -154,16 +162,17 @@ impl<D: Disk> Store<D> {
     pub(crate) fn new(
         disk: D,
         settings: StoreSettings,
-        LogEnds { proven_from, last }: LogEnds,
+        Found { proven_from, last, is_ahead_of_snapshot, epochs }: Found,
         shared: Arc<Shared>,
         space: SpaceKeeper<D>,
         roll: RollPolicy,
         random: Box<dyn FnMut() -> u64 + Send>,
     ) -> Result<Store<D>, StorageError> {
         let old_proposals = OldProposals::new(disk.clone(), shared.clone(), proven_from, &settings);
+        let mut log = TxnLog::open(disk.clone(), settings.log.clone(), last)?;
+        log.remember_small_files(epochs);
         Ok(Store {
-            log: TxnLog::open(disk.clone(), settings.log.clone(), last)?,
-            epochs: EpochFiles::new(disk.clone()),
+            log,
             space,
             disk,
             roll,
@@ -171,11 +180,10 @@ impl<D: Disk> Store<D> {
             shared,
             old_proposals,
             reloaded: false,
-            snapshot_wanted: false,
+            schedule: Schedule::new(is_ahead_of_snapshot),
             history: HistoryId::default(),
             relation: HistoryRelation::Unknown,
             replacing: false,
-            files: Files::default(),
             recent_fsync: Duration::ZERO,
             random,
         })
@@ -267,6 +275,21 @@ impl<D: Disk> Store<D> {
         self.roll_if_due(done)
     }
 
+    /// Compares a recent `inventory` with the files that this server has written, and reports a
+    /// change. Call it every few seconds, between two batches.
+    pub fn check_files(
+        &mut self,
+        inventory: &Inventory,
+        done: &mut impl FnMut(Done<D>),
+    ) -> Result<(), StorageError> {
+        if !self.replacing
+            && let Some(state) = self.log.check_files(inventory)?
+        {
+            done(Done::Files(state));
+        }
+        Ok(())
+    }
+
     fn sync(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
         self.reloaded = false;
         let snapshots = if self.replacing { Snapshots::None } else { Snapshots::Of(self.history) };
@@ -310,28 +333,10 @@ impl<D: Disk> Store<D> {
                 Ok(())
             }
             Op::Request(request) => self.request(request, done),
-            Op::Publish { history, complete } => {
-                let complete = complete.and_then(FinishedSnapshot::take);
-                self.space.running = None;
-                match complete.filter(|_| {
-                    history == self.history && !self.replacing && self.files.can_take_snapshots()
-                }) {
-                    Some(complete) => self.publish(complete, done)?,
-                    None => done(Done::Outdated),
-                }
-                if std::mem::take(&mut self.snapshot_wanted) {
-                    self.begin_snapshot(done)?;
-                }
-                Ok(())
-            }
+            Op::Publish { history, complete } => self.end_snapshot(history, complete, done),
             Op::RollLog => self.log.roll().map(drop),
-            Op::Snapshot => {
-                match self.space.running.is_some() {
-                    true => self.snapshot_wanted = true,
-                    false => self.begin_snapshot(done)?,
-                }
-                Ok(())
-            }
+            Op::Snapshot => self.want_snapshot(Cause::Operator, done),
+            Op::BackupSnapshot => self.want_snapshot(Cause::Backup, done),
         }
     }
 
@@ -348,33 +353,28 @@ impl<D: Disk> Store<D> {
                 self.sync(done)?;
             }
             DiskRequest::SaveAcceptedEpoch(epoch) => {
-                self.epochs.save_accepted(epoch)?;
-                self.files.epochs.get_or_insert_default().accepted = epoch;
+                self.log.save_accepted_epoch(epoch)?;
                 answer(Z::AcceptedEpochSaved(epoch));
             }
-            DiskRequest::PrepareCurrentEpoch(epoch) => self.epochs.announce_current(epoch)?,
+            DiskRequest::PrepareCurrentEpoch(epoch) => self.log.announce_current_epoch(epoch)?,
             DiskRequest::SaveCurrentEpoch(epoch) => {
-                self.epochs.save_current(epoch, &mut self.log)?;
-                self.files.epochs.get_or_insert_default().current = epoch;
+                self.log.save_current_epoch(epoch)?;
+                self.reloaded = false;
                 answer(Z::CurrentEpochSaved(epoch));
             }
             DiskRequest::SaveSnapshot => self.save_snapshot(done)?,
-            DiskRequest::Truncate(zxid) => {
-                let lost = self.lost_by_deletion(zxid);
-                match self.log.truncate(zxid, self.relation) {
-                    Ok(_) => self.reload(lost, done)?,
-                    Err(error @ StorageError::CannotTruncate { .. }) => {
-                        tracing::warn!("{error}. Asking the leader for a snapshot instead");
-                        self.replacing = false;
-                        answer(Z::TruncateFailed);
-                    }
-                    Err(error) => return Err(error),
+            DiskRequest::Truncate(zxid) => match self.log.truncate(zxid, self.relation) {
+                Ok(_) => self.reload(done)?,
+                Err(error @ StorageError::CannotTruncate { .. }) => {
+                    tracing::warn!("{error}. Asking the leader for a snapshot instead");
+                    self.replacing = false;
+                    answer(Z::TruncateFailed);
                 }
-            }
+                Err(error) => return Err(error),
+            },
             DiskRequest::TruncateLog(zxid) => self.truncate_log(zxid, done)?,
             DiskRequest::SaveIdentity(identity) => {
-                identity::save(&self.disk, &identity)?;
-                self.files.identity = Some(identity);
+                self.log.save_identity(identity)?;
                 answer(Z::IdentitySaved);
             }
             DiskRequest::Replacing(relation) => {
@@ -382,7 +382,7 @@ impl<D: Disk> Store<D> {
                 self.replacing = true;
             }
             DiskRequest::EndRecovery => identity::remove_request(&self.disk)?,
-            DiskRequest::Reload => self.reload(self.lost_by_deletion(self.log.appended()), done)?,
+            DiskRequest::Reload => self.reload(done)?,
         }
         Ok(())
     }
@@ -395,7 +395,6 @@ impl<D: Disk> Store<D> {
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
         let is_log = |name: &String| names::log_zxid(name).is_some();
-        let lost = self.lost_by_deletion(zxid);
         match self.log.truncate(zxid, self.relation) {
             Ok(truncated) if truncated.last == zxid && truncated.removed.iter().all(is_log) => {
                 self.history.0 += 1;
@@ -403,120 +402,32 @@ impl<D: Disk> Store<D> {
                 done(Done::Input(Input::Zab(Z::LogTruncated(zxid))));
                 Ok(())
             }
-            Ok(_) | Err(StorageError::CannotTruncate { .. }) => self.reload(lost, done),
+            Ok(_) | Err(StorageError::CannotTruncate { .. }) => self.reload(done),
             Err(error) => Err(error),
         }
     }
 
-    /// Installs the tree in memory as the new history. The replica waits until it is durable.
-    fn save_snapshot(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
-        self.history.0 += 1;
-        self.replacing = false;
-        done(Done::SnapshotBegun);
-        let Some(complete) = self.snapshot(Purpose::Install).finish()? else {
-            panic!("nobody replaces the state while the role waits for its snapshot");
-        };
-        let (zxid, replaced) = (complete.zxid(), self.log.appended());
-        let name = self.log.install_snapshot(complete, self.relation)?;
-        if replaced != zxid || self.relation != HistoryRelation::Same {
-            self.old_proposals.prove_from(zxid);
-        }
-        self.restart_interval();
-        self.published(zxid, name, done);
-        done(Done::Input(Input::Zab(Z::SnapshotSaved)));
-        Ok(())
-    }
-
-    fn snapshot(&self, purpose: Purpose) -> SnapshotJob<D> {
-        let (disk, shared) = (self.disk.clone(), self.shared.clone());
-        SnapshotJob::new(disk, shared, self.settings.snapshot, self.history, purpose)
-    }
-
-    /// Replaces the tree by the one in the files. If they end before `lost`, the server has a lost
-    /// tail, and does not vote until it is synchronized.
-    fn reload(
-        &mut self,
-        lost: Option<Zxid>,
-        done: &mut impl FnMut(Done<D>),
-    ) -> Result<(), StorageError> {
+    /// Replaces the tree by the one in the files. If those were deleted or cut short, the server
+    /// has a lost tail, and does not vote until it is synchronized.
+    fn reload(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
         self.history.0 += 1;
         self.replacing = false;
         self.reloaded = true;
         // A load removes temporary files, and may shorten the newest log.
-        self.log.roll()?;
-        let mut loaded = {
+        self.log.prepare_reload()?;
+        let mut settings = self.settings.load;
+        if settings.options.on_lost_tail == OnLostTail::Accept {
+            // The operator has accepted only the loss that the start has found.
+            settings.options.on_lost_tail = OnLostTail::Report;
+        }
+        let loaded = {
             let done = std::cell::RefCell::new(&mut *done);
             let reached = |milestone| (done.borrow_mut())(Done::Reached(milestone));
-            load_state(&self.disk, &self.settings.load, &reached)?
+            load_state(&self.disk, &settings, &reached)?
         };
-        let last = loaded.history.last_zxid;
-        self.log = TxnLog::open(self.disk.clone(), self.settings.log.clone(), last)?;
-        if let Some(lost) = lost.filter(|zxid| last < *zxid) {
-            loaded.history.lost_tail = loaded.history.lost_tail.max(Some(lost));
-            self.log.record_lost_tail(lost, self.files.epochs.unwrap_or_default().current)?;
-        }
+        self.log.reopen(loaded.history.last_zxid)?;
         self.old_proposals.prove_from(loaded.contiguous_from);
         done(Done::Input(Input::Reloaded(Box::new(loaded.state), loaded.history)));
         Ok(())
     }
-
-    fn roll_if_due(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
-        let decision = match self.space.wants_snapshot() && !self.replacing && !self.reloaded {
-            true => Roll::LogAndSnapshot,
-            false => self.roll.decide(self.log.file_len()),
-        };
-        if decision == Roll::No {
-            return Ok(());
-        }
-        self.log.roll()?;
-        if decision == Roll::LogAndSnapshot {
-            self.restart_interval();
-            if self.space.running.is_none() {
-                self.begin_snapshot(done)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Counts the log towards the next snapshot from here on.
-    fn restart_interval(&mut self) {
-        let snapshot_bytes = Walk::snapshot_bytes(&self.shared.state.read());
-        self.roll.rolled(snapshot_bytes, (self.random)());
-    }
-
-    fn begin_snapshot(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
-        if self.files.can_take_snapshots() {
-            done(Done::TakeSnapshot(self.space.begin(self.snapshot(Purpose::Periodic))?));
-        } else {
-            done(Done::Outdated);
-        }
-        Ok(())
-    }
-
-    fn publish(
-        &mut self,
-        complete: CompleteSnapshot<D>,
-        done: &mut impl FnMut(Done<D>),
-    ) -> Result<(), StorageError> {
-        let zxid = complete.zxid();
-        self.log.restore_deleted_watermark()?;
-        if self.log.appended() < zxid {
-            // The tree is ahead of the log, as on an observer with `syncEnabled=false`. Raise the
-            // epoch files first: the server refuses to start from a snapshot of a newer epoch.
-            self.epochs.cover(zxid.epoch())?;
-        }
-        self.published(zxid, complete.publish()?, done);
-        Ok(())
-    }
-
-    fn published(&mut self, zxid: Zxid, name: String, done: &mut impl FnMut(Done<D>)) {
-        log_published(zxid, &name);
-        self.space.published(&name, done);
-        done(Done::Published { zxid, name });
-    }
-}
-
-pub(crate) fn log_published(zxid: Zxid, name: &str) {
-    // Keep Apache ZooKeeper's wording, because scripts wait for this log line.
-    tracing::info!("Snapshotting: {zxid} to {name}");
 }

@@ -238,6 +238,7 @@ pub struct Shared {
     state_id: AtomicU64,
     /// The current [`Service`], as a number.
     service: AtomicU8,
+    has_role: AtomicBool,
     /// Whether the server is shutting down, and will never serve again.
     shutting_down: AtomicBool,
     /// Requests taken from clients and not answered yet.
@@ -296,6 +297,7 @@ impl Shared {
             serving_since_ms: AtomicU64::new(0),
             state_id: AtomicU64::new(0),
             service: AtomicU8::new(Service::None as u8),
+            has_role: AtomicBool::new(false),
             shutting_down: AtomicBool::new(false),
             outstanding: AtomicI64::new(0),
             admission: Arc::default(),
@@ -364,6 +366,16 @@ impl Shared {
 
     pub(crate) fn set_service(&self, service: Service) {
         self.service.store(service as u8, Ordering::Release);
+    }
+
+    /// Whether the server is standalone or synchronized with a quorum, so that its tree has only
+    /// committed transactions. A leader with `leaderServes=no` has a role, but no [`Service`].
+    pub fn has_role(&self) -> bool {
+        self.has_role.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_has_role(&self, has_role: bool) {
+        self.has_role.store(has_role, Ordering::Release);
     }
 
     /// When the server last began to serve clients, in monotonic ms. Valid only while it serves.

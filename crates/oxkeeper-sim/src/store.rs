@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_node::{
-    Done, FileState, Inventory, LoadSettings, LoadedState, Op, SnapshotJob, SnapshotSettings,
-    SnapshotStep, StepSize, Store, StoreSettings, load_state,
+    Done, LoadSettings, LoadedState, Op, SnapshotJob, SnapshotSettings, SnapshotStep, StepSize,
+    Store, StoreSettings, load_state,
 };
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::guard::Level;
 use oxkeeper_replica::{Input, Shared, StateId};
 use oxkeeper_state::Options;
 use oxkeeper_storage::{
-    Dir, Disk, EpochPreparer, LoadOptions, LogOptions, OnLostTail, Preallocation, PurgeJob,
-    PurgeStep, RollSettings, StorageError, WatermarkSync,
+    Dir, Disk, EpochPreparer, FileState, Inventory, LoadOptions, LogOptions, OnLostTail,
+    Preallocation, PurgeJob, PurgeStep, RollSettings, StorageError, WatermarkSync,
 };
 use oxkeeper_zab::DiskRequest;
 use oxkeeper_zab::Input as Z;
@@ -74,6 +74,8 @@ pub struct Queue {
     pub backup: BackupProgress,
     /// A backup whose file has just been published and is not checked yet.
     published: Option<(StateId, String)>,
+    /// The state of the files that the store has reported last, until the checks have seen it.
+    files: Option<FileState>,
 }
 
 impl Queue {
@@ -94,6 +96,7 @@ impl Queue {
             level: Level::Normal,
             backup: BackupProgress::default(),
             published: None,
+            files: None,
         })
     }
 
@@ -124,7 +127,7 @@ fn phase(op: &Op<FuseDisk>) -> Phase {
         Op::Request(DiskRequest::Reload) => Phase::Reload,
         Op::Request(_) => Phase::Epoch,
         Op::RollLog => Phase::Roll,
-        Op::Publish { .. } | Op::Snapshot => Phase::Publication,
+        Op::Publish { .. } | Op::Snapshot | Op::BackupSnapshot => Phase::Publication,
     }
 }
 
@@ -285,7 +288,8 @@ impl World<'_> {
         self.begin_preallocation(server)
     }
 
-    /// Lets the store compare its files with an inventory. Returns their state if it has changed.
+    /// Lets the store compare its files with an inventory. Returns their state while it is not
+    /// intact, and once more when it is again.
     pub fn check_inventory(
         &mut self,
         server: usize,
@@ -301,12 +305,9 @@ impl World<'_> {
         if !self.survives(server, result, "check of the files")? {
             return Ok(None);
         }
-        let state = all.iter().find_map(|done| match done {
-            Done::Files(state) => Some(*state),
-            _ => None,
-        });
         all.into_iter().for_each(|done| self.done(server, done));
-        Ok(state)
+        let Some(queue) = self.queue(server) else { return Ok(None) };
+        Ok(queue.files.take_if(|state| *state == FileState::Intact).or(queue.files))
     }
 
     /// Asks the store for a preallocation, which then races with the following operations.
@@ -468,8 +469,17 @@ impl World<'_> {
                 let committed = self.checks.clients.history.is_state(zxid.0);
                 self.servers[server].trust.misleading |= !committed;
             }
+            Done::Files(state) => {
+                if let Some(queue) = self.queue(server) {
+                    queue.files = Some(state);
+                }
+            }
+            Done::NotBegun(_) => {
+                if let Some(queue) = self.queue(server) {
+                    queue.backup.wanted = None;
+                }
+            }
             Done::PurgeDue
-            | Done::Files(_)
             | Done::Synced(_)
             | Done::SnapshotBegun
             | Done::Outdated

@@ -9,7 +9,8 @@
 //! A log that has lost its last records looks like a shorter, intact log, so only the watermark can
 //! reveal the loss. It is overwritten after each batch without a sync. It is therefore exact after
 //! a process crash, but may be as old as the last [`WatermarkSync::sync`] after a power loss.
-//! Source: `docs/spec/storage-formats.md` 10.4.
+//! Even then it is beyond the newest snapshot and within the newest log, so it reveals deleted
+//! logs. Source: `docs/spec/storage-formats.md` 10.4.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -50,7 +51,21 @@ pub enum Found {
     Intact(Watermark),
 }
 
+impl Found {
+    /// Returns the watermark if it is intact and holds for a directory with this currentEpoch.
+    pub fn valid_in(self, current: Epoch) -> Option<Watermark> {
+        match self {
+            Found::Intact(watermark) if current <= watermark.epoch => Some(watermark),
+            _ => None,
+        }
+    }
+}
+
 impl Watermark {
+    pub(crate) fn new(zxid: Zxid, epoch: Epoch) -> Watermark {
+        Watermark { sequence: 0, zxid, epoch }
+    }
+
     fn encode(&self) -> [u8; RECORD] {
         let mut bytes = [0; RECORD];
         bytes[..4].copy_from_slice(&MAGIC);
@@ -87,16 +102,12 @@ pub fn read<D: Disk>(disk: &D) -> Result<Found, DiskError> {
     }
 }
 
-/// Whether the file is missing from a usable directory.
-pub(crate) fn is_deleted<D: Disk>(disk: &D) -> bool {
-    disk.open(Dir::Logs, ACKNOWLEDGED).is_err_and(|error| error.is_not_found())
-        && disk.check_access(Dir::Logs).is_ok()
-}
-
 /// Writes the watermark. A directory must have only one writer at a time.
 pub(crate) struct WatermarkWriter<D: Disk> {
     file: D::File,
     watermark: Watermark,
+    /// The zxid that this writer has synced last.
+    durable: Zxid,
 }
 
 impl<D: Disk> WatermarkWriter<D> {
@@ -110,14 +121,21 @@ impl<D: Disk> WatermarkWriter<D> {
         };
         let watermark = match found {
             Found::Intact(watermark) => watermark,
-            Found::Missing | Found::Damaged => Watermark { sequence: 0, zxid, epoch },
+            Found::Missing | Found::Damaged => Watermark::new(zxid, epoch),
         };
-        let mut writer = WatermarkWriter { file, watermark };
-        writer.set(watermark.zxid.max(zxid), epoch)?;
+        let mut writer = WatermarkWriter { file, watermark, durable: Zxid::ZERO };
+        let written = writer.set(watermark.zxid.max(zxid), epoch);
         if found == Found::Missing {
+            // An empty file would look like a damaged watermark of another server.
+            written.clone().inspect_err(|_| drop(disk.remove(Dir::Logs, ACKNOWLEDGED)))?;
             disk.sync_dir(Dir::Logs)?;
         }
-        Ok(writer)
+        written.map(|()| writer)
+    }
+
+    /// Returns the open file.
+    pub fn file(&self) -> &D::File {
+        &self.file
     }
 
     /// Returns the watermark that was written last.
@@ -140,7 +158,18 @@ impl<D: Disk> WatermarkWriter<D> {
         (self.watermark.zxid, self.watermark.epoch) = (zxid, epoch);
         self.write_slot()?;
         self.write_slot()?;
-        self.file.sync().map(|_| ())
+        self.sync()
+    }
+
+    /// Syncs the watermark if it is above `zxid`, but a power loss could take it back to `zxid`.
+    pub fn keep_above(&mut self, zxid: Zxid) -> Result<(), DiskError> {
+        if self.durable <= zxid && zxid < self.watermark.zxid { self.sync() } else { Ok(()) }
+    }
+
+    fn sync(&mut self) -> Result<(), DiskError> {
+        self.file.sync()?;
+        self.durable = self.watermark.zxid;
+        Ok(())
     }
 
     fn write_slot(&mut self) -> Result<(), DiskError> {

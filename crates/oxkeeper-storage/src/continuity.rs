@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::Zxid;
 
-use crate::acknowledged::{self, Found};
+use crate::acknowledged;
 use crate::disk::{Dir, Disk, DiskError};
 use crate::epochs::current_epoch;
 use crate::log_reader::{LogRecord, log_files};
@@ -60,12 +60,15 @@ impl PreviousZxids {
     /// if another program used the directory after Oxkeeper and may have replaced the logs.
     pub fn read_current<D: Disk>(disk: &D) -> Result<PreviousZxids, StorageError> {
         let epoch = current_epoch(disk)?.unwrap_or(0);
-        Ok(match acknowledged::read(disk)? {
-            Found::Intact(watermark) if epoch <= watermark.epoch => {
-                PreviousZxids::read(disk)?.unwrap_or_default()
-            }
-            _ => PreviousZxids::default(),
+        Ok(match acknowledged::read(disk)?.valid_in(epoch) {
+            Some(_) => PreviousZxids::read(disk)?.unwrap_or_default(),
+            None => PreviousZxids::default(),
         })
+    }
+
+    /// The first zxid of the newest listed log.
+    pub(crate) fn newest(&self) -> Option<Zxid> {
+        self.0.keys().next_back().copied()
     }
 
     /// Whether the log that begins with `first` is listed, which proves that Oxkeeper wrote it.
@@ -107,27 +110,55 @@ impl PreviousZxids {
     }
 
     /// Lists the directory and drops the entries of missing logs, without writing the file.
-    pub fn prune<D: Disk>(&mut self, disk: &D) -> Result<(), StorageError> {
-        let there = log_files(disk)?;
-        self.0.retain(|zxid, _| there.binary_search_by_key(zxid, |(first, _)| *first).is_ok());
-        Ok(())
+    ///
+    /// Returns the logs without an entry, such as those of Apache ZooKeeper, in ascending order.
+    /// Each comes with the highest zxid that can precede it in a history that was loaded from the
+    /// snapshot `loaded`.
+    pub fn prune<D: Disk>(
+        &mut self,
+        disk: &D,
+        loaded: Zxid,
+    ) -> Result<Vec<(Zxid, Zxid)>, StorageError> {
+        let there = Vec::from_iter(log_files(disk)?.into_iter().map(|(first, _)| first));
+        self.0.retain(|first, _| there.binary_search(first).is_ok());
+        let with_previous = |(index, first): (usize, &Zxid)| {
+            let before = Zxid(first.0 - 1);
+            (*first, if index == 0 { before.min(loaded) } else { before })
+        };
+        let all = there.iter().enumerate().map(with_previous);
+        Ok(all.filter(|(first, _)| !self.has_file(*first)).collect())
     }
 
-    /// Whether the ascending `logs` include every listed log with a transaction after `snapshot`, and
-    /// reach back to it. The newest listed log ends at `last`.
-    pub(crate) fn is_complete(&self, snapshot: Zxid, last: Zxid, logs: &[Zxid]) -> bool {
+    /// Drops the entries of the logs that a truncation to `last` has removed.
+    pub(crate) fn forget_after(&mut self, last: Zxid) {
+        self.0.retain(|first, _| *first <= last);
+    }
+
+    /// Whether the ascending `logs` include every known log with a transaction after `snapshot`,
+    /// and reach back to it. The history ends at `last`. The known logs are the listed ones and the
+    /// `unlisted` ones from [`PreviousZxids::prune`].
+    pub(crate) fn is_complete(
+        &self,
+        snapshot: Zxid,
+        last: Zxid,
+        unlisted: &[(Zxid, Zxid)],
+        logs: &[Zxid],
+    ) -> bool {
         let mut end = last;
-        for (first, previous) in self.0.iter().rev() {
-            if end <= snapshot {
-                return true;
-            }
-            if logs.binary_search(first).is_err() {
+        while snapshot < end {
+            let listed = self.0.range(..=end).next_back().map(|(first, before)| (*first, *before));
+            let unlisted = unlisted[..unlisted.partition_point(|(first, _)| *first <= end)].last();
+            let unlisted = unlisted.copied().filter(|(first, _)| !self.has_file(*first));
+            let Some((first, previous)) = listed.max(unlisted) else {
+                // The rest is in logs that this server no longer knows.
+                return logs.first().is_some_and(|first| *first <= end);
+            };
+            if logs.binary_search(&first).is_err() {
                 return false;
             }
-            end = *previous;
+            end = previous.min(Zxid(first.0 - 1));
         }
-        // The rest is in logs that are not listed.
-        end <= snapshot || logs.first().is_some_and(|first| *first <= end)
+        true
     }
 
     /// Decides whether `record` directly follows the transaction or snapshot `previous`.

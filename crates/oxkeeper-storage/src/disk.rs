@@ -61,6 +61,10 @@ pub struct Space {
 pub trait DiskFile: Send + Sync {
     /// Returns the file's path, for messages.
     fn path(&self) -> &str;
+    /// Returns the device and the inode number, or `None` if they are unknown.
+    fn id(&self) -> Option<(u64, u64)> {
+        None
+    }
     /// Length in bytes.
     fn len(&self) -> Result<u64, DiskError>;
     /// Whether the file has no bytes.
@@ -156,6 +160,28 @@ pub trait Disk: Clone + Send {
     }
 }
 
+/// Whether a name still refers to a file that is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Link {
+    /// It does, or nothing shows otherwise.
+    Same,
+    /// The name does not exist.
+    Missing,
+    /// The name refers to another file, which may be a copy.
+    Replaced,
+}
+
+impl Link {
+    /// Compares `file` with the file `name`.
+    pub fn of<D: Disk>(disk: &D, dir: Dir, name: &str, file: &D::File) -> Link {
+        match disk.open(dir, name).map(|named| named.id().zip(file.id())) {
+            Ok(Some((named, open))) if named != open => Link::Replaced,
+            Err(error) if error.is_not_found() => Link::Missing,
+            _ => Link::Same,
+        }
+    }
+}
+
 /// Syncs the snapshot directory and, if it is a different one, the log directory.
 pub(crate) fn sync_both<D: Disk>(disk: &D) -> Result<(), DiskError> {
     disk.sync_dir(Dir::Snapshots)?;
@@ -217,10 +243,14 @@ pub(crate) fn replace_file<D: Disk>(
     name: &str,
     bytes: &[u8],
 ) -> Result<(), DiskError> {
-    let file = disk.create(dir, temporary)?;
-    file.write_at(bytes, 0)?;
-    file.sync()?;
-    disk.rename(dir, temporary, name)
+    let replace = || {
+        let file = disk.create(dir, temporary)?;
+        file.write_at(bytes, 0)?;
+        file.sync()?;
+        disk.rename(dir, temporary, name)
+    };
+    // Another program may have deleted the temporary file during the sync.
+    replace().or_else(|error| if error.is_not_found() { replace() } else { Err(error) })
 }
 
 /// Reads the first `limit` bytes of a file, or all of a shorter one.

@@ -8,7 +8,6 @@ pub use self::prepared::EpochPreparer;
 use crate::acknowledged;
 use crate::disk::{Dir, Disk, ignore_missing, read_small, replace_file};
 use crate::error::{EpochProblem, StorageError};
-use crate::log_writer::TxnLog;
 
 /// Name of the file with the newest epoch that the server has promised to follow.
 pub const ACCEPTED: &str = "acceptedEpoch";
@@ -41,7 +40,7 @@ pub(crate) fn current_epoch<D: Disk>(disk: &D) -> Result<Option<Epoch>, StorageE
 
 /// The files acceptedEpoch and currentEpoch. Each save is durable when it returns.
 #[derive(Clone, Debug)]
-pub struct EpochFiles<D: Disk> {
+pub(crate) struct EpochFiles<D: Disk> {
     disk: D,
 }
 
@@ -51,9 +50,7 @@ impl<D: Disk> EpochFiles<D> {
         EpochFiles { disk }
     }
 
-    /// Reads both epochs at startup, after the history was loaded up to `last`. Missing files are
-    /// created with the epoch of `last`. Files that contradict the history or each other are an
-    /// error, because a server that forgot an epoch could follow an old leader.
+    /// See [`ClosedDirectory::load_epochs`](crate::ClosedDirectory::load_epochs).
     pub fn load(&self, last: Zxid) -> Result<Epochs, StorageError> {
         // A server that no leader has synchronized has zxid -1, which counts as epoch 0.
         let of_history = last.max(Zxid::ZERO).epoch();
@@ -83,8 +80,7 @@ impl<D: Disk> EpochFiles<D> {
         Ok(Epochs { accepted, current })
     }
 
-    /// Saves acceptedEpoch. A learner calls this before it sends ACKEPOCH. A leader calls this once
-    /// a quorum has reported its epochs.
+    /// Saves acceptedEpoch.
     pub fn save_accepted(&self, epoch: Epoch) -> Result<(), StorageError> {
         if !prepared::install(&self.disk, ACCEPTED, epoch)? {
             replace_file(&self.disk, Dir::Snapshots, "acceptedEpoch.tmp", ACCEPTED, &text(epoch))?;
@@ -92,20 +88,7 @@ impl<D: Disk> EpochFiles<D> {
         Ok(self.disk.sync_dir(Dir::Snapshots)?)
     }
 
-    /// Saves currentEpoch. A learner calls this once its history is durable, before it acknowledges
-    /// NEWLEADER. A leader calls this once a quorum has sent ACKEPOCH.
-    ///
-    /// It first syncs `log` and resets the watermark, so that no transaction beyond the end of
-    /// `log` counts as acknowledged.
-    pub fn save_current(&self, epoch: Epoch, log: &mut TxnLog<D>) -> Result<(), StorageError> {
-        log.enter_epoch(epoch)?;
-        self.write(epoch)?;
-        // The files may have been deleted during the sync of the watermark.
-        log.restore_deleted_watermark()
-    }
-
-    /// Resets currentEpoch to 0 at a start that has found no snapshot and no log. The server would
-    /// otherwise win elections with an epoch whose history it lacks. acceptedEpoch still binds it.
+    /// Resets currentEpoch to 0, for a server without a snapshot and without a log.
     pub fn forget_current(&self) -> Result<(), StorageError> {
         if let Some(current) = current_epoch(&self.disk)?.filter(|current| *current > 0) {
             tracing::warn!(
@@ -118,12 +101,6 @@ impl<D: Disk> EpochFiles<D> {
         Ok(())
     }
 
-    /// Writes both files again, after another program has deleted them.
-    pub fn restore(&self, epochs: Epochs) -> Result<(), StorageError> {
-        self.save_accepted(epochs.accepted)?;
-        self.write(epochs.current)
-    }
-
     /// Saves currentEpoch at startup, when no log is open yet.
     fn write_current(&self, epoch: Epoch) -> Result<(), StorageError> {
         // Raise the watermark's epoch first: startup ignores a watermark older than currentEpoch.
@@ -131,7 +108,8 @@ impl<D: Disk> EpochFiles<D> {
         self.write(epoch)
     }
 
-    fn write(&self, epoch: Epoch) -> Result<(), StorageError> {
+    /// Saves currentEpoch. The watermark must already have this epoch, or a start would ignore it.
+    pub fn write(&self, epoch: Epoch) -> Result<(), StorageError> {
         if !prepared::install(&self.disk, CURRENT, epoch)? {
             replace_file(&self.disk, Dir::Snapshots, CURRENT_NEW, CURRENT, &text(epoch))?;
         }
@@ -141,7 +119,7 @@ impl<D: Disk> EpochFiles<D> {
     }
 
     /// Writes `epoch` to `currentEpoch.tmp` before transactions of that epoch are logged. If the
-    /// server crashes before [`Self::save_current`], this file lets [`Self::load`] accept a log
+    /// server crashes before [`Self::write`], this file lets [`Self::load`] accept a log
     /// that is ahead of currentEpoch.
     pub fn announce_current(&self, epoch: Epoch) -> Result<(), StorageError> {
         // Replace the file atomically, because a restart may still need its previous contents.

@@ -262,12 +262,7 @@ pub enum StorageError {
         next: Option<Zxid>,
     },
     /// Acknowledged transactions are gone from the end of the history.
-    #[error(
-        "{0}. A log file was removed, truncated or damaged: put it back, or restore a backup. If \
-         you have neither, start once with -Doxkeeper.acceptLostTail=true. The server then keeps \
-         all earlier transactions and loses the missing ones. Any remains of them are saved in a \
-         file named damaged.* in the log directory"
-    )]
+    #[error("{}. {}", .0, .0.advice())]
     LostTail(LostTail),
     /// One snapshot is not usable.
     #[error("{file}, byte {offset} (uncompressed): {problem}")]
@@ -294,8 +289,9 @@ pub enum StorageError {
     /// The logs have transactions, but there is no snapshot.
     #[error(
         "no valid snapshot found in {directory}, but {log} has transactions, so a snapshot is \
-         missing. Put it back, or restore a backup. Only if the directory comes from ZooKeeper \
-         3.4 and never had a snapshot, start once with snapshot.trust.empty=true in zoo.cfg"
+         missing. Put it back, or restore a backup. {REPLACE_MEMBER_DATA} Only if the directory \
+         comes from ZooKeeper 3.4 and never had a snapshot, start once with \
+         snapshot.trust.empty=true in zoo.cfg"
     )]
     NoSnapshot {
         /// The snapshot directory.

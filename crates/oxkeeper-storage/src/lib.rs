@@ -9,21 +9,26 @@
 //! | [`disk`], [`real_disk`], `mem_disk` | files and directories | 1 |
 //! | [`names`] | file names | 1 |
 //! | [`log_writer`], [`preallocation`], [`roll`] | appending, syncing, rolling | 2, 5 |
+//! | [`log_writer`], `closed_directory` | publishing snapshots and epochs; deleted files | 10.14 |
 //! | [`log_file`], [`log_reader`], `log_batch` | reading logs | 4 |
 //! | [`truncation`], `log_places` | TRUNC | 5.3 |
 //! | `installation` | a leader's snapshot replaces the history | 10.6 |
 //! | [`set_aside`] | keeping the history that a TRUNC or SNAP replaces | 10.9 |
 //! | [`identity`] | the ensemble that the directory belongs to | 10.10 |
-//! | [`acknowledged`], [`continuity`], [`pairing`] | detecting missing transactions | 10.4, 10.5, 10.13 |
+//! | [`acknowledged`], [`continuity`], [`pairing`] | the evidence of missing transactions | 10.4, 10.5, 10.13 |
 //! | [`log_range`] | old proposals for a DIFF | quorum-protocol 10.4 |
 //! | [`snapshot_writer`], [`snapshot_reader`], [`container`] | snapshots | 6 |
 //! | `decoded_ahead` | large snapshots, decoded on a thread | 6 |
 //! | [`epochs`] | acceptedEpoch, currentEpoch | 10.1 |
 //! | [`load`](mod@load), `replay` | start-up: newest valid snapshot, then the log | 7 |
-//! | [`lost_tail`], `tail` | acknowledged transactions that are gone | 7.1 |
+//! | [`verdict`] | whether a history is complete | 7.1 |
+//! | [`lost_tail`], `tail` | what a start does about missing transactions | 7.1 |
 //! | [`purge`](mod@purge), [`pinned_logs`] | removing old files | 11, 10.11 |
 //! | [`ballast`] | space that is held back for a full disk | 11 |
 //! | [`backup_timeline`] | remembering where the backup is | 10.12 |
+//!
+//! While a server runs, its [`TxnLog`] owns the directory. Only it can publish a snapshot or write
+//! an epoch, and it first restores a watermark that another program has deleted or replaced.
 //!
 //! This crate never retries a failed write or sync, never writes unless it is called, and leaves
 //! applying transactions to its caller.
@@ -38,6 +43,7 @@
 pub mod acknowledged;
 pub mod backup_timeline;
 pub mod ballast;
+mod closed_directory;
 pub mod container;
 pub mod continuity;
 mod decoded_ahead;
@@ -73,16 +79,18 @@ pub mod snapshot_writer;
 mod tail;
 mod text_file;
 pub mod truncation;
+pub mod verdict;
 
 pub use acknowledged::WatermarkSync;
+pub use closed_directory::ClosedDirectory;
 pub use container::Compression;
 pub use disk::{Dir, Disk, DiskError, DiskFile, Space, is_disk_full};
-pub use epochs::{EpochFiles, EpochPreparer};
+pub use epochs::EpochPreparer;
 pub use error::StorageError;
 pub use load::{Database, LoadOptions, Loaded, LoggedTxn, OnLostTail, load, load_until};
 pub use log_range::{LogSpan, diff_limit, read_range};
 pub use log_reader::{LogReader, LogRecord};
-pub use log_writer::{LogOptions, Synced, TxnLog};
+pub use log_writer::{FileState, Inventory, LogOptions, Synced, TxnLog};
 pub use lost_tail::LostTail;
 #[cfg(feature = "test-support")]
 pub use mem_disk::MemDisk;

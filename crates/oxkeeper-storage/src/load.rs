@@ -4,7 +4,7 @@ use bytes::Bytes;
 pub use oxkeeper_proto::snapshot::Database;
 use oxkeeper_proto::{Epoch, Zxid};
 
-use crate::acknowledged::{self, Found, Watermark, WatermarkWriter};
+use crate::acknowledged::{self, Found, WatermarkWriter};
 use crate::continuity::{PreviousZxids, SEAMS};
 use crate::disk::{Dir, Disk, DiskFile, ignore_missing, remove_durably, sync_both};
 use crate::epochs::current_epoch;
@@ -13,10 +13,11 @@ use crate::installation::{self, Installation};
 use crate::log_file::DEFAULT_RECORD_LIMIT;
 use crate::log_reader::LogReader;
 use crate::lost_tail::EndOfHistory;
+use crate::names;
 use crate::read_only_disk::ReadOnlyDisk;
 use crate::replay::{Replay, Until};
 use crate::snapshot_reader::{SnapshotInfo, looks_valid, read_snapshot, snapshot_files};
-use crate::{names, pairing};
+use crate::verdict::{Evidence, Verdict};
 
 /// Maximum number of snapshots that are tried, newest first.
 const SNAPSHOTS_TRIED: usize = 100;
@@ -107,7 +108,7 @@ pub struct Loaded<T> {
 ///
 /// Afterwards, everything that was loaded is durable, even if the previous process had not synced
 /// it. Temporary files, an unfinished snapshot installation and an empty or torn newest log are
-/// cleaned up. Ensemble members read their [epochs](crate::EpochFiles::load) next.
+/// cleaned up. Ensemble members read their [epochs](crate::ClosedDirectory::load_epochs) next.
 ///
 /// A gap in the middle of the history is an error. A detectable loss at its end is handled
 /// according to [`LoadOptions::on_lost_tail`].
@@ -126,11 +127,12 @@ pub fn load<D: Disk, T: Database>(
     let epoch = current_epoch(disk)?.unwrap_or(0);
     let mut base = find_base(disk, options, epoch, initialize, &mut make, &mut warnings)?;
     let mut unbounded = Until::new(Zxid(i64::MAX));
-    // This comes first, because the replay removes an outdated watermark.
-    let missing_logs = pairing::missing_logs(disk, options.record_limit)?;
-    let (mut replay, end) = base.replay(disk, options, epoch, &mut unbounded, &mut warnings)?;
-    let end = EndOfHistory { missing_logs, ..end };
-    let lost_tail = end.recover(&mut warnings)?;
+    let evidence = Evidence::read(disk, options.record_limit)?;
+    let (mut replay, end) = base.replay(disk, options, evidence, &mut unbounded, &mut warnings)?;
+    let lost_tail = match end.recover(&mut warnings)? {
+        Verdict::Lost { to, .. } if options.on_lost_tail == OnLostTail::Report => Some(to),
+        _ => None,
+    };
     Ok(Loaded {
         database: base.database,
         snapshot: base.snapshot,
@@ -160,68 +162,52 @@ pub fn load_until(
     until: &mut Until,
     database: impl Database,
 ) -> Result<(), StorageError> {
-    let epoch = current_epoch(disk)?.unwrap_or(0);
+    // A tool may name logs that were copied out of their directory, so the markers do not apply.
+    let evidence = Evidence::without_markers(disk)?;
     let skipped = skipped.iter().filter_map(|name| {
         let (zxid, path) = (names::snapshot_zxid(name)?, disk.path(Dir::Snapshots, name));
         Some(Skipped { zxid, path, why: "it was skipped".to_owned(), tried: false })
     });
     let mut base = try_snapshot(disk, options, snapshot, database)?;
     base.skipped = skipped.collect();
-    let (replay, end) = base.replay(disk, options, epoch, until, &mut Vec::new())?;
+    let (replay, end) = base.replay(disk, options, evidence, until, &mut Vec::new())?;
     if replay.stopped { Ok(()) } else { end.check() }
 }
 
-/// The contents of the files `acknowledged` and `seams`, if they are still valid.
-struct LogMetadata {
-    watermark: Option<Watermark>,
-    previous_zxids: PreviousZxids,
-}
-
-impl LogMetadata {
-    /// Reads the files `acknowledged` and `seams`. Removes them if another program used the
-    /// directory after Oxkeeper: it may have legitimately truncated the log or reused a log's name.
-    fn read<D: Disk>(
-        disk: &D,
-        epoch: Epoch,
-        warnings: &mut Vec<String>,
-    ) -> Result<Self, StorageError> {
-        let found = acknowledged::read(disk)?;
-        if let Found::Intact(_) = found {
-            // Sync the watermark before relying on it: the previous process may have skipped that.
-            disk.open(Dir::Logs, acknowledged::ACKNOWLEDGED)?.sync()?;
-        }
-        let watermark = match found {
-            Found::Intact(watermark) if epoch <= watermark.epoch => Some(watermark),
-            _ => None,
-        };
-        if found == Found::Damaged {
-            warnings.push(format!(
-                "{} is damaged, so this start cannot detect transactions that are missing from \
-                 the end of the log.",
-                disk.path(Dir::Logs, acknowledged::ACKNOWLEDGED)
-            ));
-        }
-        let previous_zxids = match PreviousZxids::read(disk)? {
-            Some(previous_zxids) if watermark.is_some() => Some(previous_zxids),
-            Some(_) => None,
-            None => {
-                warnings.push(format!(
-                    "{} is damaged. No data is lost, but while this server leads, members that \
-                     are far behind may be synchronized with a snapshot instead of the log.",
-                    disk.path(Dir::Logs, SEAMS)
-                ));
-                None
-            }
-        };
-        if previous_zxids.is_none() {
-            remove_durably(disk, Dir::Logs, SEAMS)?;
-        }
-        if watermark.is_none() && found != Found::Missing {
-            disk.remove(Dir::Logs, acknowledged::ACKNOWLEDGED)?;
-            disk.sync_dir(Dir::Logs)?;
-        }
-        Ok(LogMetadata { watermark, previous_zxids: previous_zxids.unwrap_or_default() })
+/// Reads the file `seams`. Removes it and `acknowledged` if another program used the directory
+/// after Oxkeeper: it may have legitimately truncated the log or reused a log's name.
+fn read_previous_zxids<D: Disk>(
+    disk: &D,
+    evidence: &Evidence,
+    warnings: &mut Vec<String>,
+) -> Result<PreviousZxids, StorageError> {
+    match evidence.watermark {
+        // Sync the watermark before relying on it: the previous process may have skipped that.
+        Found::Intact(_) => _ = disk.open(Dir::Logs, acknowledged::ACKNOWLEDGED)?.sync()?,
+        Found::Damaged => warnings.push(format!(
+            "{} is damaged, so this start cannot detect transactions that are missing from the \
+             end of the log.",
+            disk.path(Dir::Logs, acknowledged::ACKNOWLEDGED)
+        )),
+        Found::Missing => {}
     }
+    let is_valid = evidence.valid_watermark().is_some();
+    let previous_zxids = PreviousZxids::read(disk)?;
+    if previous_zxids.is_none() {
+        warnings.push(format!(
+            "{} is damaged. No data is lost, but while this server leads, members that are far \
+             behind may be synchronized with a snapshot instead of the log.",
+            disk.path(Dir::Logs, SEAMS)
+        ));
+    }
+    let previous_zxids = previous_zxids.filter(|_| is_valid);
+    if previous_zxids.is_none() {
+        remove_durably(disk, Dir::Logs, SEAMS)?;
+    }
+    if !is_valid && evidence.watermark != Found::Missing {
+        remove_durably(disk, Dir::Logs, acknowledged::ACKNOWLEDGED)?;
+    }
+    Ok(previous_zxids.unwrap_or_default())
 }
 
 /// Fails if a log is in the snapshot directory or vice versa, as after a change of the settings.
@@ -283,11 +269,11 @@ impl<T: Database> Base<T> {
         &mut self,
         disk: &'a D,
         options: &'a LoadOptions,
-        epoch: Epoch,
+        evidence: Evidence,
         until: &mut Until,
         warnings: &mut Vec<String>,
     ) -> Result<(Replay<'a>, EndOfHistory<'a, D>), StorageError> {
-        let LogMetadata { watermark, previous_zxids } = LogMetadata::read(disk, epoch, warnings)?;
+        let previous_zxids = read_previous_zxids(disk, &evidence, warnings)?;
         let skipped = self.skipped.iter().map(|skip| skip.zxid).collect();
         let mut replay = Replay::new(options, previous_zxids, self.zxid, skipped);
         let from = Zxid(self.zxid.0.saturating_add(1));
@@ -299,9 +285,8 @@ impl<T: Database> Base<T> {
             disk,
             options,
             reader,
-            watermark,
-            missing_logs: None,
-            epoch,
+            evidence,
+            has_snapshot: self.snapshot.is_some(),
             last: replay.last,
         };
         Ok((replay, end))

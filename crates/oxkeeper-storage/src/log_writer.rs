@@ -9,17 +9,24 @@
 //!
 //! Space is [preallocated](crate::preallocation) on another thread, so that a sync is one device
 //! write.
+//!
+//! The log also owns the other files of its directory. `files` writes them, and `inventory` checks
+//! that they are still there.
+
+mod files;
+mod inventory;
 
 use std::time::Duration;
 
+use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
-use oxkeeper_proto::{Epoch, Zxid};
 
+use self::files::{Files, newest_snapshot};
+pub use self::inventory::{FileState, Inventory};
 use crate::HistoryRelation;
-use crate::acknowledged::{self, Watermark, WatermarkWriter};
+use crate::acknowledged::WatermarkWriter;
 use crate::continuity::PreviousZxids;
-use crate::disk::{Dir, Disk, DiskError, DiskFile};
-use crate::epochs::current_epoch;
+use crate::disk::{Dir, Disk, DiskFile, Link};
 use crate::error::StorageError;
 use crate::installation::Installation;
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, RECORD_OVERHEAD, put_record};
@@ -30,6 +37,7 @@ use crate::preallocation::{OpenLog, Preallocation, Preallocator, SPARE};
 use crate::set_aside::{self, Cause, Place, Replacement};
 use crate::snapshot_writer::CompleteSnapshot;
 use crate::truncation::{self, Truncated};
+use crate::verdict::Evidence;
 
 /// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does
 /// not pin memory. Writing such a batch takes far longer than allocating it again.
@@ -66,15 +74,13 @@ pub struct Synced {
     pub took: Duration,
 }
 
-/// The log of one server process.
+/// The log of one server process, and the owner of its directory.
 pub struct TxnLog<D: Disk> {
     disk: D,
     options: LogOptions,
     file: Option<OpenLog<D::File>>,
     /// The zxid in the name of `file`.
     file_zxid: Zxid,
-    /// See [`TxnLog::keep_file_open`].
-    keeps_file: bool,
     places: LogPlaces,
     pairing: Pairing,
     preallocator: Preallocator<D>,
@@ -89,33 +95,38 @@ pub struct TxnLog<D: Disk> {
     synced: Zxid,
     watermark: WatermarkWriter<D>,
     previous_zxids: PreviousZxids,
+    /// The logs that `previous_zxids` does not list; see [`PreviousZxids::prune`].
+    unlisted: Vec<(Zxid, Zxid)>,
+    files: Files,
     /// The first failure. The disk's contents are unknown after it, so all later calls fail too.
     poisoned: Option<StorageError>,
 }
 
 impl<D: Disk> TxnLog<D> {
     /// Continues the history that ends at `last`. Call it after [`load`](crate::load::load) and, in
-    /// an ensemble, after loading the [epochs](crate::EpochFiles::load). It opens no log file yet.
+    /// an ensemble, after loading the [epochs](crate::ClosedDirectory::load_epochs). It opens no
+    /// log file yet.
     ///
     /// Durably raises the [watermark](crate::acknowledged) to `last`, because the server will vote
     /// with that zxid. `forceSync=no` skips this step, as older logs may never have been synced.
     pub fn open(disk: D, options: LogOptions, last: Zxid) -> Result<Self, StorageError> {
         let mut previous_zxids = PreviousZxids::read(&disk)?.unwrap_or_default();
-        previous_zxids.prune(&disk)?;
+        let files = Files { snapshot: newest_snapshot(&disk)?, ..Files::default() };
+        let unlisted = previous_zxids.prune(&disk, files.snapshot.unwrap_or_default())?;
         set_aside::remove_incomplete(&disk)?;
         let durable = if options.force_sync { last } else { Zxid::ZERO };
-        let watermark = WatermarkWriter::open(&disk, durable, current_epoch(&disk)?.unwrap_or(0))?;
-        let pairing = Pairing::open(&disk, last, options.record_limit)?;
+        let evidence = Evidence::read(&disk, options.record_limit)?;
+        let watermark = WatermarkWriter::open(&disk, durable, evidence.current_epoch)?;
+        let pairing = Pairing::open(&disk, &evidence, last)?;
         // Zeros only shorten syncs, so a log without syncs needs none.
         let zeros_kib = if options.force_sync { options.preallocate_kib } else { 0 };
         let zeros = u64::try_from(zeros_kib).unwrap_or(0).saturating_mul(1024);
-        Ok(TxnLog {
+        let mut log = TxnLog {
             preallocator: Preallocator::new(disk.clone(), zeros),
             disk,
             options,
             file: None,
             file_zxid: last,
-            keeps_file: false,
             places: LogPlaces::default(),
             pairing,
             batch: Vec::new(),
@@ -126,8 +137,12 @@ impl<D: Disk> TxnLog<D> {
             synced: last,
             watermark,
             previous_zxids,
+            unlisted,
+            files,
             poisoned: None,
-        })
+        };
+        log.files.has_unstable_ids = log.watermark_link() == Link::Replaced;
+        Ok(log)
     }
 
     /// The last zxid appended, durable or not.
@@ -164,7 +179,7 @@ impl<D: Disk> TxnLog<D> {
     pub fn can_prepare(&mut self, now: Duration) -> Result<bool, StorageError> {
         self.check_poison()?;
         self.preallocator.poll(self.file.as_mut()).map_err(|error| self.poison(error.into()))?;
-        let can_create = self.file.is_some() || !self.keeps_file;
+        let can_create = self.file.is_some() || !self.files.unusable.contains(&Dir::Logs);
         Ok(can_create && self.preallocator.is_due(self.file.as_ref(), now))
     }
 
@@ -215,7 +230,7 @@ impl<D: Disk> TxnLog<D> {
         let (records, bytes) = (self.batch_records, self.batch.len());
         let mut took = Duration::ZERO;
         if records > 0 {
-            took = self.write_batch().map_err(|error| self.poison(error.into()))?;
+            took = self.write_batch().map_err(|error| self.poison(error))?;
             self.forget_batch();
             self.synced = self.appended;
         }
@@ -229,7 +244,7 @@ impl<D: Disk> TxnLog<D> {
         Ok(self.preallocator.next_job(self.file.as_ref(), now))
     }
 
-    /// Syncs the queued records and closes the current file. The next record begins a new one.
+    /// Syncs the queued records, and then calls [`TxnLog::close_file`].
     pub fn roll(&mut self) -> Result<Synced, StorageError> {
         let synced = self.sync()?;
         self.close_file()?;
@@ -237,52 +252,21 @@ impl<D: Disk> TxnLog<D> {
     }
 
     /// Closes the current file. The queued records stay queued, and begin a new one.
+    ///
+    /// The file stays open if its directory cannot take a new one. It also stays open if it was
+    /// deleted or replaced, because a new log would spoil the files that an operator is restoring.
     pub fn close_file(&mut self) -> Result<(), StorageError> {
-        if self.keeps_file { Ok(()) } else { self.end_file() }
-    }
-
-    /// While `keeps` is set, a roll does not close the current file. Set it while the directory
-    /// cannot take a new file.
-    pub fn keep_file_open(&mut self, keeps: bool) {
-        self.keeps_file = keeps;
-    }
-
-    /// Whether the existing `logs`, which are named by their first zxids in ascending order, have
-    /// every synced transaction after `snapshot`. It cannot miss a log that Apache ZooKeeper wrote.
-    pub fn has_logs_after(&self, snapshot: Zxid, logs: &[Zxid]) -> bool {
-        self.synced <= snapshot || self.previous_zxids.is_complete(snapshot, self.synced, logs)
-    }
-
-    /// Continues in new files, after the files of the directories were deleted. The watermark comes
-    /// back first, so that a start reports the loss until a snapshot has replaced these files.
-    pub fn restore_files(&mut self) -> Result<(), StorageError> {
-        self.roll()?;
-        let Watermark { zxid, epoch, .. } = self.watermark.watermark();
-        // With `forceSync=no`, the watermark lags. The roll has made the log durable.
-        self.watermark = WatermarkWriter::open(&self.disk, zxid.max(self.synced), epoch)?;
-        // The spare file may have been replaced by a copy, which the next log would then not be.
-        self.preallocator.discard_spare();
-        self.pairing = Pairing::Lost;
-        Ok(self.pairing.pair(&self.disk, None)?)
-    }
-
-    /// Restores the files if the watermark is gone. Call it before writing currentEpoch or a
-    /// snapshot: a start that finds one without the watermark would take its history for complete.
-    pub fn restore_deleted_watermark(&mut self) -> Result<(), StorageError> {
-        if acknowledged::is_deleted(&self.disk) { self.restore_files() } else { Ok(()) }
-    }
-
-    /// Durably records that the transactions up to `lost` are missing, for the next start.
-    /// `current` is the server's currentEpoch, whose file may be missing too.
-    pub fn record_lost_tail(&mut self, lost: Zxid, current: Epoch) -> Result<(), StorageError> {
-        let Watermark { zxid, epoch, .. } = self.watermark.watermark();
-        self.watermark
-            .set(zxid.max(lost), epoch.max(current))
-            .map_err(|error| self.poison(error.into()))
+        if self.files.unusable.contains(&Dir::Logs) || self.log_link() != Link::Same {
+            return Ok(());
+        }
+        self.end_file()
     }
 
     fn end_file(&mut self) -> Result<(), StorageError> {
         self.preallocator.cancel(self.file.as_mut()).map_err(|error| self.poison(error.into()))?;
+        if self.log_link() == Link::Replaced {
+            self.files.replaced_until = Some(self.synced);
+        }
         if let Some(OpenLog { file, .. }) = self.file.take()
             && !self.options.force_sync
         {
@@ -290,19 +274,6 @@ impl<D: Disk> TxnLog<D> {
             file.sync().map_err(|error| self.poison(error.into()))?;
         }
         Ok(())
-    }
-
-    /// Syncs the log and resets the watermark for `epoch`. Nothing beyond the end of this log
-    /// counts as acknowledged afterwards.
-    pub(crate) fn enter_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
-        self.sync()?;
-        self.restore_deleted_watermark()?;
-        if self.pairing == Pairing::Lost {
-            self.pairing.pair(&self.disk, None).map_err(|error| self.poison(error.into()))?;
-        }
-        let known = self.watermark.watermark().zxid.min(self.synced);
-        let durable = if self.options.force_sync { self.synced } else { known };
-        self.watermark.set(durable, epoch).map_err(|error| self.poison(error.into()))
     }
 
     /// Performs a TRUNC: removes all records and snapshots after `zxid`. An uncommitted tail of the
@@ -317,10 +288,14 @@ impl<D: Disk> TxnLog<D> {
         relation: HistoryRelation,
     ) -> Result<Truncated, StorageError> {
         self.sync()?;
+        self.claim()?;
         match self.remove_after(zxid, relation) {
             Ok(truncated) => {
                 self.continue_after(truncated.last);
-                self.previous_zxids.prune(&self.disk).map_err(|error| self.poison(error))?;
+                self.files.snapshot = newest_snapshot(&self.disk).map_err(|it| self.poison(it))?;
+                self.unlisted.retain(|(first, _)| *first <= truncated.last);
+                self.previous_zxids.forget_after(truncated.last);
+                self.files.replaced_until = self.files.replaced_until.min(Some(truncated.last));
                 Ok(truncated)
             }
             Err(error @ StorageError::CannotTruncate { .. }) => Err(error),
@@ -365,10 +340,16 @@ impl<D: Disk> TxnLog<D> {
         relation: HistoryRelation,
     ) -> Result<String, StorageError> {
         self.check_poison()?;
+        self.claim()?;
+        self.restore_small_files()?;
         let differs =
             self.set_aside_for(&snapshot, relation).map_err(|error| self.poison(error))?;
-        let same = snapshot.zxid() == self.synced && self.batch.is_empty() && !differs;
-        let installed = if same { self.publish(snapshot) } else { self.replace_history(snapshot) };
+        let zxid = snapshot.zxid();
+        let same = zxid == self.synced && self.batch.is_empty() && !differs;
+        let installed =
+            if same { self.keep_history(snapshot) } else { self.replace_history(snapshot) };
+        self.files.snapshot = self.files.snapshot.filter(|_| same).max(Some(zxid));
+        self.files.replaced_until = None;
         installed.map_err(|error| self.poison(error))
     }
 
@@ -381,7 +362,7 @@ impl<D: Disk> TxnLog<D> {
     ) -> Result<bool, StorageError> {
         // Close the current log: `set_aside` may hard-link it, after which it must not change.
         self.end_file()?;
-        if self.pairing == Pairing::Moved {
+        if self.pairing == Pairing::Inherited {
             // Without its logs and without a marker, the directory would look like a new one.
             self.pairing.pair(&self.disk, None)?;
         }
@@ -395,7 +376,7 @@ impl<D: Disk> TxnLog<D> {
         Ok(set_aside::keep(&self.disk, &replacement)?.is_some_and(|entry| entry.needs_attention()))
     }
 
-    fn publish(&mut self, snapshot: CompleteSnapshot<D>) -> Result<String, StorageError> {
+    fn keep_history(&mut self, snapshot: CompleteSnapshot<D>) -> Result<String, StorageError> {
         let name = snapshot.publish()?;
         self.watermark.set(self.synced, self.watermark.watermark().epoch)?;
         Ok(name)
@@ -407,6 +388,7 @@ impl<D: Disk> TxnLog<D> {
         self.watermark.set(installation.zxid, self.watermark.watermark().epoch)?;
         installation.finish(&self.disk)?;
         self.previous_zxids = PreviousZxids::default();
+        self.unlisted.clear();
         self.places = LogPlaces::default();
         self.continue_after(installation.zxid);
         Ok(name)
@@ -437,7 +419,7 @@ impl<D: Disk> TxnLog<D> {
         error
     }
 
-    fn write_batch(&mut self) -> Result<Duration, DiskError> {
+    fn write_batch(&mut self) -> Result<Duration, StorageError> {
         let open = match self.file.take() {
             Some(open) => open,
             None => self.begin_file()?,
@@ -464,13 +446,18 @@ impl<D: Disk> TxnLog<D> {
         if self.options.force_sync {
             // The watermark must be written before any ACK is sent.
             self.watermark.advance(self.appended)?;
+            // If this log is deleted, the history ends with the previous log or with the snapshot.
+            // The watermark must reveal that after a power loss too, which costs one sync for each.
+            self.watermark.keep_above(Zxid(self.file_zxid.0 - 1))?;
+            self.watermark.keep_above(self.files.snapshot.unwrap_or_default())?;
         }
         Ok(took)
     }
 
     /// Renames the preallocated spare file to `log.<zxid>`. One directory sync persists both the
     /// rename and the log's entry in the file `seams`, before any of its records is acknowledged.
-    fn begin_file(&mut self) -> Result<OpenLog<D::File>, DiskError> {
+    fn begin_file(&mut self) -> Result<OpenLog<D::File>, StorageError> {
+        self.claim()?;
         self.pairing.pair(&self.disk, Some(self.batch_first))?;
         let mut open = self.preallocator.take_spare()?;
         self.previous_zxids.begin_file(&self.disk, self.batch_first, self.synced)?;
@@ -484,6 +471,8 @@ impl<D: Disk> TxnLog<D> {
             renamed => renamed?,
         }
         self.file_zxid = self.batch_first;
+        self.files.has_unstable_ids |=
+            Link::of(&self.disk, Dir::Logs, &name, &open.file) == Link::Replaced;
         self.disk.sync_dir(Dir::Logs)?;
         Ok(open)
     }

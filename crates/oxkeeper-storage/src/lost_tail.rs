@@ -1,19 +1,20 @@
-//! Detects and handles acknowledged transactions that are missing from the end of the log. Source:
-//! `docs/spec/storage-formats.md` 7.1.
+//! Handles and describes acknowledged transactions that are missing from the end of the log.
+//! Source: `docs/spec/storage-formats.md` 7.1.
 
 use std::fmt;
 
 use oxkeeper_proto::Zxid;
 
-use crate::acknowledged::{Watermark, WatermarkWriter};
+use crate::acknowledged::WatermarkWriter;
 use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::StorageError;
 use crate::load::{LoadOptions, OnLostTail};
 use crate::log_file::{BATCH_LIMIT, EndOfLog, RECORD_OVERHEAD};
 use crate::log_reader::{LogReader, sync_tail};
 use crate::names;
-use crate::pairing::{self, MissingLogs};
+use crate::pairing;
 use crate::tail::{self, StrandedRecords};
+use crate::verdict::{End, Evidence, MAY_BE_A_COPY, MissingLogs, Stranded, Verdict};
 
 /// Describes transactions that were written, but are missing from the end of the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,26 @@ pub struct LostTail {
     /// The last transaction that is known to have been written. If the whole log directory is
     /// missing, this is the highest possible zxid of the server's epoch.
     pub to: Zxid,
+}
+
+impl LostTail {
+    /// Names the likely causes, each with its remedy, for a server that cannot get the transactions
+    /// from a leader.
+    pub(crate) fn advice(&self) -> String {
+        let causes = match self.to.counter() {
+            Zxid::COUNTER_END => "If you have restored older files on purpose, or".to_owned(),
+            _ => format!(
+                "{MAY_BE_A_COPY}. Otherwise a log file was removed, truncated or damaged: put it \
+                 back, or restore a backup. If you"
+            ),
+        };
+        format!(
+            "{causes} have neither the logs nor a backup, start once with \
+             -Doxkeeper.acceptLostTail=true. The server then keeps all earlier transactions and \
+             loses the missing ones. Any remains of them are saved in a file named damaged.* in \
+             the log directory"
+        )
+    }
 }
 
 impl fmt::Display for LostTail {
@@ -58,77 +79,62 @@ pub(crate) struct EndOfHistory<'a, D: Disk> {
     pub disk: &'a D,
     pub options: &'a LoadOptions,
     pub reader: LogReader<D>,
-    /// The durable watermark. `None` if it is missing, damaged, or outdated by another program.
-    pub watermark: Option<Watermark>,
-    /// Set if the log directory is not the one that this server has last written.
-    pub missing_logs: Option<MissingLogs>,
-    /// currentEpoch.
-    pub epoch: u32,
+    /// The small files, as they were before the replay.
+    pub evidence: Evidence,
+    /// Whether the replay began with a snapshot.
+    pub has_snapshot: bool,
     /// Last zxid of the history.
     pub last: Zxid,
 }
 
 impl<D: Disk> EndOfHistory<'_, D> {
     /// Makes the end of the log durable, and handles lost transactions according to [`OnLostTail`].
-    /// Returns the highest lost zxid, but only under [`OnLostTail::Report`].
-    pub fn recover(&self, warnings: &mut Vec<String>) -> Result<Option<Zxid>, StorageError> {
-        let stranded = self.find_stranded()?;
-        let lost = self.lost_to(stranded.as_ref());
-        if let Some(to) = lost {
-            self.handle_loss(to, stranded.as_ref(), warnings)?;
+    /// Returns the verdict on the history as it was found.
+    pub fn recover(&self, warnings: &mut Vec<String>) -> Result<Verdict, StorageError> {
+        let (verdict, stranded) = self.judge()?;
+        let mut is_torn = stranded.is_some();
+        if let Verdict::Lost { to, logs } = verdict {
+            self.handle_loss(self.describe(to, logs, stranded.as_ref()), logs, warnings)?;
+            is_torn = false;
         }
         self.warn_of_unfinished(warnings);
-        self.make_durable(stranded.is_some() && lost.is_none())?;
+        self.make_durable(is_torn)?;
         self.remove_empty_newest(warnings)?;
-        Ok(lost.filter(|_| self.options.on_lost_tail == OnLostTail::Report))
+        Ok(verdict)
     }
 
     /// Fails if transactions are missing from the end of the log. Changes no file.
     pub fn check(&self) -> Result<(), StorageError> {
-        let stranded = self.find_stranded()?;
-        let Some(to) = self.lost_to(stranded.as_ref()) else { return Ok(()) };
-        Err(StorageError::LostTail(self.describe(to, stranded.as_ref())))
+        let (Verdict::Lost { to, logs }, stranded) = self.judge()? else { return Ok(()) };
+        Err(StorageError::LostTail(self.describe(to, logs, stranded.as_ref())))
     }
 
-    fn find_stranded(&self) -> Result<Option<StrandedRecords>, StorageError> {
-        let Some((name, end)) = self.reader.newest_end() else { return Ok(None) };
-        let file = self.disk.open(Dir::Logs, name)?;
-        tail::find_stranded(file, *end, self.last, self.options.record_limit)
-    }
-
-    /// Returns the highest zxid that was written but is now missing, or `None` if no loss is known.
-    fn lost_to(&self, stranded: Option<&StrandedRecords>) -> Option<Zxid> {
-        // An empty server may have zxid -1, which must not make a watermark of 0 look like a loss.
-        let last = self.last.max(Zxid::ZERO);
-        let acknowledged =
-            self.watermark.map(|watermark| watermark.zxid).filter(|zxid| last < *zxid);
-        let stranded =
-            stranded.filter(|stranded| acknowledged.is_some() || !self.is_torn(stranded));
-        let epoch_end = Zxid::new(self.epoch.max(last.epoch()), Zxid::COUNTER_END);
-        let unknown = self.missing_logs.map(|_| epoch_end);
-        acknowledged.max(stranded.map(|stranded| stranded.last)).max(unknown)
-    }
-
-    /// Whether the `stranded` records may belong to an unacknowledged batch that a power loss
-    /// interrupted. True if the watermark is valid and they end within one batch length of the
-    /// damage. The caller must check that the watermark is not above the last readable transaction.
-    fn is_torn(&self, stranded: &StrandedRecords) -> bool {
-        let batch = (BATCH_LIMIT + self.options.record_limit + RECORD_OVERHEAD) as u64;
-        let end = self.reader.newest_end().map_or(0, |(_, end)| *end);
-        self.watermark.is_some() && stranded.end - end <= batch
+    /// Returns the verdict, and any intact records after the end of the newest log.
+    fn judge(&self) -> Result<(Verdict, Option<StrandedRecords>), StorageError> {
+        let mut end = End { has_snapshot: self.has_snapshot, last: self.last, stranded: None };
+        let mut records = None;
+        if let Some((name, offset)) = self.reader.newest_end() {
+            let limit = self.options.record_limit;
+            let batch = (BATCH_LIMIT + limit + RECORD_OVERHEAD) as u64;
+            records =
+                tail::find_stranded(self.disk.open(Dir::Logs, name)?, *offset, self.last, limit)?;
+            end.stranded = records
+                .as_ref()
+                .map(|it| Stranded { last: it.last, is_within_batch: it.end - offset <= batch });
+        }
+        Ok((self.evidence.verdict(end), records))
     }
 
     fn handle_loss(
         &self,
-        to: Zxid,
-        stranded: Option<&StrandedRecords>,
+        lost: LostTail,
+        logs: Option<MissingLogs>,
         warnings: &mut Vec<String>,
     ) -> Result<(), StorageError> {
-        let lost = self.describe(to, stranded);
         match self.options.on_lost_tail {
             OnLostTail::Refuse => return Err(StorageError::LostTail(lost)),
             // A restart must detect the loss again until all missing transactions are back.
-            OnLostTail::Report => self.set_watermark(to)?,
+            OnLostTail::Report => self.set_watermark(lost.to)?,
             OnLostTail::Accept => {}
         }
         let aside = match self.reader.newest_end() {
@@ -141,7 +147,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
         });
         if self.options.on_lost_tail == OnLostTail::Accept {
             self.set_watermark(self.last)?;
-            if self.missing_logs.is_some() {
+            if logs.is_some() {
                 pairing::pair(self.disk, None)?;
             }
             warnings.push(format!(
@@ -150,11 +156,14 @@ impl<D: Disk> EndOfHistory<'_, D> {
                  the next start.{kept}"
             ));
         } else {
+            let copy = match lost.to.counter() {
+                Zxid::COUNTER_END => String::new(),
+                _ => format!(" {MAY_BE_A_COPY}."),
+            };
             warnings.push(format!(
-                "{lost}. This member gets the missing transactions from the leader, and does not \
-                 vote until then. If no member has them, for example because you restored an \
-                 older backup on all members, start each once with oxkeeper.acceptLostTail=true \
-                 to accept the loss.{kept}"
+                "{lost}.{copy} This member gets the missing transactions from the leader, and does \
+                 not vote until then. If no member has them, start each once with \
+                 oxkeeper.acceptLostTail=true to accept the loss.{kept}"
             ));
         }
         Ok(())
@@ -172,14 +181,19 @@ impl<D: Disk> EndOfHistory<'_, D> {
     }
 
     fn set_watermark(&self, zxid: Zxid) -> Result<(), StorageError> {
-        let mut writer = WatermarkWriter::open(self.disk, self.last, self.epoch)?;
-        Ok(writer.set(zxid, self.epoch)?)
+        let epoch = self.evidence.current_epoch;
+        Ok(WatermarkWriter::open(self.disk, self.last, epoch)?.set(zxid, epoch)?)
     }
 
-    fn describe(&self, to: Zxid, stranded: Option<&StrandedRecords>) -> LostTail {
+    fn describe(
+        &self,
+        to: Zxid,
+        logs: Option<MissingLogs>,
+        stranded: Option<&StrandedRecords>,
+    ) -> LostTail {
         let directory = (self.disk.path(Dir::Logs, ""), 0);
         if to.counter() == Zxid::COUNTER_END {
-            let cause = self.missing_logs.map_or(
+            let cause = logs.map_or(
                 "an earlier start has found that this server's transaction logs are gone",
                 MissingLogs::describe,
             );
@@ -213,10 +227,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
                 )
             }
             (None, None) if self.reader.newest_end().is_none() => "there is no log".to_owned(),
-            (None, None) => {
-                "no record follows, so the log was truncated or a newer log file is missing"
-                    .to_owned()
-            }
+            (None, None) => "no record follows".to_owned(),
         }
     }
 

@@ -299,6 +299,10 @@ impl DiskFile for MemFile {
         &self.path
     }
 
+    fn id(&self) -> Option<(u64, u64)> {
+        Some((0, self.inode as u64))
+    }
+
     fn len(&self) -> Result<u64, DiskError> {
         Ok(self.lock("read the length of")?.inodes[self.inode].visible.len() as u64)
     }

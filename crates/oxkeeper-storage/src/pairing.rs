@@ -12,18 +12,22 @@
 //!   crc32 <8 hex digits>
 //! ```
 //!
+//! The first log of each process begins a new generation. An older copy of the log directory, such
+//! as the files below a mount point, is thus told from the directory in use.
+//!
 //! `pair-data` counts only while it names the newest snapshot. After another release or a restore
 //! has written a snapshot, nothing shows that the logs are still needed.
 //! Source: `docs/spec/storage-formats.md` 10.13.
 
 use oxkeeper_proto::Zxid;
 
-use crate::acknowledged::{self, Found};
-use crate::disk::{Dir, Disk, DiskError, is_disk_full, remove_durably};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, is_disk_full, remove_durably};
 use crate::error::StorageError;
+use crate::log_file::{LogFile, Step};
 use crate::log_reader::{LogReader, log_files};
 use crate::names::snapshot_zxid;
 use crate::text_file::{self, Content};
+use crate::verdict::Evidence;
 
 /// Name of the marker in the snapshot directory.
 pub const DATA_MARKER: &str = "pair-data";
@@ -33,29 +37,8 @@ const TITLE: &str = "oxkeeper pair 1";
 /// Stands for the newest snapshot of a directory that has none.
 const NO_SNAPSHOT: &str = "none";
 
-/// The reason why the log directory lacks the history that the snapshot directory expects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MissingLogs {
-    /// The directory is empty.
-    Empty,
-    /// The server has written its logs elsewhere since it last used this directory.
-    Outdated,
-}
-
-impl MissingLogs {
-    /// Describes the directory, as a clause.
-    pub fn describe(self) -> &'static str {
-        match self {
-            MissingLogs::Empty => "this server had transaction logs, but the directory has none",
-            MissingLogs::Outdated => {
-                "this server has written newer transaction logs to another directory"
-            }
-        }
-    }
-}
-
 struct Marker {
-    /// Increases whenever the snapshot directory is paired with a log directory.
+    /// Increases whenever a process pairs the snapshot directory with a log directory.
     generation: u64,
     /// A directory of an older generation has this generation's logs if it has this transaction.
     /// `None` if those logs do not continue the older ones.
@@ -99,72 +82,133 @@ fn newest_snapshot<D: Disk>(disk: &D) -> Result<String, DiskError> {
     Ok(newest.map_or_else(|| NO_SNAPSHOT.to_owned(), |(_, name)| name))
 }
 
-/// Finds out whether logs are missing together with their directory. Changes no file.
-///
-/// Logs that an operator has moved are not missing, whether or not the other files moved too.
-pub fn missing_logs<D: Disk>(
-    disk: &D,
-    record_limit: usize,
-) -> Result<Option<MissingLogs>, StorageError> {
-    let Some(data) = Marker::of_data(disk)? else { return Ok(None) };
-    let has_logs = !log_files(disk)?.is_empty();
-    let Some(logs) = Marker::read(disk, Dir::Logs, LOG_MARKER)? else {
-        // A watermark proves nothing here. An earlier start may have left it below the mount point.
-        return Ok((!has_logs).then_some(MissingLogs::Empty));
-    };
-    if data.generation <= logs.generation {
-        let is_empty = !has_logs && !matches!(acknowledged::read(disk)?, Found::Intact(_));
-        return Ok(is_empty.then_some(MissingLogs::Empty));
+/// How the log directory relates to the snapshot directory, according to their markers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogDirectory {
+    /// The snapshot directory expects no logs: its marker is missing or has lapsed.
+    Unpaired,
+    /// The log directory has no marker. It is new, or the logs were moved without it.
+    Unmarked {
+        /// Whether a log has a transaction.
+        has_records: bool,
+    },
+    /// The log directory has the present generation.
+    Current {
+        /// Whether a log has a transaction.
+        has_records: bool,
+    },
+    /// The server has used another log directory since this one.
+    Older {
+        /// Whether the logs of that other directory were moved here.
+        has_later_records: bool,
+    },
+}
+
+impl LogDirectory {
+    /// Reads the markers. Changes no file.
+    pub(crate) fn read<D: Disk>(disk: &D, record_limit: usize) -> Result<Self, StorageError> {
+        let Some(data) = Marker::of_data(disk)? else { return Ok(LogDirectory::Unpaired) };
+        Ok(match Marker::read(disk, Dir::Logs, LOG_MARKER)? {
+            None => LogDirectory::Unmarked { has_records: has_records(disk, record_limit)? },
+            Some(logs) if data.generation <= logs.generation => {
+                LogDirectory::Current { has_records: has_records(disk, record_limit)? }
+            }
+            Some(_) => {
+                let has_record_from = |zxid| -> Result<bool, StorageError> {
+                    Ok(LogReader::new(disk.clone(), zxid, record_limit)?.next_record()?.is_some())
+                };
+                let has_later_records = data.reaches.map_or(Ok(false), has_record_from)?;
+                LogDirectory::Older { has_later_records }
+            }
+        })
     }
-    let were_moved_back = match data.reaches {
-        Some(zxid) => LogReader::new(disk.clone(), zxid, record_limit)?.next_record()?.is_some(),
-        None => false,
-    };
-    Ok((!were_moved_back).then_some(MissingLogs::Outdated))
+}
+
+/// Whether any log has a record. A damaged one counts, because the replay reports it if it matters.
+fn has_records<D: Disk>(disk: &D, record_limit: usize) -> Result<bool, StorageError> {
+    for (_, name) in log_files(disk)?.iter().rev() {
+        let file = disk.open(Dir::Logs, name)?;
+        if file.is_empty()? {
+            continue;
+        }
+        let is_blank = LogFile::new(file, true, record_limit)
+            .and_then(|mut log| log.step().map(|step| matches!(step, Step::End(_))));
+        match is_blank {
+            Ok(true) => {}
+            Ok(false) | Err(StorageError::Log { .. }) => return Ok(true),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(false)
 }
 
 /// How the directories of an open log relate to each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pairing {
-    /// The markers match.
+    /// This process has written the markers.
     Paired,
     /// The snapshot directory expects no logs yet.
     Unmarked,
-    /// The logs were moved here. Until one is written, their previous directory is just as good.
-    Moved,
+    /// An earlier process has written the markers. The logs may have been copied here since, and
+    /// until the next one is written, their previous directory is just as good.
+    Inherited,
     /// The logs are missing. Until the history is replaced, the right volume may still return.
     Lost,
 }
 
 impl Pairing {
-    /// Reads the markers. Existing logs up to `last` are paired at once if no marker protects them.
-    pub fn open<D: Disk>(disk: &D, last: Zxid, record_limit: usize) -> Result<Self, StorageError> {
-        let Some(data) = Marker::of_data(disk)? else {
-            let mut pairing = Pairing::Unmarked;
-            if !log_files(disk)?.is_empty() {
-                pairing.pair(disk, Some(last))?;
-            }
-            return Ok(pairing);
-        };
-        let logs = Marker::read(disk, Dir::Logs, LOG_MARKER)?;
-        Ok(if missing_logs(disk, record_limit)?.is_some() {
-            Pairing::Lost
-        } else if !disk.one_directory() && logs.is_some_and(|it| it.generation == data.generation) {
-            Pairing::Paired
-        } else {
-            Pairing::Moved
-        })
+    /// Existing logs up to `last` are paired at once if no marker protects them.
+    pub fn open<D: Disk>(disk: &D, evidence: &Evidence, last: Zxid) -> Result<Self, StorageError> {
+        if evidence.missing_logs().is_some() {
+            return Ok(Pairing::Lost);
+        }
+        if evidence.logs != LogDirectory::Unpaired {
+            return Ok(Pairing::Inherited);
+        }
+        let mut pairing = Pairing::Unmarked;
+        if !log_files(disk)?.is_empty() {
+            pairing.pair(disk, Some(last))?;
+        }
+        Ok(pairing)
+    }
+
+    /// Writes the markers again if [`DATA_MARKER`] was deleted, or has lapsed because its snapshot
+    /// was. The history ends at `last`.
+    pub fn renew<D: Disk>(&mut self, disk: &D, last: Zxid) -> Result<(), DiskError> {
+        let is_expected = matches!(self, Pairing::Paired | Pairing::Inherited);
+        if is_expected && !disk.one_directory() && Marker::of_data(disk)?.is_none() {
+            *self = Pairing::Unmarked;
+            self.pair(disk, Some(last))?;
+        }
+        Ok(())
     }
 
     /// Pairs the directories unless they are paired. `reaches` is a transaction that no earlier
     /// directory can have, or else the last one.
     pub fn pair<D: Disk>(&mut self, disk: &D, reaches: Option<Zxid>) -> Result<(), DiskError> {
-        let reaches = if *self == Pairing::Lost { None } else { reaches };
-        if *self != Pairing::Paired && pair(disk, reaches)? {
+        // The log must not depend on the other volume. A later log or snapshot pairs them.
+        if *self == Pairing::Paired || disk.check_access(Dir::Snapshots).is_err() {
+            return Ok(());
+        }
+        let reaches = match *self {
+            Pairing::Lost => None,
+            Pairing::Inherited if has_replaced_history(disk)? => None,
+            _ => reaches,
+        };
+        if pair(disk, reaches)? {
             *self = Pairing::Paired;
         }
         Ok(())
     }
+}
+
+/// Whether the log directory is the one in which a new history has replaced an earlier one. The
+/// earlier directory may use the same zxids, so no transaction can show that it is up to date.
+fn has_replaced_history<D: Disk>(disk: &D) -> Result<bool, DiskError> {
+    let data = Marker::read(disk, Dir::Snapshots, DATA_MARKER)?;
+    let both = data.zip(Marker::read(disk, Dir::Logs, LOG_MARKER)?);
+    Ok(both
+        .is_some_and(|(data, logs)| data.reaches.is_none() && data.generation <= logs.generation))
 }
 
 /// Durably makes the present log directory the partner of the snapshot directory. Returns false if

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::direct_file::BLOCK;
-use crate::disk::{Dir, Disk, DiskError, DiskFile};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, Link};
 use crate::log_file::HEADER;
 
 /// Temporary name of the next log file, until its first record is written.
@@ -228,15 +228,14 @@ impl<D: Disk> Preallocator<D> {
         Ok(())
     }
 
-    /// Forgets the spare file, so that the next log creates it again. No job may be running.
-    pub fn discard_spare(&mut self) {
-        self.spare = None;
-    }
-
-    /// Returns the file [`SPARE`], and creates it if no job has.
+    /// Returns the file [`SPARE`]. Creates it if no job has, or if it was deleted or replaced
+    /// since.
     pub fn take_spare(&mut self) -> Result<OpenLog<D::File>, DiskError> {
         self.cancel(None)?;
-        self.spare.take().map_or_else(|| create_spare(&self.disk, self.spare_len()), Ok)
+        let is_there =
+            |it: &OpenLog<_>| Link::of(&self.disk, Dir::Logs, SPARE, &*it.file) == Link::Same;
+        let spare = self.spare.take().filter(is_there);
+        spare.map_or_else(|| create_spare(&self.disk, self.spare_len()), Ok)
     }
 }
 

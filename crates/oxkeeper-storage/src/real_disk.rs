@@ -448,6 +448,10 @@ impl DiskFile for RealFile {
         &self.path
     }
 
+    fn id(&self) -> Option<(u64, u64)> {
+        self.file.metadata().ok().map(|found| (found.dev(), found.ino()))
+    }
+
     fn len(&self) -> Result<u64, DiskError> {
         self.file.metadata().map(|found| found.len()).map_err(self.failed("read the length of"))
     }

@@ -21,7 +21,8 @@ pub struct RollSettings {
     /// `snapCount`. It is raised to at least 2.
     pub snap_count: i64,
     /// Whether a snapshot waits until the log has grown by about half of the last one, so that the
-    /// disk's work follows the writes. True unless the user has set `snapCount`.
+    /// disk's work follows the writes. True if autopurge is on and the user has not set
+    /// `snapCount`.
     pub follows_tree: bool,
     /// `snapSizeLimitInKb`.
     pub snap_size_kib: i64,
@@ -51,8 +52,8 @@ fn bytes_of(kib: i64) -> Option<u64> {
 
 impl RollPolicy {
     /// Creates a policy for a directory whose newest snapshot has `snapshot_bytes` without
-    /// compression, and is followed by `log_bytes` of records. `random` is any random number.
-    pub fn new(settings: RollSettings, snapshot_bytes: u64, log_bytes: u64, random: u64) -> Self {
+    /// compression. `random` is any random number.
+    pub fn new(settings: RollSettings, snapshot_bytes: u64, random: u64) -> Self {
         let mut policy = RollPolicy {
             settings,
             records: 0,
@@ -62,10 +63,6 @@ impl RollPolicy {
             byte_limit: 0,
         };
         policy.rolled(snapshot_bytes, random);
-        if settings.follows_tree {
-            // Otherwise a large tree would get no snapshot if its server restarts often.
-            policy.bytes = log_bytes;
-        }
         policy
     }
 
@@ -132,8 +129,7 @@ mod tests {
     /// The fewest and the most records of `len` bytes that follow a snapshot of `tree` bytes.
     fn range(settings: RollSettings, tree: u64, len: usize) -> [u64; 2] {
         let len = len - crate::log_file::RECORD_OVERHEAD;
-        [0, u64::MAX]
-            .map(|random| appends_until_roll(RollPolicy::new(settings, tree, 0, random), len))
+        [0, u64::MAX].map(|random| appends_until_roll(RollPolicy::new(settings, tree, random), len))
     }
 
     #[test]
@@ -170,15 +166,8 @@ mod tests {
     }
 
     #[test]
-    fn the_log_before_a_restart_counts_from_the_next_record_on() {
-        let policy = RollPolicy::new(DEFAULT, 300 * MIB, 200 * MIB, 0);
-        assert_eq!(policy.decide(0), Roll::No);
-        assert_eq!(appends_until_roll(policy, 100), 1);
-    }
-
-    #[test]
     fn a_large_file_rolls_without_a_snapshot() {
-        let policy = RollPolicy::new(RollSettings { log_size_kib: 1, ..DEFAULT }, 0, 0, 0);
+        let policy = RollPolicy::new(RollSettings { log_size_kib: 1, ..DEFAULT }, 0, 0);
         assert_eq!(policy.decide(1024), Roll::No);
         assert_eq!(policy.decide(1025), Roll::Log);
     }

@@ -6,7 +6,7 @@ use simd_adler32::Adler32;
 
 use crate::container::{Compression, Compressor};
 use crate::direct_file::MAX_WRITE;
-use crate::disk::{Dir, Disk, DiskError, DiskFile};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, Link};
 use crate::error::StorageError;
 use crate::names;
 use crate::snapshot_reader::SnapshotDigest;
@@ -33,7 +33,7 @@ pub struct Sections {
 }
 
 /// Writes a snapshot under a temporary name, and renames it once it is complete and durable.
-/// Dropping the writer before [`SnapshotWriter::finish`] removes the file.
+/// Dropping the writer before [`SnapshotWriter::complete`] removes the file.
 pub struct SnapshotWriter<D: Disk> {
     disk: D,
     zxid: Zxid,
@@ -118,7 +118,9 @@ impl<D: Disk> SnapshotWriter<D> {
         self.written
     }
 
-    /// Completes and publishes the snapshot, and returns its name.
+    /// Completes and publishes the snapshot, and returns its name. Tests use it to make a
+    /// directory.
+    #[cfg(feature = "test-support")]
     pub fn finish(self, sections: &Sections) -> Result<String, StorageError> {
         self.complete(sections)?.publish()
     }
@@ -208,7 +210,7 @@ impl<D: Disk> std::fmt::Debug for CompleteSnapshot<D> {
 impl<D: Disk> CompleteSnapshot<D> {
     /// Gives the snapshot its final name, and returns that name. The log must already hold every
     /// transaction that the snapshot may contain, including transactions after the snapshot's zxid.
-    pub fn publish(mut self) -> Result<String, StorageError> {
+    pub(crate) fn publish(mut self) -> Result<String, StorageError> {
         self.0.publish().map_err(StorageError::SnapshotWrite)
     }
 
@@ -225,6 +227,23 @@ impl<D: Disk> CompleteSnapshot<D> {
     /// Returns the file name that is used until the snapshot is published.
     pub(crate) fn temporary_name(&self) -> &str {
         &self.0.temporary
+    }
+
+    /// Whether the file is still there under its temporary name. A move to another disk can leave
+    /// a partial copy in its place.
+    pub fn is_in_place(&self) -> bool {
+        let SnapshotWriter { disk, temporary, written, file: Some(file), .. } = &self.0 else {
+            return false;
+        };
+        match Link::of(disk, Dir::Snapshots, temporary, file) {
+            Link::Same => true,
+            Link::Missing => false,
+            // On a volume without stable inode numbers, this is the file itself.
+            Link::Replaced => {
+                let len = disk.open(Dir::Snapshots, temporary).and_then(|copy| copy.len());
+                len.is_ok_and(|len| len == *written)
+            }
+        }
     }
 
     /// Returns a value that distinguishes this snapshot from others with the same name.

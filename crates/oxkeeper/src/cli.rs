@@ -20,8 +20,8 @@ use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start,
 use self::overview::Listing;
 use crate::{
     backup, bundle, certs, check, console, context, digest, ensemble, errors, events, init, lock,
-    locks, log, members, migrate, recover, reload, server_cmd, sessions, settings, shell, sizes,
-    snapshot, status, test_server, top, version,
+    locks, log, members, migrate, recover, reload, save, server_cmd, sessions, settings, shell,
+    sizes, snapshot, status, test_server, top, version,
 };
 
 /// Help is wrapped to the terminal, but at no more than this many columns.
@@ -79,6 +79,7 @@ enum Command {
     Sizes(sizes::SizesArgs),
     Recover(recover::RecoverArgs),
     Reload(reload::ReloadArgs),
+    Save(save::SaveArgs),
     Backup(backup::BackupArgs),
     Init(Box<init::InitArgs>),
     Check(check::CheckArgs),
@@ -217,6 +218,7 @@ fn run(command: Command) -> ExitCode {
         Command::Sizes(args) => return exit(sizes::run(&args)),
         Command::Recover(args) => return exit(recover::run(&args)),
         Command::Reload(args) => reload::run(&args),
+        Command::Save(args) => save::run(&args),
         Command::Backup(args) => return verdict(backup::run(&args)),
         Command::Check(args) => return exit(check::run(&args)),
         Command::CheckConfig(args) => return exit(check::config_only(args)),

@@ -44,6 +44,7 @@ mod members;
 mod migrate;
 mod recover;
 mod reload;
+mod save;
 mod server_cmd;
 mod sessions;
 mod settings;

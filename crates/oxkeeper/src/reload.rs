@@ -28,16 +28,34 @@ Examples:
   oxkeeper reload
   oxkeeper reload /etc/oxkeeper/zoo.cfg -o json";
 
-/// Apply changed settings to a server without a restart
+/// Selects one of the servers of this host.
 #[derive(Args, Debug)]
-#[command(after_help = AFTER_HELP)]
-pub struct ReloadArgs {
+pub struct LocalServer {
     /// The zoo.cfg that the server was started with, if this host runs several servers
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
     /// Select the server by its process id
     #[arg(long, value_name = "PID", conflicts_with = "file")]
     pid: Option<u32>,
+}
+
+impl LocalServer {
+    /// Returns the server that the arguments select.
+    pub fn target(&self) -> Target<'_> {
+        match (&self.file, self.pid) {
+            (Some(file), _) => Target::File(file),
+            (None, Some(pid)) => Target::Pid(pid),
+            (None, None) => Target::Only,
+        }
+    }
+}
+
+/// Apply changed settings to a server without a restart
+#[derive(Args, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub struct ReloadArgs {
+    #[command(flatten)]
+    server: LocalServer,
     /// Only reopen the audit file, and leave the settings as they are
     #[arg(long)]
     audit_only: bool,
@@ -50,14 +68,9 @@ pub struct ReloadArgs {
 
 /// Runs `oxkeeper reload`.
 pub fn run(args: &ReloadArgs) -> Result<(), Failure> {
-    let target = match (&args.file, args.pid) {
-        (Some(file), _) => Target::File(file),
-        (None, Some(pid)) => Target::Pid(pid),
-        (None, None) => Target::Only,
-    };
     let mut request = Request::default();
     request.audit_only = args.audit_only;
-    let outcome = block_on(reload(target, request, args.timeout))??;
+    let outcome = block_on(reload(args.server.target(), request, args.timeout))??;
     if args.output.is_json() {
         output::print(&output::json(&outcome));
     } else {

@@ -14,7 +14,8 @@ use oxkeeper_data_files::log;
 use oxkeeper_data_files::progress::NoProgress;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
-use oxkeeper_storage::{MAX_RECORD_BYTES, ReadOnlyDisk, pairing};
+use oxkeeper_storage::verdict::{End, Evidence, MAY_BE_A_COPY, MissingLogs, Verdict};
+use oxkeeper_storage::{MAX_RECORD_BYTES, ReadOnlyDisk};
 
 use crate::Finding;
 use crate::text::quote;
@@ -58,7 +59,7 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
             return Err(unreadable(format!("cannot list {}: {error}", directory.display())));
         }
     }
-    let acknowledged = log::last_acknowledged(snapshot_dir, log_dir);
+    let evidence = evidence(config);
     let snapshot = files::newest(Kind::Snapshot, snapshot_dir).ok();
     let snapshot = snapshot.and_then(|path| Kind::Snapshot.zxid(&path));
     let logs: Vec<PathBuf> = match log_dir.is_dir() {
@@ -106,41 +107,46 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
              may not have written a snapshot, set snapshot.trust.empty=true for the first start",
         ));
     }
-    let loss = missing_logs(config).or_else(|| lost_tail(config, last, acknowledged));
-    loss.and_then(|what| judge_loss(config, what)).map_or(Ok(logs.len() - first), Err)
-}
-
-/// Describes a log directory that is not the one which the server has written.
-fn missing_logs(config: &ServerConfig) -> Option<String> {
-    let (data, log_dir) = (&config.data, config.data.txn_log_dir());
-    // A start creates a missing directory, and then finds it empty.
-    let existing = if log_dir.is_dir() { &data.log_dir } else { &data.data_dir };
-    let disk = ReadOnlyDisk::open(&data.data_dir, existing).ok()?;
-    let missing = pairing::missing_logs(&disk, MAX_RECORD_BYTES).ok()??;
-    Some(format!("{}: {}", log_dir.display(), missing.describe()))
-}
-
-/// Describes transactions that the server has acknowledged after `last`, where its files end.
-fn lost_tail(
-    config: &ServerConfig,
-    last: Option<Zxid>,
-    acknowledged: Option<Zxid>,
-) -> Option<String> {
     let last = last.unwrap_or(Zxid::ZERO);
-    let acknowledged = acknowledged.filter(|zxid| last < *zxid)?;
-    let extent = match acknowledged.counter() {
-        Zxid::COUNTER_END => "in another log directory".to_owned(),
-        _ => format!("up to {acknowledged}"),
+    let end = End { has_snapshot: snapshot.is_some(), last, stranded: None };
+    let loss = match evidence.map(|it| it.verdict(end)) {
+        Some(Verdict::Lost { to, logs }) => judge_loss(config, last, to, logs),
+        _ => None,
     };
-    Some(format!(
-        "the server has acknowledged transactions {extent}, but its snapshots and the logs in {} \
-         end at {last}",
-        config.data.txn_log_dir().display()
-    ))
+    loss.map_or(Ok(logs.len() - first), Err)
 }
 
-/// Says what the next start does about the loss that `what` describes.
-fn judge_loss(config: &ServerConfig, what: String) -> Option<Finding> {
+/// Reads the small files that show how far the history once reached.
+fn evidence(config: &ServerConfig) -> Option<Evidence> {
+    let data = &config.data;
+    // A start creates a missing directory, and then finds none of these files in it.
+    let data_dir = if data.snapshot_dir().is_dir() { &data.data_dir } else { &data.log_dir };
+    let log_dir = if data.txn_log_dir().is_dir() { &data.log_dir } else { &data.data_dir };
+    Evidence::read(&ReadOnlyDisk::open(data_dir, log_dir).ok()?, MAX_RECORD_BYTES).ok()
+}
+
+/// Says what the next start does about a history that ends at `last`, but once reached `to`.
+fn judge_loss(
+    config: &ServerConfig,
+    last: Zxid,
+    to: Zxid,
+    logs: Option<MissingLogs>,
+) -> Option<Finding> {
+    let log_dir = config.data.txn_log_dir();
+    let log_dir = log_dir.display();
+    let short = |extent: &str| {
+        format!(
+            "the server has acknowledged transactions {extent}, but its snapshots and the logs in \
+             {log_dir} end at {last}"
+        )
+    };
+    let (what, check) = match logs {
+        Some(logs) => (format!("{log_dir}: {}", logs.describe()), "check".to_owned()),
+        None if to.counter() == Zxid::COUNTER_END => {
+            (short("in another log directory"), "check".to_owned())
+        }
+        None => (short(&format!("up to {to}")), format!("{MAY_BE_A_COPY}. Otherwise check")),
+    };
     Some(match &config.quorum {
         // With syncEnabled=false, an observer keeps its transactions in memory only.
         Some(quorum) if !quorum.observers.sync_enabled => return None,
@@ -153,14 +159,18 @@ fn judge_loss(config: &ServerConfig, what: String) -> Option<Finding> {
         Some(_) => Finding::warning(
             OF,
             what,
-            "check dataDir and dataLogDir. This member gets the missing transactions from the \
-             leader, and does not vote until then",
+            format!(
+                "{check} dataDir and dataLogDir. This member gets the missing transactions from \
+                 the leader, and does not vote until then"
+            ),
         ),
         None => Finding::problem(
             OF,
             format!("{what}, so it refuses to start"),
-            "check dataDir and dataLogDir, or restore the missing files. To accept the loss, start \
-             the server once with oxkeeper.acceptLostTail=true",
+            format!(
+                "{check} dataDir and dataLogDir, or restore the missing files. To accept the loss, \
+                 start the server once with oxkeeper.acceptLostTail=true"
+            ),
         ),
     })
 }

@@ -1,11 +1,29 @@
 //! Findings from the current metrics of one server.
 
 use oxkeeper_host::units::plain_count;
+use oxkeeper_storage::verdict::MAY_BE_A_COPY;
 
 use super::SEE_DIGESTS;
 use crate::ensemble::Server;
 use crate::problem::thresholds::{CERTIFICATE_DAYS, DESCRIPTORS_PERCENT};
 use crate::problem::{Kind, Problem};
+
+/// Reports a member whose log ends before the transactions that it has acknowledged.
+pub(super) fn lost_tail(server: &Server) -> Option<Problem> {
+    let is_counted = server.metrics.count("lost_tail").is_some_and(|count| count > 0);
+    (is_counted || server.report.as_ref().is_some_and(|report| report.lost_tail)).then(|| {
+        let advice = match server.evidence().is_some_and(|it| it.log_directory_missing) {
+            true => "Its dataLogDir is empty or out of date. Check that its volume is mounted"
+                .to_owned(),
+            false => format!("{MAY_BE_A_COPY}. Otherwise check its disk"),
+        };
+        let text = format!(
+            "acknowledged transactions are missing from the end of its log, so it cannot vote \
+             until it has synchronized with a leader. {advice}"
+        );
+        Problem::of(server, Kind::LostTail, text)
+    })
+}
 
 pub(super) fn problems(server: &Server) -> Vec<Problem> {
     let metrics = &server.metrics;
@@ -22,14 +40,6 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
         );
     }
     let report = server.report.as_ref();
-    if count("lost_tail").is_some() || report.is_some_and(|report| report.lost_tail) {
-        add(
-            Kind::LostTail,
-            "acknowledged transactions are missing from the end of its log. It cannot vote until \
-             it has synchronized with a leader. Check its disk"
-                .to_owned(),
-        );
-    }
     // Apache's servers also count some when they join under writes, and never forget them.
     // The mismatches of a server that gives a report are described by `identity::digests`.
     let is_unreported = server.is_ours() && report.is_none();

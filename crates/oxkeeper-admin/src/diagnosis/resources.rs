@@ -17,6 +17,10 @@ use crate::report::Usage;
 /// will delete them again.
 const SAVED_AGAIN_MS: u64 = 24 * 60 * 60 * 1000;
 
+/// The server cannot tell an accident from a restore, so the operator must choose.
+const SAVE_OR_RESTART: &str = "Keep it running, and run `oxkeeper save` on its host. If you are \
+                               restoring files or have mounted a volume late, restart it instead";
+
 /// Reports memory and disks that are nearly full, a disk that does not answer, and deleted files.
 pub(super) fn problems(server: &Server) -> Vec<Problem> {
     let mut found = Vec::from_iter(stalled_disk(server));
@@ -39,26 +43,27 @@ fn data_files(server: &Server) -> Option<Problem> {
     let Some(reason) = evidence.data_files else {
         let age_ms = evidence.data_files_saved_again_ms.filter(|ms| *ms < SAVED_AGAIN_MS)?;
         let text = format!(
-            "its data files were deleted, and it saved its data again {} ago. Find the program \
-             that deletes files in dataDir or dataLogDir",
+            "its data files were deleted or replaced, and have been complete again for {}. Find \
+             the program that changes files in dataDir or dataLogDir",
             duration(age_ms)
         );
         return Some(Problem::of(server, Kind::DataFilesMissing, text).rated(Severity::Warning));
     };
     let (cause, remedy) = match reason {
-        DataFiles::Deleted => ("its data files were deleted", "It is saving its data again"),
+        DataFiles::Deleted => ("its data files were deleted", SAVE_OR_RESTART),
+        DataFiles::Replaced => ("its data files were moved or replaced", SAVE_OR_RESTART),
         DataFiles::MissingDirectory => (
             "a version-2 directory of its dataDir or dataLogDir is missing",
-            "Mount its volume or create the directory, and it saves its data there",
+            "Keep it running. Mount its volume again or create the directory. If this finding \
+             stays, run `oxkeeper save` on its host",
         ),
         DataFiles::NoAccess => (
             "it may not write its dataDir or dataLogDir, or read a file there",
-            "Correct the owner, the permissions or the mount",
+            "Keep it running. Correct the owner, the permissions or the mount",
         ),
-        _ => ("it cannot use its data files", "Its log names the cause"),
+        _ => ("it cannot use its data files", "Keep it running. Its log names the cause"),
     };
-    let text =
-        format!("{cause}, so a restart would fail or lose its data. Keep it running. {remedy}");
+    let text = format!("{cause}, so a restart would fail or lose its data. {remedy}");
     Some(Problem::of(server, Kind::DataFilesMissing, text))
 }
 

@@ -12,6 +12,9 @@ use oxkeeper_storage::{LoadOptions, OnLostTail, ReadOnlyDisk, StorageError, name
 
 use crate::Error;
 
+/// The number of znodes in an empty tree, as Apache ZooKeeper counts them.
+const BUILT_IN_ZNODES: u64 = 5;
+
 /// Reads the directories of `config`, and refuses those that are empty or damaged.
 ///
 /// The tree is not built while the server runs: in a container, a second tree could exceed the
@@ -30,7 +33,8 @@ pub fn read_history(config: &ServerConfig, is_running: bool) -> Result<History, 
     }
     let history = load(config, &data.data_dir, &data.log_dir, !is_running)
         .map_err(|error| damaged(&shown, &error))?;
-    if history.last_zxid <= Zxid::ZERO {
+    // A restored snapshot can have znodes under the name of zxid 0.
+    if history.last_zxid <= Zxid::ZERO && history.znodes <= Some(BUILT_IN_ZNODES) {
         return Err(empty());
     }
     Ok(history)

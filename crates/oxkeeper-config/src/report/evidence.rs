@@ -31,7 +31,11 @@ pub struct Evidence {
     /// Why the next start would not find the server's data. The key is absent if it would.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_files: Option<DataFiles>,
-    /// The time since the server last saved its data again, because its files had been deleted.
+    /// True if the start has found the log directory empty or out of date, until a leader has
+    /// synchronized the member. The key is absent otherwise.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub log_directory_missing: bool,
+    /// The time since deleted or replaced files last became complete again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_files_saved_again_ms: Option<u64>,
     /// The new epochs that this voter entered after it had lost its leader or its quorum without
@@ -123,12 +127,15 @@ pub struct Wait {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum DataFiles {
-    /// Files were deleted, and the server is saving its data again.
+    /// Files were deleted.
     Deleted,
     /// A `version-2` directory does not exist.
     MissingDirectory,
     /// The server may not write a directory, or may not read one of its files.
     NoAccess,
+    /// Other files have taken the place of the server's, as after a move, a restore or a late
+    /// mount.
+    Replaced,
     /// A reason that only a later release knows.
     #[serde(other)]
     Other,

@@ -9,7 +9,7 @@ use oxkeeper_state::{Options, StateDatabase};
 use oxkeeper_storage::identity::Stored;
 use oxkeeper_storage::log_reader::{files_from, log_files};
 use oxkeeper_storage::{
-    Dir, Disk, EpochFiles, LoadOptions, LogReader, ReadOnlyDisk, StorageError, identity, names,
+    ClosedDirectory, Dir, Disk, LoadOptions, LogReader, ReadOnlyDisk, StorageError, identity, names,
 };
 
 /// The contents of a pair of data directories that a server can start from.
@@ -48,7 +48,7 @@ impl History {
             snapshot_end: Zxid::ZERO,
         };
         let loaded = oxkeeper_storage::load(disk, options, make)?;
-        let epochs = EpochFiles::new(disk.clone()).load(loaded.last_zxid)?;
+        let epochs = ClosedDirectory::new(disk.clone()).load_epochs(loaded.last_zxid)?;
         let Survey { tree, mut last_time_ms, snapshot_end } = loaded.database;
         if loaded.replayed == 0 {
             last_time_ms = logged_time(disk, loaded.last_zxid, options).unwrap_or(last_time_ms);

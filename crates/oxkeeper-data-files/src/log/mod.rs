@@ -11,7 +11,6 @@ mod scan;
 mod verify;
 
 pub use dump::{DumpOptions, dump};
-pub use missing_end::last_acknowledged;
 pub use repair::{RepairOptions, Repaired, repair};
 pub use scan::{EndReason, Ending, scan};
 pub use verify::{Report, verify, verify_all};

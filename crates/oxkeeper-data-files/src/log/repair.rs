@@ -61,12 +61,12 @@ pub fn repair(
     if path.is_dir() {
         return Err(Error::IsDirectory(path.to_owned()));
     }
-    let acknowledged = missing_end::acknowledged(path);
+    let evidence = missing_end::evidence(path);
     let ending = scan(path, progress, |_, _, payload| {
         Payload::decode(payload).map(drop).map_err(LogProblem::Record)
     })?;
     let Some(problem) = ending.problem() else {
-        explain(&match missing_end::describe(path, ending.last, acknowledged) {
+        explain(&match missing_end::describe(path, ending.last, evidence) {
             Some(loss) => format!("{}: {loss}\n{WITHOUT_END}", path.display()),
             None => format!("{} is intact{}", path.display(), unfinished(&ending)),
         });

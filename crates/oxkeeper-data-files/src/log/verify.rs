@@ -124,7 +124,7 @@ pub fn verify(
 ) -> Result<Report, Error> {
     let mut order = Order { path, previous, problems: Vec::new(), more: 0 };
     let (mut records, mut first) = (0, None);
-    let acknowledged = missing_end::acknowledged(path);
+    let evidence = missing_end::evidence(path);
     let ending = scan(path, progress, |offset, header, _| {
         known(header.kind)?;
         let zxid = Zxid(header.zxid);
@@ -155,7 +155,7 @@ pub fn verify(
         bytes: ending.offset,
         unfinished: ending.reason == EndReason::Unfinished,
         problems,
-        warning: missing_end::describe(path, ending.last, acknowledged),
+        warning: missing_end::describe(path, ending.last, evidence),
     })
 }
 

@@ -15,13 +15,17 @@ use oxkeeper_replica::guard::{Level, Mode};
 use oxkeeper_storage::purge::{Keep, urgent};
 use oxkeeper_storage::snapshot_reader::{Discard, snapshot_files};
 use oxkeeper_storage::{
-    Compression, Dir, Disk, HistoryRelation, Purged, Space, StorageError, read_snapshot, set_aside,
+    CompleteSnapshot, Compression, Dir, Disk, HistoryRelation, Purged, Space, StorageError,
+    read_snapshot, set_aside,
 };
 
 use super::budget::{Budget, unit};
 use super::{SpaceKeeper, TARGET};
 use crate::snapshot::{Purpose, Room, SnapshotJob, SnapshotSettings};
 use crate::store::{HistoryId, log_published};
+
+/// Gives a snapshot its final name, and returns that name unless the snapshot was discarded.
+type Publish<'a, D> = dyn FnMut(CompleteSnapshot<D>) -> Result<Option<String>, StorageError> + 'a;
 
 /// The snapshots that may be published outside the order of the disk queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,11 +92,15 @@ impl Goal {
 }
 
 impl<D: Disk> SpaceKeeper<D> {
-    pub(super) fn reclaim(&mut self, goal: Goal) -> Result<(), StorageError> {
+    pub(super) fn reclaim(
+        &mut self,
+        goal: Goal,
+        publish: &mut Publish<'_, D>,
+    ) -> Result<(), StorageError> {
         let Some(retain) = self.settings.purge_retain else { return Ok(()) };
         self.purger.suspend();
         self.purger.free_removed();
-        match self.take_steps(goal, Keep::usual(retain).snapshots) {
+        match self.take_steps(goal, Keep::usual(retain).snapshots, publish) {
             // As in any purge, a file that cannot be read or removed does no harm.
             Err(StorageError::Disk(error)) if !error.op.starts_with("sync") => {
                 if self.level < Level::Short {
@@ -105,14 +113,19 @@ impl<D: Disk> SpaceKeeper<D> {
         Ok(())
     }
 
-    fn take_steps(&mut self, goal: Goal, retain: usize) -> Result<(), StorageError> {
+    fn take_steps(
+        &mut self,
+        goal: Goal,
+        retain: usize,
+        publish: &mut Publish<'_, D>,
+    ) -> Result<(), StorageError> {
         self.purge(goal.keep(retain, true))?;
         if self.shared.guard.mode() != Mode::Enforce || self.is_reached(goal) {
             return Ok(());
         }
         if let (Some(job), Snapshots::Of(history)) = (self.running.clone(), goal.snapshots) {
             match job.history() == history {
-                true => self.publish(job, goal)?,
+                true => self.finish(job, goal, publish)?,
                 false => drop(job.end()),
             }
         }
@@ -125,9 +138,11 @@ impl<D: Disk> SpaceKeeper<D> {
                     self.awaits_snapshot = true;
                     return Ok(());
                 }
-                (_, true) => self.write_snapshot(goal, usual)?,
+                (_, true) => self.write_snapshot(goal, usual, publish)?,
                 // It may still fit. Every server reads a snapshot according to its file name.
-                (Snapshots::AtStart, false) => self.write_snapshot(goal, Compression::Gzip)?,
+                (Snapshots::AtStart, false) => {
+                    self.write_snapshot(goal, Compression::Gzip, publish)?
+                }
                 (_, false) => {}
             }
             self.thin_out(goal, retain)?;
@@ -224,22 +239,33 @@ impl<D: Disk> SpaceKeeper<D> {
         Ok(self.is_reached(goal))
     }
 
-    fn write_snapshot(&mut self, goal: Goal, compression: Compression) -> Result<(), StorageError> {
+    fn write_snapshot(
+        &mut self,
+        goal: Goal,
+        compression: Compression,
+        publish: &mut Publish<'_, D>,
+    ) -> Result<(), StorageError> {
         let settings = SnapshotSettings { compression, ..self.settings.snapshot };
         self.since_snapshot = 0;
         let (disk, shared) = (self.disk.clone(), self.shared.clone());
         let job = SnapshotJob::new(disk, shared, settings, HistoryId::default(), Purpose::Periodic);
-        self.publish(job.within(Some(Room { bytes: 0, spare: 0 })), goal)
+        self.finish(job.within(Some(Room { bytes: 0, spare: 0 })), goal, publish)
     }
 
     /// Finishes `job`, and publishes the snapshot if it continues the history on disk.
-    fn publish(&mut self, job: SnapshotJob<D>, goal: Goal) -> Result<(), StorageError> {
+    fn finish(
+        &mut self,
+        job: SnapshotJob<D>,
+        goal: Goal,
+        publish: &mut Publish<'_, D>,
+    ) -> Result<(), StorageError> {
         let Some(complete) = job.finish()? else { return Ok(()) };
         // A member with a slow disk applies transactions before it has logged them. Any other tree
         // that is ahead of the log may be a restored one, or may need newer epoch files.
         let zxid = complete.zxid();
-        if zxid <= goal.log_end || self.is_member && zxid.epoch() == goal.log_end.epoch() {
-            let name = complete.publish()?;
+        let continues =
+            zxid <= goal.log_end || self.is_member && zxid.epoch() == goal.log_end.epoch();
+        if continues && let Some(name) = publish(complete)? {
             log_published(zxid, &name);
             self.damaged.remove(&name);
         }

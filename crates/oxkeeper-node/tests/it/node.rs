@@ -5,7 +5,7 @@ use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, OpCode, Zxid};
 use oxkeeper_replica::Input;
 use oxkeeper_state::State;
-use oxkeeper_storage::{MemDisk, PurgeStep, StorageError};
+use oxkeeper_storage::{ClosedDirectory, MemDisk, PurgeStep, StorageError};
 use oxkeeper_zab::{DiskRequest, History, Input as Z, Proposal};
 
 use crate::common::{NOW, names, standalone, store_settings};
@@ -262,7 +262,7 @@ fn large_tables_are_written_in_bounded_steps() {
         }
     };
     assert!(steps >= 50, "{steps}");
-    complete.take().unwrap().publish().unwrap();
+    ClosedDirectory::new(disk.clone()).publish(complete.take().unwrap()).unwrap();
     let loaded = load_state(&disk, &store_settings().load, &|_| {}).unwrap();
     assert_eq!(loaded.state.sessions().len(), 5_000);
 }

@@ -5,7 +5,7 @@ use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_replica::Input;
 use oxkeeper_replica::replica::Restored;
 use oxkeeper_state::State;
-use oxkeeper_storage::{EpochFiles, MemDisk};
+use oxkeeper_storage::{ClosedDirectory, MemDisk};
 use oxkeeper_zab::{DiskRequest, HistoryRelation};
 
 use crate::common;
@@ -65,15 +65,18 @@ fn a_second_restore_does_not_disturb_the_one_in_progress() {
 fn a_snapshot_that_is_ahead_of_the_log_and_the_epoch_files_does_not_prevent_a_start() {
     let disk = MemDisk::new("d");
     let mut server = standalone(&disk);
-    let epochs = EpochFiles::new(disk.clone());
-    epochs.load(Zxid::ZERO).unwrap();
+    let epochs = ClosedDirectory::new(disk.clone());
+    epochs.load_epochs(Zxid::ZERO).unwrap();
     let before = [DiskRequest::SaveAcceptedEpoch(5), DiskRequest::SaveCurrentEpoch(2)];
     execute(&mut server, before.map(Op::Request).into());
     server.shared.state.write().set_last_zxid(Zxid::new(5, 8));
     execute(&mut server, vec![Op::Snapshot]);
     let loaded = load_state(&disk, &common::store_settings().load, &|_| {}).unwrap();
     assert_eq!(loaded.history.last_zxid, Zxid::new(5, 8));
-    assert_eq!(epochs.load(loaded.history.last_zxid).unwrap(), Epochs { accepted: 5, current: 5 });
+    assert_eq!(
+        epochs.load_epochs(loaded.history.last_zxid).unwrap(),
+        Epochs { accepted: 5, current: 5 }
+    );
 }
 
 #[test]

@@ -73,6 +73,7 @@ impl Replica {
         if for_peers_only {
             self.close_clients(now, Serving::Full);
         }
+        self.shared.set_has_role(true);
         self.shared.set_service(if for_peers_only { Service::None } else { Service::Full });
     }
 
@@ -82,6 +83,7 @@ impl Replica {
             self.times.unavailable_since_ms = now.mono_ms;
         }
         self.shared.set_service(Service::None);
+        self.shared.set_has_role(false);
         self.stop_leading();
         self.close_clients(now, Serving::No);
     }

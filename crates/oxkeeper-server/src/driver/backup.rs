@@ -154,7 +154,7 @@ impl Source for ServerSource {
     }
 
     fn request_snapshot(&mut self) {
-        self.jobs.push(Job::Op(Op::Snapshot));
+        self.jobs.push(Job::Op(Op::BackupSnapshot));
     }
 
     fn request_new_log(&mut self) {

@@ -14,18 +14,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use oxkeeper_node::{Done, Inventory, Milestone, OldProposals, Op, SnapshotJob, Store};
+use oxkeeper_node::{Done, Milestone, OldProposals, Op, SnapshotJob, Store};
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Histogram, Input, Summary};
 use oxkeeper_storage::identity::read_request;
 use oxkeeper_storage::{
-    Dir, Disk, EpochPreparer, Preallocation, RealDisk, Space, StorageError, Synced,
+    Dir, Disk, EpochPreparer, Inventory, Preallocation, RealDisk, Space, StorageError, Synced,
 };
 use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
 
 pub use self::events::DiskEvents;
 use self::files::FilesReport;
+pub use self::files::Saver;
 use self::hold::LongestHold;
 use self::pacing::Pacer;
 use crate::base::clock::Clock;
@@ -134,9 +135,12 @@ impl LoadTimer {
     }
 }
 
-/// Receives the zxid and the file name of a requested snapshot, or `None` if the history was
-/// replaced meanwhile.
-pub type SnapshotAnswer = Box<dyn FnOnce(Option<(Zxid, String)>) + Send>;
+/// The zxid and the file name of a requested snapshot, or `None` if it was abandoned. An error is
+/// the reason why the server refuses to write one.
+pub type SnapshotResult = Result<Option<(Zxid, String)>, StorageError>;
+
+/// Receives the result of a requested snapshot.
+pub type SnapshotAnswer = Box<dyn FnOnce(SnapshotResult) + Send>;
 
 /// Work for the log thread.
 pub enum Job {
@@ -170,6 +174,7 @@ pub struct DiskThread {
     queue: Arc<JobQueue>,
     mailbox: Arc<Mailbox<Event>>,
     old_proposals: OldProposals<RealDisk>,
+    saver: Saver,
     lifecycle: Arc<Lifecycle>,
     /// Disconnects when the log thread ends.
     ended: mpsc::Receiver<()>,
@@ -190,7 +195,7 @@ impl DiskThread {
         let (old_proposals, purger) = (store.old_proposals(), store.purger());
         sync_mark(&store, &lifecycle)?;
         watch_directory(store.disk(), mailbox.clone(), queue.clone(), &lifecycle)?;
-        files::watch(store.disk(), queue.clone(), &lifecycle)?;
+        let saver = files::watch(store.disk(), queue.clone(), stats.clone(), &lifecycle)?;
         let (purge_due, due) = mpsc::sync_channel(1);
         let worker = LogThread {
             store,
@@ -217,7 +222,7 @@ impl DiskThread {
             worker.run();
             drop(running);
         })?;
-        let disk = DiskThread { queue, mailbox, old_proposals, lifecycle, ended };
+        let disk = DiskThread { queue, mailbox, old_proposals, saver, lifecycle, ended };
         purge::schedule(purger, settings, due, &disk.lifecycle)?;
         Ok(disk)
     }
@@ -235,6 +240,11 @@ impl DiskThread {
     /// Returns the queue, so that other parts of the server can add jobs.
     pub fn queue(&self) -> Arc<JobQueue> {
         self.queue.clone()
+    }
+
+    /// Returns the handle for `oxkeeper save`.
+    pub fn saver(&self) -> Saver {
+        self.saver.clone()
     }
 
     /// Reads old proposals on a thread of its own; the answer is a `LogRead`.
@@ -462,11 +472,16 @@ impl Answers {
                 drop(asked);
                 self.take_snapshot(job);
             }
-            Done::Outdated => self.answer(None),
+            Done::Outdated => self.answer(Ok(None)),
+            Done::NotBegun(refusal) => {
+                let waiting = std::mem::take(&mut self.asked.lock().next);
+                let result = refusal.map_or(Ok(None), Err);
+                waiting.into_iter().for_each(|answer| answer(result.clone()));
+            }
             Done::Files(state) => self.stats.files.lock().change(state),
             Done::SnapshotBegun => self.snapshot_begun = Some(Instant::now()),
             Done::Published { zxid, name } => {
-                self.answer(Some((zxid, name)));
+                self.answer(Ok(Some((zxid, name))));
                 if let Some(begun) = self.snapshot_begun.take() {
                     self.stats.snapshottime.record(begun.elapsed().as_millis() as u64);
                     self.events.wrote_snapshot(begun.elapsed());
@@ -485,7 +500,7 @@ impl Answers {
     }
 
     /// Reports the result to all callers that wait for the snapshot in progress.
-    fn answer(&self, snapshot: Option<(Zxid, String)>) {
+    fn answer(&self, snapshot: SnapshotResult) {
         let waiting = std::mem::take(&mut self.asked.lock().running);
         waiting.into_iter().for_each(|answer| answer(snapshot.clone()));
     }

@@ -120,9 +120,9 @@ struct Role {
     elections: u64,
     refused_newer_histories: u64,
     expiry_start_ms: Option<u64>,
-    /// Whether acknowledged transactions are missing from the log. The member then has no vote
-    /// until a leader has synchronized it.
-    lost_tail: bool,
+    /// The last acknowledged transaction, if it is missing from the log. The member then has no
+    /// vote until a leader has synchronized it.
+    lost_tail: Option<Zxid>,
     identity: Identity,
     /// This member leads or follows a quorum.
     in_quorum: bool,
@@ -466,7 +466,7 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         snaps: zab.map_or(0, |zab| zab.sync_counts().snap),
         elections: zab.map_or(0, |zab| zab.elections()),
         refused_newer_histories: zab.map_or(0, |zab| zab.refused_newer_histories()),
-        lost_tail: zab.is_some_and(|zab| zab.lost_tail().is_some()),
+        lost_tail: zab.and_then(|zab| zab.lost_tail()),
         identity: zab.map(Identity::of).unwrap_or_default(),
         expiry_start_ms: replica.expiry_start_ms(),
         in_quorum: zab.is_some_and(Zab::serving),

@@ -1,4 +1,5 @@
-//! Answers `oxkeeper reload` on the socket that [`crate::config::reload`] describes.
+//! Answers `oxkeeper reload` and `oxkeeper save` on the socket that [`crate::config::reload`]
+//! describes.
 //!
 //! An abstract socket has no file permissions, so the kernel's peer credentials decide who is
 //! served. Nothing is read from any other caller, and its connection is closed at once.
@@ -18,6 +19,7 @@ use super::logging;
 use crate::base::random::random;
 use crate::config::reload::{Answer, Outcome, Request, socket_name};
 use crate::config::{Form, Invocation, Loaded};
+use crate::driver::disk::Saver;
 use crate::server::reload::Reloader;
 
 /// Maximum length of a request.
@@ -34,14 +36,21 @@ pub(super) fn listen(runtime: &Runtime) -> Option<UnixListener> {
     let _inside = runtime.enter();
     let listener = UnixListener::bind(format!("\0{}", socket_name(std::process::id(), random())));
     let warn = |error: &io::Error| {
-        tracing::warn!("Cannot open a Unix socket, so `oxkeeper reload` will not work: {error}");
+        tracing::warn!(
+            "Cannot open a Unix socket, so `oxkeeper reload` and `oxkeeper save` will not work: {error}"
+        );
     };
     listener.inspect_err(warn).ok()
 }
 
 /// Answers requests until the process ends.
-pub(super) async fn serve(listener: UnixListener, invocation: Invocation, reloader: Reloader) {
-    let handler = Arc::new(Handler { invocation, reloader: Mutex::new(reloader) });
+pub(super) async fn serve(
+    listener: UnixListener,
+    invocation: Invocation,
+    reloader: Reloader,
+    saver: Saver,
+) {
+    let handler = Arc::new(Handler { invocation, reloader: Mutex::new(reloader), saver });
     loop {
         match listener.accept().await {
             // An error of either function means that the caller has gone or stalls.
@@ -74,6 +83,7 @@ fn line(answer: &Answer) -> String {
 struct Handler {
     invocation: Invocation,
     reloader: Mutex<Reloader>,
+    saver: Saver,
 }
 
 impl Handler {
@@ -82,6 +92,7 @@ impl Handler {
         let mut reader = BufReader::new((&mut stream).take(MAX_REQUEST_BYTES));
         timeout(CALLER_TIMEOUT, reader.read_until(b'\n', &mut request)).await??;
         let answer = match serde_json::from_slice::<Request>(&request) {
+            Ok(request) if request.save => spawn_blocking(move || self.save()).await?,
             Ok(request) => {
                 let answer = spawn_blocking(move || self.handle(request)).await?;
                 log(&answer);
@@ -90,6 +101,15 @@ impl Handler {
             Err(_) => Err("the server does not understand the request".to_owned()),
         };
         timeout(CALLER_TIMEOUT, stream.write_all(line(&answer).as_bytes())).await?
+    }
+
+    fn save(&self) -> Answer {
+        tracing::info!("Saving the data, as `oxkeeper save` has asked");
+        let log = |reason: &String| tracing::error!("Cannot save the data: {reason}");
+        let mut outcome = Outcome::default();
+        outcome.snapshot = Some(self.saver.save().inspect_err(log)?);
+        outcome.pid = std::process::id();
+        Ok(outcome)
     }
 
     fn handle(&self, request: Request) -> Answer {

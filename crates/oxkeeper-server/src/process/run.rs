@@ -75,7 +75,8 @@ fn run(
         let mut server = ManuallyDrop::new(server);
         if let Some(socket) = reload_socket {
             let reloader = Reloader::new(&server, &resources, loaded);
-            resources.runtime().spawn(reload::serve(socket, invocation.clone(), reloader));
+            let serving = reload::serve(socket, invocation.clone(), reloader, server.saver.clone());
+            resources.runtime().spawn(serving);
         }
         // Ready means that the data is loaded and the ports are open. Waiting for a quorum
         // would block `systemctl start` on the first server of an ensemble.

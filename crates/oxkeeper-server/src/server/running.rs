@@ -23,7 +23,7 @@ use crate::client::port::ClientPort;
 use crate::config::{LoadError, ServerConfig};
 use crate::driver::backup::{self, Hold};
 use crate::driver::buffers::BufferLimits;
-use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer};
+use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer, Saver};
 use crate::driver::founding::{Founding, connect_to_earlier_members};
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
 use crate::driver::writers::Writers;
@@ -49,6 +49,8 @@ pub struct Running {
     pub(super) backup: Option<Service>,
     replica: ReplicaTask,
     runs: Runs,
+    /// Answers `oxkeeper save`.
+    pub saver: Saver,
     /// Owns the threads for TLS handshakes.
     pub(super) transports: Transports,
 }
@@ -284,6 +286,7 @@ impl Prepared {
             }
         };
         let queue = disk.queue();
+        let saver = disk.saver();
         let io = IoHandles {
             disk,
             election,
@@ -304,6 +307,7 @@ impl Prepared {
             backup,
             replica,
             runs,
+            saver,
             transports,
         })
     }

@@ -1,10 +1,10 @@
 //! Files that are deleted under a running server, and log directories that are lost on their own.
 
-use oxkeeper_node::{FileState, Inventory};
+use oxkeeper_node::Op;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::pairing::DATA_MARKER;
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{Dir, Disk};
+use oxkeeper_storage::{Dir, Disk, FileState, Inventory};
 
 use crate::disk::Phase;
 use crate::disk::trust::HarmKind;
@@ -55,15 +55,15 @@ impl World<'_> {
         }
     }
 
-    /// Temporary files stay, because a server ends if a file vanishes that it is about to rename.
     fn delete_files(&mut self, server: usize, dir: Dir) {
         let disk = &self.servers[server].disk.mem;
-        for name in disk.list(dir).unwrap_or_default().iter().filter(|it| !it.starts_with("tmp-")) {
-            disk.vanish(dir, name);
+        for name in disk.list(dir).unwrap_or_default() {
+            disk.vanish(dir, &name);
         }
     }
 
-    /// Lets a server check its files. If it says that they are complete again, they must be.
+    /// Lets a server check its files, and sooner or later runs `oxkeeper save` if it reports a
+    /// loss. If it says that they are complete again, they must be.
     pub fn check_files(&mut self, server: usize) -> Result<(), Violation> {
         if self.hangs(server, Due::CheckFiles) {
             return Ok(());
@@ -71,7 +71,11 @@ impl World<'_> {
         self.after_for(server, CHECK_INTERVAL, Due::CheckFiles);
         self.servers[server].disk.enter(Phase::Mark);
         let Some(inventory) = Inventory::take(&self.servers[server].disk) else { return Ok(()) };
-        if self.check_inventory(server, &inventory)? != Some(FileState::Intact) {
+        let Some(state) = self.check_inventory(server, &inventory)? else { return Ok(()) };
+        if state != FileState::Intact {
+            if self.dice.one_in(3) {
+                self.queue_disk(server, [Op::Snapshot]);
+            }
             return Ok(());
         }
         self.summary.count_event("deleted files saved again");

@@ -209,6 +209,9 @@ impl<F: DiskFile> DiskFile for FuseFile<F> {
     fn path(&self) -> &str {
         self.file.path()
     }
+    fn id(&self) -> Option<(u64, u64)> {
+        self.file.id()
+    }
     fn len(&self) -> Result<u64, DiskError> {
         self.file.len()
     }

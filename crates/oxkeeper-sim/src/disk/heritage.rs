@@ -137,6 +137,7 @@ impl World<'_> {
         let Ok(Some(complete)) = job.finish() else {
             panic!("nobody else has the state, and the disk is whole");
         };
-        complete.publish().expect("the disk is whole");
+        let disk = self.servers[server].disk.mem.clone();
+        oxkeeper_storage::ClosedDirectory::new(disk).publish(complete).expect("the disk is whole");
     }
 }

@@ -103,7 +103,7 @@ impl World<'_> {
             self.queue_disk(server, [Op::RollLog]);
         }
         if wants_snapshot {
-            self.queue_disk(server, [Op::Snapshot]);
+            self.queue_disk(server, [Op::BackupSnapshot]);
         }
     }
 }

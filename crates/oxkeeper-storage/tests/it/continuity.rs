@@ -5,7 +5,8 @@ use oxkeeper_state::{Options, State};
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::DEFAULT_RECORD_LIMIT;
 use oxkeeper_storage::{
-    Dir, Disk, DiskFile, EpochFiles, LoadOptions, MemDisk, StorageError, TxnLog, purge, read_range,
+    ClosedDirectory, Dir, Disk, DiskFile, LoadOptions, MemDisk, StorageError, TxnLog, purge,
+    read_range,
 };
 
 use crate::common::{
@@ -302,17 +303,14 @@ fn a_new_log_costs_one_write_of_its_previous_zxid_and_one_directory_sync() {
     log.append(Zxid(1), &payload(Zxid(1), 60, 9)).unwrap();
     log.sync().unwrap();
     let after = disk.counters();
-    // Writes: `seams`, the record, the watermark. Syncs: `seams`, the directory, the record.
-    assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (3, 3));
+    // Writes: `seams`, the record, the watermark. Syncs: `seams`, the directory, the record, and
+    // the watermark, which must reveal a deletion of this log after a loss of power.
+    assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (3, 4));
 }
 
-fn enter(
-    files: &EpochFiles<MemDisk>,
-    epoch: u32,
-    log: &mut TxnLog<MemDisk>,
-) -> Result<(), StorageError> {
-    files.announce_current(epoch)?;
-    files.save_current(epoch, log)
+fn enter(epoch: u32, log: &mut TxnLog<MemDisk>) -> Result<(), StorageError> {
+    log.announce_current_epoch(epoch)?;
+    log.save_current_epoch(epoch)
 }
 
 /// Cuts the power at random points of appends, rolls and epoch changes. The file `seams` must stay
@@ -325,9 +323,9 @@ fn the_previous_zxids_are_correct_after_any_crash() {
         let (mut last, mut history) = (Zxid::ZERO, vec![Zxid::ZERO]);
         let mut epoch = 0;
         for _ in 0..6 {
-            let files = EpochFiles::new(disk.clone());
+            let files = ClosedDirectory::new(disk.clone());
             disk.put(Dir::Snapshots, "acceptedEpoch", b"1000");
-            files.load(last).unwrap();
+            files.load_epochs(last).unwrap();
             let mut log = open_log(&disk, last);
             disk.lose_power_at(1 + rng.below(60));
             for _ in 0..rng.below(30) {
@@ -336,7 +334,7 @@ fn the_previous_zxids_are_correct_after_any_crash() {
                     _ => Zxid(last.0 + 1),
                 };
                 epoch = epoch.max(next.epoch());
-                if next.counter() == 1 && enter(&files, next.epoch(), &mut log).is_err() {
+                if next.counter() == 1 && enter(next.epoch(), &mut log).is_err() {
                     break;
                 }
                 if log.append(next, &payload(next, 60, 9)).is_err() {
@@ -361,4 +359,16 @@ fn the_previous_zxids_are_correct_after_any_crash() {
             assert!(recent.eq(history[1..].iter().copied()), "seed {seed}");
         }
     }
+}
+
+#[test]
+fn unlisted_logs_of_several_epochs_after_snapshot_0_are_a_whole_history() {
+    let disk = crate::common::initialized_disk();
+    let last = crate::common::append(&disk, Zxid::ZERO, [Zxid::new(1, 1), Zxid::new(1, 2)]);
+    let last = crate::common::append(&disk, last, [Zxid::new(2, 1)]);
+    assert!(disk.vanish(Dir::Logs, "seams"));
+    let log = open_log(&disk, last);
+    assert!(log.has_whole_history());
+    assert!(disk.vanish(Dir::Logs, "log.100000001"));
+    assert!(!log.has_whole_history());
 }

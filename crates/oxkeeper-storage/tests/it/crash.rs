@@ -2,7 +2,7 @@
 
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_storage::HistoryRelation::Unknown;
-use oxkeeper_storage::{Dir, Disk, EpochFiles, LogOptions, MemDisk, TxnLog, names};
+use oxkeeper_storage::{ClosedDirectory, Dir, Disk, LogOptions, MemDisk, TxnLog, names};
 use proptest::prelude::*;
 
 use crate::common::{Rng, initialized_disk, load_state, open_log, payload, put_snapshot};
@@ -207,23 +207,23 @@ proptest! {
     fn a_saved_epoch_survives_and_never_mixes(seed in any::<u64>(), fault in 1..15_u64) {
         let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
-        let files = EpochFiles::new(disk.clone());
-        files.load(Zxid::ZERO).unwrap();
+        let files = ClosedDirectory::new(disk.clone());
+        files.load_epochs(Zxid::ZERO).unwrap();
         let mut log = open_log(&disk, Zxid::ZERO);
         disk.fail_sync(fault);
         let (mut accepted, mut current) = (0, 0);
         for epoch in 1..5 {
-            if files.save_accepted(epoch).is_err() {
+            if log.save_accepted_epoch(epoch).is_err() {
                 break;
             }
             accepted = epoch;
-            if files.save_current(epoch, &mut log).is_err() {
+            if log.save_current_epoch(epoch).is_err() {
                 break;
             }
             current = epoch;
         }
         disk.crash(|n| rng.below(n));
-        let found = EpochFiles::new(disk).load(Zxid::ZERO).unwrap();
+        let found = ClosedDirectory::new(disk).load_epochs(Zxid::ZERO).unwrap();
         prop_assert!(accepted <= found.accepted && found.accepted <= accepted + 1);
         prop_assert!(current <= found.current && found.current <= current + 1);
     }
@@ -233,26 +233,26 @@ proptest! {
 /// that file.
 #[test]
 fn an_announced_epoch_survives_a_crash_in_whatever_happens_to_the_epoch_files_next() {
-    type Next = fn(&EpochFiles<MemDisk>, &mut TxnLog<MemDisk>);
-    let start: Next = |files, _| drop(files.load(Zxid::new(2, 5)));
-    let enter: Next = |files, log| drop(files.save_current(3, log));
-    let announce: Next = |files, _| drop(files.announce_current(4));
+    type Next = fn(&ClosedDirectory<MemDisk>, &mut TxnLog<MemDisk>);
+    let start: Next = |files, _| drop(files.load_epochs(Zxid::new(2, 5)));
+    let enter: Next = |_, log| drop(log.save_current_epoch(3));
+    let announce: Next = |_, log| drop(log.announce_current_epoch(4));
     for (case, next) in [start, enter, announce].into_iter().enumerate() {
         for seed in 0..600 {
             let mut rng = Rng(seed);
             let mut disk = MemDisk::new("server");
-            let files = EpochFiles::new(disk.clone());
+            let files = ClosedDirectory::new(disk.clone());
             let mut log = open_log(&disk, Zxid::new(2, 5));
-            files.save_current(1, &mut log).unwrap();
-            files.save_accepted(4).unwrap();
-            files.announce_current(3).unwrap();
+            log.save_current_epoch(1).unwrap();
+            log.save_accepted_epoch(4).unwrap();
+            log.announce_current_epoch(3).unwrap();
             match rng.below(4) {
                 0 => disk.fail_write(1 + rng.below(2)),
                 _ => disk.fail_sync(1 + rng.below(4)),
             }
             next(&files, &mut log);
             disk.crash(|n| rng.below(n));
-            let epochs = EpochFiles::new(disk).load(Zxid::new(2, 5));
+            let epochs = ClosedDirectory::new(disk).load_epochs(Zxid::new(2, 5));
             let current = epochs.map(|epochs| epochs.current);
             assert!(current.is_ok(), "case {case}, seed {seed}: {current:?}");
         }
@@ -265,21 +265,20 @@ fn an_announced_epoch_survives_a_crash_in_whatever_happens_to_the_epoch_files_ne
 fn what_a_start_has_read_is_still_there_after_a_loss_of_power() {
     let load_both = |disk: &MemDisk| -> (Zxid, Epochs) {
         let last = load_state(disk).unwrap().1.last_zxid;
-        (last, EpochFiles::new(disk.clone()).load(last).unwrap())
+        (last, ClosedDirectory::new(disk.clone()).load_epochs(last).unwrap())
     };
     for fault in 1..20 {
         for seed in 0..50 {
             let mut rng = Rng(seed);
             let mut disk = initialized_disk();
             load_both(&disk);
-            let files = EpochFiles::new(disk.clone());
             let mut log = open_log(&disk, Zxid::ZERO);
             disk.fail_sync(fault);
             let mut work = || -> Result<(), oxkeeper_storage::StorageError> {
                 for epoch in [1, 2] {
-                    files.save_accepted(epoch)?;
-                    files.announce_current(epoch)?;
-                    files.save_current(epoch, &mut log)?;
+                    log.save_accepted_epoch(epoch)?;
+                    log.announce_current_epoch(epoch)?;
+                    log.save_current_epoch(epoch)?;
                     let zxid = Zxid::new(epoch, 1);
                     log.append(zxid, &payload(zxid, 60, 1))?;
                     log.roll()?;

@@ -5,7 +5,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, State};
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::{
-    Compression, Dir, Disk, DiskFile, EpochFiles, MemDisk, SnapshotWriter, StorageError,
+    ClosedDirectory, Compression, Dir, Disk, DiskFile, MemDisk, SnapshotWriter, StorageError,
 };
 
 use crate::common;
@@ -218,11 +218,11 @@ fn a_read_error_in_a_truncation_or_a_purge_or_the_epochs_is_an_error_of_the_disk
     }
     for nth in 1.. {
         let disk = MemDisk::new("server");
-        let files = EpochFiles::new(disk.clone());
+        let files = ClosedDirectory::new(disk.clone());
         disk.put(Dir::Snapshots, "currentEpoch", b"1");
-        files.announce_current(2).unwrap();
+        disk.put(Dir::Snapshots, "currentEpoch.tmp", b"2");
         disk.fail_read(nth);
-        let result = files.load(z(2, 1)).map(|_| ());
+        let result = files.load_epochs(z(2, 1)).map(|_| ());
         if disk.read_fault_pending() {
             break;
         }

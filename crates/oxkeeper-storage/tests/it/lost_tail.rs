@@ -5,7 +5,7 @@ use oxkeeper_state::State;
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::put_record;
 use oxkeeper_storage::{
-    Dir, Disk, DiskFile, EpochFiles, LoadOptions, Loaded, LogOptions, LostTail, MemDisk,
+    ClosedDirectory, Dir, Disk, DiskFile, LoadOptions, Loaded, LogOptions, LostTail, MemDisk,
     OnLostTail, StorageError, TxnLog, WatermarkSync,
 };
 
@@ -59,13 +59,13 @@ fn refusal(disk: &MemDisk) -> LostTail {
 #[test]
 fn an_invalid_current_epoch_does_not_discard_the_watermark() {
     let disk = member();
-    let files = EpochFiles::new(disk.clone());
-    assert_eq!(files.load(Zxid(200)).unwrap().current, 0);
+    let files = ClosedDirectory::new(disk.clone());
+    assert_eq!(files.load_epochs(Zxid(200)).unwrap().current, 0);
     let notes = || disk.bytes(Dir::Logs, "acknowledged").zip(disk.bytes(Dir::Logs, "seams"));
     let before = notes().unwrap();
     disk.put(Dir::Snapshots, "currentEpoch", b"64");
     load_state(&disk).unwrap();
-    assert!(matches!(files.load(Zxid(200)), Err(StorageError::Epoch { .. })));
+    assert!(matches!(files.load_epochs(Zxid(200)), Err(StorageError::Epoch { .. })));
     assert_eq!(notes(), Some(before));
 }
 
@@ -109,7 +109,7 @@ fn a_member_goes_on_without_a_vote_and_says_so_again_until_it_is_synchronized() 
 
     // The leader has no further transactions, so NEWLEADER clears the loss.
     let mut log = open_log(&disk, Zxid(60));
-    EpochFiles::new(disk.clone()).save_current(1, &mut log).unwrap();
+    log.save_current_epoch(1).unwrap();
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.lost_tail), (Zxid(60), None));
     assert_eq!(loaded.warnings, Vec::<String>::new());
@@ -150,8 +150,8 @@ fn every_way_to_lose_the_tail_is_noticed() {
             199,
             "no end marker",
         ),
-        ("the last length", |disk| zero(disk, length_after(199), 4), 199, "log was truncated"),
-        ("a shorter file", |disk| truncate(disk, HEADER + 150 * RECORD), 150, "log was truncated"),
+        ("the last length", |disk| zero(disk, length_after(199), 4), 199, "no record follows"),
+        ("a shorter file", |disk| truncate(disk, HEADER + 150 * RECORD), 150, "no record follows"),
         ("an emptied file", |disk| truncate(disk, 0), 0, "log.1 is empty"),
         ("no file", |disk| disk.remove(Dir::Logs, "log.1").unwrap(), 0, "there is no log"),
     ];
@@ -305,7 +305,6 @@ fn without_force_sync_a_loss_of_power_is_no_loss_of_what_was_acknowledged() {
         let mut rng = Rng(seed);
         let mut disk = initialized_disk();
         let options = LogOptions { force_sync: false, ..LogOptions::default() };
-        let files = EpochFiles::new(disk.clone());
         let mut log = TxnLog::open(disk.clone(), options, Zxid::ZERO).unwrap();
         let watermark = WatermarkSync::open(&disk).unwrap();
         for _ in 0..40 {
@@ -313,7 +312,7 @@ fn without_force_sync_a_loss_of_power_is_no_loss_of_what_was_acknowledged() {
             match rng.below(8) {
                 0 => {
                     next = z(next.epoch() + 1, 1);
-                    files.save_current(next.epoch(), &mut log).unwrap();
+                    log.save_current_epoch(next.epoch()).unwrap();
                 }
                 1 => drop(log.roll().unwrap()),
                 2 => drop(watermark.sync().unwrap()),
@@ -424,13 +423,13 @@ fn no_plain_crash_looks_like_a_loss() {
         disk.put(Dir::Snapshots, "acceptedEpoch", b"1000");
         let (mut last, mut acknowledged) = (Zxid::ZERO, Zxid::ZERO);
         for incarnation in 0..5 {
-            let files = EpochFiles::new(disk.clone());
+            let files = ClosedDirectory::new(disk.clone());
             let at = format!("seed {seed}, life {incarnation}");
             let (_, loaded) = load_state(&disk).unwrap_or_else(|error| panic!("{at}: {error}"));
             assert!(acknowledged <= loaded.last_zxid && loaded.last_zxid <= last, "{at}");
             last = loaded.last_zxid;
-            files.load(last).unwrap_or_else(|error| panic!("{at}: {error}"));
-            let mut server = Incarnation { disk: disk.clone(), files, last, acknowledged: last };
+            files.load_epochs(last).unwrap_or_else(|error| panic!("{at}: {error}"));
+            let mut server = Incarnation { disk: disk.clone(), last, acknowledged: last };
             disk.lose_power_at(1 + rng.below(80));
             let _ = server.work(&mut rng);
             (last, acknowledged) = (server.last.max(server.acknowledged), server.acknowledged);
@@ -445,7 +444,6 @@ fn no_plain_crash_looks_like_a_loss() {
 
 struct Incarnation {
     disk: MemDisk,
-    files: EpochFiles<MemDisk>,
     /// The newest transaction that the disk may have.
     last: Zxid,
     /// The newest transaction that the disk must have.
@@ -474,20 +472,20 @@ impl Incarnation {
                     log.sync()?;
                     self.acknowledged = log.synced();
                     let next = z(at.epoch() + 1, 1);
-                    self.files.announce_current(next.epoch())?;
-                    self.files.save_current(next.epoch(), &mut log)?;
+                    log.announce_current_epoch(next.epoch())?;
+                    log.save_current_epoch(next.epoch())?;
                     log.append(next, &payload(next, 60, 9))?;
                     self.last = next;
                 }
                 4 if rng.below(3) == 0 => {
                     let installed = z(at.epoch() + 1, 7);
                     self.last = installed;
-                    self.files.announce_current(installed.epoch())?;
+                    log.announce_current_epoch(installed.epoch())?;
                     // The leader's history may replace acknowledged transactions.
                     self.acknowledged = log.synced().min(installed);
                     log.install_snapshot(try_snapshot(&self.disk, installed)?, Unknown)?;
                     self.acknowledged = installed;
-                    self.files.save_current(installed.epoch(), &mut log)?;
+                    log.save_current_epoch(installed.epoch())?;
                 }
                 5 if rng.below(2) == 0 && 2 < at.counter() => {
                     log.sync()?;

@@ -3,10 +3,12 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::pairing::{DATA_MARKER, LOG_MARKER};
 use oxkeeper_storage::{
-    Dir, Disk, EpochFiles, LoadOptions, MemDisk, OnLostTail, StorageError, WatermarkSync,
+    ClosedDirectory, Dir, Disk, LoadOptions, MemDisk, OnLostTail, StorageError, WatermarkSync,
 };
 
-use crate::common::{Rng, append, load_state, load_with, open_log, put_snapshot, try_snapshot};
+use crate::common::{
+    Rng, append, load_state, load_with, open_log, payload, put_snapshot, try_snapshot,
+};
 
 /// A server with two directories, which has acknowledged the transactions up to 9.
 fn server() -> MemDisk {
@@ -108,7 +110,7 @@ fn a_volume_that_returns_to_a_synchronized_member_is_refused_at_every_start() {
     let mut volume = mount(&disk, &[]);
     start(&disk, OnLostTail::Report);
     let mut log = open_log(&disk, Zxid::ZERO);
-    EpochFiles::new(disk.clone()).save_current(1, &mut log).unwrap();
+    log.save_current_epoch(1).unwrap();
     assert!(!is_refused(&disk));
     volume.retain(|(name, _)| name != "acknowledged");
     mount(&disk, &volume);
@@ -181,10 +183,56 @@ fn a_loss_of_power_during_a_snapshot_keeps_the_pair() {
     for (nth, seed) in (1..20).flat_map(|nth| (0..10).map(move |seed| (nth, seed))) {
         let (mut disk, mut rng) = (server(), Rng(seed));
         disk.lose_power_at(nth);
-        let _ = try_snapshot(&disk, Zxid(5)).and_then(|snapshot| snapshot.publish());
+        let directory = ClosedDirectory::new(disk.clone());
+        let _ = try_snapshot(&disk, Zxid(5)).and_then(|snapshot| directory.publish(snapshot));
         disk.crash(|n| rng.below(n));
         assert_eq!(last(&disk), 9);
         mount(&disk, &[]);
         assert!(is_refused(&disk), "{nth}");
+    }
+}
+
+#[test]
+fn the_old_logs_below_a_missing_mount_are_refused() {
+    let disk = server();
+    let below = mount(&disk, &[]);
+    mount(&disk, &below);
+    start(&disk, OnLostTail::Refuse);
+    let copy = mount(&disk, &below);
+    assert!(!is_refused(&disk), "nothing was written to the copy");
+    mount(&disk, &copy);
+    write(&disk, 9, 12);
+    mount(&disk, &below);
+    assert!(is_refused(&disk));
+}
+
+#[test]
+fn a_log_without_records_does_not_hide_deleted_logs() {
+    for kept in ["seams", LOG_MARKER] {
+        let disk = server();
+        let mut header = disk.bytes(Dir::Logs, "log.1").unwrap();
+        header[16..].fill(0);
+        let mut volume = mount(&disk, &[]);
+        volume.retain(|(name, _)| name == kept);
+        volume.push(("log.a".to_owned(), header));
+        mount(&disk, &volume);
+        assert!(is_refused(&disk), "{kept}");
+    }
+}
+
+#[test]
+fn a_new_log_restores_the_watermark_first() {
+    for nth in 1..30 {
+        let mut disk = MemDisk::new("server");
+        put_snapshot(&disk, Zxid::ZERO);
+        let mut log = open_log(&disk, Zxid::ZERO);
+        log.append(Zxid(1), &payload(Zxid(1), 60, 9)).unwrap();
+        log.roll().unwrap();
+        assert!(disk.vanish(Dir::Logs, "log.1") && disk.vanish(Dir::Logs, "acknowledged"));
+        disk.lose_power_at(nth);
+        log.append(Zxid(2), &payload(Zxid(2), 60, 9)).unwrap();
+        let _ = log.sync();
+        disk.crash(|_| 0);
+        assert!(disk.bytes(Dir::Logs, "log.2").is_none() || load_state(&disk).is_err(), "{nth}");
     }
 }

@@ -1,13 +1,12 @@
 //! The files of the next epoch are written before the election.
 
 use oxkeeper_proto::{Epoch, Epochs, Zxid};
-use oxkeeper_storage::{Dir, Disk, EpochFiles, EpochPreparer, MemDisk, StorageError, TxnLog};
+use oxkeeper_storage::{ClosedDirectory, Dir, Disk, EpochPreparer, MemDisk, StorageError, TxnLog};
 
 use crate::common::{Rng, load_state, open_log};
 
 struct Member {
     disk: MemDisk,
-    files: EpochFiles<MemDisk>,
     log: TxnLog<MemDisk>,
     preparer: EpochPreparer<MemDisk>,
 }
@@ -16,8 +15,8 @@ impl Member {
     /// A member in epoch 9.
     fn new() -> Member {
         let disk = MemDisk::new("server");
-        let (files, preparer) = (EpochFiles::new(disk.clone()), EpochPreparer::new(disk.clone()));
-        let mut member = Member { log: open_log(&disk, Zxid::ZERO), disk, files, preparer };
+        let preparer = EpochPreparer::new(disk.clone());
+        let mut member = Member { log: open_log(&disk, Zxid::ZERO), disk, preparer };
         member.enter(9).unwrap();
         member
     }
@@ -25,8 +24,8 @@ impl Member {
     /// Saves both epochs, and returns the number of syncs.
     fn enter(&mut self, epoch: Epoch) -> Result<u64, StorageError> {
         let before = self.disk.counters().syncs;
-        self.files.save_accepted(epoch)?;
-        self.files.save_current(epoch, &mut self.log)?;
+        self.log.save_accepted_epoch(epoch)?;
+        self.log.save_current_epoch(epoch)?;
         Ok(self.disk.counters().syncs - before)
     }
 
@@ -79,7 +78,7 @@ fn a_damaged_prepared_file_is_not_used() {
 #[test]
 fn nothing_is_prepared_during_an_election_or_without_epoch_files() {
     let mut member = Member::new();
-    member.files.save_accepted(10).unwrap();
+    member.log.save_accepted_epoch(10).unwrap();
     member.preparer.prepare().unwrap();
     assert!(member.temporary_files().is_empty());
     let standalone = MemDisk::new("standalone");
@@ -93,11 +92,12 @@ fn a_loss_of_power_leaves_the_old_epoch_or_the_new_one() {
         let (mut member, mut rng) = (Member::new(), Rng(seed));
         member.disk.lose_power_at(nth);
         let prepared = member.preparer.prepare().is_ok();
-        let accepted = prepared && member.files.save_accepted(10).is_ok();
-        let current = accepted && member.files.save_current(10, &mut member.log).is_ok();
+        let accepted = prepared && member.log.save_accepted_epoch(10).is_ok();
+        let current = accepted && member.log.save_current_epoch(10).is_ok();
         member.disk.crash(|n| rng.below(n));
         load_state(&member.disk).unwrap();
-        let found: Epochs = EpochFiles::new(member.disk.clone()).load(Zxid::ZERO).unwrap();
+        let found: Epochs =
+            ClosedDirectory::new(member.disk.clone()).load_epochs(Zxid::ZERO).unwrap();
         let allowed = |saved, begun| 9 + Epoch::from(saved)..=9 + Epoch::from(begun);
         assert!(allowed(accepted, prepared).contains(&found.accepted), "{nth}: {found:?}");
         assert!(allowed(current, accepted).contains(&found.current), "{nth}: {found:?}");

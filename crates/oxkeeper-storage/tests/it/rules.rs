@@ -5,7 +5,7 @@ use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::error::{EpochProblem, LogProblem};
 use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, HEADER, put_record};
 use oxkeeper_storage::{
-    Compression, Dir, Disk, DiskFile, EpochFiles, LoadOptions, LogOptions, LogReader, MemDisk,
+    ClosedDirectory, Compression, Dir, Disk, DiskFile, LoadOptions, LogOptions, LogReader, MemDisk,
     SnapshotWriter, StorageError, TxnLog, diff_limit, purge, read_range,
 };
 
@@ -138,36 +138,37 @@ fn zookeeper_1621_a_full_disk_leaves_a_directory_that_starts() {
 #[test]
 fn zookeeper_4269_the_epoch_about_to_be_entered_is_taken_over_after_a_crash() {
     let disk = MemDisk::new("server");
-    let files = EpochFiles::new(disk.clone());
-    assert_eq!(files.load(Zxid::new(2, 7)).unwrap(), Epochs { accepted: 2, current: 2 });
+    let files = ClosedDirectory::new(disk.clone());
+    assert_eq!(files.load_epochs(Zxid::new(2, 7)).unwrap(), Epochs { accepted: 2, current: 2 });
     assert_eq!(disk.bytes(Dir::Snapshots, "currentEpoch").unwrap(), b"2");
-    files.save_accepted(3).unwrap();
-    let error = files.load(Zxid::new(3, 1)).unwrap_err();
+    let mut log = TxnLog::open(disk.clone(), LogOptions::default(), Zxid::new(2, 7)).unwrap();
+    log.save_accepted_epoch(3).unwrap();
+    let error = files.load_epochs(Zxid::new(3, 1)).unwrap_err();
     let want = EpochProblem::BehindHistory { current: 2, last: Zxid::new(3, 1) };
     assert!(matches!(&error, StorageError::Epoch { problem, .. } if *problem == want), "{error}");
-    files.announce_current(3).unwrap();
-    assert_eq!(files.load(Zxid::new(3, 1)).unwrap(), Epochs { accepted: 3, current: 3 });
+    log.announce_current_epoch(3).unwrap();
+    assert_eq!(files.load_epochs(Zxid::new(3, 1)).unwrap(), Epochs { accepted: 3, current: 3 });
 }
 
 #[test]
 fn contradicting_epoch_files_are_refused() {
     let disk = MemDisk::new("server");
-    let files = EpochFiles::new(disk.clone());
+    let files = ClosedDirectory::new(disk.clone());
     disk.put(Dir::Snapshots, "acceptedEpoch", b"4\n");
     disk.put(Dir::Snapshots, "currentEpoch", b"5");
-    let error = files.load(Zxid::ZERO).unwrap_err();
+    let error = files.load_epochs(Zxid::ZERO).unwrap_err();
     assert!(error.to_string().contains("acceptedEpoch: it says 4"), "{error}");
     for bad in [&b""[..], b"five", b"-1", b"99999999999"] {
         disk.put(Dir::Snapshots, "currentEpoch", bad);
-        let error = files.load(Zxid::ZERO).unwrap_err();
+        let error = files.load_epochs(Zxid::ZERO).unwrap_err();
         assert!(error.to_string().contains("a decimal number was expected"), "{error}");
     }
 }
 
 #[test]
 fn a_database_that_was_never_synced_starts_with_epoch_0() {
-    let files = EpochFiles::new(MemDisk::new("server"));
-    assert_eq!(files.load(Zxid(-1)).unwrap(), Epochs { accepted: 0, current: 0 });
+    let files = ClosedDirectory::new(MemDisk::new("server"));
+    assert_eq!(files.load_epochs(Zxid(-1)).unwrap(), Epochs { accepted: 0, current: 0 });
 }
 
 /// ZOOKEEPER-4925, ZOOKEEPER-3642: a follower logged a proposal that did not follow its last one.

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_config::report::{DataFiles, Evidence, UnreachableVoter, Usage};
-use oxkeeper_node::FileState;
 use oxkeeper_proto::ErrorCode;
+use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{large_lists, usage};
+use oxkeeper_storage::FileState;
 
 use super::View;
 use crate::monitor::evidence::{self, guard, settings};
@@ -40,9 +41,12 @@ impl View<'_> {
         evidence.data_files = match files.state {
             FileState::Intact => None,
             FileState::Deleted => Some(DataFiles::Deleted),
+            FileState::Replaced => Some(DataFiles::Replaced),
             FileState::MissingDirectory => Some(DataFiles::MissingDirectory),
             FileState::NoAccess => Some(DataFiles::NoAccess),
         };
+        evidence.log_directory_missing =
+            self.role.lost_tail.is_some_and(|zxid| zxid.counter() == Zxid::COUNTER_END);
         evidence.data_files_saved_again_ms =
             files.saved_again.map(|at| at.elapsed().as_millis() as u64);
 

@@ -92,7 +92,7 @@ impl View<'_> {
             recovering: identity.recovering,
             refused_without_id: identity.refused_without_id.clone(),
             overruled: identity.overruled,
-            lost_tail: self.role.lost_tail,
+            lost_tail: self.role.lost_tail.is_some(),
             digest_mismatches: mismatches.map(|(first, last)| DigestMismatches {
                 count: state.digest_mismatches(),
                 first_zxid: HexZxid(first.zxid),

@@ -142,7 +142,7 @@ impl View<'_> {
         let mut push = |name, value| metrics.push(Metric::integer(name, value));
         if let Some(members) = self.members() {
             push("quorum_size", members.voters().count() as i64);
-            push("lost_tail", i64::from(self.role.lost_tail));
+            push("lost_tail", i64::from(self.role.lost_tail.is_some()));
             push("foreign_members", self.role.identity.foreign_members.len() as i64);
             push("recovering", i64::from(self.role.identity.recovering));
         }

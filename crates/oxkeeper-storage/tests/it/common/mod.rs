@@ -10,8 +10,8 @@ use oxkeeper_proto::{Acl, OpCode};
 use oxkeeper_state::{Options, State, StateDatabase};
 use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::{
-    CompleteSnapshot, Dir, Disk, LoadOptions, Loaded, LogOptions, MemDisk, StorageError, TxnLog,
-    load, names,
+    ClosedDirectory, CompleteSnapshot, Dir, Disk, LoadOptions, Loaded, LogOptions, MemDisk,
+    StorageError, TxnLog, load, names,
 };
 use serde_json::Value;
 
@@ -106,7 +106,7 @@ pub fn initialized_disk() -> MemDisk {
 
 /// Publishes a snapshot that has only the built-in znodes.
 pub fn put_snapshot(disk: &MemDisk, zxid: Zxid) {
-    snapshot(disk, zxid).publish().unwrap();
+    ClosedDirectory::new(disk.clone()).publish(snapshot(disk, zxid)).unwrap();
 }
 
 /// Writes a snapshot of the built-in znodes without publishing it.

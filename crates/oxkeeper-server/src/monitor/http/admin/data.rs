@@ -79,7 +79,8 @@ async fn take_snapshot(running: &Running) -> io::Result<(Zxid, File, u64)> {
             let _ = answer.send(snapshot);
         })));
         // If the state was replaced meanwhile, the file may hold the fuzzy tree of a SNAP.
-        let taken = taken.await.map_err(io::Error::other)?.filter(|_| shared.state_id() == exact);
+        let taken = taken.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
+        let taken = taken.filter(|_| shared.state_id() == exact);
         let Some((zxid, name)) = taken else { continue };
         let path = running.inspector.config().data.snapshot_dir().join(name);
         let file = File::open(path)?;
