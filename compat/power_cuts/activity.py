@@ -9,6 +9,7 @@ import os
 import select
 import struct
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 IN_MOVED_FROM, IN_MOVED_TO, IN_CREATE, IN_DELETE = 0x40, 0x80, 0x100, 0x200
@@ -31,16 +32,20 @@ class Activity(enum.StrEnum):
 
 
 class Files:
-    """The names in a `version-2` directory as the server sees them, whether they are durable or not."""
+    """The names in a server's `version-2` directories as the server sees them, whether they are durable or not."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directories: Sequence[Path]) -> None:
         libc = ctypes.CDLL(None, use_errno=True)
-        self.directory = directory
+        self.directories = directories
         self.events = libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
         mask = IN_MOVED_FROM | IN_MOVED_TO | IN_CREATE | IN_DELETE
-        if self.events < 0 or libc.inotify_add_watch(self.events, bytes(directory), mask) < 0:
-            raise OSError(ctypes.get_errno(), f"cannot watch {directory}")
-        self.names = set(os.listdir(directory))
+        for directory in directories:
+            if self.events < 0 or libc.inotify_add_watch(self.events, bytes(directory), mask) < 0:
+                raise OSError(ctypes.get_errno(), f"cannot watch {directory}")
+        self.names = self._list()
+
+    def _list(self) -> set[str]:
+        return {name for directory in self.directories for name in os.listdir(directory)}
 
     def close(self) -> None:
         os.close(self.events)
@@ -71,7 +76,7 @@ class Files:
 
     def interrupted(self) -> set[Activity]:
         """Compares the names at the last `update` with those that have survived a cut."""
-        survivors = set(os.listdir(self.directory))
+        survivors = self._list()
         unfinished = {name for name in self.names if name.startswith(UNFINISHED_SNAPSHOT)}
         return _activities(added=(self.names - survivors) | unfinished, removed=survivors - self.names)
 
