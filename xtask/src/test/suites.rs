@@ -21,7 +21,7 @@ use crate::{dist, earlier, image, install};
 
 /// The folders of pytest files. Those with the longest files come first, so that the run does not
 /// end with one long job.
-pub const FOLDERS: [(Stage, &str); 17] = [
+pub const FOLDERS: [(Stage, &str); 18] = [
     (Stage::Blackbox, "compat/blackbox"),
     (Stage::Migration, "compat/migration"),
     (Stage::Pod, "compat/pod"),
@@ -35,6 +35,7 @@ pub const FOLDERS: [(Stage, &str); 17] = [
     (Stage::Zkcli, "compat/shell"),
     (Stage::StorageFaults, "compat/storage_faults"),
     (Stage::StorageFaults, "compat/power_cuts"),
+    (Stage::StorageFaults, "compat/data_files"),
     (Stage::Deploy, "deploy/tests"),
     (Stage::Ops, "compat/ops"),
     (Stage::Traps, "compat/traps"),
@@ -59,9 +60,10 @@ const WHOLE_DIFFERENTIAL: [&str; 2] =
     ["--scenario all --seeds 0..5", "--ensemble all --ops 60 --seeds 0..49"];
 
 /// The long campaigns. Their seeds are fixed, so that a failure belongs to the change under test.
-const CAMPAIGNS: [&str; 13] = [
+const CAMPAIGNS: [&str; 14] = [
     "compat.storage_faults --seed 1 --trials 100 --jobs 1",
     "compat.power_cuts --seed 1 --cuts 72",
+    "compat.data_files --seeds 0..100 --jobs 4",
     "compat.lost_disks --seed 1 --runs 8 --jobs 1",
     "compat.backup points --seed 1 --seconds 40 --rate 1000 --kill-every 8 --points 30 --jobs 1",
     "compat.backup lost-disks --seed 1 --rounds 2 --jobs 1",
