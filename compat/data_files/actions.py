@@ -187,13 +187,13 @@ class Run:
                     file.unlink(missing_ok=True)
 
     def _back_up(self, action: Backup) -> None:
-        (member,) = self.site.select(action.target)
         self._settle()
         trees, known = set(self.history.wanted), len(self.history.trees)
         if action.files.startswith("snapshot"):
-            with self._stopped([member]):
+            with self._stopped(self.site.members):
                 pass
             self._settle()
+        (member,) = self.site.select(action.target)
         directory = self.directory / f"backup-{self.index}"
         for name in member.volume:
             (directory / name).mkdir(parents=True)

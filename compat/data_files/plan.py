@@ -58,7 +58,7 @@ class CleanUp:
 
 @dataclass(frozen=True)
 class Backup:
-    """Copies files of one server. The job for `snapshot` restarts the server first, to get a current one."""
+    """Copies files of one server. The job for `snapshot` restarts all servers first, to get a current one."""
 
     files: Selection
     tool: Tool

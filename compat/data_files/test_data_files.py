@@ -11,7 +11,8 @@ from compat.data_files.site import APACHE, OURS, Member
 from compat.support import harness
 from compat.support.rawclient import ops
 
-SEEDS = [1, 2, 3]
+#: Short plans: a clean-up by age and a move under running servers, a restore, a late mount, and a visit.
+SEEDS = [84, 13, 119, 41, 80]
 TWO_RESTARTS = Plan(0, Setup(), (Write(3), Restart(), Write(3), Restart()))
 
 
