@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from compat.data_files import files
-from compat.data_files.campaign import Outcome, Verdict, judge_plan
+from compat.data_files.campaign import Verdict, judge_plan
 from compat.data_files.plan import plan_of
 from compat.data_files.site import APACHE, OURS, archive_classes
 from compat.support import runner
@@ -75,7 +75,7 @@ def main() -> None:
         with multiprocessing.get_context("fork").Pool(args.jobs) as pool:
             for verdict in pool.imap_unordered(functools.partial(judge_seed, directory), args.seeds):
                 verdicts.append(verdict)
-                if verdict.has_failed or verdict.outcome == Outcome.BOTH_MIX or (args.verbose and verdict.cause):
+                if verdict.has_failed or verdict.outcome.startswith("exempt") or (args.verbose and verdict.cause):
                     progress(f"{verdict}\n")
                 if len(verdicts) % 50 == 0:
                     progress(f"{len(verdicts)} of {len(args.seeds)} seeds are done.")

@@ -22,6 +22,7 @@ class Outcome(StrEnum):
     BOTH_LACK_DATA = "lacks the data, as Apache ZooKeeper does"
     APACHE_FAILS_EARLIER = "lacks the data, and Apache ZooKeeper fails at an earlier action"
     BOTH_MIX = "exempt: serves the operator's mixture of files, as Apache ZooKeeper does"
+    BY_CHANCE = "exempt: lacks the data, as Apache ZooKeeper does if its snapshots fall at other moments"
     RULE_1 = "FAILS rule 1"
     RULE_2 = "FAILS rule 2"
     FALSE_ALARM = "FAILS with a false alarm"
@@ -60,6 +61,21 @@ def judge_plan(plan: Plan, directory: Path) -> Verdict:
     return verdict
 
 
+def _apache_was_lucky(plan: Plan, directory: Path) -> bool:
+    """Whether Apache ZooKeeper lacks the data if its snapshots come later or earlier.
+
+    Each server draws the distance between two snapshots from snapCount / 2 to snapCount. With a small snapCount, that
+    can decide which files a job deletes or copies.
+    """
+    if not (count := plan.setup.snap_count):
+        return False
+    for index, other in enumerate([2 * count, count // 2, count]):
+        varied = dataclasses.replace(plan, setup=dataclasses.replace(plan.setup, snap_count=other))
+        if run_plan(varied, APACHE, directory / f"apache-{index}-snapCount-{other}")[1]:
+            return True
+    return False
+
+
 def _compare(plan: Plan, directory: Path) -> Verdict:
     run, ended = run_plan(plan, OURS, directory / "oxkeeper")
     outcome = Outcome.AFTER_STEP if run.judge.steps else Outcome.AT_ONCE
@@ -77,7 +93,7 @@ def _compare(plan: Plan, directory: Path) -> Verdict:
         if ended.fault in MIXTURES:
             verdict.outcome = Outcome.BOTH_MIX if apache_ended and apache_ended.fault in MIXTURES else Outcome.RULE_1
         elif not apache_ended:
-            verdict.outcome = Outcome.RULE_2
+            verdict.outcome = Outcome.BY_CHANCE if _apache_was_lucky(same_steps, directory) else Outcome.RULE_2
         else:
             verdict.outcome = Outcome.BOTH_LACK_DATA if apache.index == run.index else Outcome.APACHE_FAILS_EARLIER
     else:
