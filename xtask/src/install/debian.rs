@@ -10,7 +10,7 @@ use super::{add_program, jars, once};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, on_path, output};
 
 /// The packages that are installed system-wide, each with a file that shows that it is there.
-const SYSTEM: [(&str, &str); 12] = [
+const SYSTEM: [(&str, &str); 13] = [
     ("default-jdk-headless", "/usr/bin/javac"),
     ("maven", "/usr/bin/mvn"),
     ("python3", "/usr/bin/python3"),
@@ -19,6 +19,7 @@ const SYSTEM: [(&str, &str); 12] = [
     ("runc", "/usr/sbin/runc"),
     ("iproute2", "/usr/share/doc/iproute2"),
     ("nftables", "/usr/sbin/nft"),
+    ("rsync", "/usr/bin/rsync"),
     // The slow volume is formatted with these two.
     ("e2fsprogs", "/usr/share/doc/e2fsprogs"),
     ("xfsprogs", "/usr/share/doc/xfsprogs"),
