@@ -44,6 +44,8 @@ pub fn jobs(suites: &Suites<'_>) -> Outcome<Vec<Job>> {
         for file in test_files_in(&sources, folder)? {
             let mut pytest = suites.pytest(stage);
             pytest.current_dir(&sources);
+            // The old tests would look for it in a `target` directory of their own.
+            pytest.env("OXKEEPER_TESTBED", root().join(rust::program("oxkeeper-testbed")));
             if file == KERBEROS_TESTS {
                 pytest.env("OXKEEPER_BIN", &with_kerberos);
             }
