@@ -279,6 +279,9 @@ class Campaign:
             files.update()
         self._end_processes()
         testbed.restart(self.volumes)
+        for volume in self.volumes:
+            # XFS does not flush the metadata that its recovery writes, and cannot mount if the next cut tears it.
+            volume.sync()
         for server in [server for server in self.ensemble if server.process]:
             if (status := server.wait_exit(20)) == -signal.SIGKILL:
                 continue
