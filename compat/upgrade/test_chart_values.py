@@ -272,7 +272,7 @@ def other_values(key, schema):
         return found
     if "enum" in schema:
         return schema["enum"]
-    if schema["type"] == "integer":
+    if schema["type"] in ("integer", ["integer", "null"]):
         default = functools.reduce(dict.get, key.split("."), DEFAULTS) or 1
         return [default + 2, default - 1]
     if schema["type"] == "string":
