@@ -135,10 +135,11 @@ pub enum DataFiles {
     NoAccess,
     /// Other files have taken the place of the server's, as after a move, a restore or a late
     /// mount.
-    Replaced,
+    Replaced = 4,
     /// A reason that only a later release knows.
+    // Serde needs it last, and programs may rely on its number.
     #[serde(other)]
-    Other,
+    Other = 3,
 }
 
 /// How full the memory or a disk is.
