@@ -321,7 +321,8 @@ fn a_deleted_unfinished_snapshot_does_not_end_the_server() {
     let mut server = Server::with_writes(1);
     let publish = server.write_snapshot(Op::Snapshot);
     server.delete("");
-    assert!(matches!(server.execute(publish)[..], [Done::Outdated]));
+    let all = server.execute(publish);
+    assert!(matches!(all[..], [Done::Files(FileState::Deleted), Done::Outdated]));
     assert!(server.files().is_empty());
 }
 
