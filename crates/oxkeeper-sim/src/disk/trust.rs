@@ -266,6 +266,7 @@ impl World<'_> {
             || may_lose_history && warning.contains("is set aside as entry")
             || harmed && warning.contains("is damaged")
             || harmed && warning.contains("were deleted while it was running")
+            || harmed && warning.contains("was deleted or moved before it was complete")
             // A fault can destroy the only snapshot of a server that has no log yet.
             || harmed && warning.contains("Resetting currentEpoch")
             // A damaged directory may hold parts of two histories. Other rules check that the
