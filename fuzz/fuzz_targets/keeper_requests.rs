@@ -92,6 +92,7 @@ fuzz_target!(|data: &[u8]| {
             settings: &auth,
             limits: MultiReadLimits { max_ops: 1000, max_response_bytes },
             reads: &(),
+            memory: &(),
             refusal: &refusal,
         };
         match READS.iter().any(|read| read.code() == op) {

@@ -13,6 +13,7 @@
 
 mod backlog;
 mod barrier;
+mod before_write;
 pub mod budget;
 mod estimate;
 pub(crate) mod fanout;
@@ -26,6 +27,8 @@ mod rate;
 mod reads;
 mod refusals;
 mod replies;
+mod reply_bodies;
+mod reply_grant;
 mod request;
 mod session_slot;
 pub mod statistics;

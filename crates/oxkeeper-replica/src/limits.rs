@@ -81,6 +81,9 @@ pub struct FlowLimits {
     /// A connection's reads wait while its unread output exceeds this many bytes. If the reads
     /// before a write are expected to return more, they must be pinned, or the write waits.
     pub output_bytes: usize,
+    /// The replica builds this much output for a connection without a reservation. It answers
+    /// thousands of connections before their sockets take anything, so this is far below `output_bytes`.
+    pub unreserved_bytes: usize,
     /// The slowest clients are closed before the unread notifications of all take this much memory.
     pub unread_bytes: usize,
     /// Maximum bytes of shared notifications that are copied for one socket at once.
@@ -103,6 +106,7 @@ impl FlowLimits {
         light_connection_bytes: 64 << 10,
         light_server_bytes: 16 << 20,
         output_bytes: 1 << 20,
+        unreserved_bytes: 8 << 10,
         unread_bytes: 256 << 20,
         notification_part_bytes: 60 << 10,
         turn_work: 16_384,

@@ -283,7 +283,10 @@ impl Shared {
             state: RwLock::new(state),
             watches: Mutex::new(WatchTable::new(seed)),
             connection_throttle: Mutex::new(ConnectionThrottle::new(&settings.limits)),
-            output_budget: OutputBudget::new(settings.limits.unsent_output_bytes),
+            output_budget: OutputBudget::new(
+                settings.limits.unsent_output_bytes,
+                settings.limits.max_buffer.saturating_mul(4),
+            ),
             activity: Activity::new(settings.activity),
             usage: Usage::new(seed),
             rate_limits: RateLimits::default(),

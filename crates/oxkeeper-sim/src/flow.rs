@@ -18,6 +18,7 @@ pub fn lower_limits(seed: u64, limits: &mut FlowLimits) {
     let mut dice = Dice::new(!seed ^ STREAM);
     limits.notification_part_bytes = dice.pick(&[33, 50, 100, 400]);
     limits.fair_work = dice.pick(&[1, 2, 10]);
+    limits.unreserved_bytes = dice.pick(&[0, 150, 1_000]);
 }
 
 impl World<'_> {
@@ -47,6 +48,11 @@ impl World<'_> {
         let bytes = slow_readers::shared_memory(&process.shared);
         if bytes > 0 && !process.clients.values().any(|it| may_need_blocks(&it.client)) {
             return broken(format!("keeps {bytes} bytes of notifications that all have read"));
+        }
+        let bytes = process.shared.output_budget.charged();
+        let may_reserve = |it: &Client| it.has_large_output() || it.queued() > 0;
+        if bytes > 0 && !process.clients.values().any(|it| may_reserve(&it.client)) {
+            return broken(format!("reserves {bytes} bytes for replies that no client awaits"));
         }
         Ok(())
     }

@@ -65,6 +65,20 @@ impl Reads for () {
     fn read(&self, _: &str, _: usize) {}
 }
 
+/// Provides the memory for a reply that is built at once.
+pub trait ReplyMemory {
+    /// Whether the reply may grow to `bytes`. A read asks before it copies data or names, and before
+    /// it has any effect. After false, it ends with [`Served::NoMemory`].
+    fn reserve(&self, bytes: usize) -> bool;
+}
+
+/// Allows a reply of any size.
+impl ReplyMemory for () {
+    fn reserve(&self, _: usize) -> bool {
+        true
+    }
+}
+
 /// The connection that reads, and the settings that apply to it.
 #[derive(Clone, Copy)]
 pub struct ReadContext<'a> {
@@ -80,6 +94,8 @@ pub struct ReadContext<'a> {
     pub limits: MultiReadLimits,
     /// Receives a report of each read, for statistics.
     pub reads: &'a dyn Reads,
+    /// Provides the memory for the reply. It must not refuse a [`LongRead`] or a [`KeeperStream`].
+    pub memory: &'a dyn ReplyMemory,
     /// Receives the guard's refusal of a watch, which fails the whole request. It must be empty.
     pub refusal: &'a Cell<Option<Refusal>>,
 }
@@ -114,6 +130,8 @@ pub enum Served {
     Done,
     /// The read needs more work than was allowed, and has had no effect. See [`LongRead`].
     TooCostly,
+    /// [`ReplyMemory`] has refused the reply, and the read has had no effect.
+    NoMemory,
     /// A setWatches has handled a part of its paths. See [`ReadCall::resume`].
     Continues(WatchesPosition),
 }
@@ -129,11 +147,12 @@ impl ReadCall<'_> {
         if is(OpCode::SetWatches) || is(OpCode::SetWatches2) {
             return self.resume(WatchesPosition::default(), limit, out);
         }
-        let (read, start) = (Read { dialect, ..Read::new(self, limit) }, out.len());
+        let start = out.len();
+        let read = Read { dialect, start, ..Read::new(self, limit) };
         read.reply(self.header, self.body, out);
-        if read.too_costly.get() {
+        if let Some(cause) = read.gave_up.get() {
             out.truncate(start);
-            return (Served::TooCostly, read.work.get());
+            return (cause, read.work.get());
         }
         let bytes = work::parse(self.body.len()) + work::copy(out.len() - start);
         (Served::Done, read.work.get() + bytes)
@@ -195,8 +214,10 @@ struct Read<'a> {
     /// The work done so far, and how much is allowed.
     work: Cell<usize>,
     limit: Cell<usize>,
-    /// The read has given up, and its output is to be dropped.
-    too_costly: Cell<bool>,
+    /// The offset of the reply in the output.
+    start: usize,
+    /// Why the read has given up, if it has. Its output must then be dropped.
+    gave_up: Cell<Option<Served>>,
     /// Present when a [`LongRead`] begins: data and lists are noted here instead of being copied.
     gaps: Option<RefCell<Vec<Gap>>>,
     dialect: Dialect,
@@ -214,7 +235,8 @@ impl<'a> Read<'a> {
             context,
             work: Cell::new(0),
             limit: Cell::new(limit),
-            too_costly: Cell::new(false),
+            start: 0,
+            gave_up: Cell::new(None),
             gaps: None,
             dialect: Dialect::ZooKeeper,
             defers_statistics: Cell::new(false),
@@ -256,7 +278,20 @@ impl<'a> Read<'a> {
         if self.work.get() + work <= self.limit.get() {
             return Ok(());
         }
-        self.too_costly.set(true);
+        self.give_up(Served::TooCostly)
+    }
+
+    /// Gives up unless the reply in `out` may grow by `bytes`. With 0, it checks a part whose size
+    /// was not known before it was appended. The limit of work bounds such a part.
+    fn reserve(&self, out: &[u8], bytes: usize) -> Result<(), ErrorCode> {
+        if self.context.memory.reserve(out.len() - self.start + bytes) {
+            return Ok(());
+        }
+        self.give_up(Served::NoMemory)
+    }
+
+    fn give_up(&self, cause: Served) -> Result<(), ErrorCode> {
+        self.gave_up.set(Some(cause));
         Err(ErrorCode::BadArguments)
     }
 
@@ -379,6 +414,7 @@ impl<'a> Read<'a> {
         let node = self.readable(path, perms::READ)?;
         let data = self.state.tree.data(node);
         if data.is_none() || !self.leaves_gap(Source::Data(node), "", out) {
+            self.reserve(out, data.map_or(0, <[u8]>::len))?;
             put_buffer(out, data);
         }
         self.stat(node).encode(out);
@@ -393,7 +429,9 @@ impl<'a> Read<'a> {
         }
         let tree = &self.state.tree;
         self.spend_on_children(node)?;
-        self.afford(work::copy(tree.large_child_list_bytes(node)))?;
+        let list_bytes = tree.large_child_list_bytes(node);
+        self.afford(work::copy(list_bytes))?;
+        self.reserve(out, list_bytes)?;
         put_int(out, tree.child_count(node) as i32);
         let mut bytes = 0;
         for name in tree.child_names(node) {
@@ -427,7 +465,7 @@ impl<'a> Read<'a> {
         let acl = self.state.acls.get(self.state.tree.acl(node)).unwrap_or_default();
         acl::put_acl(out, self.context.settings, acl, self.context.ids);
         self.stat(node).encode(out);
-        Ok(())
+        self.reserve(out, 0)
     }
 
     /// Lists the session's ephemerals whose paths begin with `prefix`. The prefix is compared as a
@@ -453,6 +491,7 @@ impl<'a> Read<'a> {
                 paths.push(path);
             }
         }
+        self.reserve(out, paths.iter().map(|path| 4 + path.len()).sum())?;
         paths.sort_unstable();
         put_int(out, paths.len() as i32);
         paths.iter().for_each(|path| put_string(out, path));

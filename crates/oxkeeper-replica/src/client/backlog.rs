@@ -3,37 +3,32 @@
 //! There are two kinds of such output:
 //!
 //! - Notifications, which are [stored once for all connections](super::fanout).
-//! - Replies that had to be built although the connection's output was full. Reads that precede a
-//!   write of their session must be answered before that write is applied. The write is admitted
-//!   only if their replies are expected to be small, but another session can grow the znodes in the
-//!   meantime. Thousands of reads of one such znode would then take gigabytes, so equal reply bodies
-//!   are stored once. The number of distinct bodies is bounded by the writes in flight.
+//! - The [bodies of outgrown replies](super::reply_bodies), which are stored once too.
 //!
 //! A backlog also has the gaps of [pinned reads](super::pinned), at which taking it stops.
 
 use std::collections::VecDeque;
-
-use bytes::Bytes;
+use std::sync::Arc;
 
 use super::budget::LARGE_OUTPUT;
 use super::fanout::{HEAD_BYTES, Notification, Selection};
 use super::pinned::PinnedRead;
-use crate::Map;
+use super::reply_bodies::ReplyBody;
 
 /// One call of [`Backlog::take`] ends once it has more bytes than this.
 const MAX_TAKEN_BYTES: usize = 1 << 20;
+/// A shared body is copied in parts of this many bytes, which need no reservation of their own.
+const BODY_PART_BYTES: usize = LARGE_OUTPUT / 2;
 
 /// Output in order, as chunks that may share their memory.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     chunks: VecDeque<Chunk>,
-    /// Present while there is a [`Chunk::Reply`].
-    replies: Option<Box<Replies>>,
     sizes: Sizes,
     /// The sum of [`Selection::memory`].
     gap_bytes: usize,
-    /// The number of chunks that are a [`Chunk::Pinned`].
-    pinned: usize,
+    /// The number of chunks that are a [`Chunk::Body`] or a [`Chunk::Pinned`].
+    replies: usize,
 }
 
 #[derive(Debug)]
@@ -43,23 +38,14 @@ enum Chunk {
         bytes: Vec<u8>,
         paced: usize,
     },
-    /// Output that ends with the head of a reply, and the body of that reply.
-    Reply {
-        head: Box<[u8]>,
-        body: Bytes,
+    /// The body of the reply whose head ends the previous chunk, and how much of it was taken.
+    Body {
+        body: Arc<ReplyBody>,
+        taken: usize,
     },
     Notifications(Selection),
     /// The place of a reply that is not built yet.
     Pinned(Box<PinnedRead>),
-}
-
-#[derive(Debug, Default)]
-struct Replies {
-    /// The latest reply body for each operation and request body.
-    bodies: Map<(i32, Box<[u8]>), Bytes>,
-    chunks: usize,
-    /// Bytes that were stored since the first reply, counting shared bodies once.
-    stored_bytes: usize,
 }
 
 /// The bytes in a backlog.
@@ -69,6 +55,8 @@ pub(super) struct Sizes {
     pub own: usize,
     /// How many of `own` back-pressure has let through.
     pub paced: usize,
+    /// The bytes of the shared bodies.
+    pub bodies: usize,
     /// The bytes of the shared notifications.
     pub notifications: usize,
 }
@@ -82,9 +70,9 @@ impl Backlog {
         self.chunks.is_empty()
     }
 
-    /// Whether a reply was added with [`Self::push_reply`] and not taken yet, or is not built yet.
+    /// Whether there is a shared body or a pinned read. Each has a reservation of its own.
     pub fn has_replies(&self) -> bool {
-        self.replies.is_some() || self.pinned > 0
+        self.replies > 0
     }
 
     /// The pinned read whose reply is the next output.
@@ -94,13 +82,13 @@ impl Backlog {
 
     pub fn push_pinned(&mut self, read: Box<PinnedRead>) {
         self.chunks.push_back(Chunk::Pinned(read));
-        self.pinned += 1;
+        self.replies += 1;
     }
 
     /// Replaces [`Self::next_pinned`] with its reply.
     pub fn replace_pinned(&mut self, reply: Vec<u8>) {
         assert!(self.next_pinned().is_some(), "only the next output is built");
-        self.pinned -= 1;
+        self.replies -= 1;
         self.sizes.own += reply.len();
         self.sizes.paced += reply.len();
         self.chunks[0] = Chunk::Own { paced: reply.len(), bytes: reply };
@@ -114,7 +102,7 @@ impl Backlog {
     pub fn oldest_notifications(&self) -> Option<&Selection> {
         self.chunks.iter().find_map(|chunk| match chunk {
             Chunk::Notifications(selection) => Some(selection),
-            Chunk::Own { .. } | Chunk::Reply { .. } | Chunk::Pinned(_) => None,
+            Chunk::Own { .. } | Chunk::Body { .. } | Chunk::Pinned(_) => None,
         })
     }
 
@@ -131,21 +119,10 @@ impl Backlog {
         self.chunks.push_back(Chunk::Own { bytes, paced });
     }
 
-    /// Appends `head`, and then `body`, which is the body of the reply to `request`. Returns how
-    /// many bytes it has stored.
-    pub fn push_reply(&mut self, head: &[u8], request: (i32, Box<[u8]>), body: &[u8]) -> usize {
-        let replies = self.replies.get_or_insert_default();
-        let mut bytes = head.len();
-        let stored = replies.bodies.entry(request).or_default();
-        if stored[..] != *body {
-            bytes += body.len();
-            *stored = Bytes::copy_from_slice(body);
-        }
-        self.chunks.push_back(Chunk::Reply { head: head.into(), body: stored.clone() });
-        replies.chunks += 1;
-        replies.stored_bytes += bytes;
-        self.sizes.own += bytes;
-        bytes
+    pub fn push_body(&mut self, body: Arc<ReplyBody>) {
+        self.sizes.bodies += body.bytes.len();
+        self.replies += 1;
+        self.chunks.push_back(Chunk::Body { body, taken: 0 });
     }
 
     pub fn push_notification(&mut self, notification: &mut Notification<'_>) {
@@ -195,14 +172,17 @@ impl Backlog {
                         false => into.extend_from_slice(bytes),
                     }
                 }
-                Chunk::Reply { head, body } => {
-                    into.extend_from_slice(head);
-                    into.extend_from_slice(body);
-                    let is_last = |replies: &mut Box<Replies>| {
-                        replies.chunks -= 1;
-                        replies.chunks == 0
-                    };
-                    self.sizes.own -= self.replies.take_if(is_last).map_or(0, |it| it.stored_bytes);
+                Chunk::Body { .. } if BODY_PART_BYTES <= into.len() => return,
+                Chunk::Body { body, taken } => {
+                    let part = &body.bytes[*taken..body.bytes.len().min(*taken + BODY_PART_BYTES)];
+                    into.extend_from_slice(part);
+                    self.sizes.bodies -= part.len();
+                    *taken += part.len();
+                    if *taken == body.bytes.len() {
+                        self.replies -= 1;
+                        self.chunks.pop_front();
+                    }
+                    return;
                 }
                 Chunk::Notifications(selection) => {
                     into.reserve(self.sizes.notifications.min(part_bytes + HEAD_BYTES));

@@ -1,10 +1,19 @@
-//! Bounds the memory that the unsent output of all connections takes together.
+//! Bounds the memory that the replies of all connections take together.
 //!
 //! Back-pressure bounds each connection's output, but always allows one reply of up to 64 MiB, and
-//! a client may open many connections (CVE-2026-100302). So any output of at least `LARGE_OUTPUT`
-//! bytes is *charged* to a server-wide budget until all of it is written to the socket. While the
-//! budget is exhausted, reads with large replies wait. Small replies never do. The driver keeps
-//! stalled clients from exhausting the budget: it moves their output elsewhere, or closes them.
+//! a client may open many connections (CVE-2026-100302). So a large reply is built only with a
+//! [`ReplyReservation`], which lasts until the socket has taken the reply. A [`Claim`] says how much
+//! of the budget may be in use when it is granted, and what happens otherwise:
+//!
+//! | the read | is granted below | or else |
+//! |---|---|---|
+//! | will have a write or sync behind it | half of the limit | the write waits for the read |
+//! | can wait | the limit | it waits |
+//! | cannot wait, and has outgrown its reservation | twice the limit | its connection is closed |
+//!
+//! Only a read that has reserved nothing waits. Every reservation therefore ends without help from
+//! the budget: when a write commits, or when a socket takes output. The driver moves the output of
+//! stalled clients elsewhere, or closes them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,16 +24,25 @@ use oxkeeper_state::watch::WatcherId;
 use super::Connection;
 use super::input_budget::InputBudget;
 use super::long_reads::LongReadQueue;
+use super::reply_bodies::ReplyBodies;
 use crate::Map;
 use crate::sync::{AtomicUsize, Mutex};
 
-/// Output smaller than this many bytes does not count towards the budget. Ordinary requests thus
-/// avoid the budget's counter, which all threads share.
+/// A connection's task needs no reservation for less output than this many bytes. Small replies thus
+/// never wait, and avoid the budget's counter, which all threads share.
 pub(super) const LARGE_OUTPUT: usize = 64 << 10;
+
+/// Whether a reply of `bytes` has outgrown a reservation of `expected` bytes. A smaller difference
+/// is always granted, so that a few new children never cost a client its connection.
+pub(super) fn has_outgrown(expected: usize, bytes: usize) -> bool {
+    expected.saturating_mul(2) < bytes
+}
 
 /// The server's budget for unsent output.
 pub struct OutputBudget {
     limit: AtomicUsize,
+    /// Outgrown replies may always exceed the limit by this many bytes, however small it is.
+    min_overdraft: usize,
     charged: AtomicUsize,
     /// Connections whose next read waits for the budget. Take this lock after all others.
     waiting: Mutex<Map<WatcherId, Arc<dyn Connection>>>,
@@ -32,6 +50,19 @@ pub struct OutputBudget {
     pub(super) long_reads: Arc<LongReadQueue>,
     /// The reads above `jute.maxbuffer`, which stay in memory until their replies are built.
     pub(super) long_requests: Arc<InputBudget>,
+    /// The bodies of outgrown replies, which connections share.
+    pub(super) bodies: ReplyBodies,
+}
+
+/// The kind of read that asks for a reservation. The module's table has their rules.
+#[derive(Clone, Copy)]
+pub(super) enum Claim<'a> {
+    /// A read behind which a write or sync is about to be queued.
+    Planned,
+    /// A read of this connection, which is woken once the budget has capacity again.
+    Waiting(WatcherId, &'a Arc<dyn Connection>),
+    /// A read that must take effect now, or already has.
+    Outgrown,
 }
 
 impl fmt::Debug for OutputBudget {
@@ -41,13 +72,15 @@ impl fmt::Debug for OutputBudget {
 }
 
 impl OutputBudget {
-    pub(crate) fn new(limit: usize) -> Arc<OutputBudget> {
+    pub(crate) fn new(limit: usize, min_overdraft: usize) -> Arc<OutputBudget> {
         Arc::new(OutputBudget {
             limit: limit.into(),
+            min_overdraft,
             charged: AtomicUsize::new(0),
             waiting: Mutex::default(),
             long_reads: Arc::default(),
             long_requests: Arc::default(),
+            bodies: ReplyBodies::default(),
         })
     }
 
@@ -70,7 +103,7 @@ impl OutputBudget {
         waiting.into_values().for_each(|connection| connection.wake());
     }
 
-    /// The bytes of unsent output that count towards the budget, summed over all connections.
+    /// The bytes of all reservations.
     pub fn charged(&self) -> usize {
         self.charged.load(Ordering::Relaxed)
     }
@@ -80,27 +113,37 @@ impl OutputBudget {
         self.charged() >= self.limit()
     }
 
-    /// Whether so much is charged that stalled clients must release their share.
+    /// Whether so much is reserved that stalled clients must release their share.
     pub fn is_half_used(&self) -> bool {
         self.charged() >= self.limit() / 2
     }
 
-    /// Raises `charge` to `bytes` and returns true. If the budget is exhausted, returns false
-    /// instead, and wakes `connection` as soon as there is capacity again.
-    pub(super) fn reserve(
-        self: &Arc<Self>,
-        charge: &mut Charge,
-        bytes: usize,
-        (id, connection): (WatcherId, &Arc<dyn Connection>),
-    ) -> bool {
-        // `release` lowers `charged` before it takes this lock, so no wake-up is lost.
-        let mut waiting = self.waiting.lock();
-        if self.is_exhausted() {
-            waiting.insert(id, connection.clone());
-            return false;
+    /// Adds `bytes` to a reservation that has `held` bytes, if the rule of `claim` allows it.
+    fn grant(&self, held: usize, bytes: usize, claim: Claim<'_>) -> bool {
+        let limit = self.limit();
+        let add_below = |end: usize| {
+            let add = |charged| (charged < end).then_some(charged + bytes);
+            self.charged.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
+        };
+        match claim {
+            Claim::Planned => add_below(limit / 2),
+            Claim::Waiting(id, connection) => {
+                if add_below(limit) {
+                    return true;
+                }
+                // `release` lowers `charged` before it takes this lock, so no wake-up is lost.
+                let mut waiting = self.waiting.lock();
+                let is_granted = add_below(limit);
+                if !is_granted {
+                    waiting.insert(id, connection.clone());
+                }
+                is_granted
+            }
+            // One reply may be larger than the whole budget, so its own bytes do not count.
+            Claim::Outgrown => {
+                add_below(limit.saturating_add(limit.max(self.min_overdraft)).saturating_add(held))
+            }
         }
-        charge.set(self, bytes.max(charge.bytes));
-        true
     }
 
     /// Stops waking a connection that has ended.
@@ -116,42 +159,75 @@ impl OutputBudget {
     }
 }
 
-/// The bytes that one buffer counts towards an [`OutputBudget`]. They are released on drop.
+/// A part of an [`OutputBudget`], which returns to the budget when this value is dropped.
 #[derive(Debug, Default)]
-pub(super) struct Charge {
+pub(super) struct ReplyReservation {
     bytes: usize,
     budget: Option<Arc<OutputBudget>>,
 }
 
-impl Charge {
-    pub fn is_empty(&self) -> bool {
-        self.bytes == 0
+impl ReplyReservation {
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
-    /// Moves up to `bytes` of this charge to a new one.
-    pub fn split_off(&mut self, bytes: usize) -> Charge {
-        let bytes = bytes.min(self.bytes);
-        self.bytes -= bytes;
-        Charge { bytes, budget: self.budget.clone() }
+    /// Grows to at least `bytes`, if the rule of `claim` allows it. Returns whether it has that many.
+    #[must_use]
+    pub fn try_grow(&mut self, budget: &Arc<OutputBudget>, bytes: usize, claim: Claim<'_>) -> bool {
+        if self.bytes < bytes && budget.grant(self.bytes, bytes - self.bytes, claim) {
+            self.budget.get_or_insert_with(|| budget.clone());
+            self.bytes = bytes;
+        }
+        bytes <= self.bytes
     }
 
-    /// Sets the charge to the buffer's size of `bytes`, even if that exceeds the budget.
-    pub fn set(&mut self, budget: &Arc<OutputBudget>, bytes: usize) {
-        let bytes = if bytes < LARGE_OUTPUT { 0 } else { bytes };
-        if bytes > self.bytes {
+    /// Grows to at least `bytes`, even beyond the limit. This is for the rest of a reply that was
+    /// granted, and for output that no read has caused.
+    pub fn overdraw(&mut self, budget: &Arc<OutputBudget>, bytes: usize) {
+        if self.bytes < bytes {
             self.budget.get_or_insert_with(|| budget.clone());
             budget.charged.fetch_add(bytes - self.bytes, Ordering::Relaxed);
-        } else if bytes < self.bytes {
-            budget.release(self.bytes - bytes);
+            self.bytes = bytes;
         }
-        self.bytes = bytes;
+    }
+
+    /// Grows to `bytes` for a reply that cannot wait, and for which `expected` bytes were granted.
+    /// After false, the connection must be closed.
+    #[must_use]
+    pub fn cover(&mut self, budget: &Arc<OutputBudget>, expected: usize, bytes: usize) -> bool {
+        if has_outgrown(expected, bytes) {
+            return self.try_grow(budget, bytes, Claim::Outgrown);
+        }
+        self.overdraw(budget, bytes);
+        true
+    }
+
+    /// Returns all but `bytes` to the budget.
+    pub fn shrink_to(&mut self, bytes: usize) {
+        if let Some(budget) = self.budget.as_ref().filter(|_| bytes < self.bytes) {
+            budget.release(self.bytes - bytes);
+            self.bytes = bytes;
+        }
+    }
+
+    /// Moves up to `bytes` of this reservation to a new one.
+    pub fn split_off(&mut self, bytes: usize) -> ReplyReservation {
+        let bytes = bytes.min(self.bytes);
+        self.bytes -= bytes;
+        ReplyReservation { bytes, budget: self.budget.as_ref().filter(|_| 0 < bytes).cloned() }
+    }
+
+    /// Takes over the bytes of `other`.
+    pub fn absorb(&mut self, mut other: ReplyReservation) {
+        self.bytes += std::mem::take(&mut other.bytes);
+        if self.budget.is_none() {
+            self.budget = other.budget.take();
+        }
     }
 }
 
-impl Drop for Charge {
+impl Drop for ReplyReservation {
     fn drop(&mut self) {
-        if let Some(budget) = &self.budget {
-            budget.release(self.bytes);
-        }
+        self.shrink_to(0);
     }
 }

@@ -5,9 +5,8 @@ use std::sync::atomic::Ordering;
 use oxkeeper_proto::Encode;
 use oxkeeper_proto::client::{ConnectResponse, ReplyHeader, XID_NOTIFICATION, put_frame};
 
-use super::Client;
 use super::backlog::{Backlog, Sizes};
-use super::budget::{Charge, LARGE_OUTPUT};
+use super::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
 use super::fanout::{HEAD_BYTES, Notification};
 use super::pinned::PinnedRead;
 use super::statistics::FrameSizes;
@@ -38,13 +37,11 @@ pub(super) struct Outgoing {
     paced: usize,
     /// Older output that must be sent before `bytes`. An empty backlog is stored as `None`.
     backlog: Option<Box<Backlog>>,
-    /// Bytes that were reserved for the next reply.
-    reserved: usize,
     /// Bytes that were reserved for replies but not used. They count as output until the output is
     /// taken, because a refused multiRead has a short reply but still costs the time and memory.
     dropped: usize,
-    /// The share of this output in the budget.
-    charge: Charge,
+    /// Covers [`Self::queued`] if that is large, or if the replica has built it.
+    pub reservation: ReplyReservation,
     taken: Taken,
     /// The notifications held back while a read is answered in steps. `None` at other times.
     held: Option<Box<Held>>,
@@ -67,15 +64,15 @@ struct Held {
 /// Output that the connection's writer has taken and still holds in memory.
 #[derive(Debug, Default)]
 struct Taken {
-    charge: Charge,
+    reservation: ReplyReservation,
     /// The bytes of this output that back-pressure does not bound, such as notifications (see
     /// [`Outgoing::unpaced_len`]).
     unpaced: usize,
 }
 
 impl Outgoing {
-    /// Bytes that back-pressure does not bound: notifications, replies to writes, and replies to
-    /// reads that turned out larger than expected. Only these can get a client closed.
+    /// Bytes that back-pressure does not bound: notifications and replies to writes. Only these get
+    /// a client closed as a slow reader.
     pub fn unpaced_len(&self) -> usize {
         let unpaced = |sizes: Sizes| sizes.own - sizes.paced + sizes.notifications;
         self.bytes.len() - self.paced + self.sum(|backlog| unpaced(backlog.sizes()))
@@ -109,40 +106,35 @@ impl Outgoing {
     }
 
     /// Bytes that the writer has not taken yet, as the budget counts them.
-    fn queued(&self) -> usize {
+    pub fn queued(&self) -> usize {
         self.bytes.len() + self.dropped + self.sum(|backlog| backlog.sizes().own)
     }
 
-    /// Reserves about `bytes` in the output budget for a reply. Returns false if the reply must
-    /// wait. In that case `client` is woken when the budget has capacity again.
-    pub fn reserve(&mut self, shared: &Shared, client: &Client, bytes: usize) -> bool {
-        let total = self.queued() + bytes;
-        if total < LARGE_OUTPUT {
-            return true;
+    /// Extends the reservation over output that no read has reserved, such as the replies to writes.
+    pub fn count_if_large(&mut self, shared: &Shared) {
+        if let bytes @ LARGE_OUTPUT.. = self.queued() {
+            self.reservation.overdraw(&shared.output_budget, bytes);
         }
-        let waiter = (client.id, &client.connection);
-        let granted = shared.output_budget.reserve(&mut self.charge, total, waiter);
-        self.reserved = if granted { bytes } else { 0 };
-        granted
     }
 
-    /// Cancels the last [`Self::reserve`], because the reply will not be built yet.
-    pub fn cancel_reservation(&mut self) {
-        self.reserved = 0;
-    }
-
-    /// Replaces the last reservation in the budget with the appended reply's real size, `bytes`.
-    pub fn settle(&mut self, shared: &Shared, bytes: usize) {
-        self.dropped += std::mem::take(&mut self.reserved).saturating_sub(bytes);
-        self.charge.set(&shared.output_budget, self.queued());
+    /// Notes that a reply has `bytes`, although `reserved` bytes were asked for it.
+    pub fn note_dropped(&mut self, reserved: usize, bytes: usize) {
+        if LARGE_OUTPUT <= reserved {
+            self.dropped += reserved.saturating_sub(bytes);
+        }
     }
 
     /// Whether this output, or the output that the writer holds, counts towards the budget.
     pub fn is_charged(&self) -> bool {
-        !self.charge.is_empty() || !self.taken.charge.is_empty()
+        0 < self.reservation.bytes() + self.taken.reservation.bytes() || self.has_kept_replies()
     }
 
-    /// Releases the charge for the output that the writer has written and freed. Returns whether
+    /// Whether the backlog has a shared body or a pinned read.
+    fn has_kept_replies(&self) -> bool {
+        self.backlog.as_ref().is_some_and(|backlog| backlog.has_replies())
+    }
+
+    /// Releases the reservation of the output that the writer has written and freed. Returns whether
     /// [`Self::note_unsent`] is due.
     pub fn written(&mut self) -> bool {
         self.taken = Taken::default();
@@ -173,15 +165,32 @@ impl Outgoing {
         backlog
     }
 
-    /// Moves the output to the backlog. The last `bytes` of the output are the reply to `request`.
-    /// If an equal request has had the same reply, the two replies share one stored body.
-    pub fn move_to_backlog(&mut self, shared: &Shared, request: (i32, Box<[u8]>), bytes: usize) {
+    /// Replaces the body of the last reply, which has `bytes` and has outgrown its reservation, by a
+    /// shared one. If there is no memory for that, drops the reply and returns false.
+    #[must_use]
+    pub fn share_last_reply(&mut self, shared: &Shared, bytes: usize) -> bool {
+        let budget = &shared.output_budget;
+        let is_small = self.queued() < LARGE_OUTPUT && !self.has_kept_replies();
+        let start = self.bytes.len() - bytes;
+        self.reservation.shrink_to(self.queued() - bytes + REPLY_HEAD);
+        let body = budget.bodies.share(&self.bytes[start + REPLY_HEAD..], || {
+            let mut reservation = ReplyReservation::default();
+            if is_small {
+                reservation.overdraw(budget, bytes);
+            }
+            reservation.try_grow(budget, bytes, Claim::Outgrown).then_some(reservation)
+        });
+        let Some(body) = body else {
+            self.bytes.truncate(start);
+            self.bytes.shrink_to_fit();
+            return false;
+        };
         self.record_sizes(shared);
-        let (head, body) = self.bytes.split_at(self.bytes.len() - bytes + REPLY_HEAD);
-        let stored = self.backlog.get_or_insert_default().push_reply(head, request, body);
-        shared.unread.fetch_add(stored, Ordering::Relaxed);
-        self.bytes.clear();
-        (self.measured, self.paced) = (0, 0);
+        self.bytes.truncate(start + REPLY_HEAD);
+        self.bytes.shrink_to_fit();
+        self.note_paced(REPLY_HEAD);
+        self.extend_backlog().push_body(body);
+        true
     }
 
     /// The bytes that the buffers occupy, including unused capacity.
@@ -223,7 +232,7 @@ impl Outgoing {
             self.typical_bytes = self.bytes.len().min(MAX_RESERVED_BYTES);
         }
         let unpaced = self.bytes.len() - self.paced;
-        self.taken = Taken { charge: std::mem::take(&mut self.charge), unpaced };
+        self.taken = Taken { reservation: std::mem::take(&mut self.reservation), unpaced };
         std::mem::swap(&mut self.bytes, into);
         (self.measured, self.paced, self.dropped) = (0, 0, 0);
     }
@@ -237,16 +246,17 @@ impl Outgoing {
         let after = backlog.sizes();
         self.unchecked += before.notifications - after.notifications;
         self.dropped = 0;
-        let charge = match self.backlog.take_if(|backlog| backlog.is_empty()) {
-            Some(_) => std::mem::take(&mut self.charge),
-            None => self.charge.split_off(before.own - after.own),
+        let reservation = match self.backlog.take_if(|backlog| backlog.is_empty()) {
+            Some(_) => std::mem::take(&mut self.reservation),
+            None => self.reservation.split_off(before.own - after.own),
         };
-        self.taken = Taken { charge, unpaced: into.len() - (before.paced - after.paced) };
+        let paced = before.paced + before.bodies - after.paced - after.bodies;
+        self.taken = Taken { reservation, unpaced: into.len() - paced };
     }
 
     /// Drops the output. What the writer has already taken is still in memory, and in the budget.
     pub fn discard(&mut self) {
-        let taken = Taken { charge: std::mem::take(&mut self.taken.charge), unpaced: 0 };
+        let taken = Taken { reservation: std::mem::take(&mut self.taken.reservation), unpaced: 0 };
         *self = Outgoing { taken, ..Outgoing::default() };
     }
 
@@ -345,10 +355,11 @@ impl Outgoing {
     }
 
     /// Puts the reply to [`Self::next_gap`] in its place.
-    pub fn fill_gap(&mut self, shared: &Shared, reply: Vec<u8>) {
+    pub fn fill_gap(&mut self, shared: &Shared, reply: Vec<u8>, reservation: ReplyReservation) {
         record_frames(shared, &reply);
         self.backlog.get_or_insert_default().replace_pinned(reply);
-        self.charge.set(&shared.output_budget, self.queued());
+        self.reservation.absorb(reservation);
+        self.count_if_large(shared);
     }
 
     /// Queues notification frames to be sent when the current read ends.
@@ -366,9 +377,11 @@ impl Outgoing {
         &mut self.bytes
     }
 
-    /// Counts the newly appended frames in the budget and the statistics. Call it once per batch.
+    /// Counts the newly appended frames in the budget and the statistics, and returns the unused part
+    /// of the reservation. Call it once per batch.
     pub fn measure(&mut self, shared: &Shared) {
-        self.charge.set(&shared.output_budget, self.queued());
+        self.count_if_large(shared);
+        self.reservation.shrink_to(self.queued());
         if SLOW_READER_BYTES <= self.unread() {
             shared.unread.fetch_add(self.bytes.len() - self.measured, Ordering::Relaxed);
         }

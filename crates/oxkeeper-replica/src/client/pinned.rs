@@ -6,7 +6,7 @@
 //! before it.
 //!
 //! The view of a long read saves only the data and names that belong to its reply. A pinned read
-//! therefore never takes more memory than that reply, whatever else changes in the tree.
+//! has reserved that reply, so it never waits for the budget.
 
 use std::sync::Arc;
 
@@ -14,43 +14,51 @@ use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{LongRead, Step};
 
-use super::budget::{Charge, LARGE_OUTPUT};
+use super::budget::{Claim, ReplyReservation};
 use super::reads::ReadRequest;
 use super::turn::Turn;
 use super::{Client, Inner};
 use crate::activity::CountReads;
 use crate::shared::Shared;
 
-/// Maximum number of pinned reads on a server. Each view makes every write a little more expensive,
-/// and building this many replies takes longer than a flush anyway.
+/// Maximum number of reads on a server that are pinned by plan. Each view makes every write a little
+/// more expensive, and building this many replies takes longer than a flush anyway.
 const MAX_PINS: usize = 16;
 
 /// Counts the pinned reads of a server, and the queued reads that will become such.
 #[derive(Debug, Default)]
 pub(crate) struct Pins(Arc<()>);
 
-/// The permission to pin one read. Dropping it frees it for another read.
+/// The permission to pin one read, and the memory for its reply. Dropping it frees both.
 #[derive(Debug)]
 pub(super) struct Pin {
     _counted: Arc<()>,
+    pub reservation: ReplyReservation,
 }
 
 impl Pins {
     /// Returns a pin, unless all are in use.
     pub(super) fn take(&self) -> Option<Pin> {
-        let pin = Pin { _counted: self.0.clone() };
+        let pin = self.take_beyond_limit();
         (Arc::strong_count(&self.0) - 1 <= MAX_PINS).then_some(pin)
+    }
+
+    /// Returns a pin for a read that has become costly since it was planned. Only the budget limits
+    /// their number.
+    pub(super) fn take_beyond_limit(&self) -> Pin {
+        Pin { _counted: self.0.clone(), reservation: ReplyReservation::default() }
     }
 }
 
 /// Returns a pin for a read whose reply is expected to have `bytes`. The replies of all pins fit
-/// into half of the output budget, and there is none while stalled clients use the other half.
+/// into half of the output budget.
 pub(super) fn plan(shared: &Shared, bytes: usize) -> Option<Pin> {
     let budget = &shared.output_budget;
-    if budget.is_half_used() || budget.limit() / 2 / MAX_PINS < bytes {
+    if budget.limit() / 2 / MAX_PINS < bytes {
         return None;
     }
-    shared.pins.take()
+    let mut pin = shared.pins.take()?;
+    pin.reservation.try_grow(budget, bytes, Claim::Planned).then_some(pin)
 }
 
 /// A read that has taken effect, and whose reply is not built yet.
@@ -59,17 +67,14 @@ pub(super) struct PinnedRead {
     header: RequestHeader,
     body: Box<[u8]>,
     read: LongRead,
-    /// Counts the reply in the output budget while it is built.
-    charge: Charge,
-    _pin: Pin,
+    pin: Pin,
 }
 
 impl Inner {
-    /// Lets the read take effect, and leaves a gap for its reply.
-    pub(super) fn pin_read(&mut self, request: ReadRequest<'_>, pin: Pin) {
+    /// Leaves a gap for the reply to a `read` that has taken effect.
+    pub(super) fn pin_read(&mut self, request: ReadRequest<'_>, read: LongRead, pin: Pin) {
         let ReadRequest { shared, header, body, .. } = request;
-        let (read, charge) = (self.new_long_read(request), Charge::default());
-        let pinned = PinnedRead { header, body: body.into(), read, charge, _pin: pin };
+        let pinned = PinnedRead { header, body: body.into(), read, pin };
         self.out.put_gap(shared, Box::new(pinned));
         self.stats.reads += 1;
     }
@@ -82,27 +87,22 @@ impl Inner {
         state: &State,
         turn: &mut Turn,
     ) {
-        let Some(PinnedRead { header, body, read, charge, .. }) = self.out.next_gap() else {
+        let Some(PinnedRead { header, body, read, pin }) = self.out.next_gap() else {
             return;
         };
-        let budget = &shared.output_budget;
-        if charge.is_empty()
-            && !budget.reserve(charge, LARGE_OUTPUT, (client.id, &client.connection))
-        {
-            return;
-        }
         let (step, work) =
             read.step(state, &CountReads(&shared.activity, &self.read), turn.limit());
         turn.spend(work);
         turn.interrupt();
         match step {
-            Step::Continues => charge.set(budget, read.reply_bytes().max(LARGE_OUTPUT)),
+            Step::Continues => pin.reservation.overdraw(&shared.output_budget, read.reply_bytes()),
             Step::Done(reply) => {
-                let (header, body, lacks_memory) =
-                    (*header, std::mem::take(body), read.lacks_memory());
-                let request = ReadRequest { client, shared, state, header, body: &body };
+                let body = std::mem::take(body);
+                let lacks_memory = read.lacks_memory();
+                let reservation = std::mem::take(&mut pin.reservation);
+                let request = ReadRequest { client, shared, state, header: *header, body: &body };
                 self.note_long_reply(request, &reply, lacks_memory);
-                self.out.fill_gap(shared, reply);
+                self.out.fill_gap(shared, reply, reservation);
             }
             Step::Lost => {
                 self.close_for_replaced_tree(client);

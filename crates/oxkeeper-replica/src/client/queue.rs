@@ -1,4 +1,7 @@
 //! The requests of one connection that wait for their answers, in the order in which they came.
+//!
+//! A write or sync is queued behind a read only once that read is *planned*: its reply is reserved,
+//! and it fits into a turn or has a pin. The plans end with the last write or sync in flight.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -8,6 +11,7 @@ use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
 use oxkeeper_state::serve::work;
 
+use super::budget::{Claim, ReplyReservation};
 use super::estimate::{self, Estimate, FIXED_BYTES};
 use super::pinned::{self, Pin};
 use super::turn::Turn;
@@ -96,13 +100,15 @@ struct Totals {
     expected: usize,
     /// Estimated work of the reads.
     work: usize,
+    /// Covers `expected`, unless that is below [`FlowLimits::unreserved_bytes`].
+    reservation: ReplyReservation,
 }
 
 impl Totals {
     /// Decides how a read is answered that has a write behind it. Returns its expected bytes and
     /// work, and its pin if it needs one. Returns `None` if the write must wait for the read.
     fn plan_read(
-        &self,
+        &mut self,
         shared: &Shared,
         state: &State,
         (op, body): (i32, &[u8]),
@@ -127,7 +133,11 @@ impl Totals {
         {
             return Some((FIXED_BYTES, parsing, Some(pin)));
         }
-        Some((bytes, work?, None))
+        let work = work?;
+        let total = self.expected + bytes;
+        let is_reserved = total < limits.unreserved_bytes
+            || self.reservation.try_grow(&shared.output_budget, total, Claim::Planned);
+        is_reserved.then_some((bytes, work, None))
     }
 
     /// Takes a request out of the sums, and releases what it has reserved.
@@ -243,7 +253,31 @@ impl RequestQueue {
     pub fn pop(&mut self, shared: &Shared) -> Option<Waiting> {
         let waiting = self.requests.pop_front()?;
         self.totals.remove(shared, &waiting.request);
+        self.drop_plans_unless_needed();
         Some(waiting)
+    }
+
+    /// Returns the part of the reservation that belongs to reads that have left the queue.
+    pub fn take_unneeded_reservation(&mut self) -> ReplyReservation {
+        let Totals { reservation, expected, .. } = &mut self.totals;
+        reservation.split_off(reservation.bytes().saturating_sub(*expected))
+    }
+
+    /// Drops all plans once no write or sync is in flight. The reads may then wait for the budget,
+    /// so they must hold no part of it.
+    fn drop_plans_unless_needed(&mut self) {
+        if self.has_in_flight() {
+            return;
+        }
+        self.totals.reservation.shrink_to(0);
+        if 0 < std::mem::take(&mut self.totals.expected) {
+            self.totals.work = 0;
+            for request in after_last_write(&mut self.requests) {
+                if let Pending::Read { expected, work, pin, .. } = request {
+                    (*expected, *work, *pin) = (0, 0, None);
+                }
+            }
+        }
     }
 
     /// Removes the first request, unless it waits for a result from the replica.
@@ -253,12 +287,10 @@ impl RequestQueue {
 
     /// Puts a read back at the front, if it could not be answered after [`Self::pop_decided`].
     pub fn put_back(&mut self, waiting: Waiting) {
-        let Pending::Read { body, expected, work, .. } = &waiting.request else {
-            unreachable!("only a read can be left unanswered")
+        let Pending::Read { body, expected: 0, .. } = &waiting.request else {
+            unreachable!("only a read without a plan can be left unanswered")
         };
         self.totals.bytes += body.len();
-        self.totals.expected += expected;
-        self.totals.work += work;
         self.requests.push_front(waiting);
     }
 
@@ -311,6 +343,7 @@ impl RequestQueue {
         let Some(request) = found else { return false };
         self.totals.remove(shared, request);
         *request = answer;
+        self.drop_plans_unless_needed();
         true
     }
 

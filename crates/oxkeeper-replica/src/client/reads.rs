@@ -15,14 +15,16 @@ use oxkeeper_proto::OpCode;
 use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{
-    Dialect, LongRead, ReadCall, ReadContext, Served, Step, WatchesPosition, work,
+    Dialect, LongRead, ReadCall, ReadContext, ReplyMemory, Served, Step, WatchesPosition,
 };
 use oxkeeper_state::watch::Refusal;
 
-use super::budget::{Charge, LARGE_OUTPUT};
+use super::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
+use super::estimate::{self, FIXED_BYTES};
 use super::long_reads::QueuePosition;
 use super::output::{Outgoing, REPLY_HEAD};
-use super::stream::Stream;
+use super::reply_grant::ReplyGrant;
+use super::stream::{self, Stream};
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
 use crate::activity::CountReads;
@@ -40,10 +42,17 @@ pub(super) struct ReadRequest<'a> {
 }
 
 impl ReadRequest<'_> {
-    /// Whether this is a read of ClickHouse Keeper whose reply cannot be estimated cheaply.
-    #[inline]
-    pub fn is_unpredictable(&self, dialect: Dialect) -> bool {
-        dialect.streams(self.header.op) && self.header.op != OpCode::FilteredList.code()
+    /// The bytes to reserve before the read is answered in steps.
+    fn long_reply_bytes(&self, dialect: Dialect) -> usize {
+        let ReadRequest { shared, state, header: RequestHeader { op, .. }, body, .. } = *self;
+        let bytes = if dialect.streams(op) {
+            stream::whole_reply_bytes(shared).max(LARGE_OUTPUT)
+        } else if op == OpCode::MultiRead.code() {
+            shared.settings.limits.multi_read.estimate_reply(state, body)
+        } else {
+            estimate::of_read(state, op, body, 0, 0).map_or(LARGE_OUTPUT, |read| read.bytes)
+        };
+        bytes.min(shared.guard.max_reply_bytes())
     }
 
     /// Whether the read must wait because it would show an ephemeral of a session that is being
@@ -62,10 +71,10 @@ pub(super) enum Unfinished {
     SetWatches(WatchesPosition),
     /// A read that will be answered in steps, and waits for its turn among such reads.
     Queued(QueuePosition),
-    /// A read that is being answered in steps. `charge` counts its reply in the output budget.
+    /// A read that is being answered in steps.
     Running {
         read: LongRead,
-        charge: Charge,
+        reservation: ReplyReservation,
         _position: QueuePosition,
     },
     /// A ClickHouse Keeper read that is answered in steps. Its reply may be sent in parts.
@@ -80,15 +89,18 @@ impl Unfinished {
 }
 
 impl Inner {
-    /// Appends the reply to a read, unless it takes more work than `limit`. Returns the number of
-    /// bytes appended. The read must not be a setWatches.
+    /// Appends the reply to a planned read, unless it takes more work than `limit`. Returns the
+    /// number of bytes appended.
     pub(super) fn read_at_once(
         &mut self,
         request: ReadRequest<'_>,
         limit: usize,
         turn: &mut Turn,
     ) -> Option<usize> {
-        let (Served::Done, bytes) = self.serve(request, None, limit, turn) else { return None };
+        let grant = ReplyGrant::for_read_before_write(&mut self.out, request);
+        let (Served::Done, bytes) = self.serve(request, grant, None, limit, turn) else {
+            return None;
+        };
         self.stats.reads += 1;
         Some(bytes)
     }
@@ -98,7 +110,7 @@ impl Inner {
     pub(super) fn try_read(&mut self, request: ReadRequest<'_>, turn: &mut Turn) -> bool {
         let header = request.header;
         let sets_watches = [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code);
-        if !turn.of_task && (self.unfinished.is_some() || sets_watches.contains(&header.op)) {
+        if !turn.is_full && (self.unfinished.is_some() || sets_watches.contains(&header.op)) {
             turn.interrupt();
         }
         if !turn.admits_more() {
@@ -111,7 +123,6 @@ impl Inner {
             return false;
         }
         let done = match self.unfinished.take().map(|unfinished| *unfinished) {
-            None if !self.out.admits_read(request, self.dialect()) => false,
             None => self.read_within_turn(request, None, turn),
             Some(Unfinished::SetWatches(at)) => self.read_within_turn(request, Some(at), turn),
             Some(Unfinished::Queued(position)) => self.begin_long_read(request, position, turn),
@@ -130,12 +141,8 @@ impl Inner {
         from: Option<WatchesPosition>,
         turn: &mut Turn,
     ) -> bool {
-        let mut limit = turn.limit();
-        if request.is_unpredictable(self.dialect()) && request.shared.output_budget.is_exhausted() {
-            // No output budget is reserved for this reply, so keep it below `LARGE_OUTPUT`.
-            limit = limit.min(work::copy(LARGE_OUTPUT));
-        }
-        let (served, bytes) = self.serve(request, from, limit, turn);
+        let grant = ReplyGrant::for_waiting_read(&mut self.out, request, turn);
+        let (served, bytes) = self.serve(request, grant, from, turn.limit(), turn);
         self.out.note_paced(bytes);
         let unfinished = match served {
             Served::Done => {
@@ -148,8 +155,10 @@ impl Inner {
                 self.out.hold_notifications();
                 Some(Unfinished::SetWatches(position))
             }
-            // Leave the read to the connection's task, whose higher work limit may be enough.
-            Served::TooCostly if !turn.of_task => None,
+            // Leave the read to a full turn, whose higher limits may be enough.
+            Served::TooCostly | Served::NoMemory if !turn.is_full => None,
+            // The budget wakes the connection.
+            Served::NoMemory => return false,
             Served::TooCostly => {
                 let queue = &request.shared.output_budget.long_reads;
                 Some(Unfinished::Queued(queue.join(&request.client.connection)))
@@ -164,32 +173,31 @@ impl Inner {
     fn serve(
         &mut self,
         request: ReadRequest<'_>,
+        grant: ReplyGrant<'_>,
         from: Option<WatchesPosition>,
         limit: usize,
         turn: &mut Turn,
     ) -> (Served, usize) {
         let dialect = self.dialect();
-        let (served, bytes) = self.with_call(request, |call, out| {
+        let (served, bytes) = self.with_call(request, &grant, |call, out| {
             let out = out.frames();
             let before = out.len();
             let (served, work) = match from {
+                None if !grant.reserve(FIXED_BYTES) => (Served::NoMemory, 0),
                 None => call.serve(dialect, limit, out),
                 Some(position) => call.resume(position, limit, out),
             };
             turn.spend(work);
             (served, out.len() - before)
         });
+        grant.finish(&mut self.out, bytes);
         if bytes == REPLY_HEAD {
             let out = self.out.frames();
             if self.meter.note_read(request.shared, request.header.op, &out[out.len() - bytes..]) {
                 self.close_for_guard(request.client);
             }
         }
-        if served == Served::TooCostly {
-            self.out.cancel_reservation();
-        }
         self.note_large_reply(request, bytes);
-        self.out.settle(request.shared, bytes);
         self.stats.read_bytes += bytes as u64;
         (served, bytes)
     }
@@ -206,6 +214,7 @@ impl Inner {
     pub(super) fn with_call<T>(
         &mut self,
         request: ReadRequest<'_>,
+        memory: &dyn ReplyMemory,
         with: impl FnOnce(&ReadCall<'_>, &mut Outgoing) -> T,
     ) -> T {
         let ReadRequest { client, shared, state, header, body } = request;
@@ -219,6 +228,7 @@ impl Inner {
             settings: &shared.settings.auth,
             limits: multi_read,
             reads: &CountReads(&shared.activity, &self.read),
+            memory,
             refusal,
         };
         let call = ReadCall { state, watches: &shared.watches, header, body, context };
@@ -232,7 +242,7 @@ impl Inner {
     /// Lets a read take effect whose reply is built in steps.
     pub(super) fn new_long_read(&mut self, request: ReadRequest<'_>) -> LongRead {
         let dialect = self.dialect();
-        let mut read = self.with_call(request, |call, _| LongRead::begin(dialect, call));
+        let mut read = self.with_call(request, &(), |call, _| LongRead::begin(dialect, call));
         read.limit_memory(request.shared.guard.max_reply_bytes());
         read
     }
@@ -246,23 +256,23 @@ impl Inner {
         turn: &mut Turn,
     ) -> bool {
         let ReadRequest { client, shared, header, .. } = request;
-        let mut charge = Charge::default();
-        let is_small = header.op == OpCode::GetAllChildrenNumber.code();
-        let waiter = (client.id, &client.connection);
         if !position.may_run() {
             self.unfinished = Some(Box::new(Unfinished::Queued(position)));
             return false;
         }
-        if !is_small && !shared.output_budget.reserve(&mut charge, LARGE_OUTPUT, waiter) {
+        let mut reservation = ReplyReservation::default();
+        let bytes = request.long_reply_bytes(self.dialect());
+        let claim = Claim::Waiting(client.id, &client.connection);
+        if LARGE_OUTPUT <= bytes && !reservation.try_grow(&shared.output_budget, bytes, claim) {
             // Drop `position`, so that reads with small replies do not wait behind this read.
             return false;
         }
         self.out.hold_notifications();
         if self.dialect().streams(header.op) {
-            return self.begin_stream(request, charge, position, turn);
+            return self.begin_stream(request, reservation, position, turn);
         }
         let read = self.new_long_read(request);
-        let running = Unfinished::Running { read, charge, _position: position };
+        let running = Unfinished::Running { read, reservation, _position: position };
         self.continue_long_read(request, running, turn)
     }
 
@@ -273,7 +283,7 @@ impl Inner {
         turn: &mut Turn,
     ) -> bool {
         let ReadRequest { client, shared, state, .. } = request;
-        let Unfinished::Running { read, charge, .. } = &mut running else {
+        let Unfinished::Running { read, reservation, .. } = &mut running else {
             unreachable!("only a running read is continued")
         };
         let (step, work) =
@@ -281,7 +291,7 @@ impl Inner {
         turn.spend(work);
         match step {
             Step::Continues => {
-                charge.set(&shared.output_budget, read.reply_bytes());
+                reservation.overdraw(&shared.output_budget, read.reply_bytes());
                 self.unfinished = Some(Box::new(running));
                 turn.interrupt();
                 false
@@ -289,10 +299,11 @@ impl Inner {
             Step::Done(reply) => {
                 let bytes = reply.len();
                 self.note_long_reply(request, &reply, read.lacks_memory());
+                self.out.reservation.absorb(std::mem::take(reservation));
                 self.out.put_long_reply(reply);
                 self.out.note_paced(bytes);
                 self.out.release_notifications(shared, 0);
-                self.out.settle(shared, bytes);
+                self.out.count_if_large(shared);
                 true
             }
             Step::Lost => {

@@ -3,24 +3,21 @@
 //! The replica completes the write or sync at the front of the queue. The reads that follow it are
 //! answered in one of two ways:
 //!
-//! - If another write or sync follows them, they take effect at once, because they must not see
-//!   that write. Cheap ones are also answered at once, and costly ones are [pinned](super::pinned).
+//! - If another write or sync follows them, they [take effect at once](super::before_write), because
+//!   they must not see that write.
 //! - Otherwise they are answered while the output and the server's output budget have capacity, and
 //!   the [turn](super::turn) lasts. The rest is deferred to the connection's task. That takes no
 //!   input meanwhile, so no later write of the session can be applied first.
 
 use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::client::{ReplyHeader, RequestHeader};
+use oxkeeper_proto::client::ReplyHeader;
 use oxkeeper_proto::{ErrorCode, OpCode, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::apply::Outcome;
 use oxkeeper_state::reply::put_reply;
-use oxkeeper_state::serve::{Dialect, work};
+use oxkeeper_state::serve::work;
 
-use super::budget::LARGE_OUTPUT;
-use super::estimate;
-use super::output::Outgoing;
 use super::queue::{Pending, Waiting};
 use super::reads::ReadRequest;
 use super::turn::Turn;
@@ -216,40 +213,9 @@ impl Inner {
                     client.connection.free(body.into());
                 }
             }
-            Pending::Read { header, body, expected, pin, .. } => {
-                let was_full = self.out.is_full(&shared.settings.flow);
-                let read = ReadRequest { client, shared, state, header, body: &body };
-                if state.is_deleting_ephemerals() && read.waits_for_close() {
-                    tracing::info!(
-                        "Closing {client:?}: its read between two pipelined writes would see a part \
-                         of the ephemeral znodes of a session that is ending. The client can \
-                         reconnect and read again"
-                    );
-                    self.closed_by_ending_session = true;
-                    self.phase = ConnectionPhase::Closing;
-                    return Ok(());
-                }
-                let mut bytes = None;
-                // A multiRead can multiply a znode that has grown since the estimate.
-                if pin.is_some() || header.op == OpCode::MultiRead.code() {
-                    // A getData would copy its data whatever the limit is.
-                    if header.op != OpCode::GetData.code() {
-                        bytes = self.read_at_once(read, turn.limit(), turn);
-                    }
-                    if bytes.is_none()
-                        && let Some(pin) = pin.or_else(|| shared.pins.take())
-                    {
-                        self.pin_read(read, pin);
-                        return Ok(());
-                    }
-                }
-                let bytes =
-                    bytes.or_else(|| self.read_at_once(read, usize::MAX, turn)).unwrap_or(0);
-                if !was_full || bytes <= expected {
-                    self.out.note_paced(bytes);
-                } else {
-                    self.out.move_to_backlog(shared, (header.op, body), bytes);
-                }
+            Pending::Read { header, ref body, expected, pin, .. } => {
+                let read = ReadRequest { client, shared, state, header, body };
+                self.read_before_write(read, expected, pin, turn);
             }
             Pending::Failed { xid, code, close } => {
                 // Unknown operations are answered with zxid -1, failed authentication with 0.
@@ -279,28 +245,6 @@ impl Inner {
     fn answered(&mut self, shared: &Shared, zxid: Zxid, since_us: u64, now_us: u64) {
         ReplyGroup { since_us, requests: 1, reads: 0 }.flush(shared, now_us);
         self.stats.answered(zxid, now_us / 1000, ms_between(since_us, now_us));
-    }
-}
-
-impl Outgoing {
-    /// Whether the output budget allows this read now. If not, the client is woken later to retry.
-    pub(super) fn admits_read(&mut self, request: ReadRequest<'_>, dialect: Dialect) -> bool {
-        let ReadRequest { client, shared, state, header: RequestHeader { op, .. }, body } = request;
-        let bytes = match OpCode::from_code(op) {
-            // A multiRead's reply may be huge, so it is reserved before it is built. Otherwise all
-            // threads could build one at the same moment and exceed the budget.
-            Some(OpCode::MultiRead) if dialect == Dialect::ZooKeeper => {
-                shared.settings.limits.multi_read.estimate_reply(state, body)
-            }
-            _ if !shared.output_budget.is_exhausted() => return true,
-            // Reserve nothing. If the reply turns out large, `begin_long_read` makes it wait.
-            _ if request.is_unpredictable(dialect) => 0,
-            // A reconnecting client must not wait, and these replies are about the request's size.
-            Some(OpCode::SetWatches | OpCode::SetWatches2 | OpCode::WhoAmI) => 0,
-            _ => estimate::of_read(state, op, body, 0, shared.settings.flow.turn_work)
-                .map_or(LARGE_OUTPUT, |read| read.bytes),
-        };
-        self.reserve(shared, client, bytes)
     }
 }
 

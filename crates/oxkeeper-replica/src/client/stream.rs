@@ -3,20 +3,26 @@
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{KeeperStream, StreamLimits};
 
-use super::budget::Charge;
+use super::budget::ReplyReservation;
 use super::long_reads::QueuePosition;
 use super::reads::{ReadRequest, Unfinished};
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
+use crate::shared::Shared;
 
 /// A reply is sent in parts if it is larger than this multiple of `FlowLimits::output_bytes`.
 const WHOLE_REPLY_OUTPUTS: usize = 4;
+
+/// The largest reply that is built as a whole. A stream reserves this much until it ends.
+pub(super) fn whole_reply_bytes(shared: &Shared) -> usize {
+    shared.settings.flow.output_bytes.saturating_mul(WHOLE_REPLY_OUTPUTS)
+}
 
 /// A ClickHouse Keeper read that is answered in steps, and its share of the server's limits.
 #[derive(Debug)]
 pub(super) struct Stream {
     read: KeeperStream,
-    charge: Charge,
+    reservation: ReplyReservation,
     /// The read's slot among the concurrent long reads. A large read releases the slot (`None`), so
     /// that a slow client does not delay other reads. Only the output budget limits such reads.
     position: Option<QueuePosition>,
@@ -27,17 +33,18 @@ impl Inner {
     pub(super) fn begin_stream(
         &mut self,
         request: ReadRequest<'_>,
-        charge: Charge,
+        reservation: ReplyReservation,
         position: QueuePosition,
         turn: &mut Turn,
     ) -> bool {
         let (shared, dialect) = (request.shared, self.dialect());
         let limits = StreamLimits {
-            whole_bytes: shared.settings.flow.output_bytes.saturating_mul(WHOLE_REPLY_OUTPUTS),
+            whole_bytes: whole_reply_bytes(shared),
             recursive_bytes: shared.settings.limits.multi_read.reply_limit(),
         };
-        let read = self.with_call(request, |call, _| KeeperStream::begin(dialect, call, limits));
-        let stream = Box::new(Stream { read, charge, position: Some(position) });
+        let read =
+            self.with_call(request, &(), |call, _| KeeperStream::begin(dialect, call, limits));
+        let stream = Box::new(Stream { read, reservation, position: Some(position) });
         self.continue_stream(request, stream, turn)
     }
 
@@ -49,25 +56,30 @@ impl Inner {
         turn: &mut Turn,
     ) -> bool {
         let ReadRequest { client, shared, .. } = request;
-        let Some(part) = self.with_call(request, |call, _| stream.read.step(call, turn.limit()))
+        let Some(part) =
+            self.with_call(request, &(), |call, _| stream.read.step(call, turn.limit()))
         else {
             self.close_for_lost_view(client);
             return false;
         };
         turn.spend(part.work);
-        let bytes = part.bytes.len();
-        self.stats.read_bytes += bytes as u64;
+        self.stats.read_bytes += part.bytes.len() as u64;
         if !self.out.is_in_frame() && self.meter.note_read(shared, request.header.op, &part.bytes) {
             self.close_for_guard(client);
         }
         self.out.put_part(shared, part.bytes);
         self.out.hold(shared, part.notifications);
-        self.out.settle(shared, bytes);
         if part.is_last {
+            self.out.reservation.absorb(stream.reservation);
             self.out.release_notifications(shared, 0);
             return true;
         }
-        stream.charge.set(&shared.output_budget, stream.read.memory());
+        // Only recursive lists can outgrow the reservation, because their paths stay in memory.
+        let needed = stream.read.memory();
+        if !stream.reservation.cover(&shared.output_budget, whole_reply_bytes(shared), needed) {
+            self.close_for_outgrown_reply(client);
+            return false;
+        }
         stream.position.take_if(|_| stream.read.has_steady_memory());
         self.unfinished = Some(Box::new(Unfinished::Stream(stream)));
         turn.interrupt();

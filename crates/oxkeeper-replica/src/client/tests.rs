@@ -2,6 +2,7 @@ mod back_pressure;
 mod budget;
 mod fan_out;
 mod hot_paths;
+mod judge;
 mod keeper;
 mod pinned;
 mod turns;

@@ -19,20 +19,20 @@ const REPLICA_DIVISOR: usize = 8;
 pub(super) struct Turn {
     limit: usize,
     spent: usize,
-    /// True in the connection's task. False in the replica, which may not answer a read in steps.
-    pub of_task: bool,
+    /// Whether the turn has the whole limit. A shorter one leaves costly reads to a full one.
+    pub is_full: bool,
     /// Whether the turn ended with work left that can continue in the next turn.
     interrupted: bool,
 }
 
 impl Turn {
     pub fn of_task(limits: &FlowLimits) -> Turn {
-        Turn { limit: limits.turn_work.max(1), spent: 0, of_task: true, interrupted: false }
+        Turn { limit: limits.turn_work.max(1), spent: 0, is_full: true, interrupted: false }
     }
 
     pub fn of_replica(limits: &FlowLimits) -> Turn {
         let limit = (limits.turn_work / REPLICA_DIVISOR).max(1);
-        Turn { limit, spent: 0, of_task: false, interrupted: false }
+        Turn { limit, spent: 0, is_full: false, interrupted: false }
     }
 
     /// The most work that one read may do. Work already spent is not deducted, so that a read

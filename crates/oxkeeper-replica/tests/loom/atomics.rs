@@ -8,7 +8,7 @@ use loom::thread;
 use oxkeeper_replica::{Client, Connection, FlowLimits, Written};
 
 use crate::admission::Admission;
-use crate::budget::{Charge, LARGE_OUTPUT, OutputBudget};
+use crate::budget::{Claim, LARGE_OUTPUT, OutputBudget, ReplyReservation};
 use crate::lease::Lease;
 use crate::session_slot::SessionSlot;
 
@@ -97,11 +97,11 @@ fn a_ticket_that_is_cancelled_while_it_is_granted_keeps_no_bytes() {
 #[test]
 fn a_read_that_waits_for_the_output_budget_is_woken_by_a_concurrent_release() {
     loom::model(|| {
-        let (budget, (sleeper, connection)) = (OutputBudget::new(LARGE_OUTPUT), sleeper());
-        let (mut all, mut own) = (Charge::default(), Charge::default());
-        all.set(&budget, LARGE_OUTPUT);
+        let (budget, (sleeper, connection)) = (OutputBudget::new(LARGE_OUTPUT, 0), sleeper());
+        let (mut all, mut own) = (ReplyReservation::default(), ReplyReservation::default());
+        all.overdraw(&budget, LARGE_OUTPUT);
         let writer = thread::spawn(move || drop(all));
-        let is_reserved = budget.reserve(&mut own, LARGE_OUTPUT, (1, &connection));
+        let is_reserved = own.try_grow(&budget, LARGE_OUTPUT, Claim::Waiting(1, &connection));
         writer.join().unwrap();
         assert!(is_reserved || sleeper.0.load(Relaxed), "the wake-up was lost");
     });

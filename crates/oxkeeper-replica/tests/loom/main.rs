@@ -20,10 +20,13 @@ mod wake;
 
 use oxkeeper_replica::{Connection, Map, client, limits};
 
-// `budget` stores these two types, but does not use them.
+// `budget` stores these types, but does not use them.
 mod input_budget {
     pub type InputBudget = ();
 }
 mod long_reads {
     pub type LongReadQueue = ();
+}
+mod reply_bodies {
+    pub type ReplyBodies = ();
 }

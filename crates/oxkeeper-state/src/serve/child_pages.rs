@@ -30,9 +30,9 @@ impl Read<'_> {
         let tag = u64::from(tree.cursor_tag(self.context.watcher));
         let is_continued = request.cursor >> 32 == tag;
         let next = if is_continued {
-            self.put_page(parent, request.cursor as u32, out)
+            self.put_page(parent, request.cursor as u32, out)?
         } else if tree.large_child_list_bytes(parent) > MAX_WHOLE_BYTES {
-            self.put_page(parent, 0, out)
+            self.put_page(parent, 0, out)?
         } else {
             self.put_children(request.path, out)?;
             None
@@ -45,7 +45,12 @@ impl Read<'_> {
     }
 
     /// Appends the names of the children from the slot `first` on. Returns the next page's slot.
-    fn put_page(&self, parent: NodeId, first: u32, out: &mut Vec<u8>) -> Option<u32> {
+    fn put_page(
+        &self,
+        parent: NodeId,
+        first: u32,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<u32>, ErrorCode> {
         let (tree, start) = (&self.state.tree, out.len());
         let end = first.saturating_add(PAGE_SLOTS).min(tree.slots());
         let (mut slot, mut count) = (first, 0_i32);
@@ -59,6 +64,7 @@ impl Read<'_> {
         }
         out[start..start + 4].copy_from_slice(&count.to_be_bytes());
         self.spend((slot - first) as usize / SLOTS_PER_WORK + count as usize);
-        (slot < tree.slots()).then_some(slot)
+        self.reserve(out, 0)?;
+        Ok((slot < tree.slots()).then_some(slot))
     }
 }

@@ -168,7 +168,7 @@ impl Read<'_> {
             let start = out.len();
             MultiHeader { kind: read.op.code(), done: false, err: 0 }.encode(out);
             let result = self.put_result(read, left, out);
-            if self.too_costly.get() {
+            if self.gave_up.get().is_some() {
                 return Err(ErrorCode::BadArguments);
             }
             if let Err(code) = result {
@@ -184,6 +184,7 @@ impl Read<'_> {
             self.afford(0)?;
             effects.push((watches, self.deferred_bytes.take()));
         }
+        self.reserve(out, 0)?;
         self.admit_watches(reads.iter().map(bytes_of_watch).sum())?;
         for (read, (watches, bytes)) in reads.iter().zip(effects) {
             if watches {
@@ -240,6 +241,9 @@ impl Read<'_> {
             OpCode::ListRecursive => children.min(read.limit as usize) * each,
             _ => children * each,
         })?;
+        if read.op != OpCode::ListRecursive {
+            self.reserve(out, self.state.tree.large_child_list_bytes(top))?;
+        }
         let mut step = ListStep {
             state: self.state,
             view: &mut ReadView::default(),
@@ -257,6 +261,7 @@ impl Read<'_> {
             // The step has ended at the limit of work.
             self.afford(1)?;
         }
+        self.reserve(out, 0)?;
         self.count_read(&read.path, step.payload);
         Ok(step.payload)
     }

@@ -76,8 +76,12 @@ struct Filling {
     bytes: usize,
 }
 
-/// Estimates the bytes of the encoded names of a node's children, in constant time.
+/// Estimates the bytes of the encoded names of a node's children, in constant time. The result is
+/// exact for a list of more than a few kilobytes.
 pub fn estimate_names(state: &State, node: NodeId) -> usize {
+    if let bytes @ 1.. = state.tree.large_child_list_bytes(node) {
+        return bytes;
+    }
     let lengths = state.tree.child_ids(node).map(|child| state.tree.name(child).len());
     extrapolate(lengths, state.tree.child_count(node) as usize)
 }
@@ -135,6 +139,7 @@ impl LongRead {
     /// Makes the read fail with `BadArguments` once its reply has more than `bytes`.
     pub fn limit_memory(&mut self, bytes: usize) {
         self.max_bytes = bytes;
+        self.estimate = self.estimate.min(bytes);
     }
 
     /// Whether the read has failed because of [`Self::limit_memory`].

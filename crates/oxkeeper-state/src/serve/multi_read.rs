@@ -45,8 +45,7 @@ impl MultiReadLimits {
     }
 
     /// Estimates how many bytes answering the multiRead in `body` appends to the output, including
-    /// the bytes that are dropped again when it exceeds a limit. ACLs are not considered, and the
-    /// size of a long list of children is extrapolated from its first names.
+    /// the bytes that are dropped again when it exceeds a limit. ACLs are not considered.
     pub fn estimate_reply(&self, state: &State, body: &[u8]) -> usize {
         let (mut bytes, mut payload) = (0, 0);
         for (op, path) in self.parse(&mut Reader::new(body)).unwrap_or_default() {
@@ -106,22 +105,28 @@ fn names_size(vector: &[u8]) -> usize {
 }
 
 impl Read<'_> {
-    /// Gives up before the first part if all parts together exceed the limit of work, so that no
-    /// part is counted twice in the statistics. Otherwise lifts the limit.
-    fn afford_parts(&self, parts: &[Part<'_>]) -> Result<(), ErrorCode> {
+    /// Gives up before the first part if all parts together exceed the limit of work or get no
+    /// memory, so that no part is counted twice in the statistics. Otherwise lifts the limit.
+    fn afford_parts(&self, parts: &[Part<'_>], out: &[u8]) -> Result<(), ErrorCode> {
         let tree = &self.state.tree;
         let mut needed = 0;
+        let mut payload = 0;
         for (op, path) in parts {
             let Some(node) = path.as_ref().and_then(|path| tree.lookup(path)) else { continue };
-            needed += match op {
-                OpCode::GetData => work::copy(data_len(self.state, node)),
+            let bytes = match op {
+                OpCode::GetData => data_len(self.state, node),
                 _ => {
-                    let bytes = tree.large_child_list_bytes(node);
-                    work::children(tree, node, self.limit.get()) + work::copy(bytes)
+                    needed += work::children(tree, node, self.limit.get());
+                    tree.large_child_list_bytes(node)
                 }
             };
+            needed += work::copy(bytes);
             self.afford(needed)?;
+            if !exceeds(payload, self.context.limits.max_response_bytes) {
+                payload += bytes;
+            }
         }
+        self.reserve(out, payload)?;
         self.limit.set(usize::MAX);
         Ok(())
     }
@@ -136,7 +141,7 @@ impl Read<'_> {
         let (before, mut payload) = (out.len(), 0);
         let parts = limits.parse(r)?;
         if self.limit.get() < usize::MAX {
-            self.afford_parts(&parts)?;
+            self.afford_parts(&parts, out)?;
         }
         self.spend(parts.len() * work::REQUEST);
         for (op, path) in parts {
@@ -150,6 +155,7 @@ impl Read<'_> {
             };
             match size {
                 Ok(size) => payload += size,
+                Err(code) if self.gave_up.get().is_some() => return Err(code),
                 Err(code) => {
                     out.truncate(start);
                     put_error_part(out, code.code());

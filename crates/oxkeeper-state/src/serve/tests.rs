@@ -75,6 +75,7 @@ impl World {
             settings: &self.settings,
             limits: self.multi_read,
             reads: &(),
+            memory: &(),
             refusal: Box::leak(Box::default()),
         }
     }

@@ -25,7 +25,7 @@ pub const fn copy(bytes: usize) -> usize {
 }
 
 /// The bytes that this much work copies.
-pub(super) const fn copyable(work: usize) -> usize {
+pub const fn copyable(work: usize) -> usize {
     work.saturating_mul(COPIED_BYTES)
 }
 

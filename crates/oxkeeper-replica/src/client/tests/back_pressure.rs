@@ -79,15 +79,26 @@ impl Peer {
         self.wakes.0.swap(0, Ordering::Relaxed) > 0
     }
 
-    /// Takes the output once. Returns the xid and length of each frame.
+    /// Takes the output once, and the further parts of its last frame. Returns the xid and length of
+    /// each frame.
     pub fn receive(&self) -> Vec<(i32, usize)> {
-        let (mut output, mut frames) = (Vec::new(), Vec::new());
-        assert!(!self.client.take_output(&mut output), "the connection is closed");
-        let mut rest = &output[..];
-        while let Some((len, after)) = rest.split_first_chunk::<4>() {
-            let (frame, after) = after.split_at(i32::from_be_bytes(*len) as usize);
-            frames.push((i32::from_be_bytes(frame[..4].try_into().unwrap()), frame.len()));
-            rest = after;
+        let take = || {
+            let mut output = Vec::new();
+            assert!(!self.client.take_output(&mut output), "the connection is closed");
+            output
+        };
+        let mut output = take();
+        let mut frames = Vec::new();
+        let mut start = 0;
+        while let Some(len) = output[start..].first_chunk() {
+            let len = u32::from_be_bytes(*len) as usize;
+            while output.len() < start + 4 + len {
+                let part = take();
+                assert!(!part.is_empty(), "a frame is incomplete");
+                output.extend(part);
+            }
+            frames.push((i32::from_be_bytes(*output[start + 4..].first_chunk().unwrap()), len));
+            start += 4 + len;
         }
         frames
     }

@@ -104,15 +104,83 @@ fn a_write_is_not_submitted_before_the_waiting_read_that_precedes_it() {
 #[test]
 fn a_read_does_not_wait_if_a_later_write_is_already_in_flight() {
     let shared = server();
-    let _stuck = exhaust(&shared);
     let mut peer = Peer::new(&shared, 4);
     peer.send(1, OpCode::SetData, 0).send(1, OpCode::GetData, 0).send(1, OpCode::SetData, 0);
     assert_eq!(peer.run(&shared), 2);
+    assert!(
+        NODE < shared.output_budget.charged(),
+        "the reply is reserved before the write is sent"
+    );
+    let mut stuck = Peer::new(&shared, 2);
+    multi_read(&mut stuck, 3).run(&shared);
+    assert!(shared.output_budget.is_exhausted());
     peer.client.complete(&shared, &shared.state.read(), 1, &Outcome::Deleted, 0);
     // This is the second write, which the read must not see.
     set_data(&shared, 0);
     peer.client.complete(&shared, &shared.state.read(), 3, &Outcome::Deleted, 0);
     assert!(matches!(peer.receive()[..], [(1, _), (2, len), (3, _)] if len > NODE));
+}
+
+#[test]
+fn a_sync_waits_for_a_read_whose_reply_cannot_be_reserved() {
+    let shared = server();
+    let _stuck = exhaust(&shared);
+    let before = shared.output_budget.charged();
+    let mut peer = Peer::new(&shared, 4);
+    peer.send(1, OpCode::Sync, 0).send(1, OpCode::GetData, 0).send(1, OpCode::Sync, 0);
+    assert_eq!(peer.run(&shared), 1);
+    peer.client.complete_sync(&shared, &shared.state.read(), 0);
+    assert_eq!((peer.run(&shared), shared.output_budget.charged()), (0, before));
+}
+
+#[test]
+fn small_reads_between_writes_share_a_flush_while_the_budget_is_exhausted() {
+    let shared = server();
+    let _stuck = exhaust(&shared);
+    set_data(&shared, 10);
+    let mut peer = Peer::new(&shared, 4);
+    (0..30).for_each(|_| _ = peer.send(1, OpCode::SetData, 0).send(1, OpCode::GetData, 0));
+    assert_eq!(peer.run(&shared), 30);
+}
+
+#[test]
+fn the_replica_builds_medium_replies_for_no_more_connections_than_the_budget_allows() {
+    let shared = server();
+    set_data(&shared, 50_000);
+    let mut peers = Vec::from_iter((2..300).map(|id| Peer::new(&shared, id)));
+    for peer in &mut peers {
+        peer.send(1, OpCode::Sync, 0).send(1, OpCode::GetData, 0).run(&shared);
+    }
+    peers.iter().for_each(|it| it.client.complete_sync(&shared, &shared.state.read(), 0));
+    assert_eq!(peers.iter().filter(|it| it.client.queued() == 0).count(), 4 * NODE / 50_000);
+    // Each task writes its reply at once, so it need not wait.
+    for peer in &mut peers {
+        assert_eq!(peer.receive_all_after_run(&shared), [1, 2]);
+    }
+}
+
+#[test]
+fn connections_share_an_outgrown_reply_and_are_closed_only_for_too_many_different_ones() {
+    let shared = server();
+    set_data(&shared, 0);
+    let mut peers = Vec::from_iter((2..102).map(|id| Peer::new(&shared, id)));
+    for peer in &mut peers {
+        peer.send(1, OpCode::Sync, 0).send(1, OpCode::GetData, 0).send(1, OpCode::Sync, 0);
+        assert_eq!(peer.run(&shared), 2);
+    }
+    let (equal, different) = peers.split_at(50);
+    let is_served = |peer: &&Peer| {
+        peer.client.complete_sync(&shared, &shared.state.read(), 0);
+        !peer.client.is_closing()
+    };
+    set_data(&shared, NODE);
+    assert_eq!(equal.iter().filter(is_served).count(), 50);
+    assert!(shared.output_budget.charged() < 2 * NODE);
+    // The overdraft is four times `jute.maxbuffer` here, so eleven replies fit.
+    let changed = different.iter().inspect(|_| set_data(&shared, NODE));
+    assert_eq!(changed.filter(is_served).count(), 10);
+    peers.iter().for_each(|peer| peer.client.disconnected(&shared));
+    assert_eq!(shared.output_budget.charged(), 0);
 }
 
 /// A server that loses its role closes its clients. Its tree may be replaced after that.

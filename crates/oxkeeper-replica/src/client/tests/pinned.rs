@@ -111,7 +111,8 @@ fn pinned_replies_take_no_memory_until_the_client_reads() {
     (1..20).step_by(2).for_each(|xid| peer.complete(&shared, xid));
     set_data(&shared, 0);
     peer.run(&shared);
-    assert!(peer.client.memory() < 64 << 10 && shared.output_budget.charged() == 0);
+    assert!(peer.client.memory() < 64 << 10);
+    assert_eq!(shared.output_budget.charged() / 3_000_000, 9, "each reply is reserved");
     let frames = frames(&shared, &mut peer);
     assert!(frames.iter().map(|(xid, _)| *xid).eq(1..20));
     assert!(frames.iter().all(|(xid, len)| (xid % 2 == 0) == (*len > 3_000_000)));

@@ -5,7 +5,7 @@ use oxkeeper_state::watch::Notifier;
 
 use super::back_pressure::Peer;
 use super::*;
-use crate::client::budget::Charge;
+use crate::client::budget::ReplyReservation;
 use crate::client::long_reads::MAX_RUNNING;
 use crate::limits::FlowLimits;
 
@@ -189,13 +189,13 @@ fn long_reads_wait_for_each_other_in_order_and_others_do_not() {
 
 #[test]
 fn long_reads_that_wait_for_the_output_budget_let_a_small_reply_pass() {
-    let shared = server(2000);
+    let shared = server(10_000);
     let mut peers: Vec<_> = (0..MAX_RUNNING as u64).map(|n| Peer::new(&shared, 2 + n)).collect();
     for peer in &mut peers {
         peer.send(1, OpCode::GetChildren, 0).run(&shared);
     }
-    let mut unsent = Charge::default();
-    unsent.set(&shared.output_budget, shared.output_budget.limit());
+    let mut unsent = ReplyReservation::default();
+    unsent.overdraw(&shared.output_budget, shared.output_budget.limit());
     assert!(peers.iter_mut().all(|peer| xids(&turns(&shared, peer)).is_empty()));
     let mut counter = Peer::new(&shared, 99);
     request(&mut counter.input, 1, OpCode::GetAllChildrenNumber, |out| put_string(out, "/a"));

@@ -72,7 +72,14 @@ impl Task<'_> {
             }
             let parking = match blocked.is_slow {
                 true if self.must_take_input() => self.serve_sender(&mut blocked).await?,
-                true if self.must_leave_budget() => self.park(&mut blocked).await,
+                true if self.must_leave_budget() => {
+                    let parking = self.park(&mut blocked).await;
+                    // A pinned read keeps its reservation until its reply is built and parked.
+                    if parking.is_ok() && self.client.awaits_pinned_read() {
+                        self.take_input(self.port.clock.mono_us()).await?;
+                    }
+                    parking
+                }
                 _ => Ok(0),
             };
             self.check_memory(&mut blocked, parking.is_err())?;
