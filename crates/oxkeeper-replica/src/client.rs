@@ -89,6 +89,11 @@ pub struct Progress {
     /// Whether the task should leave its thread to other clients for about a millisecond, once it
     /// has written the output.
     pub rests: bool,
+    /// Whether the call has done more work than a brief turn allows.
+    pub was_long: bool,
+    /// Whether a brief turn has left work undone. The caller must then call [`Client::on_input`]
+    /// without waiting for a wake-up, and may postpone the output until then.
+    pub needs_full_turn: bool,
     /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,
     /// Whether the reason for `close` is a session's request above `jute.maxbuffer`. That request
@@ -342,6 +347,28 @@ impl Client {
         now_us: u64,
         inputs: &mut Vec<Input>,
     ) -> Progress {
+        self.take_turn(shared, buf, now_us, inputs, Turn::of_task(&shared.settings.flow))
+    }
+
+    /// Like [`Self::on_input`], but does only a little work; see [`Progress::needs_full_turn`].
+    pub fn on_input_briefly(
+        self: &Arc<Self>,
+        shared: &Shared,
+        buf: &[u8],
+        now_us: u64,
+        inputs: &mut Vec<Input>,
+    ) -> Progress {
+        self.take_turn(shared, buf, now_us, inputs, Turn::brief(&shared.settings.flow))
+    }
+
+    fn take_turn(
+        self: &Arc<Self>,
+        shared: &Shared,
+        buf: &[u8],
+        now_us: u64,
+        inputs: &mut Vec<Input>,
+        mut turn: Turn,
+    ) -> Progress {
         // The state must be locked before the client. Both locks are held for the whole turn.
         let state = shared.state.read();
         let mut inner = self.inner.lock();
@@ -352,7 +379,7 @@ impl Client {
         let held_ms =
             inner.throttled_since_ms.take().map_or(0, |since_ms| now_us / 1000 - since_ms);
         let waited_too_long = limit_ms > 0 && held_ms > limit_ms;
-        let turn = &mut Turn::of_task(&shared.settings.flow);
+        let turn = &mut turn;
         inner.continue_pinned_read(self, shared, &state, turn);
         if inner.pending.is_deferred() {
             inner.drain_in_turn(self, shared, &state, now_us, turn);
@@ -383,7 +410,12 @@ impl Client {
         inner.release_stalled_read(shared);
         // Add up the work of all calls. Otherwise a task with endless small inputs never yields.
         inner.worked += turn.spent();
-        if turn.is_interrupted() || turn.limit() <= inner.worked {
+        progress.was_long = Turn::brief(&shared.settings.flow).limit() < turn.spent();
+        progress.needs_full_turn = turn.is_interrupted() && !turn.is_full;
+        if progress.needs_full_turn {
+            return progress;
+        }
+        if turn.is_interrupted() || shared.settings.flow.turn_work <= inner.worked {
             inner.worked = 0;
             self.connection.end_turn();
         }

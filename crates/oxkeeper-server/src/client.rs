@@ -12,6 +12,7 @@
 //! | [`audit`] | writes the audit log |
 //! | [`registry`] | counts the open connections and enforces their limits |
 //! | [`connection`] | runs the task of one connection |
+//! | `full_turns` | keeps thousands of busy connections from delaying all other tasks |
 //! | [`diagnostics`] | authenticates the super user for a diagnostic query |
 //! | [`socket`] | writes a connection's output, from its task or from the replica task |
 //! | `upload_slots` | limits the large requests of one host while the memory is short |
@@ -25,6 +26,7 @@ pub mod audit;
 pub mod close_reason;
 pub mod connection;
 pub mod diagnostics;
+mod full_turns;
 mod handshakes;
 pub mod large_buffers;
 pub mod listeners;

@@ -8,11 +8,16 @@
 //! The replica task also answers reads, if they were queued behind a write. It serves many
 //! connections under the write lock, so its turns are shorter. Each connection's task does the
 //! rest.
+//!
+//! While many connections have much to do, the driver first gives each a *brief* turn. That is enough
+//! for a ping or a few small requests. A connection with more work then queues for a full turn.
 
 use crate::limits::FlowLimits;
 
 /// The replica task's work limit for one connection is `turn_work` divided by this.
 const REPLICA_DIVISOR: usize = 8;
+/// The work limit of a brief turn is `turn_work` divided by this: about 25 plain reads, or 32 KiB.
+const BRIEF_DIVISOR: usize = 64;
 
 /// The work that one connection may do before it yields, in [`oxkeeper_state::serve::work`] units.
 #[derive(Debug)]
@@ -31,7 +36,15 @@ impl Turn {
     }
 
     pub fn of_replica(limits: &FlowLimits) -> Turn {
-        let limit = (limits.turn_work / REPLICA_DIVISOR).max(1);
+        Turn::shortened(limits, REPLICA_DIVISOR)
+    }
+
+    pub fn brief(limits: &FlowLimits) -> Turn {
+        Turn::shortened(limits, BRIEF_DIVISOR)
+    }
+
+    fn shortened(limits: &FlowLimits, divisor: usize) -> Turn {
+        let limit = (limits.turn_work / divisor).max(1);
         Turn { limit, spent: 0, is_full: false, interrupted: false }
     }
 

@@ -106,6 +106,8 @@ pub(super) struct Task<'a> {
     /// are still served.
     input_end: Option<CloseReason>,
     checks: CheckTimer,
+    /// Whether the task has queued for its next turn, which is therefore a full one.
+    has_queued: bool,
     /// When the socket was first full during a reply that is sent in parts.
     long_reply_since: Option<Instant>,
 }
@@ -131,6 +133,7 @@ impl<'a> Task<'a> {
             resumes_session: false,
             input_end: None,
             checks: CheckTimer::default(),
+            has_queued: false,
             long_reply_since: None,
         }
     }
@@ -153,15 +156,20 @@ impl<'a> Task<'a> {
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
         let since_us = self.port.clock.mono_us();
-        let progress = self.take_input(since_us).await?;
-        let (written, complete) = self.write()?;
-        if progress.reads > 0 {
-            let took_us = self.port.clock.mono_us() - since_us;
-            self.port.shared.metrics.read_latency.record(took_us, progress.reads);
-            if progress.login.is_none() {
-                self.port.shared.metrics.state_lock_hold.record(since_us + took_us, took_us);
-            }
+        let turns = &self.port.full_turns;
+        let has_queued = std::mem::take(&mut self.has_queued);
+        let progress = self.take_turn(since_us, has_queued || turns.has_spare()).await?;
+        if progress.needs_full_turn {
+            self.record_reads(since_us, &progress);
+            Box::pin(turns.wait()).await;
+            self.has_queued = true;
+            return Ok(());
         }
+        if progress.was_long && !has_queued {
+            turns.count_long_turn();
+        }
+        let (written, complete) = self.write()?;
+        self.record_reads(since_us, &progress);
         if !complete {
             Box::pin(self.write_slowly()).await?;
             if self.client.has_backlog() {
@@ -204,10 +212,27 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Gives the buffered input to the client, and its writes to the replica. Answers a login.
+    /// Records the latency of the reads that a turn has answered.
+    fn record_reads(&self, since_us: u64, progress: &Progress) {
+        if progress.reads > 0 {
+            let took_us = self.port.clock.mono_us() - since_us;
+            self.port.shared.metrics.read_latency.record(took_us, progress.reads);
+            if progress.login.is_none() {
+                self.port.shared.metrics.state_lock_hold.record(since_us + took_us, took_us);
+            }
+        }
+    }
+
+    /// Takes a full turn without queueing, for a connection whose socket is full.
     async fn take_input(&mut self, now_us: u64) -> Result<Progress, CloseReason> {
+        self.take_turn(now_us, true).await
+    }
+
+    /// Gives the buffered input to the client, and its writes to the replica. Answers a login.
+    async fn take_turn(&mut self, now_us: u64, is_full: bool) -> Result<Progress, CloseReason> {
+        let on_input = if is_full { Client::on_input } else { Client::on_input_briefly };
         let mut progress =
-            self.client.on_input(&self.port.shared, &self.input, now_us, &mut self.inputs);
+            on_input(self.client, &self.port.shared, &self.input, now_us, &mut self.inputs);
         self.long_reply_since.take_if(|_| !self.client.is_in_long_reply());
         if self.greeted && !progress.is_partial && self.port.recorder.is_on() {
             let (recorder, frames) = (&self.port.recorder, &self.input[..progress.consumed]);

@@ -26,6 +26,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::close_reason::CloseReason;
 use super::connection::{Task, backlog};
+use super::full_turns::FullTurns;
 use super::handshakes::Handshakes;
 use super::large_buffers;
 use super::parked::Pool;
@@ -124,6 +125,7 @@ pub struct ClientPort {
     pub(super) lingering: Semaphore,
     /// Limits the connections that send their [`backlog`] at the same time.
     pub(super) backlog_turns: Semaphore,
+    pub(super) full_turns: Arc<FullTurns>,
     /// The monotonic time in ms from which the next refusal is logged as a warning.
     refusals_told_ms: AtomicU64,
     /// This port, for the diagnostic queries that hand it to other threads.
@@ -164,6 +166,7 @@ impl ClientPort {
             connections: Mutex::default(),
             lingering: Semaphore::new(MAX_LINGERING),
             backlog_turns: Semaphore::new(backlog::AT_ONCE),
+            full_turns: FullTurns::start(),
             refusals_told_ms: AtomicU64::new(0),
             me: me.clone(),
         })

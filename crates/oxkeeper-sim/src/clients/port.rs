@@ -11,6 +11,7 @@ use oxkeeper_replica::{Client, Connection, Input, Service, Written};
 use crate::check::output::Replies;
 use crate::clients::ops::Op;
 use crate::clients::wide_xids::narrow_frames;
+use crate::features::Feature;
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
 use crate::violation::{Rule, Violation};
@@ -34,6 +35,8 @@ pub struct Accepted {
     opened_at: u64,
     /// Bytes have arrived since its task last ran.
     arrived: bool,
+    /// Whether its last turn was brief, and has left work undone.
+    needs_full_turn: bool,
     replies: Replies,
     /// When bytes last arrived, in µs.
     arrived_at: u64,
@@ -102,6 +105,7 @@ impl World<'_> {
                         partial_reply: Vec::new(),
                         opened_at: self.now,
                         arrived: false,
+                        needs_full_turn: false,
                         arrived_at: self.now,
                         punctual_since: self.now,
                         lease_disconnects,
@@ -161,8 +165,13 @@ impl World<'_> {
         let client = accepted.client.clone();
         let served = client.session() != 0 && !client.is_closing();
         let queued = client.queued();
+        // Every other connection finds the server busy, and begins with a brief turn.
+        let is_busy = self.plan.features.has(Feature::Flow) && id % 2 == 0;
+        let is_brief = is_busy && !accepted.needs_full_turn;
+        let on_input = if is_brief { Client::on_input_briefly } else { Client::on_input };
         let progress =
-            client.on_input(&process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
+            on_input(&client, &process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
+        accepted.needs_full_turn = progress.needs_full_turn;
         let mut taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
         if client.awaits_pinned_read() {
             self.summary.count_event("read pinned before a write");
@@ -231,6 +240,10 @@ impl World<'_> {
         }
         self.check_admitted(server)?;
         self.check_flow(server, &client, inputs.len(), progress.pause)?;
+        if progress.needs_full_turn {
+            self.summary.count_event("connection queued for a full turn");
+            self.after(300, Event::ClientTask { conn: id });
+        }
         if exhausts_budget {
             self.summary.count_event("output budget exhausted");
         }

@@ -54,6 +54,7 @@ struct Link {
     is_last_output: bool,
     received: Vec<u8>,
     is_due: bool,
+    needs_full_turn: bool,
     is_closed_by_server: bool,
     has_ended: bool,
 }
@@ -159,6 +160,7 @@ impl Run {
             is_last_output: false,
             received: Vec::new(),
             is_due: true,
+            needs_full_turn: false,
             is_closed_by_server: false,
             has_ended: false,
         });
@@ -205,10 +207,17 @@ impl Run {
         if link.taken.is_empty() || link.peer.client.awaits_admission() {
             let mut inputs = Vec::new();
             let Peer { client, input, .. } = &mut link.peer;
-            let progress = client.on_input(&self.shared, input, 0, &mut inputs);
+            let is_brief = !link.needs_full_turn && self.random.one_in(2);
+            let on_input = if is_brief { Client::on_input_briefly } else { Client::on_input };
+            let progress = on_input(client, &self.shared, input, 0, &mut inputs);
             assert_eq!(progress.close, None);
             input.drain(..progress.consumed);
             self.in_flight.extend(inputs);
+            link.needs_full_turn = progress.needs_full_turn;
+            if progress.needs_full_turn {
+                link.is_due = true;
+                return true;
+            }
         }
         if link.taken.is_empty() {
             link.is_last_output = link.peer.client.take_output(&mut link.taken);
