@@ -51,6 +51,18 @@ def test_only_the_unchanged_selection_of_the_dry_run_is_deleted(server):
         assert_recorded(server, "prune", "/ (3 deleted)")
 
 
+def test_an_unreadable_znode_is_skipped_and_counted(server):
+    client = connect(server, timeout_ms=60000)
+    private = [wire.ACL(wire.ALL, "digest", "owner:hash")]
+    write(client, *map(wire.create, ["/jobs", "/jobs/a", "/jobs/b", "/jobs/b/open"]))
+    write(client, wire.create("/jobs/private", acl=private), wire.create("/jobs/b/private", acl=private))
+    dry = prune(server, "/jobs", "--empty").ok().json
+    assert (dry["selected"], dry["unreadable"]) == (2, 2)
+    done = prune(server, "/jobs", "--empty", "--confirm", dry["token"]).ok().json
+    assert (done["deleted"], done["unreadable"]) == (2, 2)
+    assert "2 further znodes that you may not read" in run(server, "shell", "prune", "/jobs", "--empty").ok().text
+
+
 def test_znodes_that_are_created_again_during_a_slow_deletion_stay(server):
     client, names = connect(server, timeout_ms=60000), [f"/{n}" for n in range(4)]
     write(client, *map(wire.create, names))

@@ -68,6 +68,9 @@ pub struct Selection<'a> {
     branch: Vec<Parent>,
     /// The number of znodes that were examined so far.
     pub examined: u64,
+    /// The number of znodes that were skipped with their subtrees, because the client may not read
+    /// them.
+    pub unreadable: u64,
     /// The newest zxid that one of them shows to be older than [`Criteria::before_ms`].
     old_zxid: i64,
 }
@@ -87,8 +90,14 @@ struct Parent {
 impl<'a> Selection<'a> {
     /// Begins below `top`, which is never selected itself.
     pub async fn below(bulk: &'a Bulk<'a>, top: &str, criteria: Criteria) -> Result<Self, Failed> {
-        let mut selection =
-            Selection { bulk, criteria, branch: Vec::new(), examined: 0, old_zxid: 0 };
+        let mut selection = Selection {
+            bulk,
+            criteria,
+            branch: Vec::new(),
+            examined: 0,
+            unreadable: 0,
+            old_zxid: 0,
+        };
         selection.descend(top.to_owned(), Stat::default()).await?;
         Ok(selection)
     }
@@ -100,6 +109,11 @@ impl<'a> Selection<'a> {
                 Some((path, stat)) if stat.num_children == 0 => (path, stat, 0),
                 Some((path, stat)) => match self.descend(path, stat).await {
                     Ok(()) | Err((_, Error::Refused(ErrorCode::NoNode))) => continue,
+                    // Older releases of Apache ZooKeeper show the stat of an unreadable znode.
+                    Err((_, Error::Refused(ErrorCode::NoAuth))) => {
+                        self.unreadable += 1;
+                        continue;
+                    }
                     Err(failed) => return Err(failed),
                 },
                 None if parent.names.is_empty() && parent.cursor != 0 => {
@@ -114,7 +128,7 @@ impl<'a> Selection<'a> {
                     let names = parent.names.drain(parent.names.len().saturating_sub(4 * WINDOW)..);
                     let paths = names.map(|name| join(&parent.path, &name));
                     let paths = paths.filter(|path| !is_system(&graft(self.bulk.chroot, path)));
-                    parent.next = stats(self.bulk, paths.collect()).await?;
+                    parent.next = stats(self.bulk, paths.collect(), &mut self.unreadable).await?;
                     self.examined += parent.next.len() as u64;
                     let times = parent.next.iter().map(|(_, stat)| stat);
                     let times = times.flat_map(|it| [(it.ctime, it.czxid), (it.mtime, it.mzxid)]);
@@ -168,7 +182,9 @@ impl<'a> Selection<'a> {
 async fn next_page(bulk: &Bulk<'_>, parent: &Parent) -> Result<(Vec<String>, u64), Failed> {
     match bulk.page(&parent.path, parent.cursor, 0).await? {
         Some(page) if page.end.is_continued => Ok((page.names, page.end.next)),
-        None if stats(bulk, vec![parent.path.clone()]).await?.is_empty() => Ok(Default::default()),
+        None if stats(bulk, vec![parent.path.clone()], &mut 0).await?.is_empty() => {
+            Ok(Default::default())
+        }
         // Beginning again would count children twice.
         _ => {
             let cause = "a long list of children cannot be continued on a new connection";
@@ -177,12 +193,20 @@ async fn next_page(bulk: &Bulk<'_>, parent: &Parent) -> Result<(Vec<String>, u64
     }
 }
 
-/// Returns those of `paths` that exist, with their stats.
-async fn stats(bulk: &Bulk<'_>, paths: Vec<String>) -> Result<Vec<(String, Stat)>, Failed> {
+/// Returns those of `paths` that exist, with their stats. Counts those that the client may not read.
+async fn stats(
+    bulk: &Bulk<'_>,
+    paths: Vec<String>,
+    unreadable: &mut u64,
+) -> Result<Vec<(String, Stat)>, Failed> {
     let mut found = Vec::new();
     let take = |path: String, answer: Result<Option<Stat>, Error>| {
-        found.extend(answer.map_err(|error| (path.clone(), error))?.map(|stat| (path, stat)));
-        Ok::<_, Failed>(())
+        match answer {
+            Ok(stat) => found.extend(stat.map(|stat| (path, stat))),
+            Err(Error::Refused(ErrorCode::NoAuth)) => *unreadable += 1,
+            Err(error) => return Err((path, error)),
+        }
+        Ok(())
     };
     bulk.each(None, paths, |path| bulk.client.exists(path, false), take).await?;
     Ok(found)
@@ -261,7 +285,10 @@ impl<'a> Deleter<'a> {
         let reads: Vec<_> = batch.iter().map(|(path, _)| client.exists(path, false)).collect();
         let mut deletes = Vec::new();
         for ((path, expected), read) in batch.into_iter().zip(reads) {
-            let stat = bulk.wait(read).await.map_err(|error| (path.clone(), error))?;
+            let stat = match bulk.wait(read).await {
+                Err(Error::Refused(ErrorCode::NoAuth)) => None,
+                stat => stat.map_err(|error| (path.clone(), error))?,
+            };
             if stat.is_some_and(|stat| Stat { pzxid: -1, ..stat } == expected) {
                 deletes.push((client.delete(&path, expected.version), path));
             }

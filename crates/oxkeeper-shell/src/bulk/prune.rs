@@ -168,17 +168,25 @@ async fn dry_run(run: &Run<'_>, mut selection: Selection<'_>, command: &str, tok
         bytes += u64::from(stat.data_length.unsigned_abs());
     }
     run.show.end_progress();
-    let examined = selection.examined;
+    let Selection { examined, unreadable, .. } = selection;
     let (all, data) = (count(examined, "znode"), size(bytes));
     run.row(
-        json!({"examined": examined, "selected": selected, "bytes": bytes, "token": token}),
-        format!("This dry run selected {} of {all}, with {data} of data.", grouped(selected)),
+        json!({"examined": examined, "selected": selected, "bytes": bytes, "unreadable": unreadable, "token": token}),
+        format!("This dry run selected {} of {all}, with {data} of data.{}", grouped(selected), skipped(unreadable)),
     )?;
     if selected == 0 || run.show.is_json() {
         return Ok(());
     }
     run.row(json!({}), "Add --list to see them all. To delete them, run:".to_owned())?;
     run.row(json!({}), format!("  {command} --confirm {token}"))
+}
+
+/// The sentence that ends a summary if some znodes were `unreadable`.
+fn skipped(unreadable: u64) -> String {
+    match unreadable {
+        0 => String::new(),
+        _ => format!(" Skipped {} that you may not read.", count(unreadable, "further znode")),
+    }
 }
 
 /// Deletes the selection. Only the super user has `servers` that record an event.
@@ -205,7 +213,13 @@ async fn delete(
         servers.record(&Control::Prune { path: top.to_owned(), deleted: Some(deleted) }).await;
     }
     run.show.end_progress();
-    let text = format!("Deleted {} of {}.", grouped(deleted), count(examined, "znode"));
-    run.row(json!({"examined": examined, "deleted": deleted}), text)?;
+    let unreadable = selection.unreadable;
+    let text = format!(
+        "Deleted {} of {}.{}",
+        grouped(deleted),
+        count(examined, "znode"),
+        skipped(unreadable)
+    );
+    run.row(json!({"examined": examined, "deleted": deleted, "unreadable": unreadable}), text)?;
     Ok(result?)
 }
