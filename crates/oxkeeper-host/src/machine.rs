@@ -10,6 +10,11 @@ pub fn available_memory() -> Option<u64> {
     meminfo("MemAvailable:")
 }
 
+/// Returns the unused swap space in bytes.
+pub fn free_swap() -> Option<u64> {
+    meminfo("SwapFree:")
+}
+
 fn meminfo(key: &str) -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix(key))?;

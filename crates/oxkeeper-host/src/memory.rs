@@ -2,12 +2,6 @@
 
 use crate::{control_group, machine};
 
-/// Returns the current limit in bytes, and whether it is that of a control group.
-pub fn current_limit() -> Option<(u64, bool)> {
-    let group = control_group::own_memory().map(|group| (group.limit, true));
-    group.into_iter().chain(machine::total_memory().map(|total| (total, false))).min()
-}
-
 /// How large the anonymous memory of this process may become, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Headroom {
@@ -20,6 +14,8 @@ pub struct Headroom {
     pub group_limit: Option<u64>,
     /// `resident` plus the available memory of the machine.
     pub on_machine: Option<u64>,
+    /// The free swap space, plus what this process has in swap.
+    pub swap: u64,
 }
 
 /// Measures the headroom. Unlike the use, it changes only if others grow or a limit changes.
@@ -36,14 +32,21 @@ pub fn headroom() -> Headroom {
     let left = |(limit, used): (u64, u64)| limit.saturating_sub(used.saturating_sub(own));
     let group_limit = groups.iter().map(|(limit, _)| *limit).min();
     let in_groups = groups.into_iter().map(left).min();
-    Headroom { resident, in_groups, group_limit, on_machine: available.map(|bytes| own + bytes) }
+    let on_machine = available.map(|bytes| own + bytes);
+    let swap = machine::free_swap().unwrap_or(0) + status_bytes(&["VmSwap:"]).unwrap_or(0);
+    Headroom { resident, in_groups, group_limit, on_machine, swap }
 }
 
 /// Returns the resident bytes of this process without mapped files, which the kernel can drop.
 pub fn anonymous_bytes() -> Option<u64> {
+    status_bytes(&["RssAnon:", "VmRSS:"])
+}
+
+/// Returns the first of these fields that `/proc/self/status` has.
+fn status_bytes(names: &[&str]) -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let field = |name| status.lines().find_map(|line| line.strip_prefix(name));
-    let size = field("RssAnon:").or_else(|| field("VmRSS:"))?;
+    let field = |name: &&str| status.lines().find_map(|line| line.strip_prefix(name));
+    let size = names.iter().find_map(field)?;
     Some(size.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 

@@ -168,7 +168,8 @@ impl Guard {
         self.is_exhausted.load(Ordering::Relaxed)
     }
 
-    /// This server's own limit in bytes, as last measured, or `usize::MAX` if it is unknown.
+    /// What its control groups leave of this server's own limit, in bytes, as last measured. It is
+    /// `usize::MAX` if the limit is unknown.
     pub fn memory_limit(&self) -> usize {
         match self.limit.load(Ordering::Relaxed) {
             0 => usize::MAX,
@@ -194,14 +195,12 @@ impl Guard {
         sample.map_or(usize::MAX, |it| ((it.limit - used.live()).max(it.limit / 16) / 3) as usize)
     }
 
-    pub(crate) fn publish(&self, status: Status, is_enforced: bool) {
+    pub(crate) fn publish(&self, status: Status, taken: usize, is_enforced: bool) {
         *self.status.lock() = status;
         let memory = status.memory.level.max(status.memory.own_level);
         let is_short = Level::Short <= memory.max(status.disk.level);
         self.is_exhausted.store(is_enforced && status.is_exhausted, Ordering::Relaxed);
         self.is_refusing.store(is_enforced && is_short, Ordering::Relaxed);
-        let sample = status.sample.filter(|_| is_enforced);
-        let taken = sample.map_or(0, |sample| sample.sixteenths_taken(status.used.live()));
-        self.taken.store(taken, Ordering::Relaxed);
+        self.taken.store(if is_enforced { taken } else { 0 }, Ordering::Relaxed);
     }
 }

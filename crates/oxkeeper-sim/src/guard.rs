@@ -77,6 +77,9 @@ pub struct Shortages {
     disk: Level,
     /// No shortage begins before this time, in µs.
     calm_until: u64,
+    /// Whether every severe shortage has [`SMALL_LIMIT`]. The own limit is configured, so it does not
+    /// fall a hundredfold while the memory is full.
+    has_small_limit: bool,
 }
 
 impl Shortages {
@@ -181,6 +184,7 @@ impl World<'_> {
         REFUSALS.take();
         CLOSED.take();
         if self.plan.features.has(Feature::Guard) {
+            self.checks.clients.shortages.has_small_limit = self.dice.one_in(2);
             self.after(2_000_000, Event::Shortage);
         }
     }
@@ -207,13 +211,16 @@ impl World<'_> {
                 } else {
                     // Overhead takes the whole budget except for `room` bytes.
                     let room = self.dice.pick(&[-1, 500, 5_000, 50_000, 20 << 20]);
-                    if room < SMALL_LIMIT / 2 && self.dice.one_in(2) {
+                    if room < SMALL_LIMIT / 2 && seen.has_small_limit {
                         sample.limit = SMALL_LIMIT;
                     }
                     sample.resident = sample.limit;
                     sample.resident -= sample.overhead(0) - (sample.thresholds().full - room);
                     if self.dice.one_in(3) {
                         sample.machine_limit = std::mem::replace(&mut sample.limit, 1 << 40);
+                        // The neighbors are in the same control group, or elsewhere on the machine.
+                        let taken = sample.limit - sample.machine_limit;
+                        sample.taken_by_group = self.dice.pick(&[0, taken]);
                     }
                     seen.memory = Level::Full;
                 }

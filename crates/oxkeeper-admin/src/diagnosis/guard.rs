@@ -20,6 +20,7 @@ const MAX_USERS: usize = 3;
 const MIN_GROWTH_BYTES: u64 = 1 << 20;
 /// A longer path is left out of a finding, because a client can choose one of a megabyte.
 const MAX_PATH_BYTES: usize = 200;
+const FIND_PROGRAMS: &str = "Find the programs that use it with `ps aux --sort=-rss`";
 
 /// Returns a server's guard, with its users if the caller may see them.
 fn guard_of(server: &Server) -> Option<&Guard> {
@@ -82,15 +83,23 @@ fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
         }
         _ => String::new(),
     };
+    let is_deciding =
+        |(it, _): &&(&Server, &Guard)| guard.memory.member.is_some_and(|id| it.id == Some(id));
+    let (deciding, its_guard) =
+        guards.iter().find(is_deciding).unwrap_or(&(server, guard)).to_owned();
+    let others = other_programs(deciding, its_guard);
     let advice = match guard.bytes.filter(|it| it.overhead > it.used / 3) {
         // Deleted znodes leave holes in the heap, for which the present clients are not to blame.
         Some(bytes) => format!(
             "{} hold no data, as after a partial cleanup. Finish the cleanup, or raise the limit",
             size(bytes.overhead)
         ),
-        None => users(guards),
+        None => users(guards, others.is_some()),
     };
-    let text = format!("{effect}{usage}. {advice}");
+    let text = match others {
+        Some(others) => format!("{others}, and {effect}{usage}. {FIND_PROGRAMS}. {advice}"),
+        None => format!("{effect}{usage}. {advice}"),
+    };
     let severity = Severity::problem_if(guard.memory.level >= GuardLevel::Short);
     Some(Problem::of_ensemble(Kind::GuardMemory, text).rated(severity))
 }
@@ -98,16 +107,25 @@ fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
 /// Reports the members whose machines lack memory, while a quorum has enough.
 fn machines(guards: &[(&Server, &Guard)]) -> Option<Problem> {
     let short = guards.iter().filter(|(_, guard)| guard.memory.own_level != GuardLevel::Normal);
+    let others = short.clone().filter_map(|(server, guard)| other_programs(server, guard));
+    let others = String::from_iter(others.map(|text| text + ", and "));
     let short = Vec::from_iter(short.map(|(server, _)| *server));
     if short.is_empty() {
         return None;
     }
     let text = format!(
-        "little memory is available on the machine of {}. A quorum has enough, so no write is \
-         refused. Find the programs that use it with `ps aux --sort=-rss`",
+        "{others}little memory is available on the machine of {}. A quorum has enough, so no write \
+         is refused. {FIND_PROGRAMS}",
         name_list(&short)
     );
     Some(Problem::of_ensemble(Kind::GuardMemory, text).rated(Severity::Warning))
+}
+
+/// Says how much other programs use, if that has lowered the server's budget.
+fn other_programs(server: &Server, guard: &Guard) -> Option<String> {
+    let percent = guard.other_programs_percent?;
+    let amount = guard.bytes.map_or_else(|| format!("{percent}%"), |it| size(it.other_programs));
+    Some(format!("other programs use {amount} of the memory of {}", server.name()))
 }
 
 fn largest_use(bytes: GuardMemory) -> String {
@@ -121,8 +139,9 @@ fn largest_use(bytes: GuardMemory) -> String {
     format!(", with {} of {kind}", size(most))
 }
 
-/// Names those that have grown most, each with the command for the next step.
-fn users(guards: &[(&Server, &Guard)]) -> String {
+/// Names those that have grown most, each with the command for the next step. On a host that
+/// `is_crowded` by other programs, ordinary growth is refused too, so no session is to be closed.
+fn users(guards: &[(&Server, &Guard)], is_crowded: bool) -> String {
     let mut all = Vec::from_iter(guards.iter().flat_map(|(_, guard)| &guard.users));
     all.retain(|user| user.is_refused || user.grown_bytes >= MIN_GROWTH_BYTES);
     all.sort_by_key(|user| Reverse((user.is_refused, user.grown_bytes)));
@@ -130,12 +149,11 @@ fn users(guards: &[(&Server, &Guard)]) -> String {
     let is_any_refused = all.iter().any(|user| user.is_refused);
     let (mut commands, mut sentences) = (Vec::new(), Vec::new());
     for user in all.iter().filter(|user| user.is_refused == is_any_refused) {
-        if let Some((sentence, command)) = describe(user, &all)
+        if let Some((sentence, command)) = describe(user, &all, is_crowded)
             && commands.len() < MAX_USERS
             && !commands.contains(&command)
         {
-            let (grown, cleanup) = (size(user.grown_bytes), cleanup(user).unwrap_or_default());
-            sentences.push(format!("{sentence} by {grown}: `{command}`{cleanup}"));
+            sentences.push(format!("{sentence} by {}: `{command}`", size(user.grown_bytes)));
             commands.push(command);
         }
     }
@@ -143,10 +161,12 @@ fn users(guards: &[(&Server, &Guard)]) -> String {
         return format!("Since the memory became low, {}", sentences.join("; "));
     }
     let advice = match guards.iter().all(|(server, _)| server.tracked.guard.is_none()) {
+        true if is_crowded => "With the super user's --auth, this finding names what has grown",
         true => {
             "Raise the limit, or find the cause with `oxkeeper sizes` and `oxkeeper sessions \
              --by-host`. With the super user's --auth, this finding names it"
         }
+        false if is_crowded => "No session has grown much",
         false => {
             "No session has grown much, so the limit is too small for the data, or other programs \
              use the memory. Raise the limit, or find old data with `oxkeeper sizes`"
@@ -156,9 +176,10 @@ fn users(guards: &[(&Server, &Guard)]) -> String {
 }
 
 /// Returns the beginning of a sentence about a user's growth, and the command for the next step.
-/// Only a user that is refused gets a command that changes anything.
-fn describe(user: &GuardUser, all: &[&GuardUser]) -> Option<(String, String)> {
-    let action = if user.is_refused { "--close" } else { "--long --session" };
+/// Only a session that is refused gets a command that changes anything. No subtree does, because
+/// only its owner knows which znodes may go.
+fn describe(user: &GuardUser, all: &[&GuardUser], is_crowded: bool) -> Option<(String, String)> {
+    let action = if user.is_refused && !is_crowded { "--close" } else { "--long --session" };
     match (user.path.as_deref(), &user.session, &user.host) {
         (Some(path), ..) if path == "/" || path.len() > MAX_PATH_BYTES => {
             Some(("top-level znodes have grown".to_owned(), "oxkeeper sizes".to_owned()))
@@ -182,15 +203,6 @@ fn describe(user: &GuardUser, all: &[&GuardUser]) -> Option<(String, String)> {
         }
         _ => None,
     }
-}
-
-/// Returns the end of the sentence about a refused subtree, with the command that frees it.
-fn cleanup(user: &GuardUser) -> Option<String> {
-    let path = user.path.as_deref()?;
-    if !user.is_refused || path == "/" || path.len() > MAX_PATH_BYTES {
-        return None;
-    }
-    Some(format!(", then the dry run `oxkeeper shell prune {} --older-than 1m`", quote(path)))
 }
 
 fn disk(guards: &[(&Server, &Guard)]) -> Option<Problem> {

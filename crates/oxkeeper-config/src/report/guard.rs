@@ -24,6 +24,10 @@ pub struct Guard {
     /// The used part of this server's budget, which may exceed 100. It is `None` if the size of the
     /// memory is unknown, so that the memory is not guarded.
     pub used_percent: Option<u64>,
+    /// The part of its control group's or machine's memory that other programs use. It is `None`
+    /// unless they lower this server's budget by more than a sixteenth.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_programs_percent: Option<u64>,
     /// This server's budget and its use; `None` unless `mntr` is allowed or the caller is
     /// authorized.
     pub bytes: Option<GuardMemory>,
@@ -94,6 +98,8 @@ pub struct GuardMemory {
     pub connections: u64,
     /// The buffers and the allocator's unused memory, as far as they exceed the reserve.
     pub overhead: u64,
+    /// The bytes behind [`Guard::other_programs_percent`], or 0. They are not a part of `used`.
+    pub other_programs: u64,
 }
 
 /// A subtree, session or host that has grown since the memory became low.

@@ -12,10 +12,12 @@ const FULL_BUFFERS: i64 = 2048 * MIB;
 /// The driver's measurement of this server's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemorySample {
-    /// The bytes that the process may use by its own limits, without what others use of them.
+    /// The own limit in bytes: the least of the setting, the control groups and the machine's size.
     pub limit: i64,
-    /// The resident bytes of the process, plus the available memory of the machine.
+    /// The bytes that other programs leave to the process, of its machine and its control groups.
     pub machine_limit: i64,
+    /// The bytes of `limit` that others in the control groups have taken. Only buffers follow this.
+    pub taken_by_group: i64,
     /// Whether `limit` is that of a control group or a setting, and not the size of the machine.
     pub is_limited: bool,
     /// The resident bytes of the process that the kernel cannot drop.
@@ -30,19 +32,25 @@ pub enum Pressure {
     /// A queue may hold its limit.
     #[default]
     Normal,
-    /// More than five sixths of the own limit is in use, so a queue may hold a quarter of its limit.
+    /// More than five sixths of what the control group leaves is in use, so a queue may hold a quarter of its limit.
     Scarce,
 }
 
 impl MemorySample {
     /// A sample of a process without resident memory, on a machine that has more than `limit`.
     pub const fn with_limit(limit: i64) -> MemorySample {
-        MemorySample { limit, machine_limit: 1 << 50, is_limited: true, resident: 0 }
+        MemorySample {
+            limit,
+            machine_limit: 1 << 50,
+            taken_by_group: 0,
+            is_limited: true,
+            resident: 0,
+        }
     }
 
     /// The same sample, with what the machine has left as its limit.
     pub fn of_machine(self) -> MemorySample {
-        MemorySample { limit: self.machine_limit, is_limited: false, ..self }
+        MemorySample { limit: self.machine_limit, taken_by_group: 0, is_limited: false, ..self }
     }
 
     /// The same sample, with the lower of its two limits.
@@ -50,12 +58,22 @@ impl MemorySample {
         if self.machine_limit < self.limit { self.of_machine() } else { self }
     }
 
+    /// The own limit, less what others in the control groups have taken.
+    pub fn left_by_group(self) -> i64 {
+        self.limit - self.taken_by_group
+    }
+
+    /// The same sample, with the memory that is really left as its limit.
+    pub fn for_buffers(self) -> MemorySample {
+        MemorySample { limit: self.left_by_group(), taken_by_group: 0, ..self }.tightest()
+    }
+
     /// The pressure on the queues. A short queue can cost a member its role, so the available
     /// memory of the machine never makes it scarce.
     pub fn pressure(self) -> Pressure {
-        if self.limit / 6 * 5 < self.resident {
+        if self.left_by_group() / 6 * 5 < self.resident {
             Pressure::Scarce
-        } else if self.resident < self.tightest().limit / 3 * 2 {
+        } else if self.resident < self.for_buffers().limit / 3 * 2 {
             Pressure::Spare
         } else {
             Pressure::Normal
@@ -162,7 +180,7 @@ mod tests {
     #[test]
     fn only_the_own_limit_shortens_the_queues() {
         let pressure = |resident, machine_limit| {
-            MemorySample { limit: 600, machine_limit, is_limited: true, resident }.pressure()
+            MemorySample { machine_limit, resident, ..MemorySample::with_limit(600) }.pressure()
         };
         let found =
             [pressure(399, 900), pressure(399, 400), pressure(500, 900), pressure(501, 900)];

@@ -114,7 +114,7 @@ impl Guarding {
         let (tightest, overhead) = measured(sample.tightest());
         self.status.sample = Some(MemorySample { is_limited: sample.is_limited, ..tightest });
         self.status.used.overhead = overhead;
-        server.shared.guard.set_memory_limit(sample.limit.try_into().unwrap_or(0));
+        server.shared.guard.set_memory_limit(sample.left_by_group().try_into().unwrap_or(0));
     }
 
     /// Counts the memory, finds the levels, and publishes them.
@@ -135,7 +135,10 @@ impl Guarding {
         let [own, machine] = self.own_thresholds(used.watches + used.connections);
         shared.watches.lock().set_thresholds(own, machine, is_enforced);
         let was_refusing = shared.guard.is_refusing();
-        shared.guard.publish(self.status, is_enforced);
+        let taken = self
+            .samples
+            .map_or(0, |[(sample, _), _]| sample.for_buffers().sixteenths_taken(used.live()));
+        shared.guard.publish(self.status, taken, is_enforced);
         if was_refusing || shared.guard.is_refusing() {
             self.recovery.note_shortage(now_ms);
         }
@@ -155,8 +158,7 @@ impl Guarding {
         *limit_level = limit_level.next(limit, used);
         let level = rules.memory.next(thresholds, used).max(*limit_level);
         let full_since = (*limit_level == Level::Full).then(|| full_since.unwrap_or(used));
-        *rules = Rules { memory: level, disk, thresholds, limit, full_since, ..*rules };
-        rules.note_granted(used);
+        *rules = Rules { memory: level, disk, thresholds, limit, full_since };
         status.is_exhausted =
             disk == Level::Full || rules.are_allowances_spent(used, Bound::NewSession);
         let shortage = |level, own_level, member| {

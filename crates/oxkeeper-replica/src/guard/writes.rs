@@ -62,14 +62,12 @@ pub struct Rules {
     /// The live bytes when `limit` became full. The bound on all allowances counts from there, so
     /// that they also work on a server that has started with too little memory.
     pub full_since: Option<i64>,
-    /// The bytes that the allowances had taken when they were last within their bound.
-    pub granted: i64,
 }
 
 impl Default for Rules {
     fn default() -> Rules {
         let ((memory, disk), none) = (Default::default(), Thresholds::NONE);
-        Rules { memory, disk, thresholds: none, limit: none, full_since: None, granted: 0 }
+        Rules { memory, disk, thresholds: none, limit: none, full_since: None }
     }
 }
 
@@ -85,19 +83,10 @@ impl Rules {
         self.full_since.is_some_and(|since| self.limit.margin / bound as i64 <= used - since)
     }
 
-    /// Updates [`Rules::granted`] while `used` bytes are live.
-    pub fn note_granted(&mut self, used: i64) {
-        if !self.are_allowances_spent(used, Bound::OldSession) {
-            self.granted = self.full_since.map_or(0, |since| used - since);
-        }
-    }
-
     /// Whether the allowances have taken twice their bound, so that forwarded writes are refused.
-    /// If the margin has shrunk, they may take the new bound on top of [`Rules::granted`], because a
-    /// learner learns the new margin only from the next notice.
     fn are_allowances_overdrawn(&self, used: i64) -> bool {
         let bound = self.limit.margin / Bound::OldSession as i64;
-        self.are_allowances_spent(used - bound.max(self.granted), Bound::OldSession)
+        self.are_allowances_spent(used - bound, Bound::OldSession)
     }
 
     /// Whether a host that has grown by `bytes` has had its share.
@@ -179,27 +168,5 @@ mod tests {
         assert_eq!(verdicts(0), [None, None]);
         assert_eq!(verdicts(margin / 8), [closed, None]);
         assert_eq!(verdicts(margin / 4), [closed, closed]);
-    }
-
-    #[test]
-    fn a_smaller_margin_does_not_make_the_leader_refuse_a_bystander_at_once() {
-        let (since, granted, margin) = (100 << 20, 6 << 20, 8 << 20);
-        let limit = |margin| Thresholds { margin, ..Thresholds::NONE };
-        let passes = |rules: &mut Rules, taken| {
-            let writer = Writer { grown: 0, host_grown: None, may_log: true, is_forwarded: true };
-            let growth = Growth { bytes: 100, ..Growth::default() };
-            rules.note_granted(since + taken);
-            rules.verdict(since + taken, writer, 100, &growth).is_none()
-        };
-        let (memory, full_since) = (Level::Full, Some(since));
-        let mut rules = Rules { memory, limit: limit(margin), full_since, ..Rules::default() };
-        assert!(passes(&mut rules, margin / 2 - 1));
-        assert!(!passes(&mut rules, margin / 2));
-
-        rules.limit = limit(4 * margin);
-        assert!(passes(&mut rules, granted));
-        rules.limit = limit(margin);
-        assert!(passes(&mut rules, granted + margin / 4 - 1));
-        assert!(!passes(&mut rules, granted + margin / 4));
     }
 }

@@ -2,14 +2,32 @@
 //!
 //! `docs/spec/resources.md` lists the results. With 2 GiB or more, all buffers have full size.
 
-use oxkeeper_host::memory::current_limit;
+use std::sync::Arc;
+
 use oxkeeper_replica::FlowLimits;
+use oxkeeper_replica::guard::MemorySample;
 use oxkeeper_zab::MAX_QUEUED_BYTES;
 
+use crate::base::memory::MemoryMeter;
 use crate::config::ServerConfig;
 
 /// A learner must be able to queue the 32 MiB that a leader with more memory leaves uncommitted.
 const MIN_QUEUED_BYTES: usize = 40 << 20;
+
+/// A server's meter, and the buffers that were sized by its first sample.
+#[derive(Clone, Debug)]
+pub struct Memory {
+    pub meter: Arc<MemoryMeter>,
+    pub buffers: BufferLimits,
+}
+
+impl Memory {
+    /// Takes the first sample.
+    pub fn measure(config: &ServerConfig) -> Memory {
+        let meter = MemoryMeter::start(config.memory_limit());
+        Memory { buffers: BufferLimits::of(config, meter.sample()), meter }
+    }
+}
 
 /// The maximum size of each buffer, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -29,10 +47,9 @@ pub struct BufferLimits {
 }
 
 impl BufferLimits {
-    /// Returns the limits for a server in this process.
-    pub fn of(config: &ServerConfig) -> BufferLimits {
-        let memory =
-            current_limit().map(|(bytes, _)| bytes).into_iter().chain(config.memory_limit()).min();
+    /// Returns the limits that follow from the own limit in the first `sample` of a server.
+    fn of(config: &ServerConfig, sample: Option<MemorySample>) -> BufferLimits {
+        let memory = sample.map(|it| it.limit as u64).or(config.memory_limit());
         let memory = memory.and_then(|bytes| usize::try_from(bytes).ok());
         BufferLimits::within(memory.unwrap_or(usize::MAX), config.max_record())
     }

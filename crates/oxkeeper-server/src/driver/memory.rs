@@ -41,19 +41,19 @@ pub async fn measure(
     let mut remaining = 0;
     let mut unmaps = false;
     loop {
-        sleep(if last.resident < last.tightest().limit / 4 { INTERVAL } else { SHORT_INTERVAL })
+        sleep(if last.resident < last.for_buffers().limit / 4 { INTERVAL } else { SHORT_INTERVAL })
             .await;
         if INTERVAL <= limit_read_at.elapsed() {
             meter.read_limits();
             limit_read_at = Instant::now();
         }
         last = meter.sample().unwrap_or(last);
-        let (live, limit) = (shared.guard.status().used.live(), last.tightest().limit);
+        let (live, limit) = (shared.guard.status().used.live(), last.for_buffers().limit);
         if !unmaps && limit - live < live.min(SMALL_REST) {
             unmaps = true;
             heap::unmap_blocks_from(128 << 10);
         }
-        let overhead = last.tightest().overhead(live);
+        let overhead = last.for_buffers().overhead(live);
         remaining = overhead.min(remaining);
         let is_urgent = limit / 3 * 2 < last.resident && remaining + limit / 32 < overhead;
         let is_due = overhead > 0 && limit / 3 < last.resident && pause_until <= Instant::now();
@@ -62,7 +62,7 @@ pub async fn measure(
             let _ = spawn_blocking(move || reclaim(&shared)).await;
             pause_until = Instant::now() + INTERVAL.max(started.elapsed() * PAUSE_FACTOR);
             last.resident = resident();
-            remaining = last.tightest().overhead(live);
+            remaining = last.for_buffers().overhead(live);
         }
         mailbox.push(Event::input(Input::Memory(last)));
         resize(&shared);

@@ -14,7 +14,7 @@ use oxkeeper_state::{Options, OwnerRules};
 use oxkeeper_storage::{LoadOptions, LogOptions, OnLostTail, RollSettings};
 use oxkeeper_zab::ObserverRules;
 
-use super::buffers::BufferLimits;
+use super::buffers::{BufferLimits, Memory};
 use super::disk::{DiskSettings, NoteMembers};
 use super::member_files::MemberFiles;
 use super::voters_file::VotersFile;
@@ -53,23 +53,27 @@ pub fn election_config(
 /// Returns the settings of the node, with `audit` as the receiver of audit events.
 pub fn node_settings(
     config: &ServerConfig,
+    buffers: BufferLimits,
     store: StoreSettings,
     audit: Option<Arc<dyn Audit>>,
 ) -> NodeSettings {
     NodeSettings {
         store,
-        clients: client_port_settings(config),
+        clients: client_port_settings(config, buffers),
         replica: replica_config(config, audit),
-        zab: config.quorum.as_ref().map(|quorum| zab_config(config, quorum)),
+        zab: config.quorum.as_ref().map(|quorum| zab_config(config, quorum, buffers)),
         guard: guard_mode(config),
         watch_seed: random(),
         random: Box::new(random),
     }
 }
 
-fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Config {
+fn zab_config(
+    config: &ServerConfig,
+    quorum: &QuorumConfig,
+    buffers: BufferLimits,
+) -> oxkeeper_zab::Config {
     let last_counter = oxkeeper_zab::Limits::default().last_counter;
-    let buffers = BufferLimits::of(config);
     oxkeeper_zab::Config {
         me: quorum.me,
         members: quorum.members.clone(),
@@ -138,8 +142,7 @@ pub fn guard_mode(config: &ServerConfig) -> Mode {
     Mode::from_name(config.guard()).unwrap_or_default()
 }
 
-fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {
-    let buffers = BufferLimits::of(config);
+fn client_port_settings(config: &ServerConfig, buffers: BufferLimits) -> ClientPortSettings {
     let mut limits = config.clients.limits.clone();
     limits.unsent_output_bytes = limits.unsent_output_bytes.min(buffers.output);
     ClientPortSettings {
@@ -177,7 +180,7 @@ pub fn state_options(config: &ServerConfig) -> Options {
 }
 
 /// Returns the settings of the log, of snapshots and of loading.
-pub fn store_settings(config: &ServerConfig) -> StoreSettings {
+pub fn store_settings(config: &ServerConfig, buffers: BufferLimits) -> StoreSettings {
     let storage = &config.storage;
     let record_limit = config.max_record();
     let kib = |limit: Option<u64>| limit.and_then(|kib| i64::try_from(kib).ok()).unwrap_or(-1);
@@ -196,8 +199,8 @@ pub fn store_settings(config: &ServerConfig) -> StoreSettings {
         },
         purge_retain: (!storage.purge_interval.is_zero()).then_some(storage.purge_retain),
         snapshot_size_factor: storage.snapshot_size_factor,
-        max_diff_bytes: BufferLimits::of(config).diff,
-        memory_bytes: BufferLimits::of(config).memory,
+        max_diff_bytes: buffers.diff,
+        memory_bytes: buffers.memory,
         snapshot: SnapshotSettings {
             compression: storage.compression,
             last_zxid_section: storage.last_zxid_section,
@@ -242,7 +245,7 @@ pub fn peer_config(
     access: PeerAccess,
     load: &LoadSettings,
     heartbeats: Heartbeats,
-    memory: Arc<crate::base::memory::MemoryMeter>,
+    Memory { meter: memory, buffers }: Memory,
 ) -> PeerConfig {
     let ticks = |ticks: u64| Duration::from_millis(ticks.saturating_mul(config.tick_ms));
     PeerConfig {
@@ -252,7 +255,7 @@ pub fn peer_config(
         ip_stack: IpStack::of(config),
         access,
         observers: quorum.observers,
-        limits: LinkLimits { max_len: config.max_record(), queue: BufferLimits::of(config).queue },
+        limits: LinkLimits { max_len: config.max_record(), queue: buffers.queue },
         memory,
         init_limit: ticks(quorum.init_limit),
         connect_limit: ticks(quorum.connect_limit),

@@ -294,7 +294,9 @@ impl Http {
                     scrape.end_counters_in_total();
                 }
                 if shown.process {
-                    scrape.families.extend(process::families());
+                    let guarded = running
+                        .and_then(|it| super::evidence::guard::used_and_budget(&it.port.shared));
+                    scrape.families.extend(process::families(guarded));
                 }
                 let text = scrape.text(&names);
                 drop(scrape);

@@ -97,7 +97,7 @@ pub struct Inspector {
     peer_checks: Option<Arc<PeerChecks>>,
     pub(super) windows: Windows,
     restarts: Restarts,
-    memory: Arc<MemoryMeter>,
+    pub(super) memory: Arc<MemoryMeter>,
     /// The loopback address that keeps the other members from connecting to this one.
     pub(super) loopback_address: Mutex<Option<std::net::IpAddr>>,
 }

@@ -16,13 +16,12 @@ use crate::auth::identities::Identities;
 use crate::auth::security::Transports;
 use crate::base::clock::Clock;
 use crate::base::mailbox::Mailbox;
-use crate::base::memory::MemoryMeter;
 use crate::client::listeners::ClientListeners;
 use crate::client::parked::Pool;
 use crate::client::port::ClientPort;
 use crate::config::{LoadError, ServerConfig};
 use crate::driver::backup::{self, Hold};
-use crate::driver::buffers::BufferLimits;
+use crate::driver::buffers::Memory;
 use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer, Saver};
 use crate::driver::founding::{Founding, connect_to_earlier_members};
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
@@ -78,9 +77,10 @@ impl Running {
         before_clients: impl FnOnce(&Running),
     ) -> Result<Running, StartError> {
         let _inside = resources.runtime().enter();
-        let store = settings::store_settings(&config);
+        let memory = Memory::measure(&config);
+        let store = settings::store_settings(&config, memory.buffers);
         let started = Prepared::new(resources, &mut config, &store, after_load)
-            .and_then(|prepared| prepared.connect(resources, config, store));
+            .and_then(|prepared| prepared.connect(resources, config, store, memory));
         if let Ok(running) = &started {
             before_clients(running);
             running.accept();
@@ -173,6 +173,7 @@ impl Prepared {
         resources: &Resources,
         config: ServerConfig,
         store: StoreSettings,
+        memory: Memory,
     ) -> Result<Running, StartError> {
         let Prepared {
             disk,
@@ -197,7 +198,7 @@ impl Prepared {
         let hold = Hold::prepare(&disk, config.backup.as_ref());
         let load = store.load;
         let audit = resources.audit.clone().map(|audit| audit as Arc<dyn Audit>);
-        let mut node_settings = settings::node_settings(&config, store, audit);
+        let mut node_settings = settings::node_settings(&config, memory.buffers, store, audit);
         let founding = Founding::of_pod(&config);
         if let Some(zab) = &mut node_settings.zab {
             zab.members.may_found = founding.is_none();
@@ -206,9 +207,11 @@ impl Prepared {
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
         shared.rate_limits.configure(crate::config::rate_limits::of(&config).unwrap_or_default());
         let mailbox = Arc::new(Mailbox::default());
-        let meter = MemoryMeter::start(config.memory_limit());
+        let meter = memory.meter.clone();
+        // Loading the data may have taken minutes.
+        meter.read_limits();
         let (election, peers) =
-            join_ensemble(resources, &config, &transports, &load, &mailbox, &meter, founding)?
+            join_ensemble(resources, &config, &transports, &load, &mailbox, &memory, founding)?
                 .unzip();
         let disk = DiskThread::start(
             store,
@@ -243,7 +246,7 @@ impl Prepared {
         let config = inspector.config();
         let identities = Identities::new(&config.security, transports.client_trust.clone());
         let (limits, commands) = (config.clients.clone(), inspector.clone());
-        let max_parked = BufferLimits::of(config).parked();
+        let max_parked = memory.buffers.parked();
         let parked = Pool::new(max_parked);
         if let Some(sample) = meter.sample() {
             mailbox.push(Event::input(Input::Memory(sample)));
@@ -334,7 +337,7 @@ fn join_ensemble(
     transports: &Transports,
     load: &LoadSettings,
     mailbox: &Arc<Mailbox<Event>>,
-    meter: &Arc<MemoryMeter>,
+    memory: &Memory,
     founding: Option<Arc<Founding>>,
 ) -> Result<Option<(ElectionLinks, Peers)>, StartError> {
     let Some(quorum) = &config.quorum else { return Ok(None) };
@@ -367,7 +370,7 @@ fn join_ensemble(
             transports.peers.clone(),
             load,
             heartbeats,
-            meter.clone(),
+            memory.clone(),
         ),
         runtime.handle().clone(),
         election.log(),

@@ -48,8 +48,23 @@ fn only_the_refused_users_are_named_and_each_once() {
     for part in ["`oxkeeper sizes '/a leak'`", "from 10.0.0.7", "`oxkeeper sessions --close 0x1`"] {
         assert_eq!(text.matches(part).count(), 1, "{text}");
     }
-    assert!(text.contains("`oxkeeper shell prune '/a leak' --older-than 1m`"), "{text}");
-    assert!(!text.contains("kafka"), "{text}");
+    assert!(!text.contains("kafka") && !text.contains("prune"), "{text}");
+}
+
+#[test]
+fn other_programs_are_named_first_and_no_session_is_to_be_closed() {
+    let mut servers = ensemble(3, &json!({})).servers;
+    let writer = json!({"kind": "writer", "session": "0x1", "grown_bytes": 9, "is_refused": true});
+    let memory = json!({"level": "short", "member": 2});
+    let guard = json!({"mode": "enforce", "memory": memory, "used_percent": 9, "users": [writer]});
+    servers[0].tracked.guard = serde_json::from_value(guard).unwrap();
+    for (bytes, amount) in [(json!(null), "80%"), (json!({"other_programs": 600 << 20}), "600")] {
+        let guard = json!({"mode": "enforce", "other_programs_percent": 80, "bytes": bytes});
+        servers[1].tracked.guard = serde_json::from_value(guard).unwrap();
+        let text = &problems(&servers)[0].text;
+        assert!(text.starts_with(&format!("other programs use {amount}")), "{text}");
+        assert!(text.contains("--session 0x1") && !text.contains("--close"), "{text}");
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use oxkeeper_config::report::{Guard, GuardLevel, GuardMemory, GuardResource, Gua
 use oxkeeper_replica::Shared;
 use oxkeeper_replica::guard::{Level, Mode, Shortage, Status, User, UserGrowth};
 
+use crate::base::memory::MemoryMeter;
 use crate::monitor::metrics::Metric;
 
 /// The status, without any level if the guard is off.
@@ -16,7 +17,7 @@ fn status(shared: &Shared) -> Status {
 }
 
 /// Fills in all but the counts of refusals and the users.
-pub fn fill(report: &mut Guard, shared: &Shared, shows_bytes: bool) {
+pub fn fill(report: &mut Guard, shared: &Shared, meter: &MemoryMeter, shows_bytes: bool) {
     let Status { memory, disk, sample, used, .. } = status(shared);
     report.mode = shared.guard.mode().name().to_owned();
     [report.memory, report.disk] = [memory, disk].map(resource);
@@ -28,6 +29,10 @@ pub fn fill(report: &mut Guard, shared: &Shared, shows_bytes: bool) {
         [used.znodes, used.acls, used.sessions].map(i64::unsigned_abs);
     [bytes.watches, bytes.connections, bytes.overhead] =
         [used.watches, used.connections, used.overhead].map(i64::unsigned_abs);
+    if let Some(others) = meter.other_programs() {
+        bytes.other_programs = others.used;
+        report.other_programs_percent = (100 * others.used).checked_div(others.total);
+    }
     report.has_memory_limit = sample.is_limited;
     report.used_percent = (100 * bytes.used).checked_div(bytes.budget);
     report.bytes = shows_bytes.then_some(bytes);
@@ -62,15 +67,21 @@ pub fn user(growth: UserGrowth) -> GuardUser {
     user
 }
 
+/// The bytes that count against this server's budget, and that budget.
+pub fn used_and_budget(shared: &Shared) -> Option<[i64; 2]> {
+    let Status { sample, used, .. } = shared.guard.status();
+    Some([used.total(), sample?.thresholds().full])
+}
+
 /// Adds the guard's gauges.
 pub fn metrics(shared: &Shared, metrics: &mut Vec<Metric>) {
-    let Status { memory, disk, sample, used, .. } = status(shared);
+    let Status { memory, disk, .. } = status(shared);
     let mut push = |name, value| metrics.push(Metric::integer(name, value));
     push("guard_enforcing", i64::from(shared.guard.mode() == Mode::Enforce));
     push("guard_memory_level", memory.level as i64);
     push("guard_disk_level", disk.level as i64);
-    if let Some(sample) = sample {
-        push("guard_used_bytes", used.total());
-        push("guard_budget_bytes", sample.thresholds().full);
+    if let Some([used, budget]) = used_and_budget(shared) {
+        push("guard_used_bytes", used);
+        push("guard_budget_bytes", budget);
     }
 }

@@ -11,7 +11,10 @@ use crate::monitor::view::Descriptors;
 const TICKS: f64 = 100.0;
 
 /// Reads the metrics from `/proc`. A metric that is not available there is left out.
-pub(super) fn families() -> Vec<Family> {
+///
+/// `guarded` is the guard's used bytes and its budget, which stand for the heap. The usual alert at
+/// 80% then fires before the first refusal. A server that is still loading its data has neither.
+pub(super) fn families(guarded: Option<[i64; 2]>) -> Vec<Family> {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let field = |name: &str| status.lines().find_map(|line| first_number(line.strip_prefix(name)?));
     let bytes = |name: &str| field(name).map(|kib| kib * 1024.0);
@@ -25,7 +28,10 @@ pub(super) fn families() -> Vec<Family> {
 
     let cpu = ticks(11).zip(ticks(12)).map(|(user, system)| (user + system) / TICKS);
     let start = boot.zip(ticks(19)).map(|(boot, ticks)| boot + ticks / TICKS);
-    let memory_limit = MemoryLimit::look().bytes.map(|bytes| bytes as f64);
+    let [heap_used, heap_max] = match guarded {
+        Some(figures) => figures.map(|bytes| Some(bytes as f64)),
+        None => [bytes("VmRSS:"), MemoryLimit::look().bytes.map(|bytes| bytes as f64)],
+    };
     let heap = || vec![("area", "heap".to_owned())];
     let measured = [
         ("process_cpu_seconds_total", Vec::new(), cpu),
@@ -35,8 +41,8 @@ pub(super) fn families() -> Vec<Family> {
         ("process_virtual_memory_bytes", Vec::new(), bytes("VmSize:")),
         ("process_resident_memory_bytes", Vec::new(), bytes("VmRSS:")),
         ("jvm_threads_current", Vec::new(), field("Threads:")),
-        ("jvm_memory_bytes_used", heap(), bytes("VmRSS:")),
-        ("jvm_memory_bytes_max", heap(), memory_limit),
+        ("jvm_memory_bytes_used", heap(), heap_used),
+        ("jvm_memory_bytes_max", heap(), heap_max),
     ];
     let measured = measured.into_iter().filter_map(|(name, labels, value)| {
         Some(catalog::find(name)?.family().with("", labels, value?))

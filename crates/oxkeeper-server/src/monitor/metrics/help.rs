@@ -259,7 +259,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("process_virtual_memory_bytes", Gauge, "bytes", "Virtual memory of the process, in bytes."),
         entry("process_resident_memory_bytes", Gauge, "bytes", "Resident memory of the process, in bytes."),
         entry("jvm_threads_current", Gauge, "threads", "Number of threads in the process."),
-        entry("jvm_memory_bytes_used", Gauge, "bytes", "Resident memory of the process, in bytes.").label("`area`: `heap`"),
-        entry("jvm_memory_bytes_max", Gauge, "bytes", "Memory limit of the process's control group in bytes, or the memory of the machine if there is no limit.").label("`area`: `heap`"),
+        entry("jvm_memory_bytes_used", Gauge, "bytes", "Memory that counts against the budget of the guard, in bytes, as in guard_used_bytes.").label("`area`: `heap`"),
+        entry("jvm_memory_bytes_max", Gauge, "bytes", "Memory budget of the guard in bytes, as in guard_budget_bytes. Refusals begin above 80% of it.").label("`area`: `heap`"),
     ] },
 ];

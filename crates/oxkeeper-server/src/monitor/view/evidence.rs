@@ -23,7 +23,7 @@ impl View<'_> {
         evidence.clock_ms = Some(now.wall_ms);
         evidence.loopback_address = inspector.loopback_address.lock().map(|it| it.to_string());
         let report = evidence.guard.get_or_insert_default();
-        guard::fill(report, &self.port.shared, config.words.allows("mntr"));
+        guard::fill(report, &self.port.shared, &inspector.memory, config.words.allows("mntr"));
         evidence.unplanned_restarts = inspector.restarts.read(now.wall_ms);
         evidence.unreachable_voters = self.unreachable_voters();
 

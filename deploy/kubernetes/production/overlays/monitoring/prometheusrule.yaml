@@ -266,7 +266,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ or $labels.pod $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit."
+        summary: "{{ or $labels.pod $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit or budget."
         runbook: docs/operations.md, "Memory grows"
     - alert: ZooKeeperGuardMemory
       expr: max by (namespace) (guard_memory_level{job="zk"}) > 0
@@ -570,23 +570,23 @@ spec:
     rules:
     - alert: ZooKeeperManyZnodes
       expr: |
-        memory_bytes{job="zk", key="tree"} / ignoring (key, area) jvm_memory_bytes_max{job="zk", area="heap"} > 0.5
+        memory_bytes{job="zk", key="tree"} / ignoring (key, area) jvm_memory_bytes_max{job="zk", area="heap"} > 0.55
           unless approximate_data_size{job="zk"} > ignoring (key) memory_bytes{job="zk", key="tree"} / 2
       for: 15m
       labels:
         severity: info
       annotations:
-        summary: "The znodes of {{ or $labels.pod $labels.instance }} take {{ $value | humanizePercentage }} of its memory limit, mostly because of their number."
+        summary: "The znodes of {{ or $labels.pod $labels.instance }} take {{ $value | humanizePercentage }} of its memory budget, mostly because of their number."
         runbook: docs/operations.md, "Memory grows"
     - alert: ZooKeeperMuchData
       expr: |
-        memory_bytes{job="zk", key="tree"} / ignoring (key, area) jvm_memory_bytes_max{job="zk", area="heap"} > 0.5
+        memory_bytes{job="zk", key="tree"} / ignoring (key, area) jvm_memory_bytes_max{job="zk", area="heap"} > 0.55
           and approximate_data_size{job="zk"} > ignoring (key) memory_bytes{job="zk", key="tree"} / 2
       for: 15m
       labels:
         severity: info
       annotations:
-        summary: "The znodes of {{ or $labels.pod $labels.instance }} take {{ $value | humanizePercentage }} of its memory limit, mostly for paths and data."
+        summary: "The znodes of {{ or $labels.pod $labels.instance }} take {{ $value | humanizePercentage }} of its memory budget, mostly for paths and data."
         runbook: docs/operations.md, "Memory grows"
     - alert: ZooKeeperManyConnections
       expr: rate(connection_rejected{job="zk"}[5m]) > 0 or rate(connection_rejected_total{job="zk"}[5m]) > 0
@@ -602,7 +602,7 @@ spec:
       labels:
         severity: info
       annotations:
-        summary: "The watches of {{ or $labels.pod $labels.instance }} take {{ $value | humanizePercentage }} of its memory limit."
+        summary: "The watches of {{ or $labels.pod $labels.instance }} take {{ $value | humanizePercentage }} of its memory budget."
         runbook: docs/operations.md, "Memory grows"
     - alert: ZooKeeperManyDescriptors
       expr: open_file_descriptor_count{job="zk"} / max_file_descriptor_count{job="zk"} > 0.8

@@ -25,7 +25,7 @@ pub(super) async fn answer(server: Server, _: Query) -> Result<Guard, QueryError
     let (shared, mut evidence) = (&server.port.shared, Evidence::default());
     server.inspector.windows.fill(shared, server.inspector.now().mono_ms, &mut evidence);
     let mut report = evidence.guard.unwrap_or_default();
-    guard::fill(&mut report, shared, true);
+    guard::fill(&mut report, shared, &server.inspector.memory, true);
     if shared.guard.mode() != Mode::Off {
         report.users = users.into_iter().map(guard::user).collect();
     }
