@@ -266,6 +266,11 @@ impl Client {
         self.session.id()
     }
 
+    /// The address and the session, by which events name the client.
+    pub fn sender(&self) -> (SocketAddr, SessionId) {
+        (self.peer, self.session())
+    }
+
     /// The negotiated timeout in ms.
     pub fn timeout_ms(&self) -> i32 {
         self.session.timeout_ms()

@@ -8,25 +8,26 @@
 //! | `budget` | divides the memory into a budget and a reserve, and finds the level |
 //! | `levels` | keeps the levels up to date |
 //! | `decisions` | looks up the accounts of a write or a new session |
-//! | `writes` | decides whether a write passes |
 //! | `allowances` | limits what each session may log on a short disk |
 //! | `hosts` | keeps an account of the new sessions of each host |
 //! | `recovery` | times the disconnection of refused clients after a shortage |
 //! | `members` | exchanges thresholds and levels with the other members |
-//! | `reports` | logs levels and refusals, and lists the largest users |
+//! | `reports` | describes levels and refusals, and lists the largest users |
 //!
-//! `replica/guarding.rs` carries out the verdicts.
-//! The watch table decides about watches and identities.
+//! These modules take figures and return orders, and lock nothing. `replica/guarding.rs` reads the
+//! figures and carries the orders out. The rules themselves are in [`oxkeeper_state::memory::rules`],
+//! and the watch table applies those for watches and identities.
 
 mod allowances;
 mod budget;
 pub(crate) mod decisions;
 mod hosts;
 pub(crate) mod levels;
-mod members;
+pub(crate) mod members;
 mod recovery;
-mod reports;
-pub(crate) mod writes;
+pub(crate) mod reports;
+#[cfg(test)]
+mod tests;
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -35,6 +36,7 @@ use oxkeeper_proto::{ServerId, SessionId};
 use parking_lot::Mutex;
 
 pub use budget::{MemorySample, MemoryUse, Pressure};
+pub use oxkeeper_state::memory::Level;
 
 /// The value of `oxkeeper.guard`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,20 +67,6 @@ impl Mode {
     }
 }
 
-/// How close the memory or the disk is to its end.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Level {
-    /// There is enough.
-    #[default]
-    Normal,
-    /// The server warns, and refuses nothing.
-    Low,
-    /// The sessions that have grown or logged much are refused.
-    Short,
-    /// Memory: only allowances are left. Disk: only deletes and sessions pass.
-    Full,
-}
-
 /// How short the memory or the disks are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shortage {
@@ -103,6 +91,13 @@ pub struct Status {
     pub sample: Option<MemorySample>,
     /// The use of this server's budget.
     pub used: MemoryUse,
+}
+
+impl Status {
+    /// Whether an enforced guard may refuse some requests.
+    fn is_short(&self) -> bool {
+        Level::Short <= self.memory.level.max(self.memory.own_level).max(self.disk.level)
+    }
 }
 
 /// Something that the guard attributes growth to.
@@ -197,10 +192,8 @@ impl Guard {
 
     pub(crate) fn publish(&self, status: Status, taken: usize, is_enforced: bool) {
         *self.status.lock() = status;
-        let memory = status.memory.level.max(status.memory.own_level);
-        let is_short = Level::Short <= memory.max(status.disk.level);
         self.is_exhausted.store(is_enforced && status.is_exhausted, Ordering::Relaxed);
-        self.is_refusing.store(is_enforced && is_short, Ordering::Relaxed);
+        self.is_refusing.store(is_enforced && status.is_short(), Ordering::Relaxed);
         self.taken.store(if is_enforced { taken } else { 0 }, Ordering::Relaxed);
     }
 }

@@ -65,7 +65,9 @@ pub(crate) fn note_read(shared: &Shared, state: &State, client: &Client, op: i32
         let bytes = state.tree.lookup(path).map_or(0, |node| state.tree.child_list_bytes(node));
         if min_bytes(shared) <= bytes {
             shared.metrics.large_child_lists_total.fetch_add(1, Ordering::Relaxed);
-            shared.large_lists.add(Subject::znode(path.as_bytes()).sent_by(client, op), bytes);
+            shared
+                .large_lists
+                .add(Subject::znode(path.as_bytes()).sent_by(client.sender(), op), bytes);
         }
     };
     match op {

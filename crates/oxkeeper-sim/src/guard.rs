@@ -14,7 +14,7 @@ use oxkeeper_proto::{Encode, ErrorCode};
 use oxkeeper_replica::Input;
 use oxkeeper_replica::guard::{Level, MemorySample};
 use oxkeeper_state::State;
-use oxkeeper_state::watch::CONNECTION_LOSS;
+use oxkeeper_state::memory::rules::CONNECTION_LOSS;
 use tracing::field::{Field, Visit};
 
 use crate::clients::keeper::{KeeperWrite, List};

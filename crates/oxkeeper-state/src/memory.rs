@@ -4,12 +4,15 @@
 //! slack, which the server measures as resident memory. Source: `docs/spec/guard.md` 2.
 
 mod ledger;
+pub mod rules;
+mod thresholds;
 
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::client::Id;
 
 use crate::{State, Tree};
 pub use ledger::{Ledger, NEW_SUBTREES};
+pub use thresholds::{Level, Thresholds};
 
 /// The bytes of a session without a connection, on the leader.
 pub const SESSION_BYTES: usize = 256;
@@ -35,56 +38,6 @@ pub fn identity_bytes(id: &Id) -> usize {
 /// The bytes of an entry of the ACL table.
 pub(crate) fn acl_bytes(list: &[Acl]) -> usize {
     ACL_BYTES + list.iter().map(|entry| identity_bytes(&entry.id)).sum::<usize>()
-}
-
-/// The numbers of live bytes at which the guard's levels begin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Thresholds {
-    /// From here on, no share is left. It is negative if others use the whole budget.
-    pub full: i64,
-    /// The distance from [`Self::short`] to `full`.
-    pub margin: i64,
-}
-
-impl Thresholds {
-    /// The thresholds of a server whose memory is unknown.
-    pub const NONE: Thresholds = Thresholds { full: 1 << 60, margin: 1 << 50 };
-
-    /// The live bytes from which growth is attributed to the users that cause it.
-    pub fn low(self) -> i64 {
-        self.short() - self.margin / 2
-    }
-
-    /// The live bytes from which the users that have grown most are refused.
-    pub fn short(self) -> i64 {
-        self.full - self.margin
-    }
-
-    /// The thresholds for one kind of use, if the other kinds take `bytes`.
-    pub fn without(self, bytes: i64) -> Thresholds {
-        Thresholds { full: self.full - bytes, ..self }
-    }
-
-    /// How much one user may have grown while `used` bytes are live: a quarter of what is left. A
-    /// leak thus ends by itself, and leaves most of the rest to the others.
-    pub fn share(self, used: i64) -> i64 {
-        (self.full - used).max(0) / 4
-    }
-
-    /// How much every session may grow, however small the share is.
-    pub fn allowance(self) -> i64 {
-        self.margin / 64
-    }
-
-    /// The growth above which a session is a culprit while `used` bytes are live.
-    pub fn culprit_bytes(self, used: i64) -> i64 {
-        self.share(used).max(self.allowance())
-    }
-
-    /// The thresholds that are reached first.
-    pub fn min(self, other: Thresholds) -> Thresholds {
-        if other.short() < self.short() { other } else { self }
-    }
 }
 
 impl State {

@@ -28,10 +28,9 @@ use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader, SessionId, Stat,
 use parking_lot::Mutex;
 
 use crate::auth::{AuthSettings, user_name};
+use crate::memory::rules::{Addition, Refusal};
 use crate::tree::Source;
-use crate::watch::{
-    Addition, Modes, NULL_PATH, Refusal, WatchKind, WatchTable, WatcherId, watch_bytes,
-};
+use crate::watch::{Modes, NULL_PATH, WatchKind, WatchTable, WatcherId, watch_bytes};
 use crate::{NodeId, State, Tree, acl, path};
 pub use keeper::Dialect;
 pub use keeper_stream::{KeeperStream, StreamLimits, StreamPart};

@@ -29,8 +29,8 @@ use hashbrown::HashMap;
 use oxkeeper_proto::client::Id;
 
 use entries::{Counts, PathEntry, Slab, WatcherEntry, Watches};
+pub use growth::watch_bytes;
 use growth::{Account, Limit, connection_bytes};
-pub use growth::{Addition, CONNECTION_LOSS, Refusal, watch_bytes};
 pub use modes::{Modes, WatchKind};
 pub use notify::Notifier;
 pub use pages::ListedWatch;

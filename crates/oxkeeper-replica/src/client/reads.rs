@@ -17,7 +17,6 @@ use oxkeeper_state::State;
 use oxkeeper_state::serve::{
     Dialect, LongRead, ReadCall, ReadContext, ReplyMemory, Served, Step, WatchesPosition,
 };
-use oxkeeper_state::watch::Refusal;
 
 use super::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
 use super::estimate::{self, FIXED_BYTES};
@@ -193,9 +192,7 @@ impl Inner {
         grant.finish(&mut self.out, bytes);
         if bytes == REPLY_HEAD {
             let out = self.out.frames();
-            if self.meter.note_read(request.shared, request.header.op, &out[out.len() - bytes..]) {
-                self.close_for_guard(request.client);
-            }
+            self.meter.note_read(request.shared, request.header.op, &out[out.len() - bytes..]);
         }
         self.note_large_reply(request, bytes);
         self.stats.read_bytes += bytes as u64;
@@ -233,8 +230,8 @@ impl Inner {
         };
         let call = ReadCall { state, watches: &shared.watches, header, body, context };
         let result = with(&call, &mut self.out);
-        if refusal.get() == Some(Refusal::Culprit) {
-            self.note_refused_watch(request);
+        if let Some(refusal) = refusal.get() {
+            self.note_refused_watch(request, refusal);
         }
         result
     }
@@ -324,9 +321,7 @@ impl Inner {
             self.meter.note_refusal(request.shared);
             super::refusals::report_refused_read(request);
         }
-        if self.meter.note_read(request.shared, request.header.op, reply) {
-            self.close_for_guard(request.client);
-        }
+        self.meter.note_read(request.shared, request.header.op, reply);
         self.note_large_reply(request, reply.len());
         self.stats.read_bytes += reply.len() as u64;
     }

@@ -5,15 +5,13 @@ use std::sync::atomic::Ordering;
 use oxkeeper_proto::OpCode;
 use oxkeeper_proto::client::Id;
 use oxkeeper_state::memory::identity_bytes;
-use oxkeeper_state::watch::{Addition, WatcherId};
+use oxkeeper_state::memory::rules::{self, Addition, Refusal};
+use oxkeeper_state::watch::WatcherId;
 
 use super::reads::ReadRequest;
 use super::{Client, ConnectionPhase, Inner};
 use crate::debt::Debt;
 use crate::shared::Shared;
-
-/// Every connection may have identities of this many bytes, so that ordinary logins always work.
-const FREE_IDENTITY_BYTES: usize = 2 << 10;
 
 /// The time that a connection owes for each refused request, in µs.
 const REFUSAL_US: u64 = 200;
@@ -42,7 +40,7 @@ pub(super) fn admit_identities(
     new: &[Id],
 ) -> Result<(), String> {
     let [had, added] = [ids, new].map(|ids| ids.iter().map(identity_bytes).sum::<usize>());
-    if had + added <= FREE_IDENTITY_BYTES
+    if rules::are_identities_free(had + added)
         || shared
             .watches
             .lock()
@@ -73,7 +71,7 @@ impl Client {
 impl Inner {
     /// Closes the connection, because there is no memory for its watch and it is no culprit.
     #[cold]
-    pub(super) fn close_for_guard(&mut self, client: &Client) {
+    fn close_for_guard(&mut self, client: &Client) {
         tracing::trace!(target: "guard", closed = client.id, "Closed a connection");
         self.phase = ConnectionPhase::Closing;
     }
@@ -93,9 +91,12 @@ impl Inner {
         (now_us < end_us).then_some(end_us)
     }
 
-    /// Notes that the guard has answered a read with BadArguments, instead of setting its watch.
+    /// Notes that the guard has answered a read with an error, instead of setting its watch.
     #[cold]
-    pub(super) fn note_refused_watch(&mut self, request: ReadRequest<'_>) {
+    pub(super) fn note_refused_watch(&mut self, request: ReadRequest<'_>, refusal: Refusal) {
+        if refusal == Refusal::NoRoom {
+            return self.close_for_guard(request.client);
+        }
         self.meter.note_refusal(request.shared);
         let restores = [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code);
         self.meter.lacks_watches |= restores.contains(&request.header.op);

@@ -64,8 +64,8 @@ impl Inner {
         };
         turn.spend(part.work);
         self.stats.read_bytes += part.bytes.len() as u64;
-        if !self.out.is_in_frame() && self.meter.note_read(shared, request.header.op, &part.bytes) {
-            self.close_for_guard(client);
+        if !self.out.is_in_frame() {
+            self.meter.note_read(shared, request.header.op, &part.bytes);
         }
         self.out.put_part(shared, part.bytes);
         self.out.hold(shared, part.notifications);

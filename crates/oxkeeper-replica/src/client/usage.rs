@@ -2,7 +2,6 @@
 
 use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::Outcome;
-use oxkeeper_state::watch::CONNECTION_LOSS;
 
 use super::output::REPLY_HEAD;
 use super::refusals::Penalty;
@@ -48,18 +47,15 @@ impl Meter {
         }
     }
 
-    /// Counts a read with the opcode `op` as failed if its whole `reply` is an error. Returns whether
-    /// the guard wants the connection closed.
+    /// Counts a read with the opcode `op` as failed if its whole `reply` is an error.
     #[inline]
-    #[must_use]
-    pub fn note_read(&mut self, shared: &Shared, op: i32, reply: &[u8]) -> bool {
+    pub fn note_read(&mut self, shared: &Shared, op: i32, reply: &[u8]) {
         // An error has no body, and its code ends the header.
-        let Ok(&[.., a, b, c, d]) = <&[u8; REPLY_HEAD]>::try_from(reply) else { return false };
+        let Ok(&[.., a, b, c, d]) = <&[u8; REPLY_HEAD]>::try_from(reply) else { return };
         let code = i32::from_be_bytes([a, b, c, d]);
         if code != 0 && (op, code) != (OpCode::Exists.code(), ErrorCode::NoNode.code()) {
             self.failed(shared, code);
         }
-        code == CONNECTION_LOSS
     }
 
     /// Counts a write as failed if its `outcome` is an error.

@@ -4,8 +4,6 @@ use std::net::SocketAddr;
 
 use oxkeeper_proto::{OpCode, SessionId};
 
-use crate::Client;
-
 /// A longer path is cut to this many bytes, and ends with `...`.
 pub const MAX_PATH_BYTES: usize = 512;
 
@@ -35,9 +33,9 @@ impl Subject {
         Subject { path: Some(text), ..Subject::default() }
     }
 
-    /// Adds the client that has sent a request.
-    pub fn sent_by(self, client: &Client, operation: Option<OpCode>) -> Subject {
-        Subject { operation, client: Some((client.peer, client.session())), ..self }
+    /// Adds the address and the session of the client that has sent a request.
+    pub fn sent_by(self, client: (SocketAddr, SessionId), operation: Option<OpCode>) -> Subject {
+        Subject { operation, client: Some(client), ..self }
     }
 
     /// Returns one sentence with all that is known. The path is quoted and escaped.

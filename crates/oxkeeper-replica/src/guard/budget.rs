@@ -1,9 +1,7 @@
 //! Divides the memory into a budget for the clients' data and a reserve for the program and its
-//! buffers. Source: `docs/spec/guard.md` 2.
+//! buffers. Source: `docs/internals/guard.md`.
 
 use oxkeeper_state::memory::Thresholds;
-
-use super::Level;
 
 const MIB: i64 = 1 << 20;
 /// With this much memory beside the data, all buffers have their full size.
@@ -128,31 +126,10 @@ impl MemoryUse {
     }
 }
 
-impl Level {
-    /// The level that follows this one if `used` bytes are live. A level ends a little below its
-    /// threshold, so that it does not change with every request.
-    pub(crate) fn next(self, thresholds: Thresholds, used: i64) -> Level {
-        let at = |used| match used {
-            _ if thresholds.full <= used => Level::Full,
-            _ if thresholds.short() <= used => Level::Short,
-            _ if thresholds.low() <= used => Level::Low,
-            _ => Level::Normal,
-        };
-        self.clamp(at(used), at(used + thresholds.margin / 8))
-    }
-}
-
-/// The bytes of uncommitted proposals above which the leader waits.
-///
-/// Writes are judged by the applied state, so those in flight must not be able to take much of what
-/// is left. An ACL can take several times as much memory as its record.
-pub fn proposal_window(thresholds: Thresholds, used: i64) -> usize {
-    ((thresholds.short() - used) / 8).max(thresholds.margin / 128).try_into().unwrap_or(usize::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::guard::Level;
 
     fn with_limit(mebibytes: i64) -> MemorySample {
         MemorySample::with_limit(mebibytes * MIB)

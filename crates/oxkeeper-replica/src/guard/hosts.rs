@@ -6,12 +6,6 @@ use std::collections::btree_map::Entry;
 use std::net::IpAddr;
 
 use oxkeeper_proto::SessionId;
-use oxkeeper_state::memory::{CONNECTION_BYTES, SESSION_BYTES};
-
-/// A session counts with a connection, because its client may resume it at any time.
-const BYTES: i64 = (SESSION_BYTES + CONNECTION_BYTES) as i64;
-/// Every host may have sessions of this many bytes, so that an operator can connect and clean up.
-pub const MIN_SHARE: i64 = 32 * BYTES;
 
 #[derive(Debug)]
 struct NewSession {
@@ -79,11 +73,11 @@ impl Hosts {
         self.sessions.get(&session).filter(|it| it.is_late).map(|it| it.host)
     }
 
-    /// The bytes of a host's new sessions themselves, while `all_sessions` exist. Sessions that have
+    /// The number of a host's new sessions, while `all_sessions` exist. Sessions that have
     /// only replaced earlier ones do not count.
-    pub fn session_bytes(&self, host: IpAddr, all_sessions: usize) -> i64 {
+    pub fn new_sessions(&self, host: IpAddr, all_sessions: usize) -> usize {
         let count = self.hosts.get(&host).map_or(0, |it| it.sessions);
-        count.min(all_sessions.saturating_sub(self.earlier_sessions)) as i64 * BYTES
+        count.min(all_sessions.saturating_sub(self.earlier_sessions))
     }
 
     pub fn iter(&self) -> impl Iterator<Item = IpAddr> {

@@ -1,57 +1,42 @@
-//! Keeps the levels up to date, and passes them to the parts that act on them.
+//! Finds the levels from a server's figures, and returns the orders that follow from them.
 
 use oxkeeper_proto::extensions::Notice;
-use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ServerId, Zxid};
-use oxkeeper_state::State;
-use oxkeeper_state::memory::{SESSION_BYTES, Thresholds};
-use oxkeeper_zab::Zab;
+use oxkeeper_state::memory::rules::{self, Levels};
+use oxkeeper_state::memory::{Ledger, Thresholds};
 
 use super::allowances::Allowances;
-use super::budget::proposal_window;
 use super::hosts::Hosts;
-use super::members::{Resources, Voters};
+use super::members::{Ensemble, Resources, Voters};
 use super::recovery::Recovery;
-use super::writes::{Bound, Rules};
 use super::{Level, MemorySample, MemoryUse, Mode, Shortage, Status};
-use crate::events::EventLog;
-use crate::shared::Shared;
 
-/// All that the guard knows of its server.
-#[derive(Clone, Copy)]
-pub struct Server<'a> {
-    pub shared: &'a Shared,
-    pub events: &'a EventLog,
-    /// It is `None` on a standalone server.
-    pub zab: Option<&'a Zab>,
-    pub local_sessions: usize,
+/// The figures of a server at one moment.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Figures {
+    pub me: ServerId,
+    pub tick_ms: u64,
+    pub mode: Mode,
+    /// The live bytes. The guard finds the overhead itself.
+    pub used: MemoryUse,
+    /// The live bytes that all members have, without local sessions, watches and connections.
+    pub state_bytes: i64,
+    /// The number of sessions, including local ones.
+    pub sessions: usize,
+    pub last_zxid: Zxid,
 }
 
-impl<'a> Server<'a> {
-    pub(super) fn session_count(self) -> usize {
-        self.shared.state.read().sessions().len() + self.local_sessions
-    }
-
-    fn leader(self) -> Option<&'a Zab> {
-        self.zab.filter(|zab| zab.state() == ServerState::Leading)
-    }
-
-    fn is_voter(self, member: ServerId) -> bool {
-        self.zab.is_some_and(|zab| zab.members().is_voter(member))
-    }
-
-    fn memory_use(self, overhead: i64) -> MemoryUse {
-        let sessions = self.session_count();
-        let (state, watches) = (self.shared.state.read(), self.shared.watches.lock());
-        MemoryUse {
-            znodes: state.znode_bytes() as i64,
-            acls: state.acls.live_bytes() as i64,
-            sessions: (sessions * SESSION_BYTES) as i64,
-            watches: watches.watch_bytes() as i64,
-            connections: watches.connection_bytes() as i64,
-            overhead,
-        }
-    }
+/// What the replica must carry out after an update.
+#[derive(Clone, Copy, Debug)]
+pub struct Orders {
+    /// The levels to publish.
+    pub status: Status,
+    /// The sixteenths by which the buffers shrink.
+    pub taken: usize,
+    /// The thresholds for the watch table, by the own limit and by the machine's.
+    pub watch_thresholds: [Thresholds; 2],
+    /// Whether the state must attribute its growth.
+    pub needs_ledger: bool,
 }
 
 /// The part of the guard that the replica's task owns.
@@ -60,7 +45,7 @@ pub struct Guarding {
     pub(super) status: Status,
     /// The last measurement, by this server's own limit and by its machine, each with its overhead.
     samples: Option<[(MemorySample, i64); 2]>,
-    pub(super) rules: Rules,
+    pub(super) levels: Levels,
     /// The level by the voters' own limits alone.
     limit_level: Level,
     /// The last applied zxid when the memory became short, for as long as it is.
@@ -74,8 +59,10 @@ pub struct Guarding {
     pub(super) state_bytes: i64,
     /// Whether the state has changed enough for another update.
     pub is_outdated: bool,
-    /// See [`proposal_window`]. It is `None` unless the guard is enforced.
+    /// See [`Thresholds::proposal_window`]. It is `None` unless the guard is enforced.
     window: Option<usize>,
+    /// Whether the guard could refuse requests after the last update.
+    was_refusing: bool,
     /// The levels of the memory and the disks that were logged last.
     pub(super) logged: [Level; 2],
 }
@@ -83,9 +70,9 @@ pub struct Guarding {
 impl Guarding {
     /// Notes that transactions were applied. This is all that the guard does for most batches.
     #[inline]
-    pub fn applied(&mut self, state: &State) {
-        let changed = (state.live_bytes() - self.state_bytes).abs();
-        self.is_outdated |= self.rules.thresholds.margin / 256 < changed;
+    pub fn applied(&mut self, state_bytes: i64) {
+        let changed = (state_bytes - self.state_bytes).abs();
+        self.is_outdated |= self.levels.thresholds.update_step() < changed;
     }
 
     /// Whether the leader must wait for commits while `bytes` of proposals are uncommitted.
@@ -98,92 +85,83 @@ impl Guarding {
         std::mem::replace(&mut self.status.disk.own_level, level) != level
     }
 
-    /// Takes a measurement. While a member synchronizes, its resident memory includes a tree that it
-    /// does not count, so it has an overhead only if it `is_serving`.
-    pub fn set_sample(
-        &mut self,
-        server: Server<'_>,
-        sample: MemorySample,
-        is_serving: bool,
-        now_ms: u64,
-    ) {
+    /// Takes a measurement with `live` bytes. While a member synchronizes, its resident memory includes
+    /// a tree that it does not count, so it has an overhead only if it `is_serving`.
+    pub fn set_sample(&mut self, sample: MemorySample, live: i64, is_serving: bool, now_ms: u64) {
         self.allowances.forget_paid(now_ms);
-        let live = server.memory_use(0).live();
         let measured = |it: MemorySample| (it, if is_serving { it.overhead(live) } else { 0 });
         self.samples = Some([sample, sample.of_machine()].map(measured));
         let (tightest, overhead) = measured(sample.tightest());
         self.status.sample = Some(MemorySample { is_limited: sample.is_limited, ..tightest });
         self.status.used.overhead = overhead;
-        server.shared.guard.set_memory_limit(sample.left_by_group().try_into().unwrap_or(0));
     }
 
-    /// Counts the memory, finds the levels, and publishes them.
-    pub fn update(&mut self, server: Server<'_>, now_ms: u64) {
-        let shared = server.shared;
-        self.charge_hosts(shared);
-        self.status.used = server.memory_use(self.status.used.overhead);
-        self.state_bytes = shared.state.read().live_bytes();
-        let is_other_voter = |id| id != shared.settings.server && server.is_voter(id);
-        self.voters.expire(now_ms, shared.settings.tick_ms, is_other_voter);
-        self.find_levels(server);
-        self.keep_accounts(server);
+    /// Finds the levels. A standalone server has no `ensemble`.
+    pub fn update(
+        &mut self,
+        figures: &Figures,
+        ensemble: Option<&dyn Ensemble>,
+        now_ms: u64,
+    ) -> Orders {
+        let used = MemoryUse { overhead: self.status.used.overhead, ..figures.used };
+        self.status.used = used;
+        self.state_bytes = figures.state_bytes;
+        let is_other_voter = |id| id != figures.me && ensemble.is_some_and(|it| it.is_voter(id));
+        self.voters.expire(now_ms, figures.tick_ms, is_other_voter);
+        self.find_levels(figures.me, ensemble);
+        self.keep_accounts(figures);
         self.is_outdated = false;
 
-        let is_enforced = shared.guard.mode() == Mode::Enforce;
-        self.window = is_enforced.then(|| proposal_window(self.rules.thresholds, self.state_bytes));
-        let used = self.status.used;
-        let [own, machine] = self.own_thresholds(used.watches + used.connections);
-        shared.watches.lock().set_thresholds(own, machine, is_enforced);
-        let was_refusing = shared.guard.is_refusing();
-        let taken = self
-            .samples
-            .map_or(0, |[(sample, _), _]| sample.for_buffers().sixteenths_taken(used.live()));
-        shared.guard.publish(self.status, taken, is_enforced);
-        if was_refusing || shared.guard.is_refusing() {
+        let is_enforced = figures.mode == Mode::Enforce;
+        self.window = is_enforced.then(|| self.levels.thresholds.proposal_window(self.state_bytes));
+        let is_refusing = is_enforced && self.status.is_short();
+        if std::mem::replace(&mut self.was_refusing, is_refusing) || is_refusing {
             self.recovery.note_shortage(now_ms);
         }
-        let output_bytes = shared.settings.limits.unsent_output_bytes;
-        shared.output_budget.set_limit(shared.guard.fit(output_bytes));
+        let for_buffers = self.samples.map(|[(sample, _), _]| sample.for_buffers());
+        Orders {
+            status: self.status,
+            taken: for_buffers.map_or(0, |sample| sample.sixteenths_taken(used.live())),
+            watch_thresholds: self.own_thresholds(used.watches + used.connections),
+            needs_ledger: Level::Low <= self.levels.memory || self.levels.are_short(),
+        }
     }
 
-    fn find_levels(&mut self, server: Server<'_>) {
+    fn find_levels(&mut self, me: ServerId, ensemble: Option<&dyn Ensemble>) {
         let Resources { memory: limit, machine, disk: (shortest, disk), full_since, .. } =
-            self.voters.deciding(self.own_resources(server), server.leader());
+            self.voters.deciding(self.own_resources(me), ensemble);
         let (smallest, thresholds) =
             machine.filter(|(_, it)| it.short() < limit.1.short()).unwrap_or(limit);
-        let (limit, used) = (limit.1, self.state_bytes);
+        let (_, limit) = limit;
+        let used = self.state_bytes;
         let [own_limit, own_machine] = self.own_thresholds(used);
-        let Guarding { status, rules, limit_level, .. } = self;
+        let Guarding { status, levels, limit_level, .. } = self;
         let own_level = status.memory.own_level.next(own_limit.min(own_machine), used);
         *limit_level = limit_level.next(limit, used);
-        let level = rules.memory.next(thresholds, used).max(*limit_level);
+        let level = levels.memory.next(thresholds, used).max(*limit_level);
         let full_since = (*limit_level == Level::Full).then(|| full_since.unwrap_or(used));
-        *rules = Rules { memory: level, disk, thresholds, limit, full_since };
+        *levels = Levels { memory: level, disk, thresholds, limit, full_since };
         status.is_exhausted =
-            disk == Level::Full || rules.are_allowances_spent(used, Bound::NewSession);
+            disk == Level::Full || rules::are_allowances_spent(levels, used, true);
         let shortage = |level, own_level, member| {
-            let member = (Level::Normal < level && server.zab.is_some()).then_some(member);
+            let member = (Level::Normal < level && ensemble.is_some()).then_some(member);
             Shortage { level, own_level, member }
         };
         status.memory = shortage(level, own_level, smallest);
         status.disk = shortage(disk, status.disk.own_level, shortest);
     }
 
-    /// Begins or ends the accounts of subtrees, sessions and hosts, as the levels require.
-    fn keep_accounts(&mut self, server: Server<'_>) {
-        let (state, level) = (&server.shared.state, self.rules.memory);
-        let needs_ledger = Level::Low <= level || self.rules.apply();
-        if state.read().ledger().is_some() != needs_ledger {
-            state.write().keep_ledger(needs_ledger);
-        }
+    /// Begins or ends the accounts of hosts, as the levels require.
+    fn keep_accounts(&mut self, figures: &Figures) {
+        let level = self.levels.memory;
         if level < Level::Short && self.short_since.is_some() {
             self.hosts.iter_mut().for_each(Hosts::end_shortage);
         }
-        self.short_since = (Level::Short <= level)
-            .then(|| self.short_since.unwrap_or_else(|| state.read().last_zxid()));
+        self.short_since =
+            (Level::Short <= level).then(|| self.short_since.unwrap_or(figures.last_zxid));
         let hosts = self.hosts.take();
-        self.hosts = (Level::Low <= level)
-            .then(|| hosts.unwrap_or_else(|| Hosts::new(server.session_count())));
+        self.hosts =
+            (Level::Low <= level).then(|| hosts.unwrap_or_else(|| Hosts::new(figures.sessions)));
     }
 
     /// This server's thresholds by its own limit and by its machine, for one kind of use that has
@@ -195,8 +173,7 @@ impl Guarding {
         })
     }
 
-    fn own_resources(&self, server: Server<'_>) -> Resources {
-        let me = server.shared.settings.server;
+    fn own_resources(&self, me: ServerId) -> Resources {
         let [own, machine] = self.own_thresholds(self.state_bytes);
         let disk = (me, self.status.disk.own_level);
         let local_bytes = self.status.used.watches + self.status.used.connections;
@@ -204,34 +181,25 @@ impl Guarding {
             memory: (me, own),
             machine: Some((me, machine)),
             local_bytes,
-            full_since: self.rules.full_since,
+            full_since: self.levels.full_since,
             disk,
         }
     }
 
     /// The notice for the other members: a learner's own resources, or those of a leader's ensemble.
-    pub fn notice(&self, server: Server<'_>) -> Notice {
-        let own = self.own_resources(server);
-        let resources = server.leader().map_or(own, |zab| self.voters.deciding(own, Some(zab)));
-        resources.notice(server.shared.state.read().ledger())
+    pub fn notice(
+        &self,
+        me: ServerId,
+        ensemble: Option<&dyn Ensemble>,
+        ledger: Option<&Ledger>,
+    ) -> Notice {
+        let own = self.own_resources(me);
+        let leads = ensemble.is_some_and(Ensemble::leads);
+        if leads { self.voters.deciding(own, ensemble) } else { own }.notice(ledger)
     }
 
     /// Takes the notice of a `learner`, or with `None` that of the leader.
     pub fn take_notice(&mut self, learner: Option<ServerId>, notice: Option<&Notice>, now_ms: u64) {
         self.voters.update(learner, notice.map(Resources::of), now_ms);
-    }
-}
-
-/// Takes over the accounts in the first notice that has any. It ignores an observer's notice,
-/// because an observer with little memory has counted for longer than the voters.
-pub fn adopt_accounts(server: Server<'_>, learner: Option<ServerId>, notice: &Notice) {
-    let state = &server.shared.state;
-    let is_new = state.read().ledger().is_some_and(|it| !it.has_adopted());
-    if is_new
-        && !notice.subtrees.is_empty()
-        && learner.is_none_or(|id| server.is_voter(id))
-        && let Some(ledger) = state.write().keep_ledger(true)
-    {
-        ledger.adopt(&notice.subtrees, &notice.writers);
     }
 }

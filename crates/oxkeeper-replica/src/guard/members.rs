@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::extensions::Notice;
 use oxkeeper_state::memory::{Ledger, Thresholds};
-use oxkeeper_zab::Zab;
 
 use super::Level;
 
@@ -19,6 +18,17 @@ const LEVELS: [Level; 4] = [Level::Normal, Level::Low, Level::Short, Level::Full
 /// after a restart.
 const MEMORY_TICKS: u64 = 30;
 
+/// The members, as far as the guard needs to know them.
+pub trait Ensemble {
+    /// Whether this server is the leader.
+    fn leads(&self) -> bool;
+    fn is_voter(&self, member: ServerId) -> bool;
+    /// Whether a member is this leader, or is connected to it.
+    fn follows_now(&self, member: ServerId) -> bool;
+    /// Whether the members that are `included` form a quorum.
+    fn is_quorum(&self, included: &dyn Fn(ServerId) -> bool) -> bool;
+}
+
 /// The memory and the disk level of a member or of the ensemble, each with the member that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resources {
@@ -28,7 +38,7 @@ pub struct Resources {
     pub machine: Option<(ServerId, Thresholds)>,
     /// The bytes of watches and connections, which only this member has.
     pub local_bytes: i64,
-    /// See [`Rules::full_since`](super::writes::Rules::full_since).
+    /// See [`Levels::full_since`](oxkeeper_state::memory::rules::Levels::full_since).
     pub full_since: Option<i64>,
     pub disk: (ServerId, Level),
 }
@@ -103,16 +113,17 @@ impl Voters {
         self.learners.retain(|member, _| self.memory.contains_key(member));
     }
 
-    /// The resources by which a server with the resources `own` judges writes. `leader` is its
-    /// state machine if it leads.
-    pub fn deciding(&self, own: Resources, leader: Option<&Zab>) -> Resources {
+    /// The resources by which a server with the resources `own` judges writes. A standalone server has no
+    /// `ensemble`.
+    pub fn deciding(&self, own: Resources, ensemble: Option<&dyn Ensemble>) -> Resources {
+        let leader = ensemble.filter(|it| it.leads());
         let others = self.memory.iter().map(|(member, (thresholds, _))| (*member, *thresholds));
         let memory = [own.memory].into_iter().chain(others).min_by_key(|(_, it)| it.short());
         let (machine, disk) = match leader {
             None => (self.ensemble.and_then(|it| it.machine), self.ensemble.map(|it| it.disk)),
-            Some(zab) => (
-                self.of_machines(own, zab),
-                self.of_quorum(own, zab, |it| Some(it.disk), |level| level),
+            Some(ensemble) => (
+                self.of_machines(own, ensemble),
+                self.of_quorum(own, ensemble, |it| Some(it.disk), |level| level),
             ),
         };
         let (memory, disk) = (memory.unwrap_or(own.memory), disk.unwrap_or(own.disk));
@@ -125,10 +136,15 @@ impl Voters {
 
     /// The thresholds that the machines of a quorum have room for. A member that has less lowers
     /// them as far as its own clients have caused that, so that the tree fits beside their watches.
-    fn of_machines(&self, own: Resources, zab: &Zab) -> Option<(ServerId, Thresholds)> {
-        let quorum = self.of_quorum(own, zab, |it| it.machine, |it| Reverse(it.short()))?;
+    fn of_machines(
+        &self,
+        own: Resources,
+        ensemble: &dyn Ensemble,
+    ) -> Option<(ServerId, Thresholds)> {
+        let quorum = self.of_quorum(own, ensemble, |it| it.machine, |it| Reverse(it.short()))?;
         let lowered = [&own].into_iter().chain(self.learners.values()).filter_map(|it| {
-            let (member, actual) = it.machine.filter(|(member, _)| zab.follows_now(*member))?;
+            let (member, actual) =
+                it.machine.filter(|(member, _)| ensemble.follows_now(*member))?;
             let floor = quorum.1.without(it.local_bytes);
             Some((member, if actual.short() < floor.short() { floor } else { actual }))
         });
@@ -141,17 +157,17 @@ impl Voters {
     fn of_quorum<T: Copy, R: Ord>(
         &self,
         own: Resources,
-        zab: &Zab,
+        ensemble: &dyn Ensemble,
         value: impl Fn(Resources) -> Option<(ServerId, T)>,
         rank: impl Fn(T) -> R,
     ) -> Option<(ServerId, T)> {
         let own = value(own)?;
         let of = |member| self.learners.get(&member).and_then(|it| value(*it)).unwrap_or(own);
         let is_enough = |best| {
-            zab.members().is_quorum(|it| zab.follows_now(it) && rank(of(it).1) <= rank(best))
+            ensemble.is_quorum(&|it| ensemble.follows_now(it) && rank(of(it).1) <= rank(best))
         };
         let all = [own].into_iter().chain(self.learners.values().filter_map(|it| value(*it)));
-        all.filter(|(member, it)| zab.follows_now(*member) && is_enough(*it))
+        all.filter(|(member, it)| ensemble.follows_now(*member) && is_enough(*it))
             .min_by_key(|(_, it)| rank(*it))
     }
 }

@@ -1,44 +1,69 @@
-//! Reports the guard's levels and refusals in the log, as events and as metrics.
+//! Describes the guard's levels and refusals as events, and lists the users that have grown most.
 
 use std::cmp::Reverse;
-use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::net::{IpAddr, SocketAddr};
 
 use oxkeeper_proto::{OpCode, SessionId};
-use oxkeeper_state::memory::NEW_SUBTREES;
+use oxkeeper_state::memory::rules::{self, Resource, Verdict};
+use oxkeeper_state::memory::{Ledger, NEW_SUBTREES};
 use oxkeeper_state::prepare::Growth;
-use oxkeeper_state::watch::WatcherId;
 
-use super::levels::{Guarding, Server};
-use super::writes::{Resource, Verdict};
+use super::levels::Guarding;
 use super::{Level, Mode, Status, User, UserGrowth};
-use crate::client::Client;
 use crate::events::{Event, Kind, Subject};
-use crate::replica::Now;
 
 /// Maximum number of users in a report.
-const MAX_USERS: usize = 16;
+pub const MAX_USERS: usize = 16;
 const ADVICE: &str = "Run `oxkeeper status` for the cause and the next step";
 
+/// An event to record, and its line in the log.
+#[derive(Debug)]
+pub struct Report {
+    pub event: Event,
+    pub line: Line,
+}
+
+/// A line that is logged if its event is new.
+#[derive(Debug)]
+pub struct Line {
+    text: String,
+    is_warning: bool,
+}
+
+impl Line {
+    pub fn log(&self) {
+        match self.is_warning {
+            true => tracing::warn!("{} {ADVICE}", self.text),
+            false => tracing::info!("{}", self.text),
+        }
+    }
+}
+
+/// The address and the session of a client.
+type Sender = (SocketAddr, SessionId);
+
 impl Guarding {
-    /// The users that have grown most since the memory became low, largest first. The functions look
-    /// up the connection of a session and of a watcher.
+    /// The users that have grown most since the memory became low, largest first.
+    ///
+    /// `watchers` are those of the watch table, and the server has this many `sessions`. `host_of`
+    /// returns `None` for a session that has ended, and `Some(None)` for one that is elsewhere.
     pub fn largest_users(
         &self,
-        server: Server<'_>,
-        host_of: impl Fn(SessionId) -> Option<IpAddr>,
-        client_of: impl Fn(WatcherId) -> Option<(SessionId, IpAddr)>,
+        ledger: Option<&Ledger>,
+        watchers: Vec<UserGrowth>,
+        sessions: usize,
+        host_of: impl Fn(SessionId) -> Option<Option<IpAddr>>,
     ) -> Vec<UserGrowth> {
         let Some(hosts) = &self.hosts else { return Vec::new() };
-        let (mut users, sessions) = (Vec::new(), server.session_count());
+        let mut users = Vec::new();
         let mut push = |user, bytes, is_refused| users.push(UserGrowth { user, bytes, is_refused });
-        let (rules, used, mut total) = (self.rules, self.state_bytes, 0);
-        let state = server.shared.state.read();
-        if let Some(ledger) = state.ledger() {
-            total = ledger.total();
+        let levels = &self.levels;
+        let used = self.state_bytes;
+        if let Some(ledger) = ledger {
             // A leak stops up to one request short of its share.
             let is_refused = |bytes: i64, is_late| {
-                Level::Short <= rules.memory && rules.max_growth(used, is_late) <= bytes + bytes / 4
+                Level::Short <= levels.memory
+                    && rules::max_growth(levels, used, is_late) <= bytes + bytes / 4
             };
             let mut subtrees = ledger.largest_subtrees(MAX_USERS);
             // If the new top-level znodes are mostly a single one, only that one is named.
@@ -51,25 +76,22 @@ impl Guarding {
                 push(User::Subtree(ledger.deepest_path(name)), bytes, is_refused(bytes, false));
             }
             for (session, bytes) in ledger.largest_writers(MAX_USERS) {
-                let (host, is_late) = (host_of(session), hosts.of_late_session(session).is_some());
-                // The ledger does not see the end of a local session.
-                if host.is_some() || state.session(session).is_some() {
+                let is_late = hosts.of_late_session(session).is_some();
+                if let Some(host) = host_of(session) {
                     push(User::Writer(session, host), bytes, is_refused(bytes, is_late));
                 }
             }
         }
-        drop(state);
         let is_short = Level::Short <= self.status.memory.own_level;
-        for (id, bytes, is_refused) in server.shared.watches.lock().largest_watchers(MAX_USERS) {
-            if let Some((session, host)) = client_of(id) {
-                push(User::Watcher(session, host), bytes, is_short && is_refused);
-            }
+        for UserGrowth { user, bytes, is_refused } in watchers {
+            push(user, bytes, is_short && is_refused);
         }
         for host in hosts.iter() {
-            let charged = hosts.charged(host).min(total);
-            let is_refused = self.has_too_many_sessions(server, host)
-                || rules.is_above_host_share(charged, used);
-            push(User::Host(host), hosts.session_bytes(host, sessions) + charged, is_refused);
+            let count = hosts.new_sessions(host, sessions);
+            let charged = hosts.charged(host).min(ledger.map_or(0, Ledger::total));
+            let is_refused = rules::has_too_many_sessions(levels, used, count)
+                || rules::is_above_host_share(levels, used, charged);
+            push(User::Host(host), rules::session_bytes(count) + charged, is_refused);
         }
         users.retain(|user| user.bytes > 0);
         users.sort_by_key(|user| Reverse(user.bytes));
@@ -77,11 +99,12 @@ impl Guarding {
         users
     }
 
-    /// Reports the levels that have changed.
-    pub fn report_levels(&mut self, server: Server<'_>, now: Now) {
-        let (Status { memory, disk, .. }, mode) = (self.status, server.shared.guard.mode());
+    /// Describes the levels that have changed since the last call.
+    pub fn changed_levels(&mut self, mode: Mode) -> Vec<Report> {
+        let Status { memory, disk, .. } = self.status;
+        let mut reports = Vec::new();
         if mode == Mode::Off {
-            return;
+            return reports;
         }
         let logged = std::mem::replace(&mut self.logged, [memory.level, disk.level]);
         let resources = [
@@ -114,25 +137,27 @@ impl Guarding {
                     format!("The {name}{whose} is used up, so the guard {refuses} {if_full}.")
                 }
             };
-            match server.events.record(now, Event::new(Kind::GuardLevel, &message)) {
-                true if logged < shortage.level => tracing::warn!("{message} {ADVICE}"),
-                true => tracing::info!("{message}"),
-                false => {}
-            }
+            let event = Event::new(Kind::GuardLevel, &message);
+            let line = Line { text: message, is_warning: logged < shortage.level };
+            reports.push(Report { event, line });
         }
+        reports
     }
 }
 
-impl Server<'_> {
-    /// Reports a write that does not pass. A forwarded write has no `client`.
-    pub fn report_write(
-        self,
-        now: Now,
-        op: i32,
-        client: Option<&Client>,
-        verdict: Verdict,
-        growth: &Growth,
-    ) {
+/// Requests that the guard has refused, or would have.
+#[derive(Debug)]
+pub struct Refused {
+    /// Their number.
+    pub count: u64,
+    what: &'static str,
+    reason: &'static str,
+    subject: Subject,
+}
+
+impl Refused {
+    /// A write that does not pass. A forwarded write has no `client`.
+    pub fn write(op: i32, client: Option<Sender>, verdict: Verdict, growth: &Growth) -> Refused {
         let reason = match verdict {
             Verdict::Refuse(Resource::Disk) => "a disk is nearly full",
             Verdict::Refuse(Resource::Memory) => {
@@ -150,47 +175,37 @@ impl Server<'_> {
         let subject = Subject {
             operation: OpCode::from_code(op)
                 .map(|op| if op == OpCode::KeeperMulti { OpCode::Multi } else { op }),
-            client: client.map(|client| (client.peer, client.session())),
+            client,
             ..subject.unwrap_or_default()
         };
-        let counter = &self.shared.metrics.guard_refused_writes_total;
-        self.report_refusal(now, (counter, 1), "a write", reason, subject);
+        Refused { count: 1, what: "a write", reason, subject }
     }
 
-    /// Reports a new session for which its host lacks `resource`.
-    pub fn report_session(self, now: Now, client: &Client, resource: Resource) {
+    /// A new session for which its host lacks `resource`.
+    pub fn session(client: Sender, resource: Resource) -> Refused {
         let reason = match resource {
             Resource::Memory => "the memory is short and its host has had its share",
             Resource::Disk => "a disk is nearly full and its host opens many sessions",
         };
         let subject = Subject::default().sent_by(client, Some(OpCode::CreateSession));
-        let counter = &self.shared.metrics.guard_refused_sessions_total;
-        self.report_refusal(now, (counter, 1), "a new session", reason, subject);
+        Refused { count: 1, what: "a new session", reason, subject }
     }
 
-    /// Reports `count` refusals of the watch table, the last of which has hit `client`.
-    pub fn report_watches(self, now: Now, count: u64, client: Option<&Client>) {
-        let client = client.map(|client| (client.peer, client.session()));
+    /// `count` refusals of the watch table, the last of which has hit `client`.
+    pub fn watches(count: u64, client: Option<Sender>) -> Refused {
         let subject = Subject { client, ..Subject::default() };
-        let counter = &self.shared.metrics.guard_refused_watches_total;
         let reason = "the memory is short and its connection has had its share";
-        self.report_refusal(now, (counter, count), "a watch or an identity", reason, subject);
+        Refused { count, what: "a watch or an identity", reason, subject }
     }
 
-    fn report_refusal(
-        self,
-        now: Now,
-        (counter, count): (&AtomicU64, u64),
-        what: &str,
-        reason: &str,
-        subject: Subject,
-    ) {
-        let refused = match self.shared.guard.mode() {
+    /// Describes the refusals, unless the guard is off.
+    pub fn report(self, mode: Mode) -> Option<Report> {
+        let Refused { count, what, reason, subject } = self;
+        let refused = match mode {
             Mode::Enforce => "refused",
             Mode::Warn => "would have refused",
-            Mode::Off => return,
+            Mode::Off => return None,
         };
-        counter.fetch_add(count, Ordering::Relaxed);
         let message = format!("The guard {refused} {what}, because {reason}.");
         let subtree = subject.path.as_ref().map(|path| format!(" The subtree is {path:?}."));
         let client =
@@ -202,8 +217,6 @@ impl Server<'_> {
             subject: (!details.is_empty()).then(|| Box::new(subject)),
             ..Event::new(Kind::GuardRefused, &message)
         };
-        if self.events.record(now, event) {
-            tracing::warn!("{message}{details} {ADVICE}");
-        }
+        Some(Report { event, line: Line { text: message + &details, is_warning: true } })
     }
 }

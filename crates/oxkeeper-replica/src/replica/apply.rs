@@ -101,7 +101,7 @@ impl Replica {
                     latencies.add(now.wall_ms.saturating_sub(time_ms).max(0).unsigned_abs());
                 }
             }
-            self.guarding.applied(&state);
+            self.guarding.applied(state.live_bytes());
         }
         latencies.record();
         self.statistics.written.flush_writes();

@@ -6,6 +6,7 @@ use oxkeeper_proto::quorum::Request;
 use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId};
 use oxkeeper_state::State;
+use oxkeeper_state::memory::rules::Verdict;
 use oxkeeper_state::prepare::{Growth, makes_ephemeral, may_change_members, parses};
 use oxkeeper_state::watch::WatcherId;
 
@@ -15,7 +16,6 @@ use super::protocol::request_packet;
 use super::work::{Answer, ClientRequest, refused_outcome};
 use super::{Now, Output, Replica, Sequencer, Serving};
 use crate::client::Client;
-use crate::guard::writes::Verdict;
 
 impl Replica {
     /// Whether a write or sync of this connection may run. If not, the connection is closed, now or

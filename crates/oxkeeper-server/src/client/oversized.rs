@@ -67,8 +67,8 @@ impl<'a> Head<'a> {
     pub fn report(&self, port: &ClientPort, client: &Client, reason: &str) {
         port.shared.metrics.oversized_requests_total.fetch_add(1, Ordering::Relaxed);
         let znode = self.path.map(Subject::znode).unwrap_or_default();
-        let subject =
-            Subject { is_first_path: self.is_first_path, ..znode }.sent_by(client, self.operation);
+        let subject = Subject { is_first_path: self.is_first_path, ..znode }
+            .sent_by(client.sender(), self.operation);
         let line = format!(
             "Closing the connection of client /{} (session {:#x}): {reason}. {}",
             client.peer,

@@ -9,9 +9,10 @@ use oxkeeper_proto::{Encode, ErrorCode, OpCode, Reader, Stat};
 use super::listing::{ListStep, Listing};
 use super::multi_read::{MAX_REPLY_BYTES, data_len, exceeds};
 use super::{Read, decode, work};
+use crate::memory::rules::Addition;
 use crate::reply::put_error_part;
 use crate::tree::ReadView;
-use crate::watch::{Addition, Modes, watch_bytes};
+use crate::watch::{Modes, watch_bytes};
 
 /// The number of znodes of a multiRead that are prefetched together, so that their cache misses
 /// overlap.

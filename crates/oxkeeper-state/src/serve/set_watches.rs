@@ -11,7 +11,8 @@ use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::{DecodeError, ErrorCode, OpCode, Reader, Zxid};
 
 use super::{Read, work};
-use crate::watch::{Addition, Modes, NULL_PATH};
+use crate::memory::rules::Addition;
+use crate::watch::{Modes, NULL_PATH};
 
 /// The lists of a request, in their order, and the watch that each sets.
 #[derive(Clone, Copy)]
