@@ -13,7 +13,7 @@ use oxkeeper_proto::client::{EventKind, Id};
 use oxkeeper_state::Outcome;
 use oxkeeper_state::apply::{Change, Changes};
 
-use crate::metrics::Metrics;
+use crate::observe::metrics::Metrics;
 
 /// The receiver of audit events. The replica task calls it, so it must not block.
 pub trait Audit: fmt::Debug + Send + Sync {

@@ -14,20 +14,15 @@
 mod backlog;
 mod barrier;
 mod before_write;
-pub mod budget;
 mod estimate;
 pub(crate) mod fanout;
-mod input_budget;
-mod long_reads;
 mod output;
-pub mod pause;
-pub(crate) mod pinned;
+mod pinned;
 mod queue;
 mod rate;
 mod reads;
 mod refusals;
 mod replies;
-mod reply_bodies;
 mod reply_grant;
 mod request;
 mod session_slot;
@@ -53,12 +48,13 @@ use oxkeeper_state::serve::{Dialect, work};
 use oxkeeper_state::watch::WatcherId;
 use parking_lot::Mutex;
 
-use crate::activity::{Operations, Tally};
-use crate::admission::{Abandoned, Ticket};
+use crate::connection::{ClientOutput, Connection, Written};
+use crate::flow::admission::{Abandoned, Ticket};
+use crate::flow::pause::{Limit, Pause};
+use crate::observe::activity::{Operations, Tally};
 use crate::replica::Input;
 use crate::shared::Shared;
 use output::Outgoing;
-use pause::{Limit, Pause};
 use queue::RequestQueue;
 use reads::Unfinished;
 use request::Batch;
@@ -67,7 +63,7 @@ use session_slot::SessionSlot;
 use statistics::ClientStats;
 use turn::Turn;
 use usage::Meter;
-use wake::{Wake, Written};
+use wake::Wake;
 use wide_xids::WideXids;
 
 /// Maximum number of identities of one connection.
@@ -191,26 +187,18 @@ pub struct Client {
     connection: Arc<dyn Connection>,
 }
 
-/// How a [`Client`] reaches its socket. Nothing here may block.
-pub trait Connection: Send + Sync {
-    /// Makes the connection's task call [`Client::take_output`] and go on with its input.
-    ///
-    /// This method is also called when a request that waited for capacity is admitted. That call
-    /// may come from any thread with locks held, so do not call back into the [`Client`].
-    fn wake(&self);
-    /// Asks the connection's task to let all other tasks run before it next calls
-    /// [`Client::on_input`]. `on_input` itself calls this method.
-    fn end_turn(&self) {}
-    /// Takes the client's output, and writes as much as the socket accepts without blocking.
-    fn write(&self, client: &Client) -> Written;
-    /// The capacity of the connection's write buffer in bytes, including unwritten output.
-    fn memory(&self) -> usize {
-        0
+impl ClientOutput for Client {
+    fn take_output(&self, into: &mut Vec<u8>) -> bool {
+        Client::take_output(self, into)
     }
-    /// Frees unused buffer capacity.
-    fn shrink(&self) {}
-    /// Frees a buffer. Freeing a large one is slow, so an implementation may do that elsewhere.
-    fn free(&self, _buffer: Vec<u8>) {}
+
+    fn output_written(&self) -> bool {
+        Client::output_written(self)
+    }
+
+    fn note_unsent(&self, bytes: usize) {
+        Client::note_unsent(self, bytes);
+    }
 }
 
 impl fmt::Debug for Client {
@@ -477,7 +465,7 @@ impl Client {
     /// Moves the output to `into`, which must be empty and whose capacity is reused. Returns true
     /// if the connection must be closed once this output is written.
     ///
-    /// The output counts towards the [`budget`] until [`Self::output_written`] or the next call.
+    /// The output counts towards the [`budget`](crate::flow::budget) until [`Self::output_written`] or the next call.
     pub fn take_output(&self, into: &mut Vec<u8>) -> bool {
         let mut inner = self.inner.lock();
         inner.out.take(into);
@@ -493,7 +481,7 @@ impl Client {
         self.inner.lock().out.written()
     }
 
-    /// Whether the connection's unsent output counts towards the server's limit; see [`budget`].
+    /// Whether the connection's unsent output counts towards the server's limit; see [`budget`](crate::flow::budget).
     pub fn has_large_output(&self) -> bool {
         self.inner.lock().out.is_charged()
     }

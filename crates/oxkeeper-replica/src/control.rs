@@ -13,7 +13,7 @@ use oxkeeper_proto::{ServerId, SessionId};
 use serde::{Deserialize, Serialize};
 
 pub use self::closing::{Closing, ROUND_MS};
-use crate::rate_limits::{Rate, RateLimit, Target};
+use crate::flow::rate_limits::{Rate, RateLimit, Target};
 
 /// A caller puts at most this many sessions into one request, so that it fits an `oxsu` frame.
 pub const MAX_SESSIONS: usize = 1000;

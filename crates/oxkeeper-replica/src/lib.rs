@@ -18,58 +18,48 @@
 //! | [`shared`] | the data that connections share with the replica |
 //! | [`replica`] | inputs, outputs, roles, application of commits |
 //! | [`session`] | who owns a session and when it expires |
-//! | [`limits`] | throttles of the client port |
-//! | [`control`], [`rate_limits`] | an operator's requests; the rates of single hosts and identities |
+//! | [`control`] | an operator's requests |
 //! | [`guard`] | refuses growth before the memory or the disk ends |
-//! | `admission` | back-pressure by bytes on writes and syncs |
-//! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
-//! | [`activity`] | counts of operations, and the traffic of each namespace |
-//! | [`usage`] | the traffic and failures of each host; the writers behind notifications |
-//! | [`events`], [`ended`] | recent elections and other events; recently ended sessions |
-//! | [`identities`] | the names of a client's identities, without secrets |
-//! | [`hot_paths`] | the busiest paths, sampled on request |
-//! | [`large_lists`] | reads of child lists near `jute.maxbuffer` |
 //! | [`audit`] | events for the audit log |
+//! | [`flow`] | the limits that all connections share |
+//! | [`observe`] | metrics, events and usage for operators |
+//!
+//! [`flow`] and [`observe`] are the lowest layer, and import none of the others. A test checks that.
 //!
 //! A *pinned read* is a read whose reply takes several turns of its connection, and which keeps its
 //! own view of the tree. Later writes of its session therefore do not wait for it.
 //!
 //! This crate is internal. Only the types that appear in the API of `oxkeeper-server` are stable.
 
-pub mod activity;
-mod admission;
 pub mod audit;
 pub mod client;
+mod connection;
 pub mod control;
-mod debt;
-pub mod ended;
-pub mod events;
-mod fairness;
+pub mod flow;
 pub mod guard;
-pub mod histogram;
-pub mod hot_paths;
-pub mod identities;
 pub mod keeper;
-pub mod large_lists;
 mod lease;
-pub mod limits;
 pub mod lineage;
-pub mod metrics;
-pub mod rate_limits;
+pub mod observe;
 pub mod replica;
 pub mod session;
 pub mod shared;
-pub mod summary;
 mod sync;
-pub mod usage;
+#[cfg(test)]
+mod tests;
+mod time;
 
 pub use audit::{Audit, AuditEvent};
-pub use client::wake::Written;
-pub use client::{Client, Connection, Login, Progress};
+pub use client::{Client, Login, Progress};
+pub use connection::{ClientOutput, Connection, Written};
+pub use flow::{limits, rate_limits};
 pub use histogram::Histogram;
 pub use keeper::KeeperSettings;
 pub use limits::FlowLimits;
 pub use metrics::Metrics;
+pub use observe::{
+    activity, ended, events, histogram, hot_paths, identities, large_lists, metrics, summary, usage,
+};
 pub use replica::{EnsembleRules, Input, NewSessions, Now, Output, Replica, ReplicaConfig};
 pub use shared::{ClientPortSettings, Service, Shared, StateId};
 pub use summary::Summary;

@@ -9,22 +9,22 @@ use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::watch::WatchTable;
 use parking_lot::{Mutex, RwLock};
 
-use crate::activity::Activity;
-use crate::admission::Admission;
-use crate::client::budget::OutputBudget;
 use crate::client::fanout::Blocks;
-use crate::client::pinned::Pins;
 use crate::client::statistics::{FrameSizes, Lengths};
-use crate::fairness::Fairness;
+use crate::flow::admission::Admission;
+use crate::flow::budget::OutputBudget;
+use crate::flow::fairness::{Fairness, Load};
+use crate::flow::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
+use crate::flow::pins::Pins;
+use crate::flow::rate_limits::RateLimits;
 use crate::guard::Guard;
-use crate::hot_paths::HotPaths;
 use crate::keeper::KeeperSettings;
-use crate::large_lists::LargeLists;
 use crate::lease::Lease;
-use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
-use crate::metrics::Metrics;
-use crate::rate_limits::RateLimits;
-use crate::usage::Usage;
+use crate::observe::activity::Activity;
+use crate::observe::hot_paths::HotPaths;
+use crate::observe::large_lists::{self, LargeLists};
+use crate::observe::metrics::Metrics;
+use crate::observe::usage::Usage;
 
 /// Settings of the client port.
 #[derive(Clone, Debug)]
@@ -312,6 +312,22 @@ impl Shared {
             large_bytes: AtomicI64::new(0),
             unread: AtomicUsize::new(0),
         }
+    }
+
+    /// The most work that a connection may have in flight, if it is limited now.
+    pub fn fair_limit(&self, now_ms: u64) -> Option<usize> {
+        self.fairness.limit(self.settings.flow.fair_work, now_ms)
+    }
+
+    /// The writes and syncs of all connections that are in flight.
+    pub(crate) fn load(&self) -> Load {
+        Load { requests: self.outstanding() as usize, bytes: self.admitted_bytes(), parts: 0 }
+    }
+
+    /// The size from which a child list counts as large.
+    #[inline]
+    pub fn large_list_bytes(&self) -> u64 {
+        large_lists::min_bytes(self.settings.limits.max_buffer)
     }
 
     /// The features of ClickHouse Keeper that a new connection is offered now.

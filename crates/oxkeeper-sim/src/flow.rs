@@ -1,7 +1,7 @@
 //! The feature `flow`: notifications are shared and sent in tiny parts, and a few writes make a
 //! client heavy. The other checks then show that no event or reply is lost, late or out of order.
 
-use oxkeeper_replica::client::pause::{Limit, Pause};
+use oxkeeper_replica::flow::pause::{Limit, Pause};
 use oxkeeper_replica::replica::slow_readers;
 use oxkeeper_replica::{Client, FlowLimits};
 use oxkeeper_state::serve::work;

@@ -3,17 +3,17 @@
 //! There are two kinds of such output:
 //!
 //! - Notifications, which are [stored once for all connections](super::fanout).
-//! - The [bodies of outgrown replies](super::reply_bodies), which are stored once too.
+//! - The [bodies of outgrown replies](crate::flow::reply_bodies), which are stored once too.
 //!
 //! A backlog also has the gaps of [pinned reads](super::pinned), at which taking it stops.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::budget::LARGE_OUTPUT;
 use super::fanout::{HEAD_BYTES, Notification, Selection};
 use super::pinned::PinnedRead;
-use super::reply_bodies::ReplyBody;
+use crate::flow::budget::LARGE_OUTPUT;
+use crate::flow::reply_bodies::ReplyBody;
 
 /// One call of [`Backlog::take`] ends once it has more bytes than this.
 const MAX_TAKEN_BYTES: usize = 1 << 20;

@@ -4,18 +4,18 @@
 //! reply was [reserved](super::queue) before the write was submitted. Other sessions may have grown
 //! the znodes since. A reply that has more than doubled has *outgrown* its reservation:
 //!
-//! - If one turn can build it, its [body is shared](super::reply_bodies) with equal replies.
+//! - If one turn can build it, its [body is shared](crate::flow::reply_bodies) with equal replies.
 //! - Otherwise the read is [pinned](super::pinned).
 //!
-//! Both may overdraw the [budget](super::budget). Beyond that, the connection is closed.
+//! Both may overdraw the [budget](crate::flow::budget). Beyond that, the connection is closed.
 
 use oxkeeper_proto::OpCode;
 
-use super::budget::has_outgrown;
-use super::pinned::Pin;
 use super::reads::ReadRequest;
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
+use crate::flow::budget::has_outgrown;
+use crate::flow::pins::Pin;
 
 impl Inner {
     /// Answers or pins a read that has just left the queue, with the plan that it had there.

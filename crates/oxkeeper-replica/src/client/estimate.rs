@@ -8,7 +8,7 @@ use oxkeeper_proto::{Decode, OpCode, Reader};
 use oxkeeper_state::serve::{estimate_names, work};
 use oxkeeper_state::{State, Tree};
 
-use super::budget::LARGE_OUTPUT;
+use crate::flow::budget::LARGE_OUTPUT;
 
 /// Bytes of a reply without data: the length prefix, the header and a stat, rounded up.
 pub(super) const FIXED_BYTES: usize = 100;

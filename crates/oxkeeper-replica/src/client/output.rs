@@ -6,11 +6,11 @@ use oxkeeper_proto::Encode;
 use oxkeeper_proto::client::{ConnectResponse, ReplyHeader, XID_NOTIFICATION, put_frame};
 
 use super::backlog::{Backlog, Sizes};
-use super::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
 use super::fanout::{HEAD_BYTES, Notification};
 use super::pinned::PinnedRead;
 use super::statistics::FrameSizes;
-use crate::limits::FlowLimits;
+use crate::flow::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
+use crate::flow::limits::FlowLimits;
 use crate::shared::Shared;
 
 /// A client is a slow reader once it leaves this many bytes of [unpaced](Outgoing::unpaced_len)

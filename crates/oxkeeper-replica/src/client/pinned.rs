@@ -8,58 +8,16 @@
 //! The view of a long read saves only the data and names that belong to its reply. A pinned read
 //! has reserved that reply, so it never waits for the budget.
 
-use std::sync::Arc;
-
 use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{LongRead, Step};
 
-use super::budget::{Claim, ReplyReservation};
 use super::reads::ReadRequest;
 use super::turn::Turn;
 use super::{Client, Inner};
-use crate::activity::CountReads;
+use crate::flow::pins::Pin;
+use crate::observe::activity::CountReads;
 use crate::shared::Shared;
-
-/// Maximum number of reads on a server that are pinned by plan. Each view makes every write a little
-/// more expensive, and building this many replies takes longer than a flush anyway.
-const MAX_PINS: usize = 16;
-
-/// Counts the pinned reads of a server, and the queued reads that will become such.
-#[derive(Debug, Default)]
-pub(crate) struct Pins(Arc<()>);
-
-/// The permission to pin one read, and the memory for its reply. Dropping it frees both.
-#[derive(Debug)]
-pub(super) struct Pin {
-    _counted: Arc<()>,
-    pub reservation: ReplyReservation,
-}
-
-impl Pins {
-    /// Returns a pin, unless all are in use.
-    pub(super) fn take(&self) -> Option<Pin> {
-        let pin = self.take_beyond_limit();
-        (Arc::strong_count(&self.0) - 1 <= MAX_PINS).then_some(pin)
-    }
-
-    /// Returns a pin for a read that has become costly since it was planned. Only the budget limits
-    /// their number.
-    pub(super) fn take_beyond_limit(&self) -> Pin {
-        Pin { _counted: self.0.clone(), reservation: ReplyReservation::default() }
-    }
-}
-
-/// Returns a pin for a read whose reply is expected to have `bytes`. The replies of all pins fit
-/// into half of the output budget.
-pub(super) fn plan(shared: &Shared, bytes: usize) -> Option<Pin> {
-    let budget = &shared.output_budget;
-    if budget.limit() / 2 / MAX_PINS < bytes {
-        return None;
-    }
-    let mut pin = shared.pins.take()?;
-    pin.reservation.try_grow(budget, bytes, Claim::Planned).then_some(pin)
-}
 
 /// A read that has taken effect, and whose reply is not built yet.
 #[derive(Debug)]

@@ -11,13 +11,13 @@ use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
 use oxkeeper_state::serve::work;
 
-use super::budget::{Claim, ReplyReservation};
 use super::estimate::{self, Estimate, FIXED_BYTES};
-use super::pinned::{self, Pin};
 use super::turn::Turn;
-use crate::admission::Reservation;
-use crate::fairness::Load;
-use crate::limits::FlowLimits;
+use crate::flow::admission::Reservation;
+use crate::flow::budget::{Claim, ReplyReservation};
+use crate::flow::fairness::Load;
+use crate::flow::limits::FlowLimits;
+use crate::flow::pins::Pin;
 use crate::shared::Shared;
 
 /// A connection with this many unanswered requests takes no more input.
@@ -129,7 +129,7 @@ impl Totals {
         let is_cheap = work.is_some_and(|work| work <= Turn::of_replica(limits).limit());
         if can_pin
             && !is_cheap
-            && let Some(pin) = pinned::plan(shared, bytes)
+            && let Some(pin) = shared.pins.plan(&shared.output_budget, bytes)
         {
             return Some((FIXED_BYTES, parsing, Some(pin)));
         }
@@ -205,7 +205,7 @@ impl RequestQueue {
     pub fn push_in_flight(&mut self, shared: &Shared, since_us: u64, request: Pending) {
         let load = Load { requests: 1, bytes: request.bytes(), parts: request.parts() };
         self.push(since_us, request);
-        shared.charge_fair_rate(load, self.load(), since_us);
+        shared.fairness.charge(shared.settings.flow.fair_work, load, self.load(), since_us);
     }
 
     /// Whether the queue holds a write or a sync.

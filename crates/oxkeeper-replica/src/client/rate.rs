@@ -1,4 +1,4 @@
-//! Delays the requests of a connection that has a [rate limit](crate::rate_limits).
+//! Delays the requests of a connection that has a [rate limit](crate::flow::rate_limits).
 //!
 //! A client gives up a connection that is silent, or whose ping stays unanswered. No request
 //! therefore waits for long, and pings are answered ahead of the delayed requests.
@@ -9,10 +9,10 @@ use std::sync::Arc;
 use oxkeeper_proto::client::{ReplyHeader, XID_PING};
 use oxkeeper_proto::{OpClass, OpCode};
 
-use super::pause::{Limit, Pause};
 use super::request::{Batch, next_frame, split_request};
 use super::{ConnectionPhase, Inner};
-use crate::rate_limits::{Bucket, MAX_DELAY_US};
+use crate::flow::pause::{Limit, Pause};
+use crate::flow::rate_limits::{Bucket, MAX_DELAY_US};
 
 /// The requests with which a client keeps, resumes or ends its session are never delayed.
 const EXEMPT: [OpCode; 6] = {

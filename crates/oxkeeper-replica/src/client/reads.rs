@@ -18,16 +18,15 @@ use oxkeeper_state::serve::{
     Dialect, LongRead, ReadCall, ReadContext, ReplyMemory, Served, Step, WatchesPosition,
 };
 
-use super::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
 use super::estimate::{self, FIXED_BYTES};
-use super::long_reads::QueuePosition;
 use super::output::{Outgoing, REPLY_HEAD};
 use super::reply_grant::ReplyGrant;
 use super::stream::{self, Stream};
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
-use crate::activity::CountReads;
-use crate::large_lists;
+use crate::flow::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
+use crate::flow::long_reads::QueuePosition;
+use crate::observe::activity::CountReads;
 use crate::shared::Shared;
 
 /// A read of a connection, and the server that answers it.
@@ -203,8 +202,11 @@ impl Inner {
     #[inline]
     fn note_large_reply(&self, request: ReadRequest<'_>, bytes: usize) {
         let ReadRequest { client, shared, state, header, body } = request;
-        if large_lists::min_bytes(shared) <= bytes as u64 && self.dialect() == Dialect::ZooKeeper {
-            large_lists::note_read(shared, state, client, header.op, body);
+        let min_bytes = shared.large_list_bytes();
+        if min_bytes <= bytes as u64 && self.dialect() == Dialect::ZooKeeper {
+            let lists =
+                shared.large_lists.note_read(state, min_bytes, client.sender(), header.op, body);
+            shared.metrics.large_child_lists_total.fetch_add(lists, Ordering::Relaxed);
         }
     }
 

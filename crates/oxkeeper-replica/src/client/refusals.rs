@@ -10,7 +10,7 @@ use oxkeeper_state::watch::WatcherId;
 
 use super::reads::ReadRequest;
 use super::{Client, ConnectionPhase, Inner};
-use crate::debt::Debt;
+use crate::flow::debt::Debt;
 use crate::shared::Shared;
 
 /// The time that a connection owes for each refused request, in µs.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use oxkeeper_state::serve::{ReplyMemory, work};
 
-use super::budget::{Claim, LARGE_OUTPUT, OutputBudget, ReplyReservation};
 use super::output::Outgoing;
 use super::reads::ReadRequest;
 use super::turn::Turn;
+use crate::flow::budget::{Claim, LARGE_OUTPUT, OutputBudget, ReplyReservation};
 
 /// A reservation grows by this many further bytes, so that a pipeline of small reads rarely touches
 /// the budget's counter. The end of the batch returns them.

@@ -16,15 +16,15 @@ use oxkeeper_state::auth::{AuthFailed, authenticate};
 use oxkeeper_state::prepare::WriteCost;
 use oxkeeper_state::serve::work;
 
-use super::pause::{Limit, Pause};
 use super::queue::Pending;
 use super::reads::ReadRequest;
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner, Progress};
-use crate::activity::Operations;
-use crate::admission::Reservation;
-use crate::hot_paths::{self, Chosen};
+use crate::flow::admission::Reservation;
+use crate::flow::pause::{Limit, Pause};
 use crate::keeper::SystemPath;
+use crate::observe::activity::Operations;
+use crate::observe::hot_paths::{self, Chosen};
 use crate::replica::Input;
 use crate::shared::{Service, Shared};
 

@@ -3,11 +3,11 @@
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{KeeperStream, StreamLimits};
 
-use super::budget::ReplyReservation;
-use super::long_reads::QueuePosition;
 use super::reads::{ReadRequest, Unfinished};
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
+use crate::flow::budget::ReplyReservation;
+use crate::flow::long_reads::QueuePosition;
 use crate::shared::Shared;
 
 /// A reply is sent in parts if it is larger than this multiple of `FlowLimits::output_bytes`.

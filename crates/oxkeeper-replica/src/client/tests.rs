@@ -45,7 +45,7 @@ impl Connection for Busy {
         self.wakes.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn write(&self, client: &Client) -> Written {
+    fn write(&self, client: &dyn ClientOutput) -> Written {
         let task = self.client.get().unwrap();
         let progress = task.on_input(&self.shared, &self.input, 0, &mut Vec::new());
         assert_eq!(progress.pause.is_some(), !self.input.is_empty());
@@ -89,7 +89,7 @@ struct Idle;
 impl Connection for Idle {
     fn wake(&self) {}
 
-    fn write(&self, _: &Client) -> Written {
+    fn write(&self, _: &dyn ClientOutput) -> Written {
         Written::NotAll
     }
 }

@@ -12,7 +12,7 @@
 //! While many connections have much to do, the driver first gives each a *brief* turn. That is enough
 //! for a ping or a few small requests. A connection with more work then queues for a full turn.
 
-use crate::limits::FlowLimits;
+use crate::flow::limits::FlowLimits;
 
 /// The replica task's work limit for one connection is `turn_work` divided by this.
 const REPLICA_DIVISOR: usize = 8;

@@ -1,4 +1,4 @@
-//! Counts the failed requests of a connection, and reports its traffic to [`crate::usage`].
+//! Counts the failed requests of a connection, and reports its traffic to [`crate::observe::usage`].
 
 use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::Outcome;
@@ -6,8 +6,8 @@ use oxkeeper_state::Outcome;
 use super::output::REPLY_HEAD;
 use super::refusals::Penalty;
 use super::{Client, Inner};
+use crate::observe::usage::{Failures, Traffic};
 use crate::shared::Shared;
-use crate::usage::{Failures, Traffic};
 
 /// The counters of a connection that its `ClientStats` lack.
 #[derive(Debug, Default)]

@@ -12,14 +12,7 @@
 //! check has seen all earlier changes, so it waits for a future one and no wake-up is lost.
 //! `tests/loom/wake.rs` tries the interleavings.
 
-/// The result of writing a connection's output from outside its task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Written {
-    /// The socket has accepted all output.
-    All,
-    /// Output is left: the socket is full or broken, or the task was writing at the same time.
-    NotAll,
-}
+use crate::connection::Written;
 
 /// The wake-up state of one connection. The client's lock guards it.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use oxkeeper_proto::SessionId;
 
-use crate::debt::Debt;
+use crate::flow::debt::Debt;
 
 /// The bytes that one spender may log at once.
 const BURST_BYTES: u64 = 128 << 10;

@@ -10,7 +10,7 @@ use oxkeeper_state::prepare::Growth;
 
 use super::levels::Guarding;
 use super::{Level, Mode, Status, User, UserGrowth};
-use crate::events::{Event, Kind, Subject};
+use crate::observe::events::{Event, Kind, Subject};
 
 /// Maximum number of users in a report.
 pub const MAX_USERS: usize = 16;

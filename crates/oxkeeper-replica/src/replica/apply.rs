@@ -16,9 +16,9 @@ use super::session_ends::Size;
 use super::timing::CommitLatencies;
 use super::work::ClientRequest;
 use super::{Now, Replica};
-use crate::activity::CountWrites;
 use crate::audit::{self, AuditEvent, Deletions};
 use crate::client::Client;
+use crate::observe::activity::CountWrites;
 
 /// Maximum number of transactions that are applied under one write lock. It bounds the wait of
 /// reads.
@@ -92,7 +92,8 @@ impl Replica {
             for (payload, proposal) in payloads.iter().zip(slice) {
                 if is_client_write(&state, payload) {
                     let (session, bytes) = (payload.header.client_id, proposal.payload.len());
-                    self.loads.add(&shared, session, bytes, now.mono_ms);
+                    let share = shared.settings.flow.fair_work;
+                    self.loads.add(&shared.fairness, share, session, bytes, now.mono_ms);
                 }
                 self.apply(now, &mut state, payload);
                 let time_ms = payload.header.time_ms;

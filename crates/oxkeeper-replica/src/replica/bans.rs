@@ -7,7 +7,7 @@ use oxkeeper_proto::SessionId;
 use super::work::{Resume, Work};
 use super::{Now, Output, Replica};
 use crate::control::{Banned, Found, Sessions};
-use crate::ended::{CLOSED_BY_CLIENT, Reason};
+use crate::observe::ended::{CLOSED_BY_CLIENT, Reason};
 use crate::{Client, Map};
 
 /// How long the ban of an unknown session is kept, in ms. This server may be lagging.

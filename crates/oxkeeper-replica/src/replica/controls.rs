@@ -7,9 +7,9 @@ use oxkeeper_proto::SessionId;
 use super::{Now, Output, Replica};
 use crate::audit::{self, AuditEvent};
 use crate::control::{Answer, Caller, Control, Request};
-use crate::events::{Event, Kind, Subject};
-use crate::identities::identity_names;
-use crate::rate_limits::{Rate, Target};
+use crate::flow::rate_limits::{Rate, Target};
+use crate::observe::events::{Event, Kind, Subject};
+use crate::observe::identities::identity_names;
 use crate::shared::Service;
 
 /// An event and a log line name at most this many targets. The audit log has all of them.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use oxkeeper_proto::SessionId;
 
-use crate::ended::LastConnection;
+use crate::observe::ended::LastConnection;
 
 /// Maximum memory for the remembered connections, in bytes. It holds tens of thousands.
 const MAX_BYTES: usize = 8 << 20;

@@ -8,8 +8,8 @@ use oxkeeper_state::watch::{Notifier, WatchTable};
 
 use super::connections::Connections;
 use crate::client::fanout::Notification;
+use crate::observe::usage::MIN_HERD;
 use crate::shared::Shared;
-use crate::usage::MIN_HERD;
 
 /// Queues the notifications for the changes of one transaction.
 pub(super) struct Notifications<'a> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use oxkeeper_state::quota::Exceeded;
 
 use super::Now;
-use crate::events::{Event, EventLog, Kind, Subject};
+use crate::observe::events::{Event, EventLog, Kind, Subject};
 
 /// Each limit is reported at most once in a period of this many ms.
 const PERIOD_MS: u64 = 60_000;

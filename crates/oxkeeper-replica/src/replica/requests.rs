@@ -135,7 +135,8 @@ impl Replica {
             // In read-only mode the connection answers syncs itself, except during shutdown.
             return self.connections.close(&client);
         }
-        self.loads.add(&self.shared, client.session(), body.len(), now.mono_ms);
+        let share = self.shared.settings.flow.fair_work;
+        self.loads.add(&self.shared.fairness, share, client.session(), body.len(), now.mono_ms);
         let kind = InFlightKind::Sync { number: self.in_flight.next_sync_number() };
         self.in_flight.push(client.session(), InFlight { xid, client: client.clone(), kind });
         self.submit_sync(now, &client, xid, body, None, out);

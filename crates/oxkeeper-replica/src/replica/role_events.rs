@@ -12,7 +12,7 @@ use oxkeeper_zab::{CloseReason, LinkId, Lost, Misbehaved, Output, PortRequest, S
 
 use super::Now;
 use crate::Metrics;
-use crate::events::{Event, EventLog, Kind};
+use crate::observe::events::{Event, EventLog, Kind};
 
 /// The history of a server, and the state that is needed to notice what belongs into it.
 #[derive(Debug)]

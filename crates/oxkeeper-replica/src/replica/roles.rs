@@ -21,7 +21,7 @@ use super::in_flight::InFlight;
 use super::serving::Hold;
 use super::work::{Action, ClientWork};
 use super::{Leading, Now, Output, Replica, Serving};
-use crate::events::{Event, Kind};
+use crate::observe::events::{Event, Kind};
 use crate::session::Owner;
 use crate::shared::Service;
 

@@ -15,9 +15,11 @@ use super::departed::Departed;
 use super::in_flight::InFlight;
 use super::{Now, Replica};
 use crate::client::Client;
-use crate::ended::{self, Disconnect, EndedSession, EndedSessions, LastConnection, Reason};
-use crate::events::{Event, Kind};
-use crate::identities::identity_names;
+use crate::observe::ended::{
+    self, Disconnect, EndedSession, EndedSessions, LastConnection, Reason,
+};
+use crate::observe::events::{Event, Kind};
+use crate::observe::identities::identity_names;
 use crate::shared::Service;
 
 /// Maximum number of entries in [`SessionEnds::ending`]. A leader closes fewer sessions at once.

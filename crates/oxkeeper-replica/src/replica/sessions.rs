@@ -14,7 +14,7 @@ use super::protocol::request_packet;
 use super::work::Resume;
 use super::{NewSessions, Now, Output, Replica};
 use crate::client::Client;
-use crate::ended::Reason;
+use crate::observe::ended::Reason;
 use crate::session::{Due, Owner};
 use crate::shared::Service;
 

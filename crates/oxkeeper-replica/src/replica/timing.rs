@@ -4,7 +4,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::quorum::{PacketKind, ServerState};
 use oxkeeper_zab::{Input, LinkId, Zab};
 
-use crate::metrics::Metrics;
+use crate::observe::metrics::Metrics;
 
 /// A latency sample is abandoned after this time, even if ACKs are missing.
 const SAMPLE_TIMEOUT_MS: u64 = 10_000;

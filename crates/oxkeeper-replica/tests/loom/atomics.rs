@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use loom::thread;
-use oxkeeper_replica::{Client, Connection, FlowLimits, Written};
+use oxkeeper_replica::{ClientOutput, Connection, FlowLimits, Written};
 
 use crate::admission::Admission;
 use crate::budget::{Claim, LARGE_OUTPUT, OutputBudget, ReplyReservation};
@@ -21,7 +21,7 @@ impl Connection for Sleeper {
         self.0.store(true, Relaxed);
     }
 
-    fn write(&self, _: &Client) -> Written {
+    fn write(&self, _: &dyn ClientOutput) -> Written {
         Written::All
     }
 }

@@ -5,9 +5,9 @@
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 #![allow(dead_code, reason = "the tests use only a part of the server's modules")]
 
-#[path = "../../src/admission.rs"]
+#[path = "../../src/flow/admission.rs"]
 mod admission;
-#[path = "../../src/client/budget.rs"]
+#[path = "../../src/flow/budget.rs"]
 mod budget;
 #[path = "../../src/lease.rs"]
 mod lease;
@@ -18,7 +18,11 @@ mod atomics;
 mod sync;
 mod wake;
 
-use oxkeeper_replica::{Connection, Map, client, limits};
+use oxkeeper_replica::{Map, flow};
+
+mod connection {
+    pub use oxkeeper_replica::Connection;
+}
 
 // `budget` stores these types, but does not use them.
 mod input_budget {

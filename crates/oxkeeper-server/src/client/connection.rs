@@ -13,8 +13,8 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use oxkeeper_replica::client::pause::Pause;
 use oxkeeper_replica::ended::Disconnect;
+use oxkeeper_replica::flow::pause::Pause;
 use oxkeeper_replica::{Client, Input, Login, Progress};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::task::yield_now;
@@ -358,7 +358,7 @@ impl<'a> Task<'a> {
     /// all. The error says why this output was the last.
     fn write(&self) -> Result<(usize, bool), CloseReason> {
         let mut writer = self.socket.writer.lock();
-        let written = writer.write(self.client)?;
+        let written = writer.write(&**self.client)?;
         if writer.is_empty() && writer.closing {
             return Err(CloseReason::ClosedByServer);
         }

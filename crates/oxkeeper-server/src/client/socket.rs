@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use oxkeeper_replica::{Client, Connection, Written};
+use oxkeeper_replica::{ClientOutput, Connection, Written};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -78,7 +78,7 @@ impl Connection for Socket {
         self.turn_ended.store(true, Ordering::Relaxed);
     }
 
-    fn write(&self, client: &Client) -> Written {
+    fn write(&self, client: &dyn ClientOutput) -> Written {
         // If the lock is held, the task is writing, but it may have missed the newest output.
         let Some(mut writer) = self.writer.try_lock() else { return Written::NotAll };
         // A slow client or a lost connection is for the task to deal with.
@@ -109,7 +109,7 @@ impl Connection for Socket {
 impl Writer {
     /// Writes as much of the client's output as the socket takes, up to a few times
     /// [`MAX_WRITE`]. Returns how many bytes that was.
-    pub fn write(&mut self, client: &Client) -> io::Result<usize> {
+    pub fn write(&mut self, client: &dyn ClientOutput) -> io::Result<usize> {
         // The rest from an earlier call goes first. Output that was added since must follow in this
         // call, because there will be no further wake-up for it.
         let left = self.write_taken(client)?;
@@ -123,7 +123,7 @@ impl Writer {
     /// Writes to a full socket without waiting until it is reported as writable, which happens only
     /// when a large part of its buffer is free. Returns whether it took any bytes, which shows that
     /// the client reads.
-    pub fn probe(&mut self, client: &Client) -> io::Result<bool> {
+    pub fn probe(&mut self, client: &dyn ClientOutput) -> io::Result<bool> {
         let half = self.half.as_ref().ok_or(io::ErrorKind::NotConnected)?;
         // The replica's thread may have written the rest meanwhile.
         if self.is_empty() {
@@ -145,7 +145,12 @@ impl Writer {
 
     /// Parks the client's output, until none is left or `step` bytes have moved. Returns how many
     /// bytes have moved.
-    pub fn park(&mut self, client: &Client, pool: &Arc<Pool>, step: usize) -> Result<usize, Full> {
+    pub fn park(
+        &mut self,
+        client: &dyn ClientOutput,
+        pool: &Arc<Pool>,
+        step: usize,
+    ) -> Result<usize, Full> {
         let mut bytes = 0;
         loop {
             if self.written == self.output.len() {
@@ -184,7 +189,7 @@ impl Writer {
         self.parked.take_if(|parked| parked.front().is_none());
     }
 
-    fn write_taken(&mut self, client: &Client) -> io::Result<usize> {
+    fn write_taken(&mut self, client: &dyn ClientOutput) -> io::Result<usize> {
         let mut bytes = 0;
         while let part @ [_, ..] = self.next_part() {
             let Some(half) = &self.half else { return Err(io::ErrorKind::NotConnected.into()) };
@@ -215,8 +220,8 @@ impl Writer {
     }
 
     /// Frees `output`, all of which is in the socket or parked. Returns the result of
-    /// [`Client::output_written`].
-    fn release_output(&mut self, client: &Client) -> bool {
+    /// [`ClientOutput::output_written`].
+    fn release_output(&mut self, client: &dyn ClientOutput) -> bool {
         (self.written, self.cutter) = (0, Cutter::default());
         let was_taken = !self.output.is_empty();
         empty(&mut self.output);

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use oxkeeper_proto::keeper::Features;
-use oxkeeper_replica::client::pause::{Limit, Pause};
 use oxkeeper_replica::client::remove_some_watches;
-use oxkeeper_replica::{Client, Connection, Input, Service, Written};
+use oxkeeper_replica::flow::pause::{Limit, Pause};
+use oxkeeper_replica::{Client, ClientOutput, Connection, Input, Service, Written};
 
 use crate::check::output::Replies;
 use crate::clients::ops::Op;
@@ -79,7 +79,7 @@ impl Connection for Scheduled {
         self.woken.lock().unwrap_or_else(PoisonError::into_inner).push(self.conn);
     }
 
-    fn write(&self, _: &Client) -> Written {
+    fn write(&self, _: &dyn ClientOutput) -> Written {
         Written::NotAll
     }
 }

@@ -3,8 +3,8 @@
 use oxkeeper_proto::OpCode;
 
 use super::{Batch, count, split_request};
-use crate::client::pause::{Limit, Pause};
 use crate::client::{ConnectionPhase, Inner, Progress, barrier};
+use crate::flow::pause::{Limit, Pause};
 
 /// Bytes that a request in flight takes in addition to its frame and identities, roughly.
 const REQUEST_OVERHEAD: usize = 100;
@@ -66,7 +66,11 @@ impl Batch<'_> {
         if !inner.pending.plan_reads(self.shared, self.state, self.turn) {
             return Some(Pause::Limit(Limit::QueuedReads));
         }
-        if let Some(pause) = self.shared.fair_pause(inner.pending.load(), self.now_us) {
+        let shared = self.shared;
+        let share = shared.settings.flow.fair_work;
+        if let Some(pause) =
+            shared.fairness.pause(share, inner.pending.load(), || shared.load(), self.now_us)
+        {
             return Some(pause);
         }
         (!self.reserve(inner, frame)).then_some(Pause::Limit(Limit::ServerQueue))

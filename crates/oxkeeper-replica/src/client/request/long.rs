@@ -7,9 +7,9 @@ use oxkeeper_proto::keeper::Features;
 use oxkeeper_state::serve::work;
 
 use super::{Batch, split_request};
-use crate::client::input_budget::Share;
-use crate::client::pause::{Limit, Pause};
 use crate::client::{Inner, Progress};
+use crate::flow::input_budget::Share;
+use crate::flow::pause::{Limit, Pause};
 
 /// A client is closed if it stops sending an oversized request for this long while other such
 /// requests wait for memory. The value is half of ClickHouse's timeout for a reply.

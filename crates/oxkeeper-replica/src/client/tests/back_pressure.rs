@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use oxkeeper_state::apply::Outcome;
 
 use super::*;
-use crate::limits::FlowLimits;
+use crate::flow::limits::FlowLimits;
 
 const SMALL: FlowLimits = FlowLimits {
     server_bytes: 10_000,
@@ -24,7 +24,7 @@ impl Connection for CountWakes {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn write(&self, _: &Client) -> Written {
+    fn write(&self, _: &dyn ClientOutput) -> Written {
         Written::NotAll
     }
 }

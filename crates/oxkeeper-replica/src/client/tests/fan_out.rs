@@ -6,7 +6,7 @@ use super::back_pressure::Peer;
 use super::*;
 use crate::Map;
 use crate::client::fanout::Notification;
-use crate::limits::FlowLimits;
+use crate::flow::limits::FlowLimits;
 use crate::replica::slow_readers;
 
 const KIND: EventKind = EventKind::NodeDeleted;

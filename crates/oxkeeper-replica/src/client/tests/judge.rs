@@ -23,7 +23,7 @@ use super::back_pressure::Peer;
 use super::keeper::read_flags;
 use super::turns::NOTIFICATION;
 use super::*;
-use crate::limits::FlowLimits;
+use crate::flow::limits::FlowLimits;
 use workload::{Change, LARGEST_REPLY, Random, Request};
 
 /// The budget for replies, in bytes.

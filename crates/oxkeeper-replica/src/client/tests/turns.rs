@@ -5,9 +5,9 @@ use oxkeeper_state::watch::Notifier;
 
 use super::back_pressure::Peer;
 use super::*;
-use crate::client::budget::ReplyReservation;
-use crate::client::long_reads::MAX_RUNNING;
-use crate::limits::FlowLimits;
+use crate::flow::budget::ReplyReservation;
+use crate::flow::limits::FlowLimits;
+use crate::flow::long_reads::MAX_RUNNING;
 
 const TURN_WORK: usize = 400;
 pub(super) const NOTIFICATION: i32 = -1;
@@ -109,7 +109,7 @@ fn short_turns_add_up_until_the_task_must_yield() {
         fn end_turn(&self) {
             self.0.fetch_add(1, Ordering::Relaxed);
         }
-        fn write(&self, _: &Client) -> Written {
+        fn write(&self, _: &dyn ClientOutput) -> Written {
             Written::NotAll
         }
     }

@@ -10,7 +10,7 @@ use oxkeeper_proto::client::{
 use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_int, put_string, put_vec};
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
-use oxkeeper_replica::{Client, Connection, Written};
+use oxkeeper_replica::{Client, ClientOutput, Connection, Written};
 
 use super::transcript::show;
 
@@ -19,7 +19,7 @@ pub struct Scheduled;
 
 impl Connection for Scheduled {
     fn wake(&self) {}
-    fn write(&self, _: &Client) -> Written {
+    fn write(&self, _: &dyn ClientOutput) -> Written {
         Written::NotAll
     }
 }

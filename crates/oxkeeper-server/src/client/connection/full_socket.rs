@@ -113,7 +113,7 @@ impl Task<'_> {
         let mut total = 0;
         loop {
             let bytes =
-                self.socket.writer.lock().park(self.client, &self.port.parked, PARK_STEP)?;
+                self.socket.writer.lock().park(&**self.client, &self.port.parked, PARK_STEP)?;
             total += bytes;
             if bytes < PARK_STEP {
                 blocked.since = Instant::now();
@@ -175,7 +175,7 @@ impl Task<'_> {
 
     /// Whether the full socket takes bytes again, which shows that the client reads.
     fn probe(&self) -> Result<bool, CloseReason> {
-        self.socket.writer.lock().probe(self.client).map_err(CloseReason::Io)
+        self.socket.writer.lock().probe(&**self.client).map_err(CloseReason::Io)
     }
 
     /// Waits until the socket is writable, input arrives, the task is woken or a check is due.

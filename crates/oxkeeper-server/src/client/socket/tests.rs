@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use oxkeeper_proto::client::{ConnectRequest, put_frame};
 use oxkeeper_proto::{Encode, Zxid};
-use oxkeeper_replica::{ClientPortSettings, EnsembleRules, Now, Replica, ReplicaConfig};
+use oxkeeper_replica::{Client, ClientPortSettings, EnsembleRules, Now, Replica, ReplicaConfig};
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_state::State;
 use tokio::net::{TcpListener, TcpStream};
@@ -63,7 +63,7 @@ async fn what_came_while_the_socket_was_full_follows_what_was_left() {
     let mut writer =
         Writer { half: Some(half), output: b"the rest".to_vec(), written: 4, ..Writer::default() };
     client.close();
-    writer.write(&client).unwrap();
+    writer.write(&*client).unwrap();
     assert!(writer.output.is_empty());
     assert!(writer.closing, "a connection that ends is closed behind its last byte");
     drop(writer);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_replica::events::{Event, EventLog, Kind, Subject};
-use oxkeeper_replica::large_lists::{self, ListReads};
+use oxkeeper_replica::large_lists::ListReads;
 use oxkeeper_replica::{Now, Shared};
 use oxkeeper_state::{NodeId, Tree};
 
@@ -56,7 +56,7 @@ impl Reporter {
         let (limit, mut events) = (shared.settings.limits.max_buffer as u64, Vec::new());
         if let Some(state) = shared.state.try_read() {
             let tree = &state.tree;
-            let lists = tree.large_child_lists(large_lists::min_bytes(shared));
+            let lists = tree.large_child_lists(shared.large_list_bytes());
             let lists = self.lists.due(tree, lists, limit, now).into_iter();
             events.extend(lists.map(|(subject, bytes)| list_event(subject, bytes, limit)));
             let sequences = self.sequences.due(tree, tree.high_sequences(), LAST_SEQUENCE, now);

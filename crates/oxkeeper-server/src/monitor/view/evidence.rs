@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use oxkeeper_config::report::{DataFiles, Evidence, UnreachableVoter, Usage};
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::Zxid;
-use oxkeeper_replica::{large_lists, usage};
+use oxkeeper_replica::usage;
 use oxkeeper_storage::FileState;
 
 use super::View;
@@ -123,7 +123,7 @@ impl View<'_> {
         let shared = &self.port.shared;
         let limit = shared.settings.limits.max_buffer.max(1) as f64;
         let tree = &shared.state.read().tree;
-        let lists = tree.large_child_lists(large_lists::min_bytes(shared));
+        let lists = tree.large_child_lists(shared.large_list_bytes());
         let list_ratio = lists.first().map(|(_, bytes)| *bytes as f64 / limit);
         (list_ratio, tree.high_sequences().first().map(|(_, counter)| *counter))
     }

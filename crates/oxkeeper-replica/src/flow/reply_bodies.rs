@@ -15,14 +15,14 @@ use crate::Map;
 
 /// The body of a reply. It counts towards the budget until the last connection has taken it.
 #[derive(Debug)]
-pub(super) struct ReplyBody {
+pub(crate) struct ReplyBody {
     pub bytes: Box<[u8]>,
     _reservation: ReplyReservation,
 }
 
 /// The stored bodies by their hashes. A collision costs only a second copy.
 #[derive(Default)]
-pub(super) struct ReplyBodies(Mutex<Map<u64, Weak<ReplyBody>>>);
+pub(crate) struct ReplyBodies(Mutex<Map<u64, Weak<ReplyBody>>>);
 
 impl ReplyBodies {
     /// Returns the stored body that equals `bytes`. Otherwise stores one if `reserve` allows it.

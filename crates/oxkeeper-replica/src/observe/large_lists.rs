@@ -3,14 +3,13 @@
 //! The server sends a list of any size, but a Java client drops its connection if a reply exceeds
 //! its own `jute.maxbuffer`. The server's setting is the best estimate of that limit.
 
-use std::sync::atomic::Ordering;
+use std::net::SocketAddr;
 
-use oxkeeper_proto::{OpCode, Reader};
+use oxkeeper_proto::{OpCode, Reader, SessionId};
 use oxkeeper_state::State;
 use parking_lot::Mutex;
 
-use crate::events::Subject;
-use crate::{Client, Shared};
+use crate::observe::events::Subject;
 
 /// Maximum number of lists that wait for [`LargeLists::take`]. Reads of others are only counted.
 const MAX_WAITING: usize = 8;
@@ -19,8 +18,8 @@ const MAX_PARTS: usize = 256;
 
 /// Returns the size from which a child list counts as large: three quarters of `jute.maxbuffer`.
 #[inline]
-pub fn min_bytes(shared: &Shared) -> u64 {
-    (shared.settings.limits.max_buffer as u64 * 3).div_ceil(4)
+pub fn min_bytes(max_buffer: usize) -> u64 {
+    (max_buffer as u64 * 3).div_ceil(4)
 }
 
 /// The reads of one large child list.
@@ -55,34 +54,43 @@ impl LargeLists {
             waiting.push(ListReads { subject, bytes, count: 1 });
         }
     }
-}
 
-/// Records the large child lists that a request has read. Call it only after a large reply.
-#[cold]
-pub(crate) fn note_read(shared: &Shared, state: &State, client: &Client, op: i32, body: &[u8]) {
-    let (op, mut reader) = (OpCode::from_code(op), Reader::new(body));
-    let note = |path: &str| {
-        let bytes = state.tree.lookup(path).map_or(0, |node| state.tree.child_list_bytes(node));
-        if min_bytes(shared) <= bytes {
-            shared.metrics.large_child_lists_total.fetch_add(1, Ordering::Relaxed);
-            shared
-                .large_lists
-                .add(Subject::znode(path.as_bytes()).sent_by(client.sender(), op), bytes);
+    /// Records the child lists of at least `min_bytes` that a request of `client` has read, and returns
+    /// their number. Call it only after a large reply.
+    #[cold]
+    pub(crate) fn note_read(
+        &self,
+        state: &State,
+        min_bytes: u64,
+        client: (SocketAddr, SessionId),
+        op: i32,
+        body: &[u8],
+    ) -> u64 {
+        let mut count = 0;
+        let (op, mut reader) = (OpCode::from_code(op), Reader::new(body));
+        let mut note = |path: &str| {
+            let bytes = state.tree.lookup(path).map_or(0, |node| state.tree.child_list_bytes(node));
+            if min_bytes <= bytes {
+                count += 1;
+                self.add(Subject::znode(path.as_bytes()).sent_by(client, op), bytes);
+            }
+        };
+        match op {
+            Some(OpCode::GetChildren | OpCode::GetChildren2) => {
+                reader.string().iter().for_each(|path| note(path));
+            }
+            Some(OpCode::MultiRead) => {
+                let parts = std::iter::from_fn(|| {
+                    let (op, _done, _error) = (reader.int().ok()?, reader.bool(), reader.int());
+                    let (path, _watch) = (reader.string().ok()?, reader.bool());
+                    Some((op, path))
+                });
+                let lists =
+                    parts.take(MAX_PARTS).filter(|(op, _)| *op == OpCode::GetChildren.code());
+                lists.for_each(|(_, path)| note(&path));
+            }
+            _ => {}
         }
-    };
-    match op {
-        Some(OpCode::GetChildren | OpCode::GetChildren2) => {
-            reader.string().iter().for_each(|path| note(path));
-        }
-        Some(OpCode::MultiRead) => {
-            let parts = std::iter::from_fn(|| {
-                let (op, _done, _error) = (reader.int().ok()?, reader.bool(), reader.int());
-                let (path, _watch) = (reader.string().ok()?, reader.bool());
-                Some((op, path))
-            });
-            let lists = parts.take(MAX_PARTS).filter(|(op, _)| *op == OpCode::GetChildren.code());
-            lists.for_each(|(_, path)| note(&path));
-        }
-        _ => {}
+        count
     }
 }

@@ -14,8 +14,8 @@ use oxkeeper_proto::client::Id;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::debt::Debt;
-use crate::identities::name_of;
+use crate::flow::debt::Debt;
+use crate::observe::identities::name_of;
 
 /// Commands add no limit beyond this number.
 const MAX_LIMITS: usize = 1024;
@@ -30,7 +30,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 pub enum Target {
     /// The clients with this address.
     Address(IpAddr),
-    /// The clients with this identity, in the form of [`crate::identities::identity_names`].
+    /// The clients with this identity, in the form of [`crate::observe::identities::identity_names`].
     Identity(String),
 }
 

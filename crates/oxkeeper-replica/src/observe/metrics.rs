@@ -11,9 +11,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use oxkeeper_proto::ServerId;
 use parking_lot::RwLock;
 
-use crate::client::pause::PauseCounts;
-use crate::histogram::Histogram;
-use crate::summary::Summary;
+use crate::flow::pause::PauseCounts;
+use crate::observe::histogram::Histogram;
+use crate::observe::summary::Summary;
 
 pub use recent_max::RecentMax;
 pub use waits::Waits;

@@ -9,18 +9,18 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::Connection;
+use crate::connection::Connection;
 
 /// Maximum number of long reads in progress.
-pub(super) const MAX_RUNNING: usize = 8;
+pub(crate) const MAX_RUNNING: usize = 8;
 
 /// The connections that have a long read, by order of arrival. The first [`MAX_RUNNING`] may run.
 /// Its lock is taken after all others.
 #[derive(Default)]
-pub(super) struct LongReadQueue(Mutex<BTreeMap<u64, Arc<dyn Connection>>>);
+pub(crate) struct LongReadQueue(Mutex<BTreeMap<u64, Arc<dyn Connection>>>);
 
 /// A position in the [`LongReadQueue`]. Dropping it lets the next connection run.
-pub(super) struct QueuePosition {
+pub(crate) struct QueuePosition {
     queue: Arc<LongReadQueue>,
     number: u64,
 }

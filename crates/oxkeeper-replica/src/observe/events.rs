@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use oxkeeper_proto::{Epoch, ServerId};
 use parking_lot::Mutex;
 
-use crate::Now;
+use crate::time::Now;
 
 pub use retention::{gravity, keep_gravest};
 pub use subject::{MAX_PATH_BYTES, Subject};

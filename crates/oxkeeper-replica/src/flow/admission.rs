@@ -14,8 +14,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
-use crate::client::Connection;
-use crate::limits::FlowLimits;
+use crate::connection::Connection;
+use crate::flow::limits::FlowLimits;
 use crate::sync::{AtomicBool, AtomicUsize, Mutex};
 
 /// One reservation's bytes in each pool. Pass it to [`Admission::release`] exactly once.

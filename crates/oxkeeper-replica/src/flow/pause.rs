@@ -86,7 +86,7 @@ impl Pause {
 pub struct PauseCounts([AtomicU64; LABELS.len()]);
 
 impl PauseCounts {
-    pub(super) fn add(&self, limit: Limit) {
+    pub(crate) fn add(&self, limit: Limit) {
         self.0[limit as usize].fetch_add(1, Ordering::Relaxed);
     }
 

@@ -21,20 +21,20 @@ use std::sync::atomic::Ordering;
 
 use oxkeeper_state::watch::WatcherId;
 
-use super::Connection;
 use super::input_budget::InputBudget;
 use super::long_reads::LongReadQueue;
 use super::reply_bodies::ReplyBodies;
 use crate::Map;
+use crate::connection::Connection;
 use crate::sync::{AtomicUsize, Mutex};
 
 /// A connection's task needs no reservation for less output than this many bytes. Small replies thus
 /// never wait, and avoid the budget's counter, which all threads share.
-pub(super) const LARGE_OUTPUT: usize = 64 << 10;
+pub(crate) const LARGE_OUTPUT: usize = 64 << 10;
 
 /// Whether a reply of `bytes` has outgrown a reservation of `expected` bytes. A smaller difference
 /// is always granted, so that a few new children never cost a client its connection.
-pub(super) fn has_outgrown(expected: usize, bytes: usize) -> bool {
+pub(crate) fn has_outgrown(expected: usize, bytes: usize) -> bool {
     expected.saturating_mul(2) < bytes
 }
 
@@ -47,16 +47,16 @@ pub struct OutputBudget {
     /// Connections whose next read waits for the budget. Take this lock after all others.
     waiting: Mutex<Map<WatcherId, Arc<dyn Connection>>>,
     /// The reads whose replies are built in steps.
-    pub(super) long_reads: Arc<LongReadQueue>,
+    pub(crate) long_reads: Arc<LongReadQueue>,
     /// The reads above `jute.maxbuffer`, which stay in memory until their replies are built.
-    pub(super) long_requests: Arc<InputBudget>,
+    pub(crate) long_requests: Arc<InputBudget>,
     /// The bodies of outgrown replies, which connections share.
-    pub(super) bodies: ReplyBodies,
+    pub(crate) bodies: ReplyBodies,
 }
 
 /// The kind of read that asks for a reservation. The module's table has their rules.
 #[derive(Clone, Copy)]
-pub(super) enum Claim<'a> {
+pub(crate) enum Claim<'a> {
     /// A read behind which a write or sync is about to be queued.
     Planned,
     /// A read of this connection, which is woken once the budget has capacity again.
@@ -147,7 +147,7 @@ impl OutputBudget {
     }
 
     /// Stops waking a connection that has ended.
-    pub(super) fn forget(&self, id: WatcherId) {
+    pub(crate) fn forget(&self, id: WatcherId) {
         self.waiting.lock().remove(&id);
     }
 
@@ -161,7 +161,7 @@ impl OutputBudget {
 
 /// A part of an [`OutputBudget`], which returns to the budget when this value is dropped.
 #[derive(Debug, Default)]
-pub(super) struct ReplyReservation {
+pub(crate) struct ReplyReservation {
     bytes: usize,
     budget: Option<Arc<OutputBudget>>,
 }

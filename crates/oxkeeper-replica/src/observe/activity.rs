@@ -15,7 +15,7 @@ use oxkeeper_state::apply::{Change, Changes};
 use oxkeeper_state::serve::Reads;
 use parking_lot::RwLock;
 
-use crate::summary::{Group, Summary};
+use crate::observe::summary::{Group, Summary};
 
 /// Maximum number of namespaces that are counted separately, because any client can create more.
 const MAX_NAMESPACES: usize = 256;

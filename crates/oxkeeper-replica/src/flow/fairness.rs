@@ -22,8 +22,7 @@ use oxkeeper_proto::SessionId;
 use oxkeeper_state::serve::work;
 
 use crate::Map;
-use crate::client::pause::{Limit, Pause};
-use crate::shared::Shared;
+use crate::flow::pause::{Limit, Pause};
 
 /// The sessions are compared after each period of this length.
 const PERIOD_MS: u64 = 100;
@@ -109,35 +108,37 @@ impl Fairness {
             && now_ms < self.active_until_ms.load(Relaxed)
             && self.active.load(Relaxed) != session
     }
-}
 
-impl Shared {
-    /// The most work that a connection may have in flight, if it is limited now.
-    pub fn fair_limit(&self, now_ms: u64) -> Option<usize> {
-        self.fairness.counts_bytes(now_ms).map(|_| MAX_SHARES * self.settings.flow.fair_work)
+    /// The most work that a connection may have in flight, if it is limited now. Here and below,
+    /// `share` is `FlowLimits::fair_work`.
+    pub fn limit(&self, share: usize, now_ms: u64) -> Option<usize> {
+        self.counts_bytes(now_ms).map(|_| MAX_SHARES * share)
     }
 
     /// Returns why the next write or sync of a connection with `own` in flight must wait. Such a
-    /// connection always has a request in flight, whose reply wakes it.
-    pub(crate) fn fair_pause(&self, own: Load, now_us: u64) -> Option<Pause> {
-        let counts_bytes = self.fairness.counts_bytes(now_us / 1000)?;
-        let (own, share) = (own.work(counts_bytes), self.settings.flow.fair_work);
-        let all =
-            Load { requests: self.outstanding() as usize, bytes: self.admitted_bytes(), parts: 0 };
-        if own <= share || own.max(all.work(counts_bytes)) < WINDOW_SHARES * share {
+    /// connection always has a request in flight, whose reply wakes it. `all` returns the server's load.
+    pub fn pause(
+        &self,
+        share: usize,
+        own: Load,
+        all: impl FnOnce() -> Load,
+        now_us: u64,
+    ) -> Option<Pause> {
+        let counts_bytes = self.counts_bytes(now_us / 1000)?;
+        let own = own.work(counts_bytes);
+        if own <= share || own.max(all().work(counts_bytes)) < WINDOW_SHARES * share {
             return None;
         }
         if MAX_SHARES * share <= own {
             return Some(Pause::Limit(Limit::Fairness));
         }
-        let until_us = self.fairness.paid_at_us.load(Relaxed);
+        let until_us = self.paid_at_us.load(Relaxed);
         (now_us < until_us).then_some(Pause::Delay { limit: Limit::Fairness, until_us })
     }
 
     /// Counts a write or sync towards the floor rate, if it makes its connection's load `own` heavy.
-    pub(crate) fn charge_fair_rate(&self, request: Load, own: Load, now_us: u64) {
-        let Some(counts_bytes) = self.fairness.counts_bytes(now_us / 1000) else { return };
-        let share = self.settings.flow.fair_work;
+    pub fn charge(&self, share: usize, request: Load, own: Load, now_us: u64) {
+        let Some(counts_bytes) = self.counts_bytes(now_us / 1000) else { return };
         if share < own.work(counts_bytes) {
             let cost_us = request.work(counts_bytes) as u64 * SHARE_US / share as u64;
             let max_us = MAX_SHARES as u64 * SHARE_US;
@@ -145,7 +146,7 @@ impl Shared {
             let pay = |at_us: u64| {
                 (at_us.max(now_us.saturating_sub(max_us)) + cost_us).min(now_us + max_us)
             };
-            self.fairness.paid_at_us.update(Relaxed, Relaxed, pay);
+            self.paid_at_us.update(Relaxed, Relaxed, pay);
         }
     }
 }
@@ -159,17 +160,23 @@ pub(crate) struct SessionLoads {
 
 impl SessionLoads {
     /// Counts an applied write or a sync of this many bytes.
-    pub fn add(&mut self, shared: &Shared, session: SessionId, bytes: usize, now_ms: u64) {
+    pub fn add(
+        &mut self,
+        fairness: &Fairness,
+        share: usize,
+        session: SessionId,
+        bytes: usize,
+        now_ms: u64,
+    ) {
         if self.period_end_ms <= now_ms {
-            self.end_period(shared, now_ms);
-            shared.fairness.note_active(session, now_ms);
+            self.end_period(fairness, share, now_ms);
+            fairness.note_active(session, now_ms);
         }
         *self.work.entry(session).or_default() += Load { requests: 1, bytes, parts: 0 }.work(true);
     }
 
     #[cold]
-    fn end_period(&mut self, shared: &Shared, now_ms: u64) {
-        let (fairness, share) = (&shared.fairness, shared.settings.flow.fair_work);
+    fn end_period(&mut self, fairness: &Fairness, share: usize, now_ms: u64) {
         let most = self.work.values().copied().max().unwrap_or(0);
         let reader = fairness.reader.swap(0, Relaxed);
         let has_reader = reader != 0 && !self.work.contains_key(&reader);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::Connection;
+use crate::connection::Connection;
 
 /// Memory budget in bytes for all requests above `jute.maxbuffer`. Once it is used up, the server
 /// pauses receiving such requests, except the oldest one and those within [`MODERATE_REQUEST`].
@@ -19,7 +19,7 @@ const MODERATE_REQUEST: usize = 16 << 20;
 
 /// The memory budget for requests above `jute.maxbuffer`. Take this lock after all others.
 #[derive(Default)]
-pub(super) struct InputBudget(Mutex<Shares>);
+pub(crate) struct InputBudget(Mutex<Shares>);
 
 #[derive(Default)]
 struct Shares {
@@ -30,7 +30,7 @@ struct Shares {
 }
 
 /// The bytes that one request counts towards the [`InputBudget`]. They are released on drop.
-pub(super) struct Share {
+pub(crate) struct Share {
     budget: Arc<InputBudget>,
     number: u64,
     limit: usize,
