@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from compat.admin.servers import ask, ensemble
 from compat.support import rawclient as wire
 from compat.support.manual import DOCS
@@ -52,3 +54,12 @@ def test_the_reference_has_the_type_labels_and_text_of_every_metric(tmp_path):
                 assert {line.split()[-1] for line in samples} <= {"0.0", "NaN"}, name
     # These servers have no TLS and no backup.
     assert {name for name in page.keys() - seen if not name.startswith(("tls_", "backup_"))} == set()
+
+
+def test_the_heap_metrics_show_the_use_and_the_budget_of_the_guard(tmp_path):
+    server = ensemble("oxkeeper", tmp_path, prometheus=True).leader()
+    samples = {name: lines for name, (_, _, lines) in exported(server).items()}
+    names = ["jvm_memory_bytes_used", "jvm_memory_bytes_max", "guard_used_bytes", "guard_budget_bytes"]
+    values = [float(samples[name][0].split()[-1]) for name in names]
+    # The guard may measure again between the two pairs.
+    assert values[:2] == pytest.approx(values[2:], rel=0.02, abs=20_000)

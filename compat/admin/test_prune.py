@@ -56,11 +56,13 @@ def test_an_unreadable_znode_is_skipped_and_counted(server):
     private = [wire.ACL(wire.ALL, "digest", "owner:hash")]
     write(client, *map(wire.create, ["/jobs", "/jobs/a", "/jobs/b", "/jobs/b/open"]))
     write(client, wire.create("/jobs/private", acl=private), wire.create("/jobs/b/private", acl=private))
-    dry = prune(server, "/jobs", "--empty").ok().json
+    # The super user could read everything.
+    command = ["shell", "-c", server.address, "prune", "/jobs", "--empty"]
+    dry = oxkeeper(*command, "-o", "json").ok().json
     assert (dry["selected"], dry["unreadable"]) == (2, 2)
-    done = prune(server, "/jobs", "--empty", "--confirm", dry["token"]).ok().json
+    done = oxkeeper(*command, "-o", "json", "--confirm", dry["token"]).ok().json
     assert (done["deleted"], done["unreadable"]) == (2, 2)
-    assert "2 further znodes that you may not read" in run(server, "shell", "prune", "/jobs", "--empty").ok().text
+    assert "2 further znodes that you may not read" in oxkeeper(*command).ok().text
 
 
 def test_znodes_that_are_created_again_during_a_slow_deletion_stay(server):

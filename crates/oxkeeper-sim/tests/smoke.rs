@@ -72,9 +72,12 @@ fn shared_notifications_and_short_pipelines_keep_every_order() {
         all +=
             &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
     }
-    for event in
-        ["output taken in parts", "pipeline filled the fair window", "read pinned before a write"]
-    {
+    for event in [
+        "output taken in parts",
+        "pipeline filled the fair window",
+        "read pinned before a write",
+        "connection queued for a full turn",
+    ] {
         assert!(all.events.contains_key(event), "no run had the event: {event}");
     }
 }

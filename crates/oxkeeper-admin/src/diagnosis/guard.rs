@@ -20,7 +20,8 @@ const MAX_USERS: usize = 3;
 const MIN_GROWTH_BYTES: u64 = 1 << 20;
 /// A longer path is left out of a finding, because a client can choose one of a megabyte.
 const MAX_PATH_BYTES: usize = 200;
-const FIND_PROGRAMS: &str = "Find the programs that use it with `ps aux --sort=-rss`";
+const FIND_PROGRAMS: &str =
+    "Find the programs that use it with `ps aux --sort=-rss`, and look for files on a tmpfs";
 
 /// Returns a server's guard, with its users if the caller may see them.
 fn guard_of(server: &Server) -> Option<&Guard> {

@@ -166,7 +166,7 @@ impl World<'_> {
         let served = client.session() != 0 && !client.is_closing();
         let queued = client.queued();
         // Every other connection finds the server busy, and begins with a brief turn.
-        let is_busy = self.plan.features.has(Feature::Flow) && id % 2 == 0;
+        let is_busy = self.plan.features.has(Feature::Flow) && id.is_multiple_of(2);
         let is_brief = is_busy && !accepted.needs_full_turn;
         let on_input = if is_brief { Client::on_input_briefly } else { Client::on_input };
         let progress =
