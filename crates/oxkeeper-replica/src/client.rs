@@ -88,7 +88,7 @@ pub struct Progress {
     /// Whether the call has done more work than a brief turn allows.
     pub was_long: bool,
     /// Whether a brief turn has left work undone. The caller must then call [`Client::on_input`]
-    /// without waiting for a wake-up, and may postpone the output until then.
+    /// without waiting for a wake-up.
     pub needs_full_turn: bool,
     /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,

@@ -136,7 +136,7 @@ impl Totals {
         let work = work?;
         let total = self.expected + bytes;
         let is_reserved = total < limits.unreserved_bytes
-            || self.reservation.try_grow(&shared.output_budget, total, Claim::Planned);
+            || self.reservation.try_grow(&shared.output_budget, total, Claim::Planned(bytes));
         is_reserved.then_some((bytes, work, None))
     }
 

@@ -7,8 +7,9 @@
 //!
 //! | the read | is granted below | or else |
 //! |---|---|---|
-//! | will have a write or sync behind it | half of the limit | the write waits for the read |
+//! | is large, and will have a write or sync behind it | half of the limit | the write waits |
 //! | can wait | the limit | it waits |
+//! | is small, and will have a write or sync behind it | 1.5 times the limit | the write waits |
 //! | cannot wait, and has outgrown its reservation | twice the limit | its connection is closed |
 //!
 //! Only a read that has reserved nothing waits. Every reservation therefore ends without help from
@@ -57,8 +58,8 @@ pub struct OutputBudget {
 /// The kind of read that asks for a reservation. The module's table has their rules.
 #[derive(Clone, Copy)]
 pub(crate) enum Claim<'a> {
-    /// A read behind which a write or sync is about to be queued.
-    Planned,
+    /// A read with a reply of this many bytes, behind which a write or sync is about to be queued.
+    Planned(usize),
     /// A read of this connection, which is woken once the budget has capacity again.
     Waiting(WatcherId, &'a Arc<dyn Connection>),
     /// A read that must take effect now, or already has.
@@ -121,12 +122,16 @@ impl OutputBudget {
     /// Adds `bytes` to a reservation that has `held` bytes, if the rule of `claim` allows it.
     fn grant(&self, held: usize, bytes: usize, claim: Claim<'_>) -> bool {
         let limit = self.limit();
+        let overdraft = limit.max(self.min_overdraft);
         let add_below = |end: usize| {
             let add = |charged| (charged < end).then_some(charged + bytes);
             self.charged.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
         };
         match claim {
-            Claim::Planned => add_below(limit / 2),
+            // A slow flush must not make all large reads wait.
+            Claim::Planned(LARGE_OUTPUT..) => add_below(limit / 2),
+            // Busy readers of large znodes must not cost a pipeline its shared flushes.
+            Claim::Planned(_) => add_below(limit.saturating_add(overdraft / 2)),
             Claim::Waiting(id, connection) => {
                 if add_below(limit) {
                     return true;
@@ -140,9 +145,7 @@ impl OutputBudget {
                 is_granted
             }
             // One reply may be larger than the whole budget, so its own bytes do not count.
-            Claim::Outgrown => {
-                add_below(limit.saturating_add(limit.max(self.min_overdraft)).saturating_add(held))
-            }
+            Claim::Outgrown => add_below(limit.saturating_add(overdraft).saturating_add(held)),
         }
     }
 

@@ -39,6 +39,6 @@ impl Pins {
             return None;
         }
         let mut pin = self.take()?;
-        pin.reservation.try_grow(budget, bytes, Claim::Planned).then_some(pin)
+        pin.reservation.try_grow(budget, bytes, Claim::Planned(bytes)).then_some(pin)
     }
 }

@@ -1,6 +1,7 @@
 //! The task of one client connection: moves bytes between its socket and its [`Client`].
 
 pub(super) mod backlog;
+mod busy;
 mod full_socket;
 mod uploads;
 
@@ -55,14 +56,15 @@ thread_local! {
     static ARRIVAL: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_AT_ONCE].into());
 }
 
-/// Appends what has arrived to `input`; says how many bytes that was, 0 at the end.
+/// Appends up to `limit` bytes that have arrived to `input`; says how many that was, 0 at the end.
 fn poll_read(
     half: &mut ReadHalf,
     input: &mut Vec<u8>,
+    limit: usize,
     context: &mut Context<'_>,
 ) -> Poll<io::Result<usize>> {
     ARRIVAL.with_borrow_mut(|arrival| {
-        let mut arrival = ReadBuf::new(arrival);
+        let mut arrival = ReadBuf::new(&mut arrival[..limit.min(READ_AT_ONCE)]);
         ready!(Pin::new(half).poll_read(context, &mut arrival))?;
         if input.len() >= READ_AT_ONCE && input.capacity() < MAX_RESERVED {
             // Growing by doubling would leave as much free memory in the heap as the request needs.
@@ -155,21 +157,25 @@ impl<'a> Task<'a> {
 
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
-        let since_us = self.port.clock.mono_us();
-        let turns = &self.port.full_turns;
         let has_queued = std::mem::take(&mut self.has_queued);
-        let progress = self.take_turn(since_us, has_queued || turns.has_spare()).await?;
-        if progress.needs_full_turn {
-            self.record_reads(since_us, &progress);
-            Box::pin(turns.wait()).await;
-            self.has_queued = true;
+        let is_full = has_queued || self.port.pipelines.has_spare();
+        if !is_full && self.has_long_pipeline() {
+            Box::pin(self.queue_for_turn()).await;
             return Ok(());
         }
-        if progress.was_long && !has_queued {
-            turns.count_long_turn();
+        let since_us = self.port.clock.mono_us();
+        let progress = self.take_turn(since_us, is_full).await?;
+        if progress.was_long && is_full && !has_queued {
+            self.port.pipelines.count_long_turn();
         }
         let (written, complete) = self.write()?;
-        self.record_reads(since_us, &progress);
+        if progress.reads > 0 {
+            let took_us = self.port.clock.mono_us() - since_us;
+            self.port.shared.metrics.read_latency.record(took_us, progress.reads);
+            if progress.login.is_none() {
+                self.port.shared.metrics.state_lock_hold.record(since_us + took_us, took_us);
+            }
+        }
         if !complete {
             Box::pin(self.write_slowly()).await?;
             if self.client.has_backlog() {
@@ -182,6 +188,10 @@ impl<'a> Task<'a> {
             Box::pin(sleep(REST)).await;
         }
         if !complete {
+            return Ok(());
+        }
+        if progress.needs_full_turn {
+            Box::pin(self.queue_for_turn()).await;
             return Ok(());
         }
         if self.socket.take_turn_ended() || is_paused && written > LONG_WRITE {
@@ -209,17 +219,6 @@ impl<'a> Task<'a> {
                 Ok(())
             }
             None => self.wait_for_input().await,
-        }
-    }
-
-    /// Records the latency of the reads that a turn has answered.
-    fn record_reads(&self, since_us: u64, progress: &Progress) {
-        if progress.reads > 0 {
-            let took_us = self.port.clock.mono_us() - since_us;
-            self.port.shared.metrics.read_latency.record(took_us, progress.reads);
-            if progress.login.is_none() {
-                self.port.shared.metrics.state_lock_hold.record(since_us + took_us, took_us);
-            }
         }
     }
 
@@ -312,12 +311,15 @@ impl<'a> Task<'a> {
         if let Some(reason) = self.input_end.take() {
             return Err(reason);
         }
-        let Task { read_half, input, .. } = self;
+        let Task { read_half, input, port, .. } = self;
         let read = tokio::select! {
-            biased;
-            () = self.socket.notify.notified() => return Ok(()),
-            read = poll_fn(|context| poll_read(read_half, input, context)) => read,
-        };
+                    biased;
+                    () = self.socket.notify.notified() => return Ok(()),
+                    read = poll_fn(|context| {
+        let limit = busy::read_limit(port, input);
+        poll_read(read_half, input, limit, context)
+        }) => read,
+                };
         if liveness::begins_long_request(&self.input) {
             self.keep_alive();
         }
@@ -370,7 +372,9 @@ impl<'a> Task<'a> {
         let before = self.input.len();
         while self.input_end.is_none() && !self.input_is_full() {
             let Task { read_half, input, .. } = self;
-            match poll_fn(|context| Poll::Ready(poll_read(read_half, input, context))).await {
+            match poll_fn(|context| Poll::Ready(poll_read(read_half, input, READ_AT_ONCE, context)))
+                .await
+            {
                 Poll::Ready(read) => self.input_end = end_of_input(read),
                 Poll::Pending => break,
             }

@@ -17,7 +17,7 @@ const MIN_TURNS: usize = 32;
 /// light clients make each round long, and would otherwise starve a long queue.
 const MAX_ROUNDS: usize = 32;
 
-/// The full turns of one server's connections.
+/// A queue of connections that wait for a full turn.
 #[derive(Debug)]
 pub struct FullTurns {
     left: Semaphore,

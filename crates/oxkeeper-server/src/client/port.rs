@@ -125,7 +125,10 @@ pub struct ClientPort {
     pub(super) lingering: Semaphore,
     /// Limits the connections that send their [`backlog`] at the same time.
     pub(super) backlog_turns: Semaphore,
-    pub(super) full_turns: Arc<FullTurns>,
+    /// The full turns of connections with many requests.
+    pub(super) pipelines: Arc<FullTurns>,
+    /// The full turns of connections with a few costly reads, while `pipelines` has none to spare.
+    pub(super) costly_reads: Arc<FullTurns>,
     /// The monotonic time in ms from which the next refusal is logged as a warning.
     refusals_told_ms: AtomicU64,
     /// This port, for the diagnostic queries that hand it to other threads.
@@ -166,7 +169,8 @@ impl ClientPort {
             connections: Mutex::default(),
             lingering: Semaphore::new(MAX_LINGERING),
             backlog_turns: Semaphore::new(backlog::AT_ONCE),
-            full_turns: FullTurns::start(),
+            pipelines: FullTurns::start(),
+            costly_reads: FullTurns::start(),
             refusals_told_ms: AtomicU64::new(0),
             me: me.clone(),
         })

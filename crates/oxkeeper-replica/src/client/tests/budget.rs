@@ -137,10 +137,10 @@ fn a_sync_waits_for_a_read_whose_reply_cannot_be_reserved() {
 fn small_reads_between_writes_share_a_flush_while_the_budget_is_exhausted() {
     let shared = server();
     let _stuck = exhaust(&shared);
-    set_data(&shared, 10);
+    set_data(&shared, 10_000);
     let mut peer = Peer::new(&shared, 4);
-    (0..30).for_each(|_| _ = peer.send(1, OpCode::SetData, 0).send(1, OpCode::GetData, 0));
-    assert_eq!(peer.run(&shared), 30);
+    (0..90).for_each(|_| _ = peer.send(1, OpCode::SetData, 0).send(1, OpCode::GetData, 0));
+    assert_eq!(peer.run(&shared), 90);
 }
 
 #[test]

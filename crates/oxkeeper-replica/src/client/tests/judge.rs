@@ -214,10 +214,7 @@ impl Run {
             input.drain(..progress.consumed);
             self.in_flight.extend(inputs);
             link.needs_full_turn = progress.needs_full_turn;
-            if progress.needs_full_turn {
-                link.is_due = true;
-                return true;
-            }
+            link.is_due = progress.needs_full_turn;
         }
         if link.taken.is_empty() {
             link.is_last_output = link.peer.client.take_output(&mut link.taken);
@@ -259,9 +256,10 @@ impl Run {
     fn check_memory(&mut self) {
         let counted = self.shared.output_budget.charged();
         self.peak = self.peak.max(counted);
-        // The last reply that is admitted may exceed the limit, and small replies never wait.
-        let overdraft = if self.grows { LIMIT } else { 0 };
-        if LIMIT + overdraft + LARGEST_REPLY + LIMIT / 4 < counted {
+        // Small reads before writes may overdraw by half, and outgrown replies by the whole limit.
+        // The last reply that is admitted may exceed that, and small replies never wait.
+        let overdraft = if self.grows { LIMIT } else { LIMIT / 2 };
+        if LIMIT + overdraft + LARGEST_REPLY + 2 * LARGE < counted {
             self.findings.insert("the replies exceed their budget");
         }
         let taken = self.links.iter().map(|link| link.taken.len());

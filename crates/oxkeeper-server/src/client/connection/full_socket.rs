@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
-use super::{CLOSE_GRACE, LONG_WRITE, STALL_LIMIT, Task, end_of_input, poll_read};
+use super::{CLOSE_GRACE, LONG_WRITE, READ_AT_ONCE, STALL_LIMIT, Task, end_of_input, poll_read};
 use crate::client::close_reason::CloseReason;
 use crate::client::liveness;
 use crate::client::parked::Full;
@@ -185,7 +185,7 @@ impl Task<'_> {
         let Task { read_half, input, .. } = self;
         let socket = poll_fn(|context| match read_half.poll_writable(context) {
             writable if writable.is_ready() || !reads => writable.map_ok(|()| None),
-            _ => poll_read(read_half, input, context).map(|read| Ok(Some(read))),
+            _ => poll_read(read_half, input, READ_AT_ONCE, context).map(|read| Ok(Some(read))),
         });
         let (deadline, slow_at) = (blocked.deadline, blocked.progressed + PARK_AFTER);
         tokio::select! {
