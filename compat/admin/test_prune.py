@@ -65,6 +65,16 @@ def test_an_unreadable_znode_is_skipped_and_counted(server):
     assert "2 further znodes that you may not read" in oxkeeper(*command).ok().text
 
 
+def test_a_forbidden_delete_fails_the_command_only_after_all_others(server):
+    client = connect(server, timeout_ms=60000)
+    parents = [f"/jobs/{n}" for n in range(3)]
+    write(client, *map(wire.create, ["/jobs", *parents, *(f"{it}/{n}" for it in parents for n in range(300))]))
+    write(client, wire.set_acl("/jobs/1", [wire.ACL(1, "world", "anyone")]))
+    command = ["shell", "-c", server.address, "prune", "/jobs", "--empty"]
+    done = oxkeeper(*command, "--confirm", oxkeeper(*command, "-o", "json").ok().json["token"])
+    assert done.code == 1 and "Deleted 602 of" in done.text and "/jobs/1/" in done.output
+
+
 def test_znodes_that_are_created_again_during_a_slow_deletion_stay(server):
     client, names = connect(server, timeout_ms=60000), [f"/{n}" for n in range(4)]
     write(client, *map(wire.create, names))

@@ -223,6 +223,8 @@ pub struct Deleter<'a> {
     pub is_atomic: bool,
     /// The number of deletes that have succeeded.
     pub deleted: u64,
+    /// The first delete that an ACL has forbidden. The others have continued.
+    pub forbidden: Option<Failed>,
 }
 
 impl<'a> Deleter<'a> {
@@ -230,7 +232,7 @@ impl<'a> Deleter<'a> {
     pub async fn new(bulk: &'a Bulk<'a>, rate: NonZeroU32) -> Result<Self, Error> {
         let is_atomic = bulk.wait(bulk.client.features()).await?.has(Feature::CheckStat);
         let (batch, next_batch) = (Vec::new(), Instant::now());
-        Ok(Deleter { bulk, rate, batch, next_batch, is_atomic, deleted: 0 })
+        Ok(Deleter { bulk, rate, batch, next_batch, is_atomic, deleted: 0, forbidden: None })
     }
 
     /// Adds a result of [`Selection::next`]. Call [`Self::flush`] after the last one.
@@ -300,11 +302,14 @@ impl<'a> Deleter<'a> {
     }
 
     fn count(&mut self, path: String, answer: Result<(), Error>) -> Result<(), Failed> {
-        use ErrorCode::{BadVersion, NoNode, NotEmpty};
+        use ErrorCode::{BadVersion, NoAuth, NoNode, NotEmpty};
         match answer {
             Ok(()) => self.deleted += 1,
             Err(Error::Refused(code) | Error::Multi { code, .. })
                 if matches!(code, BadVersion | NoNode | NotEmpty) => {}
+            Err(error @ (Error::Refused(NoAuth) | Error::Multi { code: NoAuth, .. })) => {
+                self.forbidden.get_or_insert((path, error));
+            }
             Err(error) => return Err((path, error)),
         }
         Ok(())

@@ -206,7 +206,8 @@ async fn delete(
         while let Some((path, stat)) = selection.next().await? {
             deleter.push(path, stat).await?;
         }
-        deleter.flush().await
+        deleter.flush().await?;
+        deleter.forbidden.take().map_or(Ok(()), Err)
     };
     let (result, deleted, examined) = (work.await, deleter.deleted, selection.examined);
     if let Some(servers) = servers {
