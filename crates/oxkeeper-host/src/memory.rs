@@ -10,6 +10,8 @@ pub struct Headroom {
     /// The least that a control group leaves to this process. The group's other processes, its
     /// sockets and its tmpfs files take from its limit.
     pub in_groups: Option<u64>,
+    /// The limit of the group that leaves `in_groups`.
+    pub tightest_group_limit: Option<u64>,
     /// The lowest limit of a control group.
     pub group_limit: Option<u64>,
     /// `resident` plus the available memory of the machine.
@@ -31,10 +33,11 @@ pub fn headroom() -> Headroom {
     let own = resident.max(before);
     let left = |(limit, used): (u64, u64)| limit.saturating_sub(used.saturating_sub(own));
     let group_limit = groups.iter().map(|(limit, _)| *limit).min();
-    let in_groups = groups.into_iter().map(left).min();
+    let tightest = groups.into_iter().map(|group| (left(group), group.0)).min();
+    let (in_groups, tightest_group_limit) = tightest.unzip();
     let on_machine = available.map(|bytes| own + bytes);
     let swap = machine::free_swap().unwrap_or(0) + status_bytes(&["VmSwap:"]).unwrap_or(0);
-    Headroom { resident, in_groups, group_limit, on_machine, swap }
+    Headroom { resident, in_groups, tightest_group_limit, group_limit, on_machine, swap }
 }
 
 /// Returns the resident bytes of this process without mapped files, which the kernel can drop.

@@ -87,6 +87,8 @@ pub struct Status {
     pub disk: Shortage,
     /// Whether the allowances are used up, so that a write may close its connection.
     pub is_exhausted: bool,
+    /// Whether the machines of a quorum leave less memory than the smallest own limit.
+    pub machines_decide: bool,
     /// The last measurement with the lower of its limits; `None` if the memory is unknown.
     pub sample: Option<MemorySample>,
     /// The use of this server's budget.

@@ -56,7 +56,15 @@ pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
 }
 
 fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
-    let (server, guard) = guards.iter().max_by_key(|(_, it)| (it.memory.level, it.used_percent))?;
+    // A member whose neighbors have lowered its budget is an example only if it sets the level.
+    let is_typical = |server: &Server, it: &Guard| {
+        it.other_programs_percent.is_none()
+            || it.machines_decide && it.memory.member.is_none_or(|id| server.id == Some(id))
+    };
+    let rank = |(server, it): &&(&Server, &Guard)| {
+        (it.memory.level, is_typical(server, it), it.used_percent)
+    };
+    let (server, guard) = guards.iter().max_by_key(rank)?;
     let is_worst = |(_, it): &&(&Server, &Guard)| it.memory.level == guard.memory.level;
     let only_observers =
         guards.iter().filter(is_worst).all(|(it, _)| it.mode() == Some(Mode::Observer));
@@ -88,7 +96,7 @@ fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
         |(it, _): &&(&Server, &Guard)| guard.memory.member.is_some_and(|id| it.id == Some(id));
     let (deciding, its_guard) =
         guards.iter().find(is_deciding).unwrap_or(&(server, guard)).to_owned();
-    let others = other_programs(deciding, its_guard);
+    let others = other_programs(deciding, its_guard).filter(|_| guard.machines_decide);
     let advice = match guard.bytes.filter(|it| it.overhead > it.used / 3) {
         // Deleted znodes leave holes in the heap, for which the present clients are not to blame.
         Some(bytes) => format!(

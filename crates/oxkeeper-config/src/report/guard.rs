@@ -28,6 +28,9 @@ pub struct Guard {
     /// unless they lower this server's budget by more than a sixteenth.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_programs_percent: Option<u64>,
+    /// Whether the level of the memory follows from what other programs leave to a quorum, and not
+    /// from a configured limit.
+    pub machines_decide: bool,
     /// This server's budget and its use; `None` unless `mntr` is allowed or the caller is
     /// authorized.
     pub bytes: Option<GuardMemory>,

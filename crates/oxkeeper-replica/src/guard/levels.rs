@@ -130,8 +130,9 @@ impl Guarding {
     fn find_levels(&mut self, me: ServerId, ensemble: Option<&dyn Ensemble>) {
         let Resources { memory: limit, machine, disk: (shortest, disk), full_since, .. } =
             self.voters.deciding(self.own_resources(me), ensemble);
-        let (smallest, thresholds) =
-            machine.filter(|(_, it)| it.short() < limit.1.short()).unwrap_or(limit);
+        let machine = machine.filter(|(_, it)| it.short() < limit.1.short());
+        self.status.machines_decide = machine.is_some();
+        let (smallest, thresholds) = machine.unwrap_or(limit);
         let (_, limit) = limit;
         let used = self.state_bytes;
         let [own_limit, own_machine] = self.own_thresholds(used);

@@ -50,10 +50,11 @@ struct Reading {
 impl Reading {
     /// Applies the rules of the specification to a machine with `total` bytes.
     fn new(setting: Option<u64>, total: u64, headroom: Headroom) -> Reading {
-        let Headroom { resident, in_groups, group_limit, on_machine, swap } = headroom;
+        let Headroom { resident, in_groups, tightest_group_limit, group_limit, on_machine, swap } =
+            headroom;
         let limit = group_limit.into_iter().chain(setting).fold(total, u64::min);
         let on_machine = on_machine.unwrap_or(total);
-        let (left, shared) = match in_groups.zip(group_limit) {
+        let (left, shared) = match in_groups.zip(tightest_group_limit) {
             Some((left, group_limit)) if left < on_machine + swap => (left, group_limit),
             _ => (on_machine + swap, total + swap),
         };
@@ -141,6 +142,7 @@ mod tests {
         let headroom = Headroom {
             resident: 100 * MIB,
             group_limit: group.map(|(limit, _)| limit * MIB),
+            tightest_group_limit: group.map(|(limit, _)| limit * MIB),
             in_groups: group.map(|(_, left)| left * MIB),
             on_machine: Some(on_machine * MIB),
             swap: swap * MIB,
@@ -167,6 +169,20 @@ mod tests {
             let found = (limits, found.map(|it| it.used / MIB));
             assert_eq!(found, ([own, machine], others), "{group:?}, {on_machine}, {swap}");
         }
+    }
+
+    #[test]
+    fn a_neighbor_in_an_outer_control_group_is_counted_there() {
+        let headroom = Headroom {
+            resident: 100 * MIB,
+            group_limit: Some(256 * MIB),
+            tightest_group_limit: Some(640 * MIB),
+            in_groups: Some(160 * MIB),
+            on_machine: None,
+            swap: 0,
+        };
+        let others = Reading::new(None, 9_000 * MIB, headroom).others;
+        assert_eq!(others, Some(OtherPrograms { used: 480 * MIB, total: 640 * MIB }));
     }
 
     #[test]

@@ -56,7 +56,7 @@ fn other_programs_are_named_first_and_no_session_is_to_be_closed() {
     let mut servers = ensemble(3, &json!({})).servers;
     let writer = json!({"kind": "writer", "session": "0x1", "grown_bytes": 9, "is_refused": true});
     let memory = json!({"level": "short", "member": 2});
-    let guard = json!({"mode": "enforce", "memory": memory, "used_percent": 9, "users": [writer]});
+    let guard = json!({"mode": "enforce", "memory": memory, "used_percent": 9, "machines_decide": true, "users": [writer]});
     servers[0].tracked.guard = serde_json::from_value(guard).unwrap();
     for (bytes, amount) in [(json!(null), "80%"), (json!({"other_programs": 600 << 20}), "600")] {
         let guard = json!({"mode": "enforce", "other_programs_percent": 80, "bytes": bytes});
@@ -65,6 +65,10 @@ fn other_programs_are_named_first_and_no_session_is_to_be_closed() {
         assert!(text.starts_with(&format!("other programs use {amount}")), "{text}");
         assert!(text.contains("--session 0x1") && !text.contains("--close"), "{text}");
     }
+    // One crowded member does not explain a leak that has reached the configured limit.
+    servers[0].tracked.guard.as_mut().unwrap().machines_decide = false;
+    let text = &problems(&servers)[0].text;
+    assert!(text.contains("--close 0x1") && !text.contains("other programs"), "{text}");
 }
 
 #[test]

@@ -18,7 +18,8 @@ fn status(shared: &Shared) -> Status {
 
 /// Fills in all but the counts of refusals and the users.
 pub fn fill(report: &mut Guard, shared: &Shared, meter: &MemoryMeter, shows_bytes: bool) {
-    let Status { memory, disk, sample, used, .. } = status(shared);
+    let Status { memory, disk, sample, used, machines_decide, .. } = status(shared);
+    report.machines_decide = machines_decide;
     report.mode = shared.guard.mode().name().to_owned();
     [report.memory, report.disk] = [memory, disk].map(resource);
     let Some(sample) = sample else { return };
