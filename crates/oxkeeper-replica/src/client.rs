@@ -465,7 +465,8 @@ impl Client {
     /// Moves the output to `into`, which must be empty and whose capacity is reused. Returns true
     /// if the connection must be closed once this output is written.
     ///
-    /// The output counts towards the [`budget`](crate::flow::budget) until [`Self::output_written`] or the next call.
+    /// The output counts towards the [`budget`](crate::flow::budget) until [`Self::output_written`]
+    /// or the next call.
     pub fn take_output(&self, into: &mut Vec<u8>) -> bool {
         let mut inner = self.inner.lock();
         inner.out.take(into);
@@ -481,7 +482,8 @@ impl Client {
         self.inner.lock().out.written()
     }
 
-    /// Whether the connection's unsent output counts towards the server's limit; see [`budget`](crate::flow::budget).
+    /// Whether the connection's unsent output counts towards the server's limit; see
+    /// [`budget`](crate::flow::budget).
     pub fn has_large_output(&self) -> bool {
         self.inner.lock().out.is_charged()
     }

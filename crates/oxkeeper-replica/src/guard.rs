@@ -15,8 +15,8 @@
 //! | `reports` | describes levels and refusals, and lists the largest users |
 //!
 //! These modules take figures and return orders, and lock nothing. `replica/guarding.rs` reads the
-//! figures and carries the orders out. The rules themselves are in [`oxkeeper_state::memory::rules`],
-//! and the watch table applies those for watches and identities.
+//! figures and carries the orders out. The rules themselves are in
+//! [`oxkeeper_state::memory::rules`], and the watch table applies those for watches and identities.
 
 mod allowances;
 mod budget;

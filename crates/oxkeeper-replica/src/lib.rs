@@ -24,7 +24,8 @@
 //! | [`flow`] | the limits that all connections share |
 //! | [`observe`] | metrics, events and usage for operators |
 //!
-//! [`flow`] and [`observe`] are the lowest layer, and import none of the others. A test checks that.
+//! [`flow`] and [`observe`] are the lowest layer, and import none of the others. A test checks
+//! that.
 //!
 //! A *pinned read* is a read whose reply takes several turns of its connection, and which keeps its
 //! own view of the tree. Later writes of its session therefore do not wait for it.

@@ -77,8 +77,8 @@ pub struct Shortages {
     disk: Level,
     /// No shortage begins before this time, in µs.
     calm_until: u64,
-    /// Whether every severe shortage has [`SMALL_LIMIT`]. The own limit is configured, so it does not
-    /// fall a hundredfold while the memory is full.
+    /// Whether every severe shortage has [`SMALL_LIMIT`]. The own limit is configured, so it does
+    /// not fall a hundredfold while the memory is full.
     has_small_limit: bool,
 }
 

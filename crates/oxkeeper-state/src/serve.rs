@@ -66,8 +66,8 @@ impl Reads for () {
 
 /// Provides the memory for a reply that is built at once.
 pub trait ReplyMemory {
-    /// Whether the reply may grow to `bytes`. A read asks before it copies data or names, and before
-    /// it has any effect. After false, it ends with [`Served::NoMemory`].
+    /// Whether the reply may grow to `bytes`. A read asks before it copies data or names, and
+    /// before it has any effect. After false, it ends with [`Served::NoMemory`].
     fn reserve(&self, bytes: usize) -> bool;
 }
 

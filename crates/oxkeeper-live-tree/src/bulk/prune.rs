@@ -193,7 +193,8 @@ async fn next_page(bulk: &Bulk<'_>, parent: &Parent) -> Result<(Vec<String>, u64
     }
 }
 
-/// Returns those of `paths` that exist, with their stats. Counts those that the client may not read.
+/// Returns those of `paths` that exist, with their stats. Counts those that the client may not
+/// read.
 async fn stats(
     bulk: &Bulk<'_>,
     paths: Vec<String>,

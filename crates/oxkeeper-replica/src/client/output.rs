@@ -110,7 +110,8 @@ impl Outgoing {
         self.bytes.len() + self.dropped + self.sum(|backlog| backlog.sizes().own)
     }
 
-    /// Extends the reservation over output that no read has reserved, such as the replies to writes.
+    /// Extends the reservation over output that no read has reserved, such as the replies to
+    /// writes.
     pub fn count_if_large(&mut self, shared: &Shared) {
         if let bytes @ LARGE_OUTPUT.. = self.queued() {
             self.reservation.overdraw(&shared.output_budget, bytes);
@@ -134,8 +135,8 @@ impl Outgoing {
         self.backlog.as_ref().is_some_and(|backlog| backlog.has_replies())
     }
 
-    /// Releases the reservation of the output that the writer has written and freed. Returns whether
-    /// [`Self::note_unsent`] is due.
+    /// Releases the reservation of the output that the writer has written and freed. Returns
+    /// whether [`Self::note_unsent`] is due.
     pub fn written(&mut self) -> bool {
         self.taken = Taken::default();
         self.part_bytes / 2 < self.unchecked
@@ -165,8 +166,8 @@ impl Outgoing {
         backlog
     }
 
-    /// Replaces the body of the last reply, which has `bytes` and has outgrown its reservation, by a
-    /// shared one. If there is no memory for that, drops the reply and returns false.
+    /// Replaces the body of the last reply, which has `bytes` and has outgrown its reservation, by
+    /// a shared one. If there is no memory for that, drops the reply and returns false.
     #[must_use]
     pub fn share_last_reply(&mut self, shared: &Shared, bytes: usize) -> bool {
         let budget = &shared.output_budget;
@@ -377,8 +378,8 @@ impl Outgoing {
         &mut self.bytes
     }
 
-    /// Counts the newly appended frames in the budget and the statistics, and returns the unused part
-    /// of the reservation. Call it once per batch.
+    /// Counts the newly appended frames in the budget and the statistics, and returns the unused
+    /// part of the reservation. Call it once per batch.
     pub fn measure(&mut self, shared: &Shared) {
         self.count_if_large(shared);
         self.reservation.shrink_to(self.queued());

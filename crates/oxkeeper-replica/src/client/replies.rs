@@ -3,8 +3,8 @@
 //! The replica completes the write or sync at the front of the queue. The reads that follow it are
 //! answered in one of two ways:
 //!
-//! - If another write or sync follows them, they [take effect at once](super::before_write), because
-//!   they must not see that write.
+//! - If another write or sync follows them, they [take effect at once](super::before_write),
+//!   because they must not see that write.
 //! - Otherwise they are answered while the output and the server's output budget have capacity, and
 //!   the [turn](super::turn) lasts. The rest is deferred to the connection's task. That takes no
 //!   input meanwhile, so no later write of the session can be applied first.

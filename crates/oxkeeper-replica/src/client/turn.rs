@@ -9,8 +9,9 @@
 //! connections under the write lock, so its turns are shorter. Each connection's task does the
 //! rest.
 //!
-//! While many connections have much to do, the driver first gives each a *brief* turn. That is enough
-//! for a ping or a few small requests. A connection with more work then queues for a full turn.
+//! While many connections have much to do, the driver first gives each a *brief* turn. That is
+//! enough for a ping or a few small requests. A connection with more work then queues for a full
+//! turn.
 
 use crate::flow::limits::FlowLimits;
 

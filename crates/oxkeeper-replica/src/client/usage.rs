@@ -1,4 +1,5 @@
-//! Counts the failed requests of a connection, and reports its traffic to [`crate::observe::usage`].
+//! Counts the failed requests of a connection, and reports its traffic to
+//! [`crate::observe::usage`].
 
 use oxkeeper_proto::{ErrorCode, OpCode};
 use oxkeeper_state::Outcome;

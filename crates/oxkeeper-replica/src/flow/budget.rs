@@ -2,8 +2,8 @@
 //!
 //! Back-pressure bounds each connection's output, but always allows one reply of up to 64 MiB, and
 //! a client may open many connections (CVE-2026-100302). So a large reply is built only with a
-//! [`ReplyReservation`], which lasts until the socket has taken the reply. A [`Claim`] says how much
-//! of the budget may be in use when it is granted, and what happens otherwise:
+//! [`ReplyReservation`], which lasts until the socket has taken the reply. A [`Claim`] says how
+//! much of the budget may be in use when it is granted, and what happens otherwise:
 //!
 //! | the read | is granted below | or else |
 //! |---|---|---|
@@ -29,8 +29,8 @@ use crate::Map;
 use crate::connection::Connection;
 use crate::sync::{AtomicUsize, Mutex};
 
-/// A connection's task needs no reservation for less output than this many bytes. Small replies thus
-/// never wait, and avoid the budget's counter, which all threads share.
+/// A connection's task needs no reservation for less output than this many bytes. Small replies
+/// thus never wait, and avoid the budget's counter, which all threads share.
 pub(crate) const LARGE_OUTPUT: usize = 64 << 10;
 
 /// Whether a reply of `bytes` has outgrown a reservation of `expected` bytes. A smaller difference
@@ -174,7 +174,8 @@ impl ReplyReservation {
         self.bytes
     }
 
-    /// Grows to at least `bytes`, if the rule of `claim` allows it. Returns whether it has that many.
+    /// Grows to at least `bytes`, if the rule of `claim` allows it. Returns whether it has that
+    /// many.
     #[must_use]
     pub fn try_grow(&mut self, budget: &Arc<OutputBudget>, bytes: usize, claim: Claim<'_>) -> bool {
         if self.bytes < bytes && budget.grant(self.bytes, bytes - self.bytes, claim) {

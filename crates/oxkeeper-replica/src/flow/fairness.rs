@@ -116,7 +116,8 @@ impl Fairness {
     }
 
     /// Returns why the next write or sync of a connection with `own` in flight must wait. Such a
-    /// connection always has a request in flight, whose reply wakes it. `all` returns the server's load.
+    /// connection always has a request in flight, whose reply wakes it. `all` returns the server's
+    /// load.
     pub fn pause(
         &self,
         share: usize,

@@ -82,7 +82,8 @@ pub struct FlowLimits {
     /// before a write are expected to return more, they must be pinned, or the write waits.
     pub output_bytes: usize,
     /// The replica builds this much output for a connection without a reservation. It answers
-    /// thousands of connections before their sockets take anything, so this is far below `output_bytes`.
+    /// thousands of connections before their sockets take anything, so this is far below
+    /// `output_bytes`.
     pub unreserved_bytes: usize,
     /// The slowest clients are closed before the unread notifications of all take this much memory.
     pub unread_bytes: usize,

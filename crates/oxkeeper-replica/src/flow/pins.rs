@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::budget::{Claim, OutputBudget, ReplyReservation};
 
-/// Maximum number of reads on a server that are pinned by plan. Each view makes every write a little
-/// more expensive, and building this many replies takes longer than a flush anyway.
+/// Maximum number of reads on a server that are pinned by plan. Each view makes every write a
+/// little more expensive, and building this many replies takes longer than a flush anyway.
 const MAX_PINS: usize = 16;
 
 /// Counts the pinned reads of a server, and the queued reads that will become such.
@@ -32,8 +32,8 @@ impl Pins {
         Pin { _counted: self.0.clone(), reservation: ReplyReservation::default() }
     }
 
-    /// Returns a pin for a read whose reply is expected to have `bytes`. The replies of all such pins
-    /// fit into half of the `budget`.
+    /// Returns a pin for a read whose reply is expected to have `bytes`. The replies of all such
+    /// pins fit into half of the `budget`.
     pub fn plan(&self, budget: &Arc<OutputBudget>, bytes: usize) -> Option<Pin> {
         if budget.limit() / 2 / MAX_PINS < bytes {
             return None;

@@ -30,7 +30,8 @@ const SECOND_NS: u64 = 1_000_000_000;
 pub enum Target {
     /// The clients with this address.
     Address(IpAddr),
-    /// The clients with this identity, in the form of [`crate::observe::identities::identity_names`].
+    /// The clients with this identity, in the form of
+    /// [`crate::observe::identities::identity_names`].
     Identity(String),
 }
 

@@ -30,7 +30,8 @@ pub enum Pressure {
     /// A queue may hold its limit.
     #[default]
     Normal,
-    /// More than five sixths of what the control group leaves is in use, so a queue may hold a quarter of its limit.
+    /// More than five sixths of what the control group leaves is in use, so a queue may hold a
+    /// quarter of its limit.
     Scarce,
 }
 

@@ -21,8 +21,8 @@ pub struct Write<'a> {
     /// The bytes of the request.
     pub len: usize,
     pub growth: &'a Growth,
-    /// The zxid at which the session began, if another member has created it since the memory became
-    /// low.
+    /// The zxid at which the session began, if another member has created it since the memory
+    /// became low.
     pub began_elsewhere: Option<Zxid>,
     /// The growth of this session since the memory became low.
     pub grown: i64,
@@ -70,8 +70,8 @@ impl Guarding {
         verdict
     }
 
-    /// Returns the resource that `host` lacks for another session, if any, while the server has this
-    /// many `sessions`. A local session takes no log space.
+    /// Returns the resource that `host` lacks for another session, if any, while the server has
+    /// this many `sessions`. A local session takes no log space.
     pub fn judge_session(
         &mut self,
         host: IpAddr,

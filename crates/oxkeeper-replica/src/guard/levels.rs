@@ -85,8 +85,8 @@ impl Guarding {
         std::mem::replace(&mut self.status.disk.own_level, level) != level
     }
 
-    /// Takes a measurement with `live` bytes. While a member synchronizes, its resident memory includes
-    /// a tree that it does not count, so it has an overhead only if it `is_serving`.
+    /// Takes a measurement with `live` bytes. While a member synchronizes, its resident memory
+    /// includes a tree that it does not count, so it has an overhead only if it `is_serving`.
     pub fn set_sample(&mut self, sample: MemorySample, live: i64, is_serving: bool, now_ms: u64) {
         self.allowances.forget_paid(now_ms);
         let measured = |it: MemorySample| (it, if is_serving { it.overhead(live) } else { 0 });

@@ -113,8 +113,8 @@ impl Voters {
         self.learners.retain(|member, _| self.memory.contains_key(member));
     }
 
-    /// The resources by which a server with the resources `own` judges writes. A standalone server has no
-    /// `ensemble`.
+    /// The resources by which a server with the resources `own` judges writes. A standalone server
+    /// has no `ensemble`.
     pub fn deciding(&self, own: Resources, ensemble: Option<&dyn Ensemble>) -> Resources {
         let leader = ensemble.filter(|it| it.leads());
         let others = self.memory.iter().map(|(member, (thresholds, _))| (*member, *thresholds));

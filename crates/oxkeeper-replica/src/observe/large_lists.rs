@@ -55,8 +55,8 @@ impl LargeLists {
         }
     }
 
-    /// Records the child lists of at least `min_bytes` that a request of `client` has read, and returns
-    /// their number. Call it only after a large reply.
+    /// Records the child lists of at least `min_bytes` that a request of `client` has read, and
+    /// returns their number. Call it only after a large reply.
     #[cold]
     pub(crate) fn note_read(
         &self,

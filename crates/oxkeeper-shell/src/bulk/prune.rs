@@ -171,8 +171,15 @@ async fn dry_run(run: &Run<'_>, mut selection: Selection<'_>, command: &str, tok
     let Selection { examined, unreadable, .. } = selection;
     let (all, data) = (count(examined, "znode"), size(bytes));
     run.row(
-        json!({"examined": examined, "selected": selected, "bytes": bytes, "unreadable": unreadable, "token": token}),
-        format!("This dry run selected {} of {all}, with {data} of data.{}", grouped(selected), skipped(unreadable)),
+        json!({
+            "examined": examined,
+            "selected": selected,
+            "bytes": bytes,
+            "unreadable": unreadable,
+            "token": token,
+        }),
+        format!("This dry run selected {} of {all}, with {data} of data.", grouped(selected))
+            + &skipped(unreadable),
     )?;
     if selected == 0 || run.show.is_json() {
         return Ok(());

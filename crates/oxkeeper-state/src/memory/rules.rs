@@ -100,8 +100,8 @@ pub fn takes_log_allowance(levels: &Levels, op: i32, growth: &Growth) -> bool {
     Level::Short <= levels.disk && !is_cleanup && !FREE.map(OpCode::code).contains(&op)
 }
 
-/// The growth above which a session is a culprit while `used` bytes are live. `is_late` says whether
-/// it began while the memory was short.
+/// The growth above which a session is a culprit while `used` bytes are live. `is_late` says
+/// whether it began while the memory was short.
 pub fn max_growth(levels: &Levels, used: i64, is_late: bool) -> i64 {
     let allowance = levels.thresholds.allowance();
     if is_late { allowance } else { levels.thresholds.share(used).max(allowance) }

@@ -56,7 +56,13 @@ fn other_programs_are_named_first_and_no_session_is_to_be_closed() {
     let mut servers = ensemble(3, &json!({})).servers;
     let writer = json!({"kind": "writer", "session": "0x1", "grown_bytes": 9, "is_refused": true});
     let memory = json!({"level": "short", "member": 2});
-    let guard = json!({"mode": "enforce", "memory": memory, "used_percent": 9, "machines_decide": true, "users": [writer]});
+    let guard = json!({
+        "mode": "enforce",
+        "memory": memory,
+        "used_percent": 9,
+        "machines_decide": true,
+        "users": [writer],
+    });
     servers[0].tracked.guard = serde_json::from_value(guard).unwrap();
     for (bytes, amount) in [(json!(null), "80%"), (json!({"other_programs": 600 << 20}), "600")] {
         let guard = json!({"mode": "enforce", "other_programs_percent": 80, "bytes": bytes});

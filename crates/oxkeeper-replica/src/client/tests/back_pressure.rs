@@ -79,8 +79,8 @@ impl Peer {
         self.wakes.0.swap(0, Ordering::Relaxed) > 0
     }
 
-    /// Takes the output once, and the further parts of its last frame. Returns the xid and length of
-    /// each frame.
+    /// Takes the output once, and the further parts of its last frame. Returns the xid and length
+    /// of each frame.
     pub fn receive(&self) -> Vec<(i32, usize)> {
         let take = || {
             let mut output = Vec::new();

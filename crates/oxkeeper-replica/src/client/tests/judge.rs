@@ -1,16 +1,18 @@
 //! Judges the memory for replies on generated pipelines, under a small budget.
 //!
-//! Each seed connects many clients that send reads of every kind between writes and syncs. Some read
-//! slowly, some vanish, and the server closes some. In half of the seeds, znodes grow meanwhile. A
-//! connection's task runs only when it is woken, so a lost wake-up looks like a deadlock. The rules:
+//! Each seed connects many clients that send reads of every kind between writes and syncs. Some
+//! read slowly, some vanish, and the server closes some. In half of the seeds, znodes grow
+//! meanwhile. A connection's task runs only when it is woken, so a lost wake-up looks like a
+//! deadlock. The rules:
 //!
 //! - The budget stays within its bound, and counts all large output.
 //! - A client that reads gets every reply, unless it is closed for an outgrown one.
 //! - Each reply shows the tree at its zxid, which lies between the session's adjacent writes.
 //! - A closed connection ends, and all accounts return to zero with the last one.
 //!
-//! The simulator has neither sockets that fill nor znodes of this size. `JUDGE_SEEDS=2000 cargo test
-//! -p oxkeeper-replica judge -- --nocapture` runs more seeds, and prints the totals.
+//! The simulator has neither sockets that fill nor znodes of this size.
+//! `JUDGE_SEEDS=2000 cargo test -p oxkeeper-replica judge -- --nocapture` runs more seeds, and
+//! prints the totals.
 
 mod workload;
 

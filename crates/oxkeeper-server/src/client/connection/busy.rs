@@ -1,8 +1,8 @@
 //! Makes a connection with much work queue for a [full turn](crate::client::full_turns).
 //!
 //! Thousands of connections may wait there, so each has written its output, and leaves most of its
-//! input in the socket. A few costly reads, such as a lock's list, have a queue of their own, and do
-//! not wait behind long pipelines.
+//! input in the socket. A few costly reads, such as a lock's list, have a queue of their own, and
+//! do not wait behind long pipelines.
 
 use std::future::poll_fn;
 use std::task::Poll;

@@ -11,7 +11,8 @@ const VALUES: usize = 6;
 const MAX_VALUE: usize = 200_000;
 /// The most reads in a multiRead.
 const MAX_PARTS: usize = 4;
-/// An upper bound of one reply. A long read of ClickHouse Keeper reserves 1 MiB, whatever it returns.
+/// An upper bound of one reply. A long read of ClickHouse Keeper reserves 1 MiB, whatever it
+/// returns.
 pub const LARGEST_REPLY: usize = 1 << 20;
 
 /// A SplitMix64 generator.
