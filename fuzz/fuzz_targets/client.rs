@@ -118,7 +118,7 @@ struct NoTask;
 
 impl Connection for NoTask {
     fn wake(&self) {}
-    fn write(&self, _: &Client) -> Written {
+    fn write(&self, _: &dyn oxkeeper_replica::ClientOutput) -> Written {
         Written::NotAll
     }
 }

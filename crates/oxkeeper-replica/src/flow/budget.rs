@@ -2,7 +2,7 @@
 //!
 //! Back-pressure bounds each connection's output, but always allows one reply of up to 64 MiB, and
 //! a client may open many connections (CVE-2026-100302). So a large reply is built only with a
-//! [`ReplyReservation`], which lasts until the socket has taken the reply. A [`Claim`] says how
+//! `ReplyReservation`, which lasts until the socket has taken the reply. A `Claim` says how
 //! much of the budget may be in use when it is granted, and what happens otherwise:
 //!
 //! | the read | is granted below | or else |
