@@ -1,7 +1,7 @@
 //! Answers a read that has a write or sync of its session in flight behind it.
 //!
 //! Such a read must not see that write, so it takes effect at once and cannot wait for memory. Its
-//! reply was [reserved](super::queue) before the write was submitted. Other sessions may have grown
+//! reply was [reserved](super::queue) before the write was submitted. Earlier writes may have grown
 //! the znodes since. A reply that has more than doubled has *outgrown* its reservation:
 //!
 //! - If one turn can build it, its [body is shared](crate::flow::reply_bodies) with equal replies.

@@ -12,9 +12,9 @@
 //! | is small, and will have a write or sync behind it | 1.5 times the limit | the write waits |
 //! | cannot wait, and has outgrown its reservation | twice the limit | its connection is closed |
 //!
-//! Only a read that has reserved nothing waits. Every reservation therefore ends without help from
-//! the budget: when a write commits, or when a socket takes output. The driver moves the output of
-//! stalled clients elsewhere, or closes them.
+//! A connection that waits holds reservations only for output that is already built. Every
+//! reservation therefore ends without help from the budget: when a write commits, or when a socket
+//! takes output. The driver moves the output of stalled clients elsewhere, or closes them.
 
 use std::fmt;
 use std::sync::Arc;
