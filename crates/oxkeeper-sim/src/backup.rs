@@ -15,9 +15,9 @@ use oxkeeper_storage::{Dir, MemDisk, read_snapshot};
 
 use crate::check::image::Image;
 use crate::check::tree;
-use crate::dice::Dice;
 use crate::faults::{Fault, ProcessFault, leader_of};
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::server::Mail;
 use crate::violation::{Rule, Violation};
 use crate::world::{Event, World};
@@ -47,14 +47,14 @@ pub enum BackupAction {
 
 impl BackupAction {
     /// Draws a backup. Servers with high ids are preferred, because observers have them.
-    pub fn draw_backup(dice: &mut Dice, plan: &Plan) -> BackupAction {
+    pub fn draw_backup(rng: &mut Rng, plan: &Plan) -> BackupAction {
         let servers = plan.servers() as u64;
-        BackupAction::Backup { server: dice.below(servers + 1).min(servers - 1) as usize }
+        BackupAction::Backup { server: rng.below(servers + 1).min(servers - 1) as usize }
     }
 
     /// Draws a restore.
-    pub fn draw_restore(dice: &mut Dice) -> BackupAction {
-        BackupAction::Restore { foreign: dice.one_in(3), overlapping: dice.pick(&[0, 0, 1, 2]) }
+    pub fn draw_restore(rng: &mut Rng) -> BackupAction {
+        BackupAction::Restore { foreign: rng.one_in(3), overlapping: rng.pick(&[0, 0, 1, 2]) }
     }
 
     /// The name in the summary.
@@ -125,7 +125,7 @@ impl World<'_> {
                 self.upload(leader, foreign);
                 for _ in 0..overlapping {
                     self.summary.count_event("overlapping restore");
-                    let delay = self.dice.pick(&[0, 300, 2_000, 10_000]);
+                    let delay = self.rng.pick(&[0, 300, 2_000, 10_000]);
                     self.after(delay, Event::Upload { server: leader });
                 }
             }
@@ -153,10 +153,10 @@ impl World<'_> {
         let (mut state, image) = if foreign || taken.is_empty() {
             let accepted = self.servers.iter().map(|server| server.trust.accepted).max();
             let epoch = accepted.unwrap_or(0).max(self.checks.committed.epoch());
-            let image = Image::foreign(epoch + self.dice.pick(&[1, 2, 7, 100]), &mut self.dice);
+            let image = Image::foreign(epoch + self.rng.pick(&[1, 2, 7, 100]), &mut self.rng);
             (image.to_state(), Rc::new(image))
         } else {
-            let backup = &taken[self.dice.below(taken.len() as u64) as usize];
+            let backup = &taken[self.rng.below(taken.len() as u64) as usize];
             let state = read(&backup.disk, &backup.name).expect("it was read when it was taken");
             (state, backup.image.clone())
         };
@@ -177,7 +177,7 @@ impl World<'_> {
         let me = &self.servers[server];
         let unchanged = me.process.as_ref().is_some_and(|it| it.shared.state_id() == asked_in);
         // The AdminServer discards a backup whose state was replaced.
-        if !unchanged || me.foreign || me.trust.harm.is_some() {
+        if !unchanged || me.foreign || me.trust.corruption.is_some() {
             return Ok(());
         }
         let disk = MemDisk::new("backup");
@@ -186,7 +186,7 @@ impl World<'_> {
         let wrong = |what| Rule::Backup.broken(format!("{name} of s{}: {what}", server + 1));
         let state = read(&disk, name).map_err(wrong)?;
         let zxid = state.last_zxid();
-        if self.dice.one_in(3) {
+        if self.rng.one_in(3) {
             // The server must be able to start on the directory that the backup has left.
             let fault = Fault::Process(ProcessFault::Crash { server, power: false });
             self.after(1_000, Event::Again { fault });

@@ -63,9 +63,9 @@ impl World<'_> {
         self.continue_closing()?;
         // Bystanders are left alone, because they show that nobody else suffers.
         let clients = self.plan.clients + self.plan.applications.len();
-        let client = &self.clients[self.dice.below(clients as u64) as usize];
+        let client = &self.clients[self.rng.below(clients as u64) as usize];
         let (session, node) = (client.session.id, client.node);
-        match self.dice.below(60 * self.plan.time_scale) {
+        match self.rng.below(60 * self.plan.time_scale) {
             _ if has_ended => {}
             0..3 if session != 0 && self.controls.closing.is_none() => {
                 self.controls.banned.insert(session);
@@ -73,8 +73,8 @@ impl World<'_> {
                 self.controls.closing = Some((Closing::new([session], false), answers));
             }
             3..5 => {
-                let requests = NonZeroU64::new(self.dice.pick(&[0, 2, 10, 40]));
-                let bytes = NonZeroU64::new(self.dice.pick(&[0, 0, 2000]));
+                let requests = NonZeroU64::new(self.rng.pick(&[0, 2, 10, 40]));
+                let bytes = NonZeroU64::new(self.rng.pick(&[0, 0, 2000]));
                 let target = Target::Address(address(node));
                 self.control_all(&Control::Limit(target, Rate { requests, bytes }));
             }

@@ -104,7 +104,7 @@ impl World<'_> {
             self.reset(link);
             self.give_up(link, 1);
         }
-        let initialize = !self.dice.one_in(3);
+        let initialize = !self.rng.one_in(3);
         let newest_epoch = self.servers.iter().map(|server| server.trust.accepted).max();
         for (server, lost) in disaster.lost.iter().copied().enumerate() {
             // A new leader would count the acknowledgements of the lost disks, and look recovered.
@@ -116,15 +116,15 @@ impl World<'_> {
                         && (!process.seen.serving || Some(zab.epoch()) < newest_epoch)
                 })
             });
-            let stops = lost || self.dice.one_in(2) || leads_without_quorum;
+            let stops = lost || self.rng.one_in(2) || leads_without_quorum;
             if stops && self.servers[server].is_up() {
                 self.crash(server, Death::Kill);
             }
             let pause = match lost {
-                true => self.dice.pick(&[0, 0, LONGEST_PAUSE / 8, LONGEST_PAUSE]),
-                false => self.dice.pick(&[0, LONGEST_PAUSE / 8, LONGEST_PAUSE]),
+                true => self.rng.pick(&[0, 0, LONGEST_PAUSE / 8, LONGEST_PAUSE]),
+                false => self.rng.pick(&[0, LONGEST_PAUSE / 8, LONGEST_PAUSE]),
             };
-            let down_until = (self.now + self.dice.below(pause)).min(self.plan.faults_end);
+            let down_until = (self.now + self.rng.below(pause)).min(self.plan.faults_end);
             let foreign = lost || self.stored_id(server) != Some(disaster.id);
             let me = &mut self.servers[server];
             (me.down_until, me.foreign) = (down_until, foreign);
@@ -141,7 +141,7 @@ impl World<'_> {
         // Clients that have seen nothing are accepted by an ensemble of the empty servers.
         self.forget_session(0);
         self.forget_session(1);
-        let delay = self.dice.between(10_000, LONGEST_PAUSE * 3 / 2);
+        let delay = self.rng.between(10_000, LONGEST_PAUSE * 3 / 2);
         self.after(delay.min(self.plan.faults_end - self.now), Event::Recover);
         self.plan.give_up += self.plan.service_within_us();
     }
@@ -171,7 +171,7 @@ impl World<'_> {
         {
             disaster.id = id;
             self.summary.count_event("former standalone server refused its new members");
-            let delay = self.dice.below(LONGEST_PAUSE / 2);
+            let delay = self.rng.below(LONGEST_PAUSE / 2);
             self.after(delay, Event::Recover);
         }
     }
@@ -183,19 +183,19 @@ impl World<'_> {
         let ensemble = self.plan.ensemble.clone();
         let id_of = |server: usize| server as ServerId + 1;
         let voters: Vec<_> = all.clone().filter(|at| ensemble.is_voter(id_of(*at))).collect();
-        if self.servers.iter().any(|server| server.trust.harm.is_some())
+        if self.servers.iter().any(|server| server.trust.corruption.is_some())
             || !voters.iter().all(|voter| self.is_remembered(*voter))
         {
             return None;
         }
         let behind = voters.iter().min_by_key(|voter| self.servers[**voter].durable);
-        let any = self.dice.pick(&voters);
-        let survivor = behind.copied().filter(|_| self.dice.one_in(2)).unwrap_or(any);
+        let any = self.rng.pick(&voters);
+        let survivor = behind.copied().filter(|_| self.rng.one_in(2)).unwrap_or(any);
         let id = self.stored_id(survivor)?;
         let mut lost = vec![false; self.servers.len()];
         for server in all.filter(|server| *server != survivor) {
             let unconfirmed = voters.contains(&server) && self.stored_id(server) != Some(id);
-            lost[server] = unconfirmed || !self.dice.one_in(4);
+            lost[server] = unconfirmed || !self.rng.one_in(4);
         }
         let me = &self.servers[survivor];
         let can_lead = ensemble.weights.get(&id_of(survivor)) != Some(&0)
@@ -217,7 +217,7 @@ impl World<'_> {
             survivor,
             survived: self.checks.deliveries.last_committed_in(survivor, me.durable),
             // Another timeline may be further ahead than the epochs that a recovery skips.
-            backup_epoch: self.dice.pick(&[0, 0, me.trust.accepted + 3 * RECOVERY_EPOCH_GAP]),
+            backup_epoch: self.rng.pick(&[0, 0, me.trust.accepted + 3 * RECOVERY_EPOCH_GAP]),
             requested: false,
             recovered: None,
             foreign_committed: Zxid::ZERO,

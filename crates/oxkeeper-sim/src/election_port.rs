@@ -66,7 +66,7 @@ impl World<'_> {
             && !self.runs_standalone(to);
         if !reachable {
             self.zab_input(from, Z::ElectionLink { peer: to as i64 + 1, up: false });
-            let delay = self.dice.between(50_000, 200_000);
+            let delay = self.rng.between(50_000, 200_000);
             self.elections.dialing.insert(pair(from, to), true);
             self.after(delay, Event::ElectionDial { from, to });
             return;

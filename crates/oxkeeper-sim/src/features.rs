@@ -7,8 +7,8 @@ use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_replica::{EnsembleRules, FlowLimits, KeeperSettings, NewSessions};
 use oxkeeper_zab::{Failover, ObserverRules};
 
-use crate::dice::Dice;
 use crate::plan::Wishes;
+use crate::rng::Rng;
 use crate::shape::Shape;
 
 /// Selects an RNG stream of its own, so that other draws do not change the features of a seed.
@@ -177,35 +177,33 @@ pub struct Features {
 impl Features {
     /// Draws the features of a seed and adds those that the caller asks for.
     pub fn of(seed: u64, wishes: &Wishes, shape: &Shape) -> Features {
-        let mut dice = Dice::new(seed ^ STREAM);
-        let local = dice.pick(&[NewSessions::Local, NewSessions::LocalAtFirst]);
-        let observer_delay_ms = dice.pick(&[0, 0, 50]);
-        let small_limit = if shape.large_values { 150_000 } else { dice.between(600, 1_500) };
+        let mut rng = Rng::new(seed ^ STREAM);
+        let local = rng.pick(&[NewSessions::Local, NewSessions::LocalAtFirst]);
+        let observer_delay_ms = rng.pick(&[0, 0, 50]);
+        let small_limit = if shape.large_values { 150_000 } else { rng.between(600, 1_500) };
         let mut used = BTreeSet::new();
-        let mut failover_dice = Dice::new(seed.rotate_left(17) ^ STREAM);
-        let mut keeper_dice = Dice::new(seed.rotate_left(45) ^ STREAM);
-        let mut grey_dice = Dice::new(seed.rotate_left(53) ^ STREAM);
+        let mut failover_rng = Rng::new(seed.rotate_left(17) ^ STREAM);
+        let mut keeper_rng = Rng::new(seed.rotate_left(45) ^ STREAM);
+        let mut grey_rng = Rng::new(seed.rotate_left(53) ^ STREAM);
         for (feature, _, percent) in Feature::ALL {
             // Few runs are standalone, and a standalone server restores in its own way.
             let favored = *feature == Feature::Restores && shape.is_standalone();
             // A stream of its own leaves the other draws of a seed as they are.
             let number = match feature {
                 Feature::Scaling => 0,
-                Feature::Guard => Dice::new(seed.rotate_left(21) ^ !STREAM).below(100),
-                Feature::Recipes => Dice::new(seed.rotate_left(9) ^ STREAM).below(100),
-                Feature::BackupFaults => Dice::new(seed.rotate_left(26) ^ !STREAM).below(100),
-                Feature::Controls => Dice::new(seed.rotate_left(37) ^ !STREAM).below(100),
-                Feature::SmallDisks => Dice::new(seed.rotate_left(39) ^ !STREAM).below(100),
-                Feature::Flow => Dice::new(seed ^ crate::flow::STREAM).below(100),
-                Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
-                Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),
-                Feature::Keeper | Feature::KeeperMixed | Feature::WideXids => {
-                    keeper_dice.below(100)
-                }
+                Feature::Guard => Rng::new(seed.rotate_left(21) ^ !STREAM).below(100),
+                Feature::Recipes => Rng::new(seed.rotate_left(9) ^ STREAM).below(100),
+                Feature::BackupFaults => Rng::new(seed.rotate_left(26) ^ !STREAM).below(100),
+                Feature::Controls => Rng::new(seed.rotate_left(37) ^ !STREAM).below(100),
+                Feature::SmallDisks => Rng::new(seed.rotate_left(39) ^ !STREAM).below(100),
+                Feature::Flow => Rng::new(seed ^ crate::flow::STREAM).below(100),
+                Feature::Uploads => Rng::new(!seed ^ STREAM).below(100),
+                Feature::ElectionHold | Feature::LeaderTimeout => failover_rng.below(100),
+                Feature::Keeper | Feature::KeeperMixed | Feature::WideXids => keeper_rng.below(100),
                 Feature::GreyFaults | Feature::LongInitLimit | Feature::ChangedTimeouts => {
-                    if wishes.no_grey_faults { 100 } else { grey_dice.below(100) }
+                    if wishes.no_grey_faults { 100 } else { grey_rng.below(100) }
                 }
-                _ => dice.below(100),
+                _ => rng.below(100),
             };
             let drawn = number < if favored { 80 } else { *percent };
             if (drawn || wishes.features.contains(feature)) && feature.is_possible(shape) {
@@ -213,7 +211,7 @@ impl Features {
             }
         }
         // Read-only mode accepts only local sessions.
-        if used.contains(&Feature::ReadOnly) && dice.one_in(2) {
+        if used.contains(&Feature::ReadOnly) && rng.one_in(2) {
             used.insert(Feature::LocalSessions);
         }
         if used.contains(&Feature::KeeperMixed) {
@@ -238,7 +236,7 @@ impl Features {
         } else if used.contains(&Feature::HugeMultis) {
             (limits.max_buffer, max_txn_bytes) = (4 << 20, 4 << 20);
         }
-        let mut bytes = |least, most| dice.between(least, most) as usize;
+        let mut bytes = |least, most| rng.between(least, most) as usize;
         let mut flow_limits = match used.contains(&Feature::BackPressure) {
             true => FlowLimits {
                 server_bytes: bytes(300, 5_000),
@@ -258,7 +256,7 @@ impl Features {
         }
         // Half of the runs answer even small reads in steps. A stream of its own leaves the other
         // draws of a seed as they are.
-        let mut turns = Dice::new(seed.rotate_left(32) ^ STREAM);
+        let mut turns = Rng::new(seed.rotate_left(32) ^ STREAM);
         if turns.one_in(2) {
             flow_limits.turn_work = turns.pick(&[1, 2, 4, 30, 200]);
         }
@@ -269,12 +267,12 @@ impl Features {
             limits,
             flow_limits,
             observer_delay_ms,
-            hold_ms: failover_dice.pick(&[100, 400, 2_000, 2_000]),
-            leader_timeout_ticks: failover_dice.between(1, 3),
+            hold_ms: failover_rng.pick(&[100, 400, 2_000, 2_000]),
+            leader_timeout_ticks: failover_rng.between(1, 3),
             has_default_leader_timeout: false,
-            without_failover: failover_dice.one_in(8).then(|| failover_dice.below(3) as usize),
+            without_failover: failover_rng.one_in(8).then(|| failover_rng.below(3) as usize),
             // Exactly one of the first two servers has them off, so that both kinds can lead.
-            without_extensions: keeper_dice.any() << 2 | keeper_dice.between(1, 2),
+            without_extensions: keeper_rng.any() << 2 | keeper_rng.between(1, 2),
         }
     }
 

@@ -6,7 +6,7 @@ use oxkeeper_replica::replica::slow_readers;
 use oxkeeper_replica::{Client, FlowLimits};
 use oxkeeper_state::serve::work;
 
-use crate::dice::Dice;
+use crate::rng::Rng;
 use crate::violation::{Rule, Violation};
 use crate::world::World;
 
@@ -15,10 +15,10 @@ pub const STREAM: u64 = 0x666c_6f77;
 
 /// Lowers the limits so that ordinary requests reach them.
 pub fn lower_limits(seed: u64, limits: &mut FlowLimits) {
-    let mut dice = Dice::new(!seed ^ STREAM);
-    limits.notification_part_bytes = dice.pick(&[33, 50, 100, 400]);
-    limits.fair_work = dice.pick(&[1, 2, 10]);
-    limits.unreserved_bytes = dice.pick(&[0, 150, 1_000]);
+    let mut rng = Rng::new(!seed ^ STREAM);
+    limits.notification_part_bytes = rng.pick(&[33, 50, 100, 400]);
+    limits.fair_work = rng.pick(&[1, 2, 10]);
+    limits.unreserved_bytes = rng.pick(&[0, 150, 1_000]);
 }
 
 impl World<'_> {

@@ -31,7 +31,7 @@ const PLENTY: MemorySample = MemorySample::with_limit(256 << 20);
 /// With this limit, a session's allowance is 4 KiB, so that some become culprits.
 const SMALL_LIMIT: i64 = 2 << 20;
 /// After this many µs without a shortage, a server has disconnected all clients that it refused.
-const CALM_US: u64 = 16_000_000;
+const PLENTY_US: u64 = 16_000_000;
 
 thread_local! {
     static REFUSALS: RefCell<Vec<Refusal>> = const { RefCell::new(Vec::new()) };
@@ -70,13 +70,13 @@ pub fn overhear(event: &tracing::Event<'_>) {
     }
 }
 
-/// The worst levels that any server has had so far, and the present calm.
+/// The worst levels that any server has had so far, and the present period without a shortage.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Shortages {
     memory: Level,
     disk: Level,
     /// No shortage begins before this time, in µs.
-    calm_until: u64,
+    plenty_until: u64,
     /// Whether every severe shortage has [`SMALL_LIMIT`]. The own limit is configured, so it does
     /// not fall a hundredfold while the memory is full.
     has_small_limit: bool,
@@ -184,7 +184,7 @@ impl World<'_> {
         REFUSALS.take();
         CLOSED.take();
         if self.plan.features.has(Feature::Guard) {
-            self.checks.clients.shortages.has_small_limit = self.dice.one_in(2);
+            self.checks.clients.shortages.has_small_limit = self.rng.one_in(2);
             self.after(2_000_000, Event::Shortage);
         }
     }
@@ -192,35 +192,35 @@ impl World<'_> {
     /// Ends the shortages. Until the faults end, it may also begin new ones.
     pub fn change_shortage(&mut self) {
         let left = self.plan.faults_end.saturating_sub(self.now);
-        let (is_disk, one_in) = (self.dice.one_in(3), self.dice.between(1, 4));
+        let (is_disk, one_in) = (self.rng.one_in(3), self.rng.between(1, 4));
         let seen = &mut self.checks.clients.shortages;
-        if seen.calm_until <= self.now
+        if seen.plenty_until <= self.now
             && Level::Short <= seen.memory.max(seen.disk)
-            && self.dice.one_in(8)
+            && self.rng.one_in(8)
         {
-            seen.calm_until = self.now + CALM_US;
+            seen.plenty_until = self.now + PLENTY_US;
         }
-        let may_begin = left > 0 && seen.calm_until <= self.now && self.checks.clients.setup_done;
+        let may_begin = left > 0 && seen.plenty_until <= self.now && self.checks.clients.setup_done;
         for server in 0..self.servers.len() {
             let (mut sample, mut disk) = (PLENTY, Level::Normal);
-            if self.dice.one_in(one_in) && may_begin {
+            if self.rng.one_in(one_in) && may_begin {
                 let seen = &mut self.checks.clients.shortages;
                 if is_disk {
-                    disk = self.dice.pick(&[Level::Low, Level::Short, Level::Short, Level::Full]);
+                    disk = self.rng.pick(&[Level::Low, Level::Short, Level::Short, Level::Full]);
                     seen.disk = seen.disk.max(disk);
                 } else {
                     // Overhead takes the whole budget except for `room` bytes.
-                    let room = self.dice.pick(&[-1, 500, 5_000, 50_000, 20 << 20]);
+                    let room = self.rng.pick(&[-1, 500, 5_000, 50_000, 20 << 20]);
                     if room < SMALL_LIMIT / 2 && seen.has_small_limit {
                         sample.limit = SMALL_LIMIT;
                     }
                     sample.resident = sample.limit;
                     sample.resident -= sample.overhead(0) - (sample.thresholds().full - room);
-                    if self.dice.one_in(3) {
+                    if self.rng.one_in(3) {
                         sample.machine_limit = std::mem::replace(&mut sample.limit, 1 << 40);
                         // The neighbors are in the same control group, or elsewhere on the machine.
                         let taken = sample.limit - sample.machine_limit;
-                        sample.taken_by_group = self.dice.pick(&[0, taken]);
+                        sample.taken_by_group = self.rng.pick(&[0, taken]);
                     }
                     seen.memory = Level::Full;
                 }
@@ -232,7 +232,7 @@ impl World<'_> {
             }
         }
         if left > 0 {
-            let delay = self.dice.between(100_000, 2_500_000) * self.plan.time_scale;
+            let delay = self.rng.between(100_000, 2_500_000) * self.plan.time_scale;
             self.after(delay.min(left), Event::Shortage);
         }
     }

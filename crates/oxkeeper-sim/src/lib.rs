@@ -1,7 +1,7 @@
 //! A whole ensemble in one thread from one seed: the production cores under a virtual clock, a virtual
 //! network and disks that lose power, watched by checkers.
 //!
-//! A run is a queue of events ordered by virtual time. Everything random comes from `dice::Dice`, so
+//! A run is a queue of events ordered by virtual time. Everything random comes from `rng::Rng`, so
 //! the same seed gives the same run. What a driver owes to the cores is done here as the server does
 //! it: outputs in order, one disk queue, packets of a link in order, stale events dropped.
 //!
@@ -30,7 +30,7 @@
 //! | `recipes` | applications that use locks, leader latches and queues |
 //! | `check`, `violation` | what must hold, by name |
 //! | `overheard` | servers that accuse each other |
-//! | `trace`, `tell`, `dice` | record, its words, and randomness |
+//! | `trace`, `narration`, `rng` | record, its words, and randomness |
 //! | `run`, `shrink` | one seed; a failing one made smaller |
 //!
 //! An *incarnation* is one run of a server's process, from its start to its end.
@@ -42,7 +42,6 @@ mod check;
 mod clients;
 mod clock;
 mod controls;
-mod dice;
 mod disaster;
 mod disk;
 mod election_port;
@@ -52,18 +51,19 @@ mod flow;
 mod grey;
 mod guard;
 mod members;
+mod narration;
 mod net;
 mod overheard;
 mod plan;
 mod quorum_port;
 mod recipes;
+mod rng;
 pub mod run;
 mod scaling;
 mod server;
 mod shape;
 pub mod shrink;
 mod store;
-mod tell;
 mod trace;
 mod uploads;
 mod violation;

@@ -8,9 +8,9 @@ use oxkeeper_proto::{ErrorCode, ServerId, Zxid};
 use oxkeeper_zab::{Membership, Voted};
 
 use crate::clients::ops::Op;
-use crate::dice::Dice;
 use crate::faults::leader_of;
 use crate::net::ConnId;
+use crate::rng::Rng;
 use crate::server::Server;
 use crate::world::World;
 
@@ -126,62 +126,62 @@ impl Change {
     }
 
     /// Draws one, for members as they are, of so many servers.
-    pub fn draw(dice: &mut Dice, now: &EnsembleConfig, servers: usize) -> Change {
-        let id = dice.between(1, servers as u64) as ServerId;
+    pub fn draw(rng: &mut Rng, now: &EnsembleConfig, servers: usize) -> Change {
+        let id = rng.between(1, servers as u64) as ServerId;
         let member = |id: &ServerId| now.servers.contains_key(id);
         let strangers: Vec<_> = (1..=servers as ServerId).filter(|id| !member(id)).collect();
         let members: Vec<_> = now.servers.keys().copied().collect();
-        let role = if dice.one_in(4) { Role::Observer } else { Role::Participant };
+        let role = if rng.one_in(4) { Role::Observer } else { Role::Participant };
         let mut change = Change {
             leaving: Vec::new(),
             joining: BTreeMap::new(),
-            complete: !dice.one_in(20),
+            complete: !rng.one_in(20),
             members: None,
-            version: match dice.below(8) {
+            version: match rng.below(8) {
                 0 => now.version - 1,
                 1..4 => now.version,
                 _ => -1,
             },
         };
-        match dice.below(12) {
+        match rng.below(12) {
             0..4 if !strangers.is_empty() => {
-                change.joining.insert(dice.pick(&strangers), role);
+                change.joining.insert(rng.pick(&strangers), role);
             }
-            4..7 => change.leaving.push(dice.pick(&members)),
+            4..7 => change.leaving.push(rng.pick(&members)),
             7 => {
-                change.leaving.push(dice.pick(&members));
+                change.leaving.push(rng.pick(&members));
                 change.joining.insert(id, Role::Participant);
             }
             8..10 => {
                 let other = if now.is_voter(id) { Role::Observer } else { Role::Participant };
                 change.joining.insert(id, other);
             }
-            _ => change.members = Some(anew(dice, servers)),
+            _ => change.members = Some(anew(rng, servers)),
         }
         change
     }
 }
 
 /// Any members, two voters at least, at times in groups and with weights.
-fn anew(dice: &mut Dice, servers: usize) -> EnsembleConfig {
+fn anew(rng: &mut Rng, servers: usize) -> EnsembleConfig {
     let mut config = EnsembleConfig::default();
     while config.voters().count() < 2 {
         config = EnsembleConfig::default();
         for id in 1..=servers as ServerId {
-            match dice.below(5) {
+            match rng.below(5) {
                 0 => {}
                 1 => add(&mut config, id, Role::Observer),
                 _ => add(&mut config, id, Role::Participant),
             }
         }
     }
-    if dice.one_in(4) {
+    if rng.one_in(4) {
         let voters: Vec<_> = config.voters().collect();
-        let groups = if voters.len() > 2 && dice.one_in(2) { voters.len().min(3) } else { 1 };
+        let groups = if voters.len() > 2 && rng.one_in(2) { voters.len().min(3) } else { 1 };
         for (nth, voter) in voters.iter().enumerate() {
             config.groups.entry((nth % groups) as i64 + 1).or_default().push(*voter);
             // Somebody must be fit to lead.
-            let weight = if nth == 0 { 1 } else { dice.pick(&[0, 1, 1, 1, 2]) };
+            let weight = if nth == 0 { 1 } else { rng.pick(&[0, 1, 1, 1, 2]) };
             config.weights.insert(*voter, weight);
         }
     }
@@ -296,13 +296,13 @@ impl World<'_> {
         // Then all settles, and who is left must do.
         let over = self.plan.faults_end < self.now + 1_000_000;
         let (servers, may) = (self.servers.len(), self.checks.clients.setup_done && !over);
-        let dice = &mut self.clients[client].dice;
-        let delay = dice.between(50_000, 400_000);
-        let ops = match dice.below(6) {
+        let rng = &mut self.clients[client].rng;
+        let delay = rng.between(50_000, 400_000);
+        let ops = match rng.below(6) {
             0..4 if may && self.plan.shape.growth.is_some() => {
                 vec![Change::grow(&now, servers).map_or(Op::Sync, Op::Reconfig)]
             }
-            0 | 1 if may => vec![Op::Reconfig(Change::draw(dice, &now, servers))],
+            0 | 1 if may => vec![Op::Reconfig(Change::draw(rng, &now, servers))],
             0..4 => vec![Op::Sync],
             _ => vec![Op::Ping],
         };

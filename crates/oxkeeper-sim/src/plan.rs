@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use crate::clients::workload::WorkPlan;
-use crate::dice::Dice;
 use crate::disk::DiskPlan;
 use crate::disk::heritage::Heritage;
 use crate::faults::{Strike, schedule};
@@ -13,6 +12,7 @@ use crate::features::{Feature, Features};
 use crate::grey;
 use crate::grey::plan::{BystanderPlan, TimeoutChange};
 use crate::recipes::plan::{ApplicationPlan, add_applications};
+use crate::rng::Rng;
 use crate::server::{MAX_TIMEOUT_MS, MIN_TIMEOUT_MS};
 use crate::shape::Shape;
 use crate::uploads;
@@ -181,17 +181,17 @@ impl Plan {
 
     /// The plan of a seed.
     pub fn of(seed: u64, wishes: &Wishes) -> Plan {
-        let mut dice = Dice::new(seed);
+        let mut rng = Rng::new(seed);
         let (shape, ensemble) = Shape::of(seed, wishes);
-        let faults_end = dice.between(8_000_000, 20_000_000);
+        let faults_end = rng.between(8_000_000, 20_000_000);
         let mut plan = Plan {
             ensemble,
             features: Features::of(seed, wishes, &shape),
             shape,
-            tick_ms: dice.pick(&[50, 100, 100, 200]),
-            commit_log_count: dice.pick(&[5, 20, 20, 60]),
-            snap_count: dice.pick(&[20, crate::store::TREE_SNAP_COUNT, 60, 300, 100_000]),
-            snapshot_size_factor: dice.pick(&[0.33, 1.0, 100.0]),
+            tick_ms: rng.pick(&[50, 100, 100, 200]),
+            commit_log_count: rng.pick(&[5, 20, 20, 60]),
+            snap_count: rng.pick(&[20, crate::store::TREE_SNAP_COUNT, 60, 300, 100_000]),
+            snapshot_size_factor: rng.pick(&[0.33, 1.0, 100.0]),
             disk: DiskPlan::of(seed),
             heritage: None,
             min_session_ms: MIN_TIMEOUT_MS,
@@ -202,7 +202,7 @@ impl Plan {
             time_scale: 1,
             pause_scale: 1,
             applications: Vec::new(),
-            clients: dice.between(2, 5) as usize,
+            clients: rng.between(2, 5) as usize,
             work: WorkPlan::of(seed),
             strikes: Vec::new(),
             faults_end,
@@ -223,11 +223,11 @@ impl Plan {
         if plan.shape.joiners.is_some() {
             // The operator. A disk that breaks its promises while others go is one fault too many.
             plan.clients += 1;
-            plan.disk.harm = false;
+            plan.disk.may_corrupt = false;
         }
         if plan.shape.growth.is_some() {
-            // New pods create their database, and the lost volumes are the only harm.
-            (plan.disk.autocreate, plan.disk.harm) = (true, false);
+            // New pods create their database, and the lost volumes are the only corruption.
+            (plan.disk.autocreate, plan.disk.may_corrupt) = (true, false);
         }
         plan.give_up = plan.work_end + plan.quiet_within_us();
         if plan.features.has(Feature::Recipes) {
@@ -235,7 +235,7 @@ impl Plan {
             plan.give_up += plan.max_session_ms as u64 * 1100;
         }
         plan.heritage = Heritage::of(seed, &plan).filter(|_| plan.shape.growth.is_none());
-        plan.strikes = schedule::draw(seed, &mut dice, &plan);
+        plan.strikes = schedule::draw(seed, &mut rng, &plan);
         if plan.features.has(Feature::BackupFaults) {
             uploads::faults::add_strikes(seed, &mut plan);
         }

@@ -11,7 +11,7 @@ use oxkeeper_state::{Options, StateLoader};
 use oxkeeper_zab::LinkId;
 
 use crate::check::leases::is_probe;
-use crate::net::{ConnId, Kind, Message, TELL};
+use crate::net::{ConnId, Kind, Message, PROGRESS_INTERVAL};
 use crate::server::Mail;
 use crate::violation::{Rule, Violation};
 use crate::world::{Due, World};
@@ -159,7 +159,7 @@ impl World<'_> {
                 port.leader = Some(conn);
             }
         } else if self.now < begun + if blocked { self.plan.init_limit_us() } else { REFUSED_FOR } {
-            let delay = self.dice.between(5_000, 100_000);
+            let delay = self.rng.between(5_000, 100_000);
             self.after_for(server, delay, Due::Dial { role, target, begun });
         } else {
             self.mail(server, Mail::Port { role, event: PortEvent::LeaderClosed });
@@ -213,7 +213,7 @@ impl World<'_> {
             }
             let revalidates = is_revalidation(&event);
             self.mail(node, Mail::Port { role, event });
-            if revalidates && self.dice.one_in(20) {
+            if revalidates && self.rng.one_in(20) {
                 self.end_handshakes(node);
             }
         }
@@ -256,13 +256,13 @@ struct Stream {
     decoder: BodyDecoder,
     loader: Box<StateLoader>,
     body_ended: bool,
-    told_at: u64,
+    reported_at: u64,
 }
 
 impl Stream {
-    fn new(told_at: u64) -> Stream {
+    fn new(reported_at: u64) -> Stream {
         let loader = Box::new(StateLoader::new(7, Options::default()));
-        Stream { decoder: BodyDecoder::new(MAX_LEN), loader, body_ended: false, told_at }
+        Stream { decoder: BodyDecoder::new(MAX_LEN), loader, body_ended: false, reported_at }
     }
 }
 
@@ -283,8 +283,8 @@ impl Reader {
         loop {
             if let Some(stream) = &mut self.stream {
                 if !read_stream(&mut self.buf, stream)? {
-                    if stream.told_at + TELL <= now {
-                        stream.told_at = now;
+                    if stream.reported_at + PROGRESS_INTERVAL <= now {
+                        stream.reported_at = now;
                         events.push(PortEvent::SnapshotProgress);
                     }
                     return Ok(());

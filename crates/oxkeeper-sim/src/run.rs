@@ -198,7 +198,7 @@ impl std::fmt::Display for Summary {
         )?;
         writeln!(
             f,
-            "longest in a calm, in ticks: without leader {}, without service of a server {}",
+            "longest without a fault, in ticks: without leader {}, without service of a server {}",
             self.longest_without_leader, self.longest_without_service
         )?;
         writeln!(f, "armed during the faults: {}", self.armed)?;

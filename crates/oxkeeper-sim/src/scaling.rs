@@ -14,11 +14,11 @@ use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_replica::lineage::has_client_znodes;
 use oxkeeper_zab::Input as Z;
 
-use crate::dice::Dice;
 use crate::features::Feature;
 use crate::members::MemberFiles;
 use crate::net::Kind;
 use crate::plan::Wishes;
+use crate::rng::Rng;
 use crate::server::Death;
 use crate::violation::{Rule, Violation};
 use crate::world::{Event, World};
@@ -45,10 +45,10 @@ impl Growth {
     /// The growth of a seed, if it has one.
     pub fn of(seed: u64, wishes: &Wishes) -> Option<Growth> {
         use Growth::{OneToThree, StandaloneInPods, StandaloneOnHosts, ThreeToFive};
-        let mut dice = Dice::new(seed ^ STREAM);
-        let grows = dice.one_in(10) || wishes.features.contains(&Feature::Scaling);
+        let mut rng = Rng::new(seed ^ STREAM);
+        let grows = rng.one_in(10) || wishes.features.contains(&Feature::Scaling);
         (grows && wishes.servers.is_none() && !wishes.changes)
-            .then(|| dice.pick(&[StandaloneInPods, StandaloneOnHosts, OneToThree, ThreeToFive]))
+            .then(|| rng.pick(&[StandaloneInPods, StandaloneOnHosts, OneToThree, ThreeToFive]))
     }
 
     /// Whether the first server begins as a standalone server.
@@ -131,7 +131,7 @@ impl World<'_> {
             self.grow_standalone()?;
         } else if self.disaster.is_some() {
             self.recover_once_refused();
-        } else if self.now < self.plan.faults_end && self.dice.one_in(4 * self.plan.time_scale) {
+        } else if self.now < self.plan.faults_end && self.rng.one_in(4 * self.plan.time_scale) {
             self.lose_volumes();
         }
         for server in 0..self.servers.len() {
@@ -148,12 +148,12 @@ impl World<'_> {
             process.seen.serving && has_client_znodes(&process.shared.state.read())
         });
         let is_late = self.plan.faults_end / 2 < self.now;
-        if !is_ready || !(is_late || self.dice.one_in(6)) {
+        if !is_ready || !(is_late || self.rng.one_in(6)) {
             return Ok(());
         }
         self.scaling.has_new_members = true;
         let on_hosts = self.plan.shape.growth == Some(Growth::StandaloneOnHosts);
-        if !on_hosts && !is_late && self.dice.one_in(2) {
+        if !on_hosts && !is_late && self.rng.one_in(2) {
             return Ok(());
         }
         self.summary.count_event("standalone server scaled to three");
@@ -176,7 +176,7 @@ impl World<'_> {
             let me = &self.servers[at];
             members.is_voter(at as ServerId + 1)
                 && me.files.version() == members.version
-                && me.trust.harm.is_none()
+                && me.trust.corruption.is_none()
                 && me.durable > Zxid::ZERO
                 && self.is_remembered(at)
                 && self.stored_id(at) == id
@@ -186,7 +186,7 @@ impl World<'_> {
         }
         self.scaling.id = id;
         // The first pods are a quorum of the first member list.
-        let from = if self.dice.one_in(2) { 0 } else { self.dice.below(count as u64) as usize };
+        let from = if self.rng.one_in(2) { 0 } else { self.rng.below(count as u64) as usize };
         let lost: Vec<_> = (from..from + count / 2).map(|at| at % count).collect();
         for &server in &lost {
             if self.servers[server].is_up() {
@@ -200,8 +200,8 @@ impl World<'_> {
             true => "quorum of the first members emptied after growth",
             false => "other minority emptied after growth",
         });
-        if self.dice.one_in(2) {
-            let until = (self.now + self.dice.below(5_000_000)).min(self.plan.faults_end);
+        if self.rng.one_in(2) {
+            let until = (self.now + self.rng.below(5_000_000)).min(self.plan.faults_end);
             let other = &mut self.servers[(from + count / 2) % count];
             other.frozen_until = other.frozen_until.max(until);
         }

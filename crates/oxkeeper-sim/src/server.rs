@@ -18,15 +18,15 @@ use crate::check::leases::ProcessLease;
 use crate::clients::ops::OPERATOR;
 use crate::clients::port::Accepted;
 use crate::clock::Clock;
-use crate::dice::Dice;
 use crate::disk::apache::Attic;
 use crate::disk::deleted::CHECK_INTERVAL;
-use crate::disk::{Aims, DiskPlan, FuseDisk, Phase, Trust};
+use crate::disk::{Aims, CrashingDisk, DiskPlan, Phase, Trust};
 use crate::members::MemberFiles;
 use crate::net::ConnId;
 use crate::overheard;
 use crate::plan::SYNC_LIMIT;
 use crate::quorum_port::{Listener, QuorumPort};
+use crate::rng::Rng;
 use crate::store::Queue;
 use crate::violation::{Rule, Violation};
 use crate::world::{Due, Event, World};
@@ -112,7 +112,7 @@ impl Process {
 #[derive(Debug)]
 pub struct Server {
     /// Its disk.
-    pub disk: FuseDisk,
+    pub disk: CrashingDisk,
     /// Counts processes.
     pub incarnation: u64,
     /// `None`: down.
@@ -151,7 +151,7 @@ impl Server {
     /// A server that never ran.
     pub fn new(index: usize, drift: i64, plan: &DiskPlan, aims: Aims) -> Server {
         Server {
-            disk: FuseDisk::new(plan.disk(&format!("s{}", index + 1)), aims),
+            disk: CrashingDisk::new(plan.disk(&format!("s{}", index + 1)), aims),
             incarnation: 0,
             process: None,
             durable: Zxid::ZERO,
@@ -177,8 +177,11 @@ impl Server {
     }
 
     /// All that its disk has told durable, also if that was not true.
-    pub fn told(&self) -> Zxid {
-        self.trust.harm.as_ref().map_or(self.durable, |harm| harm.told.max(self.durable))
+    pub fn reported_durable(&self) -> Zxid {
+        self.trust
+            .corruption
+            .as_ref()
+            .map_or(self.durable, |corruption| corruption.reported.max(self.durable))
     }
 
     /// Does this very process run?
@@ -207,7 +210,7 @@ impl World<'_> {
         }
         self.classify_at_start(server);
         let retired = self.servers[server].incarnation > 0 && self.is_outsider(server);
-        if retired && self.now < self.plan.faults_end && self.dice.one_in(2) {
+        if retired && self.now < self.plan.faults_end && self.rng.one_in(2) {
             // Nobody needs it for now.
             self.after(2_000_000, Event::Restart { server });
             return Ok(());
@@ -223,14 +226,14 @@ impl World<'_> {
             me.disk.mem.put_initialize();
         }
         me.disk.enter(Phase::Start);
-        if self.now < self.plan.faults_end && self.dice.one_in(8) {
-            let nth = self.dice.between(1, 12);
-            self.servers[server].disk.set_fuse(nth);
+        if self.now < self.plan.faults_end && self.rng.one_in(8) {
+            let nth = self.rng.between(1, 12);
+            self.servers[server].disk.set_crash_point(nth);
         }
         self.vary_space(server);
         let loaded = self.load(server);
         if let Ok(loaded) = &loaded
-            && !self.servers[server].disk.is_blown()
+            && !self.servers[server].disk.has_lost_power()
         {
             if self.is_mixture(server, loaded) {
                 overheard::take();
@@ -271,7 +274,7 @@ impl World<'_> {
         let disk = self.servers[server].disk.clone();
         let members = self.members_at_start(server);
         let last = loaded.history.last_zxid;
-        let mut dice = Dice::new(self.dice.any());
+        let mut rng = Rng::new(self.rng.any());
         let shape = &self.plan.shape;
         let settings = NodeSettings {
             store: self.store_settings(),
@@ -293,7 +296,7 @@ impl World<'_> {
             zab: (!self.runs_standalone(server)).then(|| self.zab_config(server, members)),
             guard: Default::default(),
             watch_seed: 11,
-            random: Box::new(move || dice.any()),
+            random: Box::new(move || rng.any()),
         };
         let Started { shared, node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
@@ -324,7 +327,7 @@ impl World<'_> {
             seen: Seen { state: ServerState::Looking, serving: false },
         });
         self.after_for(server, 1_000_000, Due::ReapIdle);
-        let delay = self.dice.between(10_000, 3_000_000);
+        let delay = self.rng.between(10_000, 3_000_000);
         self.after_for(server, delay, Due::Purge);
         if self.small_disks().is_some() {
             self.after_for(server, 1_000, Due::PollSpace);
@@ -400,7 +403,7 @@ impl World<'_> {
             return;
         };
         self.power_off(server, death == Death::Power);
-        let silent = death != Death::Stop && self.now < self.plan.faults_end && self.dice.one_in(3);
+        let silent = death != Death::Stop && self.now < self.plan.faults_end && self.rng.one_in(3);
         for id in conns {
             let Some(conn) = self.conns.get_mut(&id) else { continue };
             let end = usize::from(conn.nodes[1] == server);
@@ -419,7 +422,7 @@ impl World<'_> {
         let power = self.loses_power(server, power);
         let disk = &mut self.servers[server].disk;
         if power {
-            disk.mem.crash(|n| self.dice.below(n));
+            disk.mem.crash(|n| self.rng.below(n));
         } else {
             disk.mem.kill();
         }
@@ -429,7 +432,7 @@ impl World<'_> {
         if power {
             self.after_power_loss(server);
         }
-        let delay = self.dice.between(20_000, 1_500_000);
+        let delay = self.rng.between(20_000, 1_500_000);
         self.after(delay, Event::Restart { server });
     }
 
@@ -450,7 +453,7 @@ impl World<'_> {
 
     /// Gives a server something for its mailbox.
     pub fn mail(&mut self, server: usize, mail: Mail) {
-        let delay = self.dice.below(200);
+        let delay = self.rng.below(200);
         if let Some(process) = &mut self.servers[server].process {
             process.mailbox.push(mail);
             self.wake_within(server, delay);
@@ -483,7 +486,7 @@ impl World<'_> {
     pub fn wake(&mut self, server: usize) -> Result<(), Violation> {
         let paused_until = self.servers[server].paused_until;
         let clocks = self.clocks(server);
-        let (now, step) = (self.now, self.dice.between(100, 2000));
+        let (now, step) = (self.now, self.rng.between(100, 2000));
         let Some(process) = &mut self.servers[server].process else { return Ok(()) };
         if process.wake_at.is_none_or(|at| now < at) {
             // An earlier one was scheduled meanwhile and has run.
@@ -498,7 +501,7 @@ impl World<'_> {
         let mailbox = std::mem::take(&mut process.mailbox);
         self.follow_mail(server, node.replica().zab(), &mailbox);
         for mail in mailbox {
-            self.tell(|world| world.tell_mail(server, &mail));
+            self.narrate(|world| world.describe_mail(server, &mail));
             self.backups.follow_request(server, node.replica().restored(), &mail);
             self.follow_control(server, &mail);
             node.handle(clocks, mail);
@@ -540,7 +543,7 @@ struct Surroundings<'w, 't> {
 impl oxkeeper_node::Driver for Surroundings<'_, '_> {
     fn performing(&mut self, output: &Output) {
         let (world, server) = (&mut *self.world, self.server);
-        world.tell(|world| world.tell_output(server, output));
+        world.narrate(|world| world.describe_output(server, output));
         if matches!(output, Output::Port(PortRequest::StopListening)) {
             world.streams_go_on(server);
             world.checks.leader_roles.end_role(server);
@@ -631,7 +634,7 @@ impl oxkeeper_node::Driver for Surroundings<'_, '_> {
 
     fn read_log(&mut self, read: LogRead) {
         let server = self.server;
-        let delay = self.world.dice.between(200, 20_000);
+        let delay = self.world.rng.between(200, 20_000);
         self.world.after_for(server, delay, Due::LogRead { read });
     }
 

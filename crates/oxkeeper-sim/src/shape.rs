@@ -6,8 +6,8 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_zab::Limits;
 
-use crate::dice::Dice;
 use crate::plan::Wishes;
+use crate::rng::Rng;
 use crate::scaling::Growth;
 
 /// Own stream of numbers: what is drawn elsewhere does not change a run's ensemble.
@@ -162,30 +162,30 @@ impl Shape {
 
     /// That of a seed, as far as it is not wished for.
     pub fn of(seed: u64, wishes: &Wishes) -> (Shape, EnsembleConfig) {
-        let mut dice = Dice::new(seed ^ STREAM);
+        let mut rng = Rng::new(seed ^ STREAM);
         let growth = Growth::of(seed, wishes);
         let cast = match wishes.servers {
             Some(1) => STANDALONE,
             Some(voters) => majority("as many voters as requested", voters, 0),
             None if growth == Some(Growth::OneToThree) => ONE,
             None if growth.is_some() => THREE,
-            None => dice.pick(&CASTS),
+            None => rng.pick(&CASTS),
         };
-        let large_values = dice.one_in(10);
+        let large_values = rng.one_in(10);
         let mut limits = Limits::default();
         let mut outbox = 512 << 20;
-        if !large_values && dice.one_in(4) {
-            limits.queued_bytes = dice.between(6_000, 60_000) as usize;
+        if !large_values && rng.one_in(4) {
+            limits.queued_bytes = rng.between(6_000, 60_000) as usize;
         }
         // A queue that a DIFF does not fit in would keep its learner out for ever. (The server's holds more
         // than the log is read for a learner, and more than memory keeps.) Streams make room for themselves.
-        let narrow = dice.one_in(6);
+        let narrow = rng.one_in(6);
         if narrow {
-            outbox = dice.between(40_000, 80_000) as usize * if large_values { 20 } else { 1 };
+            outbox = rng.between(40_000, 80_000) as usize * if large_values { 20 } else { 1 };
         }
         limits.cached_bytes = outbox / 16;
-        if dice.one_in(12) {
-            limits.last_counter = dice.between(20, 400) as u32;
+        if rng.one_in(12) {
+            limits.last_counter = rng.between(20, 400) as u32;
         }
         let joiners = match growth {
             Some(growth) => (!growth.begins_standalone()).then_some(2),
@@ -194,21 +194,21 @@ impl Shape {
         let servers = cast.servers() + joiners.unwrap_or(0);
         let shape = Shape {
             cast,
-            leader_serves: !dice.one_in(8),
-            force_snapshot_sync: dice.one_in(12) || narrow || large_values && dice.one_in(2),
-            fast_election: !dice.one_in(5),
+            leader_serves: !rng.one_in(8),
+            force_snapshot_sync: rng.one_in(12) || narrow || large_values && rng.one_in(2),
+            fast_election: !rng.one_in(5),
             limits,
-            last_zxid: dice
+            last_zxid: rng
                 .one_in(if cast == STANDALONE { 2 } else { 12 })
-                .then(|| last_zxid(&mut dice))
+                .then(|| last_zxid(&mut rng))
                 .filter(|_| growth.is_none()),
-            window: dice.pick(&[16 << 10, 64 << 10, 256 << 10, 4 << 20]),
+            window: rng.pick(&[16 << 10, 64 << 10, 256 << 10, 4 << 20]),
             outbox,
             large_values,
             old_voices: old_voices(seed, cast.servers()),
             joiners,
             growth,
-            drifts: (0..servers).map(|_| drift(&mut dice)).collect(),
+            drifts: (0..servers).map(|_| drift(&mut rng)).collect(),
         };
         (shape, cast.ensemble())
     }
@@ -217,26 +217,26 @@ impl Shape {
 /// In some runs the members change; drawn apart, so that the others are what they are without.
 fn joiners(seed: u64, cast: Cast, wishes: &Wishes) -> Option<usize> {
     const STREAM: u64 = 0x6d65_6d62_6572_7321;
-    let mut dice = Dice::new(seed ^ STREAM);
-    let changes = wishes.changes || wishes.servers.is_none() && dice.one_in(4);
-    (changes && cast != STANDALONE).then(|| dice.pick(&[0, 1, 1, 2]))
+    let mut rng = Rng::new(seed ^ STREAM);
+    let changes = wishes.changes || wishes.servers.is_none() && rng.one_in(4);
+    (changes && cast != STANDALONE).then(|| rng.pick(&[0, 1, 1, 2]))
 }
 
 /// In some runs some servers, in others all; drawn apart, so that the rest of the run is what it is without.
 fn old_voices(seed: u64, servers: usize) -> BTreeSet<usize> {
     const STREAM: u64 = 0x6f6c_645f_766f_6963;
-    let mut dice = Dice::new(seed ^ STREAM);
-    let one_in = dice.pick(&[u64::MAX, u64::MAX, u64::MAX, 2, 1]);
-    (0..servers).filter(|_| dice.one_in(one_in)).collect()
+    let mut rng = Rng::new(seed ^ STREAM);
+    let one_in = rng.pick(&[u64::MAX, u64::MAX, u64::MAX, 2, 1]);
+    (0..servers).filter(|_| rng.one_in(one_in)).collect()
 }
 
 /// Close to where the counter of an epoch ends.
-fn last_zxid(dice: &mut Dice) -> Zxid {
-    let epoch = dice.pick(&[0, 1, 5, 0x7fff]);
-    Zxid::new(epoch, Zxid::COUNTER_END - dice.between(1, 500) as u32)
+fn last_zxid(rng: &mut Rng) -> Zxid {
+    let epoch = rng.pick(&[0, 1, 5, 0x7fff]);
+    Zxid::new(epoch, Zxid::COUNTER_END - rng.between(1, 500) as u32)
 }
 
-fn drift(dice: &mut Dice) -> i64 {
-    let most = if dice.one_in(20) { 100_000 } else { 20_000 };
-    dice.between(0, 2 * most) as i64 - most as i64
+fn drift(rng: &mut Rng) -> i64 {
+    let most = if rng.one_in(20) { 100_000 } else { 20_000 };
+    rng.between(0, 2 * most) as i64 - most as i64
 }

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use crate::plan::{Plan, Wishes};
 use crate::run::{Failure, run_seed};
 
-/// The smallest failing run that leaving out faults has led to. `tell` hears of every success.
-pub fn shrink(failure: &Failure, tell: &mut dyn FnMut(String)) -> Failure {
+/// The smallest failing run that leaving out faults has led to. `report` gets a line for every success.
+pub fn shrink(failure: &Failure, report: &mut dyn FnMut(String)) -> Failure {
     let all = Plan::of(failure.seed, &failure.wishes).strikes.len();
     let mut smallest = copy(failure);
     let mut chunk = all.div_ceil(2).max(1);
@@ -21,7 +21,7 @@ pub fn shrink(failure: &Failure, tell: &mut dyn FnMut(String)) -> Failure {
         match smaller {
             Some(smaller) => {
                 smallest = smaller;
-                tell(format!("fails without {} of {all} faults", smallest.wishes.without.len()));
+                report(format!("fails without {} of {all} faults", smallest.wishes.without.len()));
             }
             None if chunk == 1 => return smallest,
             None => chunk = chunk.div_ceil(2),

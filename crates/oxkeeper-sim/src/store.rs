@@ -24,7 +24,7 @@ use oxkeeper_zab::{LogRead, Membership};
 use crate::backup::BackupProgress;
 use crate::disk::apache::Attic;
 use crate::disk::trust::UnderWay;
-use crate::disk::{FuseDisk, Phase};
+use crate::disk::{CrashingDisk, Phase};
 use crate::features::Feature;
 use crate::server::{Death, Mail, Server};
 use crate::violation::Violation;
@@ -36,7 +36,7 @@ pub const TREE_SNAP_COUNT: i64 = 21;
 /// Work of the log thread.
 #[derive(Debug)]
 enum Job {
-    Op(Op<FuseDisk>),
+    Op(Op<CrashingDisk>),
     /// The files that name the members.
     Members(Membership),
 }
@@ -52,22 +52,22 @@ struct Finishing {
 /// The store, and what waits for it.
 #[derive(Debug)]
 pub struct Queue {
-    store: Store<FuseDisk>,
-    mark: WatermarkSync<FuseDisk>,
-    epochs: EpochPreparer<FuseDisk>,
+    store: Store<CrashingDisk>,
+    mark: WatermarkSync<CrashingDisk>,
+    epochs: EpochPreparer<CrashingDisk>,
     waiting: VecDeque<Job>,
     /// Being carried out.
-    busy: Vec<Op<FuseDisk>>,
+    busy: Vec<Op<CrashingDisk>>,
     /// The operation that has changed the files, but whose time has not passed yet.
     finishing: Option<Finishing>,
     /// Since when what is being carried out was, in ms of the monotonic clock.
     busy_since: u64,
     /// A periodic snapshot being written while transactions go on.
-    snapshot: Option<SnapshotJob<FuseDisk>>,
+    snapshot: Option<SnapshotJob<CrashingDisk>>,
     /// A job that prepares space for the log in parallel with the queue.
-    preallocation: Option<Preallocation<FuseDisk>>,
+    preallocation: Option<Preallocation<CrashingDisk>>,
     /// A purge that removes files in parallel with the queue.
-    purge: Option<PurgeJob<FuseDisk>>,
+    purge: Option<PurgeJob<CrashingDisk>>,
     /// The level of disk space that the store has reported last.
     level: Level,
     /// Backups that an operator has asked for.
@@ -80,7 +80,7 @@ pub struct Queue {
 
 impl Queue {
     /// Nothing to do.
-    pub fn new(store: Store<FuseDisk>) -> Result<Queue, StorageError> {
+    pub fn new(store: Store<CrashingDisk>) -> Result<Queue, StorageError> {
         let mark = store.watermark_sync()?;
         Ok(Queue {
             epochs: EpochPreparer::new(store.disk()),
@@ -119,7 +119,7 @@ impl Queue {
 }
 
 /// What the storage is about to do.
-fn phase(op: &Op<FuseDisk>) -> Phase {
+fn phase(op: &Op<CrashingDisk>) -> Phase {
     match op {
         Op::Request(DiskRequest::Append(_)) => Phase::Append,
         Op::Request(DiskRequest::Truncate(_) | DiskRequest::TruncateLog(_)) => Phase::Cut,
@@ -131,7 +131,7 @@ fn phase(op: &Op<FuseDisk>) -> Phase {
     }
 }
 
-fn is_append(op: &Op<FuseDisk>) -> bool {
+fn is_append(op: &Op<CrashingDisk>) -> bool {
     matches!(op, Op::Request(DiskRequest::Append(_)))
 }
 
@@ -185,7 +185,7 @@ impl World<'_> {
     }
 
     /// Queues work.
-    pub fn queue_disk(&mut self, server: usize, ops: impl IntoIterator<Item = Op<FuseDisk>>) {
+    pub fn queue_disk(&mut self, server: usize, ops: impl IntoIterator<Item = Op<CrashingDisk>>) {
         if let Some(queue) = self.queue(server) {
             queue.waiting.extend(ops.into_iter().map(Job::Op));
         }
@@ -202,7 +202,7 @@ impl World<'_> {
 
     fn start_disk(&mut self, server: usize) {
         let (slow, now) = (self.servers[server].disk_slow, self.clocks(server).mono_ms);
-        let most = self.dice.between(1, 40) as usize;
+        let most = self.rng.between(1, 40) as usize;
         let Server { process, files, .. } = &mut self.servers[server];
         let Some(queue) = process.as_mut().map(|process| &mut process.queue) else { return };
         if !queue.busy.is_empty() || queue.finishing.is_some() {
@@ -225,7 +225,7 @@ impl World<'_> {
         {
             queue.busy.push(next);
         }
-        let delay = self.dice.between(100, 1_500) * slow;
+        let delay = self.rng.between(100, 1_500) * slow;
         self.after_for(server, delay, Due::Disk);
     }
 
@@ -318,7 +318,7 @@ impl World<'_> {
             Ok(None) => Ok(()),
             Ok(job) => {
                 queue.preallocation = job;
-                let delay = self.dice.below(20_000) * self.servers[server].disk_slow;
+                let delay = self.rng.below(20_000) * self.servers[server].disk_slow;
                 self.after_for(server, delay, Due::Preallocate);
                 Ok(())
             }
@@ -342,7 +342,7 @@ impl World<'_> {
         Ok(())
     }
 
-    fn check_op(&mut self, server: usize, op: &Op<FuseDisk>) -> Result<(), Violation> {
+    fn check_op(&mut self, server: usize, op: &Op<CrashingDisk>) -> Result<(), Violation> {
         match op {
             Op::Request(DiskRequest::SaveCurrentEpoch(epoch)) => {
                 self.check_current_epoch(server, *epoch)
@@ -360,7 +360,7 @@ impl World<'_> {
         during: &str,
     ) -> Result<bool, Violation> {
         match result {
-            _ if self.servers[server].disk.is_blown() => {
+            _ if self.servers[server].disk.has_lost_power() => {
                 self.note(|| format!("s{} loses power in the {during}", server + 1));
                 self.crash(server, Death::Power);
                 Ok(false)
@@ -369,17 +369,21 @@ impl World<'_> {
             Err(error) => {
                 self.note(|| format!("s{} ends: {during}: {error}", server + 1));
                 self.excuses(server, &error)?;
-                let power = self.dice.one_in(2);
+                let power = self.rng.one_in(2);
                 self.crash(server, if power { Death::Power } else { Death::Kill });
                 Ok(false)
             }
         }
     }
 
-    fn carry_out(&mut self, server: usize, mut ops: Vec<Op<FuseDisk>>) -> Result<(), StorageError> {
+    fn carry_out(
+        &mut self,
+        server: usize,
+        mut ops: Vec<Op<CrashingDisk>>,
+    ) -> Result<(), StorageError> {
         if let [Op::Request(DiskRequest::Truncate(zxid) | DiskRequest::TruncateLog(zxid))] =
             &mut ops[..]
-            && self.dice.one_in(3)
+            && self.rng.one_in(3)
         {
             // No snapshot is this old, so the store refuses the truncation.
             *zxid = Zxid(i64::MIN);
@@ -405,7 +409,7 @@ impl World<'_> {
     }
 
     /// What a start may find if the process ends in the middle of it.
-    fn changes_history(&mut self, server: usize, op: &Op<FuseDisk>) {
+    fn changes_history(&mut self, server: usize, op: &Op<CrashingDisk>) {
         let durable = self.servers[server].durable;
         self.servers[server].trust.under_way = match op {
             Op::Request(DiskRequest::Truncate(zxid) | DiskRequest::TruncateLog(zxid)) => {
@@ -417,7 +421,7 @@ impl World<'_> {
                 let shared = self.shared(server);
                 let zxid = shared.map_or(Zxid::ZERO, |shared| shared.state.read().last_zxid());
                 // Apache ZooKeeper would keep the files of another ensemble only by mistake.
-                if self.servers[server].trust.harm.is_some() {
+                if self.servers[server].trust.corruption.is_some() {
                     // Damaged files must not come back after the disk counts as whole again.
                     self.servers[server].attic = Attic::default();
                 } else if self.plan.disk.apache && self.disaster.is_none() {
@@ -433,13 +437,15 @@ impl World<'_> {
     /// That was carried out. What a leader cuts off is nobody's loss.
     fn has_changed_history(&mut self, server: usize) {
         let trust = &mut self.servers[server].trust;
-        if let (Some(UnderWay::Down(zxid)), Some(harm)) = (trust.under_way, &mut trust.harm) {
-            harm.told = harm.told.min(zxid);
+        if let (Some(UnderWay::Down(zxid)), Some(corruption)) =
+            (trust.under_way, &mut trust.corruption)
+        {
+            corruption.reported = corruption.reported.min(zxid);
         }
         trust.under_way = None;
     }
 
-    fn done(&mut self, server: usize, done: Done<FuseDisk>) {
+    fn done(&mut self, server: usize, done: Done<CrashingDisk>) {
         match done {
             Done::Input(Input::DiskLevel(level)) => {
                 if let Some(queue) = self.queue(server) {
@@ -489,7 +495,7 @@ impl World<'_> {
 
     /// Draws whether a snapshot or SNAP stream is fuzzy, as those of Apache ZooKeeper are.
     pub fn imitates_fuzzy(&mut self) -> bool {
-        self.plan.features.allow_fuzzy_snapshots() && !self.dice.one_in(3)
+        self.plan.features.allow_fuzzy_snapshots() && !self.rng.one_in(3)
     }
 
     /// What an answer says about the disk.
@@ -527,8 +533,8 @@ impl World<'_> {
     /// A leader has told what the history is: what was lost beyond that is nobody's loss.
     fn forget_loss(&mut self, server: usize) {
         let durable = self.servers[server].durable;
-        if let Some(harm) = &mut self.servers[server].trust.harm {
-            harm.told = durable;
+        if let Some(corruption) = &mut self.servers[server].trust.corruption {
+            corruption.reported = durable;
         }
     }
 
@@ -542,14 +548,14 @@ impl World<'_> {
             return Ok(());
         }
         self.servers[server].disk.enter(Phase::Snapshot);
-        let size = StepSize { nodes: self.dice.between(1, 24) as u32, bytes: 4096, chunk: 1 };
+        let size = StepSize { nodes: self.rng.between(1, 24) as u32, bytes: 4096, chunk: 1 };
         let Some(queue) = self.queue(server) else { return Ok(()) };
         let Some(mut job) = queue.snapshot.take() else { return Ok(()) };
         let history = job.history();
         match job.step(size) {
             Ok(SnapshotStep::More) => {
                 queue.snapshot = Some(job);
-                let delay = self.dice.between(100, 8_000);
+                let delay = self.rng.between(100, 8_000);
                 self.after_for(server, delay, Due::SnapshotStep);
             }
             Ok(SnapshotStep::Complete(complete)) => {
@@ -609,7 +615,7 @@ impl World<'_> {
         if self.hangs(server, Due::Purge) {
             return Ok(());
         }
-        let max_files = self.dice.between(1, 3) as usize;
+        let max_files = self.rng.between(1, 3) as usize;
         self.servers[server].disk.enter(Phase::Purge);
         let Some(queue) = self.queue(server) else { return Ok(()) };
         let mut job = queue.purge.take().unwrap_or_else(|| queue.store.purger().job(3));
@@ -618,8 +624,8 @@ impl World<'_> {
             Ok(PurgeStep::More) => {
                 queue.purge = Some(job);
                 // Some pauses are long enough for an election and a synchronization.
-                let longest = if self.dice.one_in(4) { 1_000_000 } else { 5_000 };
-                let delay = self.dice.between(100, longest);
+                let longest = if self.rng.one_in(4) { 1_000_000 } else { 5_000 };
+                let delay = self.rng.between(100, longest);
                 self.after_for(server, delay, Due::Purge);
                 return self.survives(server, result, "purge").map(|_| ());
             }
@@ -631,7 +637,7 @@ impl World<'_> {
             }
             Err(error) => result = Err(error),
         }
-        let delay = self.dice.between(100_000, 3_000_000);
+        let delay = self.rng.between(100_000, 3_000_000);
         self.after_for(server, delay, Due::Purge);
         self.survives(server, result, "purge").map(|_| ())
     }

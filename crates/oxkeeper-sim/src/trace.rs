@@ -4,29 +4,29 @@ use std::collections::VecDeque;
 
 use oxkeeper_proto::Zxid;
 
-use crate::tell::{self, Line};
+use crate::narration::{self, Line};
 
 /// Lines kept.
 const LINES: usize = 150;
 
 /// Lines of one moment that differ in nothing but the zxid.
 #[derive(Debug)]
-struct Told {
+struct Entry {
     at_us: u64,
     what: String,
     zxids: Option<(Zxid, Zxid)>,
     count: u32,
 }
 
-impl std::fmt::Display for Told {
+impl std::fmt::Display for Entry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:>10.3} ms  {}", self.at_us as f64 / 1000.0, self.what)?;
         match self.zxids {
             None if self.count > 1 => write!(f, " ({})", self.count),
             None => Ok(()),
-            Some((first, last)) if first == last => write!(f, " {}", tell::zxid(first)),
+            Some((first, last)) if first == last => write!(f, " {}", narration::zxid(first)),
             Some((first, last)) => {
-                let (first, last) = (tell::zxid(first), tell::zxid(last));
+                let (first, last) = (narration::zxid(first), narration::zxid(last));
                 write!(f, " {first} .. {last} ({})", self.count)
             }
         }
@@ -41,7 +41,7 @@ pub struct Trace {
     pub recording: bool,
     /// Print all of them?
     echo: bool,
-    lines: VecDeque<Told>,
+    lines: VecDeque<Entry>,
 }
 
 impl Trace {
@@ -60,18 +60,19 @@ impl Trace {
     /// Adds a line, if lines are wanted.
     pub fn line(&mut self, at_us: u64, text: impl FnOnce() -> String) {
         if self.recording {
-            self.tell(at_us, Line { what: text(), zxid: None });
+            self.narrate(at_us, Line { what: text(), zxid: None });
         }
     }
 
     /// Adds a line of a conversation, if lines are wanted.
-    pub fn tell(&mut self, at_us: u64, line: Line) {
+    pub fn narrate(&mut self, at_us: u64, line: Line) {
         if !self.recording {
             return;
         }
         // Packets to several learners alternate: each learner's go on in one line.
-        let mut recent = self.lines.iter_mut().rev().take_while(|told| told.at_us == at_us).take(8);
-        if let Some(same) = recent.find(|told| told.what == line.what) {
+        let mut recent =
+            self.lines.iter_mut().rev().take_while(|entry| entry.at_us == at_us).take(8);
+        if let Some(same) = recent.find(|entry| entry.what == line.what) {
             same.count += 1;
             if let (Some((_, last)), Some(zxid)) = (&mut same.zxids, line.zxid) {
                 *last = zxid;
@@ -85,7 +86,7 @@ impl Trace {
             println!("{oldest}");
         }
         let zxids = line.zxid.map(|zxid| (zxid, zxid));
-        self.lines.push_back(Told { at_us, what: line.what, zxids, count: 1 });
+        self.lines.push_back(Entry { at_us, what: line.what, zxids, count: 1 });
     }
 
     /// Hash of all events: equal runs have equal hashes.
@@ -95,6 +96,6 @@ impl Trace {
 
     /// The last lines.
     pub fn lines(&self) -> impl Iterator<Item = String> {
-        self.lines.iter().map(Told::to_string)
+        self.lines.iter().map(Entry::to_string)
     }
 }

@@ -28,9 +28,9 @@ use self::clone::ClonedServer;
 use self::faulty_store::{Condition, Limits, Request, SlowStore};
 use self::member::Member;
 use crate::check::uploaded::Observations;
-use crate::dice::Dice;
 use crate::features::Feature;
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::violation::Violation;
 use crate::world::{Event, World};
 
@@ -100,7 +100,7 @@ pub struct Uploads {
     pub(crate) may_shorten: bool,
     /// The requests that are on their way or not answered yet.
     requests: BTreeMap<u64, (Actor, Request)>,
-    dice: Dice,
+    rng: Rng,
     store: SlowStore,
     condition: Condition,
     pub settings: Settings,
@@ -126,19 +126,19 @@ impl fmt::Debug for Uploads {
 impl Uploads {
     /// The backup of the run `seed`, before anything is uploaded.
     pub fn new(seed: u64, plan: &Plan) -> Uploads {
-        let mut dice = Dice::new(seed ^ STREAM);
+        let mut rng = Rng::new(seed ^ STREAM);
         let mut settings = Settings {
-            snapshot_log_bytes: dice.pick(&[2_000, 1 << 30]),
-            object_bytes: dice.pick(&[1_000, 20_000, 1 << 20]),
-            index_entries: dice.pick(&[2, 3, 8]),
+            snapshot_log_bytes: rng.pick(&[2_000, 1 << 30]),
+            object_bytes: rng.pick(&[1_000, 20_000, 1 << 20]),
+            index_entries: rng.pick(&[2, 3, 8]),
             ..Settings::new(
                 String::new(),
                 0,
-                dice.pick(&[150, 400]) * plan.time_scale,
-                dice.pick(&[1_500, 5_000]) * plan.time_scale,
+                rng.pick(&[150, 400]) * plan.time_scale,
+                rng.pick(&[1_500, 5_000]) * plan.time_scale,
             )
         };
-        if plan.features.has(Feature::BackupFaults) && !dice.one_in(3) {
+        if plan.features.has(Feature::BackupFaults) && !rng.one_in(3) {
             // Fewer rounds keep most of these runs cheap.
             settings.interval_ms = 600 * plan.time_scale;
         }
@@ -147,7 +147,7 @@ impl Uploads {
             // A store that stays slow would need hours for thousands of small parts.
             settings.object_bytes *= 100;
         }
-        let retention_ms = dice.pick(&[1, 2_000, 5_000, 8_000]) * plan.time_scale;
+        let retention_ms = rng.pick(&[1, 2_000, 5_000, 8_000]) * plan.time_scale;
         settings.policy.retention_ms = Some(retention_ms);
         Uploads {
             objects: MemoryStore::default(),
@@ -165,15 +165,15 @@ impl Uploads {
             store: SlowStore::default(),
             condition: Condition::Healthy,
             settings,
-            hold_limit: dice.pick(&[0, 50_000, u64::MAX]),
+            hold_limit: rng.pick(&[0, 50_000, u64::MAX]),
             members: (0..plan.servers()).map(|_| None).collect(),
             operator: None,
             ages: Ages::default(),
             must_free: None,
             has_synchronized_clocks: faults::has_synchronized_clocks(seed, plan),
-            is_reliable: plan.features.has(Feature::BackupFaults) && dice.one_in(2),
+            is_reliable: plan.features.has(Feature::BackupFaults) && rng.one_in(2),
             sent: 0,
-            dice,
+            rng,
         }
     }
 
@@ -253,8 +253,8 @@ impl World<'_> {
         match event {
             UploadEvent::Weather => {
                 if self.now < self.plan.faults_end {
-                    uploads.condition = Condition::draw(&mut uploads.dice);
-                    let lasts = uploads.dice.between(200_000, 3_000_000);
+                    uploads.condition = Condition::draw(&mut uploads.rng);
+                    let lasts = uploads.rng.between(200_000, 3_000_000);
                     let lasts = lasts.min(self.plan.faults_end - self.now);
                     self.after(lasts, Event::Backup(UploadEvent::Weather));
                 } else {
@@ -310,7 +310,7 @@ impl World<'_> {
         }
         for mut request in uploads.store.take_requests() {
             let (arrives, answered) =
-                request.plan(uploads.condition, uploads.limits, &mut uploads.dice);
+                request.plan(uploads.condition, uploads.limits, &mut uploads.rng);
             uploads.sent += 1;
             uploads.requests.insert(uploads.sent, (actor, request));
             self.after(arrives, Event::Backup(UploadEvent::Arrives(uploads.sent)));

@@ -12,18 +12,18 @@ use crate::clients::SimClient;
 use crate::clients::aimed::Aimed;
 use crate::clients::port::Woken;
 use crate::controls::Controls;
-use crate::dice::Dice;
 use crate::disaster::Disaster;
 use crate::disk::Aims;
 use crate::election_port::ElectionPort;
 use crate::faults::{Ailment, Fault, FaultState};
 use crate::features::Feature;
+use crate::narration::Line;
 use crate::net::{Conn, ConnId, Cut, Network};
 use crate::plan::{Plan, Wishes};
+use crate::rng::Rng;
 use crate::run::Summary;
 use crate::scaling::Scaling;
 use crate::server::{Death, Server};
-use crate::tell::Line;
 use crate::trace::Trace;
 use crate::uploads::{UploadEvent, Uploads};
 use crate::violation::{Rule, Violation};
@@ -98,7 +98,8 @@ pub enum Event {
     },
     /// TCP has sent all packets again that a loss has dropped.
     LossEnds,
-    Calm,
+    /// The checks sample the cluster.
+    Sample,
     SlowDiskEnds {
         server: usize,
     },
@@ -184,7 +185,7 @@ pub struct World<'t> {
     pub now: u64,
     agenda: Agenda,
     /// Randomness.
-    pub dice: Dice,
+    pub rng: Rng,
     /// Record.
     pub trace: &'t mut Trace,
     /// Settings.
@@ -236,7 +237,7 @@ impl<'t> World<'t> {
             now: 0,
             agenda: Agenda::default(),
             // Another stream than the plan's.
-            dice: Dice::new(!seed),
+            rng: Rng::new(!seed),
             trace,
             servers: (0..servers)
                 .map(|index| Server::new(index, plan.shape.drifts[index], &plan.disk, aims.clone()))
@@ -286,10 +287,10 @@ impl<'t> World<'t> {
     }
 
     /// Adds lines of a conversation to the record.
-    pub fn tell(&mut self, lines: impl FnOnce(&Self) -> Vec<Line>) {
+    pub fn narrate(&mut self, lines: impl FnOnce(&Self) -> Vec<Line>) {
         if self.trace.recording {
             for line in lines(self) {
-                self.trace.tell(self.now, line);
+                self.trace.narrate(self.now, line);
             }
         }
     }
@@ -302,14 +303,14 @@ impl<'t> World<'t> {
         self.note(|| format!("{kind}, tickTime {tick_ms}, with {features:?}"));
         self.inherit()?;
         for server in 0..self.servers.len() {
-            let mut delay = self.dice.below(200_000);
+            let mut delay = self.rng.below(200_000);
             if self.is_outsider(server) {
-                delay = self.dice.between(500_000, 6_000_000);
+                delay = self.rng.between(500_000, 6_000_000);
             }
             self.after(delay, Event::Restart { server });
         }
         for client in 0..self.clients.len() {
-            let delay = self.dice.between(300_000, 900_000);
+            let delay = self.rng.between(300_000, 900_000);
             self.after(delay, Event::Client { client });
         }
         for number in 0..self.plan.strikes.len() {
@@ -322,7 +323,7 @@ impl<'t> World<'t> {
             self.after(0, Event::Scale);
         }
         self.after(self.plan.faults_end, Event::FaultsEnd);
-        self.after(0, Event::Calm);
+        self.after(0, Event::Sample);
         self.start_shortages();
         self.start_uploads();
         let mut next_quiet_check = self.plan.work_end;
@@ -404,7 +405,7 @@ impl<'t> World<'t> {
                 self.net.lines.set_far(from, to, 0);
                 self.net.lines.set_rate(from, to, 0);
             }
-            Event::Calm => return self.check_calm(),
+            Event::Sample => return self.check_calm(),
             Event::SlowDiskEnds { server } => self.servers[server].disk_slow = 1,
             Event::SlowFsyncsEnd { server } => self.servers[server].slow_fsync_us = 0,
             Event::DiskHeals { server, from } => self.disk_heals(server, from),

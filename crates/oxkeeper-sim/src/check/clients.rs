@@ -602,7 +602,7 @@ impl ClientChecks {
             op => is_ephemeral(op),
         };
         if any && let Some(record) = self.model.sessions.get_mut(&header.client_id) {
-            // More than are its own do no harm: the model asks the nodes.
+            // More than are its own do no corruption: the model asks the nodes.
             record.ephemerals.extend(changes.iter().map(|change| change.path.clone()));
         }
         changes

@@ -13,7 +13,7 @@ use oxkeeper_state::owner::OwnerKind;
 use oxkeeper_state::tree::{ScanStep, Size, SizeScan};
 use oxkeeper_state::{NodeId, State, Tree};
 
-use crate::dice::Dice;
+use crate::rng::Rng;
 use crate::run::Summary;
 use crate::violation::{Rule, Violation};
 use crate::world::World;
@@ -21,7 +21,7 @@ use crate::world::World;
 /// The diagnostic commands that are running in one process.
 #[derive(Debug)]
 pub struct Diagnostics {
-    dice: Dice,
+    rng: Rng,
     scan: Option<Scan>,
     /// A sampling, and the server's own counts of requests when it began.
     sampling: Option<(Sampling, Requests)>,
@@ -88,13 +88,13 @@ fn recount_ephemerals(state: &State) -> Result<(), String> {
 impl Diagnostics {
     /// Creates the diagnostics of a process, with nothing running.
     pub fn new(seed: u64) -> Diagnostics {
-        Diagnostics { dice: Dice::new(seed), scan: None, sampling: None }
+        Diagnostics { rng: Rng::new(seed), scan: None, sampling: None }
     }
 
     fn begin_scan(&mut self, state: &State, state_id: StateId) -> Option<Scan> {
         let (tree, mut top) = (&state.tree, Tree::ROOT);
-        while tree.child_count(top) > 0 && self.dice.one_in(2) {
-            let nth = self.dice.below(tree.child_count(top).into());
+        while tree.child_count(top) > 0 && self.rng.one_in(2) {
+            let nth = self.rng.below(tree.child_count(top).into());
             top = tree.children(top).nth(nth as usize)?.0;
         }
         let children = tree.children(top).map(|(id, name)| (name.to_owned(), size_of(tree, id)));
@@ -110,13 +110,13 @@ impl Diagnostics {
     fn step_scan(&mut self, shared: &Shared, summary: &mut Summary) -> Result<(), String> {
         let state = shared.state.read();
         let Some(mut running) = self.scan.take() else {
-            if shared.service() != Service::None && self.dice.one_in(50) {
+            if shared.service() != Service::None && self.rng.one_in(50) {
                 recount_ephemerals(&state)?;
                 self.scan = self.begin_scan(&state, shared.state_id());
             }
             return Ok(());
         };
-        match running.scan.step(&state, self.dice.below(4) as usize) {
+        match running.scan.step(&state, self.rng.below(4) as usize) {
             ScanStep::Continues => self.scan = Some(running),
             ScanStep::Lost if running.state_id == shared.state_id() => {
                 return Err("subtree_sizes has lost a tree that was not replaced".to_owned());
@@ -149,7 +149,7 @@ impl Diagnostics {
         now_ms: u64,
         summary: &mut Summary,
     ) -> Result<(), String> {
-        if !self.dice.one_in(30) {
+        if !self.rng.one_in(30) {
             self.sampling.iter().for_each(|(sampling, _)| sampling.collect(now_ms));
             return Ok(());
         }

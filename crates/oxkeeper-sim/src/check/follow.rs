@@ -14,9 +14,9 @@ use oxkeeper_zab::{Proposal, Zab};
 use crate::check::leases::is_probe;
 use crate::check::output::{frames, op_of};
 use crate::check::tree;
+use crate::narration;
 use crate::net::ConnId;
 use crate::server::{Mail, Seen};
-use crate::tell;
 use crate::violation::{Rule, Violation};
 use crate::world::World;
 
@@ -229,7 +229,7 @@ impl World<'_> {
         let (zxid, bytes) = (proposal.zxid, proposal.queued_bytes());
         self.checks.leader_roles.proposes(server, zxid, now.mono_ms, bytes, closes);
         self.note(|| {
-            let (zxid, session) = (tell::zxid(proposal.zxid), header.client_id);
+            let (zxid, session) = (narration::zxid(proposal.zxid), header.client_id);
             let (xid, kind) = (header.cxid, OpCode::from_code(header.kind));
             format!("s{} proposes {zxid}: {kind:?} of {session:#x}, xid {xid}", server + 1)
         });

@@ -77,7 +77,7 @@ impl World<'_> {
             &self.servers[server];
         *disk_slow == 1
             && *hangs_until <= self.now
-            && trust.harm.is_none()
+            && trust.corruption.is_none()
             && (*paused_until).max(*frozen_until) <= self.now
     }
 
@@ -101,7 +101,7 @@ impl World<'_> {
 
     /// Somebody must lead soon in a calm, and all who are there must serve.
     pub fn check_calm(&mut self) -> Result<(), Violation> {
-        self.after(LOOK, Event::Calm);
+        self.after(LOOK, Event::Sample);
         let now = self.now;
         self.faults.served.resize(self.servers.len(), now);
         let calm = self.is_calm();

@@ -9,7 +9,7 @@ use oxkeeper_state::{Options, State, StateLoader};
 
 use crate::check::model::{Model, Node, Owner, SessionRecord, open_acl};
 use crate::clients::ops::BEN;
-use crate::dice::Dice;
+use crate::rng::Rng;
 use crate::server::MAX_TIMEOUT_MS;
 
 /// All znodes and sessions at one zxid.
@@ -34,18 +34,18 @@ impl Image {
 
     /// A tree of another ensemble that has reached `epoch`. It has some of the znodes that the
     /// clients use, a protected znode, and a session with ephemerals.
-    pub fn foreign(epoch: Epoch, dice: &mut Dice) -> Image {
+    pub fn foreign(epoch: Epoch, rng: &mut Rng) -> Image {
         let mut model = Model::default();
-        let mut zxid = Zxid::new(epoch, dice.between(1, 100_000) as u32).0;
+        let mut zxid = Zxid::new(epoch, rng.between(1, 100_000) as u32).0;
         let session = 0x7f << 56 | zxid;
         model.sessions.insert(session, SessionRecord::new(MAX_TIMEOUT_MS / 4, zxid));
         let protected: Rc<[Acl]> = Rc::from([Acl::new(31, "digest", BEN.1)]);
         let fixed = ["/r0", "/r1", "/t", "/t/a", "/p", "/p/0", "/seq", "/log"].map(str::to_owned);
-        let numbered = (0..dice.below(40)).map(|nth| format!("/seq/other-{nth}"));
+        let numbered = (0..rng.below(40)).map(|nth| format!("/seq/other-{nth}"));
         for path in fixed.into_iter().chain(numbered) {
             zxid += 1;
             let acl = if path == "/p/0" { protected.clone() } else { open_acl() };
-            let ephemeral = path.starts_with("/seq/") && dice.one_in(2);
+            let ephemeral = path.starts_with("/seq/") && rng.one_in(2);
             let owner = if ephemeral { Owner::Session(session) } else { Owner::Nobody };
             let node = Node::new(Some(b"foreign"), acl, owner, zxid, 1);
             model.create(zxid, &path, node, &mut Vec::new());

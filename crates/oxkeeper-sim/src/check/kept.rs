@@ -16,7 +16,7 @@ impl World<'_> {
     pub fn check_kept(&mut self) -> Result<(), Violation> {
         let committed = self.checks.committed;
         let mut own = self.servers.iter().filter(|server| !server.foreign);
-        if !self.awaits_recovery() && !own.any(|server| committed <= server.told()) {
+        if !self.awaits_recovery() && !own.any(|server| committed <= server.reported_durable()) {
             return Err(Rule::Kept.broken(format!("no disk has {committed}, which was committed")));
         }
         let Some(disaster) = &self.disaster else { return Ok(()) };

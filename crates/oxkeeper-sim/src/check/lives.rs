@@ -32,7 +32,7 @@ struct Life {
     /// The previous value of `known_ms`.
     known_before_ms: u64,
     /// As `known_ms`, but 0 if the leader has only inherited the session.
-    told_ms: u64,
+    heard_ms: u64,
     /// It may have been told as late as this.
     perhaps_ms: u64,
     /// Apache ZooKeeper would not have started the timeout of this inherited session earlier.
@@ -135,7 +135,7 @@ impl Lives {
             let in_steps = timeout_ms == 0;
             let mut life = Life::new(now_ms, timeout_ms);
             life.allow(self.renegotiated.get(&session));
-            lives.insert(session, Life { closing: in_steps, in_steps, told_ms: 0, ..life });
+            lives.insert(session, Life { closing: in_steps, in_steps, heard_ms: 0, ..life });
             self.ending.extend(in_steps.then_some(session));
         }
         self.leaders.insert(server, lives);
@@ -226,7 +226,7 @@ impl Lives {
             let Some(earlier) = earlier.get(session) else { continue };
             // A later heartbeat does not revive a session whose expiry was only waiting its turn.
             let known_ms = if earlier.overdue { 0 } else { convert(earlier.known_ms) };
-            life.known_ms = life.known_ms.min(known_ms).max(life.told_ms);
+            life.known_ms = life.known_ms.min(known_ms).max(life.heard_ms);
             // The former leader may have extended the timeout up to its return.
             life.locked_out_ms = life.locked_out_ms.max(now_ms).max(convert(earlier.perhaps_ms));
             life.inherited_ms = life.inherited_ms.min(convert(earlier.inherited_ms));
@@ -295,7 +295,7 @@ impl Lives {
                     life.known_before_ms = life.known_ms;
                 }
                 life.known_ms = life.known_ms.max(now_ms);
-                life.told_ms = life.known_ms;
+                life.heard_ms = life.known_ms;
             }
         }
     }
@@ -572,7 +572,7 @@ impl Life {
         let timeout_ms = timeout_ms.max(0) as u64;
         Life {
             known_ms: now_ms,
-            told_ms: now_ms,
+            heard_ms: now_ms,
             known_before_ms: now_ms,
             inherited_ms: 0,
             locked_out_ms: 0,

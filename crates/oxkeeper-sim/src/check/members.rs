@@ -110,7 +110,8 @@ impl World<'_> {
         let before = self.checks.members.until(config.version);
         let has = |id: ServerId| {
             let server = &self.servers[(id - 1) as usize];
-            config.version <= server.told().0 || Zxid(config.version).epoch() < server.trust.current
+            config.version <= server.reported_durable().0
+                || Zxid(config.version).epoch() < server.trust.current
         };
         if before.same_members(config) || before.is_quorum(has) && config.is_quorum(has) {
             return Ok(());

@@ -478,7 +478,7 @@ impl World<'_> {
             // It has counted acknowledgements of disks that are lost now.
             return Ok(());
         }
-        let durable = |id: ServerId| self.servers[(id - 1) as usize].told() >= zxid;
+        let durable = |id: ServerId| self.servers[(id - 1) as usize].reported_durable() >= zxid;
         let members = self.checks.members.until(zxid.0);
         if !members.is_quorum(durable) {
             let who: Vec<_> = members.servers.keys().filter(|id| durable(**id)).collect();

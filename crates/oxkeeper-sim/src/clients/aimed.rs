@@ -39,7 +39,7 @@ impl World<'_> {
         for client in 0..self.plan.clients {
             for nth in 0..6 {
                 // Half of them come at the very beginning, where a transfer takes place.
-                let delay = self.dice.below(if nth < 3 { 4_000 } else { us });
+                let delay = self.rng.below(if nth < 3 { 4_000 } else { us });
                 self.after(delay, Event::Aimed { client, action: Aimed::Pipeline });
             }
         }
@@ -50,7 +50,7 @@ impl World<'_> {
     pub fn aim_changes(&mut self, us: u64) {
         for client in 0..self.plan.clients {
             for _ in 0..2 {
-                let delay = self.dice.below(us);
+                let delay = self.rng.below(us);
                 self.after(delay, Event::Aimed { client, action: Aimed::Change });
             }
         }
@@ -60,8 +60,8 @@ impl World<'_> {
     pub fn aim_at_lists(&mut self, client: usize, conn: ConnId) {
         let count = self.plan.clients;
         let me = &mut self.clients[client];
-        let other = (client + 1 + me.dice.below(count as u64 - 1) as usize) % count;
-        let delay = me.dice.below(500);
+        let other = (client + 1 + me.rng.below(count as u64 - 1) as usize) % count;
+        let delay = me.rng.below(500);
         let lists = (0..12).map(|_| me.list()).collect();
         self.request(client, conn, lists);
         self.after(delay, Event::Aimed { client: other, action: Aimed::ChangeSubtree });
@@ -70,7 +70,7 @@ impl World<'_> {
     /// Makes the client of a session write while the expiry of that session is being committed.
     pub fn aim_at_expiry(&mut self, session: i64) {
         if let Some(client) = self.clients.iter().position(|client| client.session.id == session) {
-            let delay = self.dice.below(1_500);
+            let delay = self.rng.below(1_500);
             self.after(delay, Event::Aimed { client, action: Aimed::Write });
         }
     }
@@ -78,16 +78,16 @@ impl World<'_> {
     /// Makes one client wait for a session that begins to end in steps, and all clients send
     /// requests that may or may not overtake it.
     pub fn aim_at_ending(&mut self, session: i64) {
-        let client = self.dice.below(self.plan.clients as u64) as usize;
-        let delay = self.dice.below(6_000);
+        let client = self.rng.below(self.plan.clients as u64) as usize;
+        let delay = self.rng.below(6_000);
         self.after(delay, Event::Aimed { client, action: Aimed::DeleteEphemeralOf(session) });
-        if self.dice.one_in(3) {
+        if self.rng.one_in(3) {
             let action = Aimed::Reconnect { times: 1 };
             self.after(delay + 2_000, Event::Aimed { client, action });
         }
         for client in 0..self.plan.clients {
-            let delay = delay + self.dice.below(8_000);
-            let action = self.dice.pick(&[Aimed::Pipeline, Aimed::SyncAndWrite]);
+            let delay = delay + self.rng.below(8_000);
+            let action = self.rng.pick(&[Aimed::Pipeline, Aimed::SyncAndWrite]);
             self.after(delay, Event::Aimed { client, action });
         }
     }
@@ -164,8 +164,8 @@ impl World<'_> {
         let Some(conn) = self.dial_server(client, Purpose::Work) else { return };
         self.begin(client, conn);
         let me = &mut self.clients[client];
-        let ops = (0..me.dice.between(1, 2)).map(|_| me.write()).collect();
-        let delay = me.dice.between(1_000, 8_000);
+        let ops = (0..me.rng.between(1, 2)).map(|_| me.write()).collect();
+        let delay = me.rng.between(1_000, 8_000);
         self.request(client, conn, ops);
         if times > 1 {
             let action = Aimed::Reconnect { times: times - 1 };

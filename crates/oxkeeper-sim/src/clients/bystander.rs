@@ -42,7 +42,7 @@ impl SimClient {
     pub fn for_bystander(index: usize, node: usize, plan: &Plan, it: BystanderPlan) -> Self {
         let mut client = SimClient::new(index, node, plan);
         (client.timeout_ms, client.granted_ms) = (it.timeout_ms, it.timeout_ms);
-        let member = client.dice.below(plan.servers() as u64) as usize;
+        let member = client.rng.below(plan.servers() as u64) as usize;
         client.bystander = Some(Bystander {
             activity: it.activity,
             member,
@@ -93,7 +93,7 @@ impl World<'_> {
         if activity == Activity::Roaming {
             member = (member + 1) % self.servers.len();
         } else if stays_until <= self.now && !self.accepts_clients(member) {
-            member = self.clients[client].dice.below(self.servers.len() as u64) as usize;
+            member = self.clients[client].rng.below(self.servers.len() as u64) as usize;
         }
         self.clients[client].as_bystander().member = member;
         self.dial_to(client, member, Purpose::Work, Some(false));
@@ -135,7 +135,7 @@ impl World<'_> {
     /// The index of a random bystander with this activity.
     pub fn pick_bystander(&mut self, activity: Activity) -> usize {
         let clients = self.bystanders(activity);
-        self.dice.pick(&clients)
+        self.rng.pick(&clients)
     }
 
     /// Makes a bystander resume its session on `member`, unless it is there already.

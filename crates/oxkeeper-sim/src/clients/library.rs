@@ -62,7 +62,7 @@ impl SimClient {
             generation: 0,
             session: 0,
             conn: None,
-            server: client.dice.below(plan.servers() as u64) as usize,
+            server: client.rng.below(plan.servers() as u64) as usize,
             awaits_reply: false,
             sent_at: 0,
             suspended_at: 0,
@@ -97,7 +97,7 @@ impl SimClient {
             app.suspended_at = now;
             if std::mem::take(&mut app.awaits_reply) {
                 app.recipe.unanswered();
-                app.retry_at = now + self.dice.pick(&[0, 100_000, 100_000, 1_000_000]);
+                app.retry_at = now + self.rng.pick(&[0, 100_000, 100_000, 1_000_000]);
             }
             app.recipe.suspended(app.library);
             if app.library == Library::Kazoo {
@@ -179,7 +179,7 @@ impl World<'_> {
         if !me.links.is_empty() {
             return u64::MAX;
         }
-        let (timeout, node, random) = (me.timeout_us(), me.node, me.dice.below(1_000_000));
+        let (timeout, node, random) = (me.timeout_us(), me.node, me.rng.below(1_000_000));
         let app = me.app();
         let pause = match app.library {
             Library::Curator => random,
@@ -290,7 +290,7 @@ impl World<'_> {
         let me = &mut self.clients[client];
         let Some(app) = &mut me.application else { return Ok(()) };
         app.awaits_reply = false;
-        match app.recipe.replied(self.now, &mut me.dice, err, body).map_err(unreadable)? {
+        match app.recipe.replied(self.now, &mut me.rng, err, body).map_err(unreadable)? {
             Some(outcome) => self.check_outcome(client, outcome),
             None => Ok(()),
         }

@@ -25,10 +25,10 @@ use crate::clients::library::Application;
 use crate::clients::ops::{BEN, OPERATOR, Op};
 use crate::clients::session::{Link, Purpose, Sent, Session, Xids};
 use crate::clients::workload::{Mood, setup};
-use crate::dice::Dice;
 use crate::features::Feature;
 use crate::net::{ConnId, Kind, Message};
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::violation::{Rule, Violation};
 use crate::world::{Event, World};
 
@@ -44,7 +44,7 @@ pub struct SimClient {
     /// Its number in the network.
     pub node: usize,
     /// Its choices.
-    pub dice: Dice,
+    pub rng: Rng,
     /// Its session.
     pub session: Session,
     /// The connection that it works with, and perhaps another one.
@@ -85,31 +85,31 @@ pub struct SimClient {
 impl SimClient {
     /// A client that has not connected yet.
     pub fn new(index: usize, node: usize, plan: &Plan) -> SimClient {
-        let mut dice = Dice::new(plan.work.seed.wrapping_add(index as u64 + 1));
+        let mut rng = Rng::new(plan.work.seed.wrapping_add(index as u64 + 1));
         let operates = plan.shape.joiners.is_some() && index + 1 == plan.clients;
-        let ben = dice.one_in(2) && !operates;
-        let first = dice.below(2) as i32;
+        let ben = rng.one_in(2) && !operates;
+        let first = rng.below(2) as i32;
         let xids = match plan.features.has(Feature::RestartedXids) {
-            true => dice.pick(&[Xids::PerConnection { first }, Xids::WhenIdle { first }]),
+            true => rng.pick(&[Xids::PerConnection { first }, Xids::WhenIdle { first }]),
             false => Xids::PerSession,
         };
-        let patient = dice.one_in(2);
+        let patient = rng.one_in(2);
         let limited = plan.features.has(Feature::SizeLimits) && !plan.shape.large_values;
-        let uses_keeper = plan.features.has(Feature::Keeper) && !operates && !dice.one_in(4);
-        let has_wide_xids = plan.features.has(Feature::WideXids) && !dice.one_in(3);
+        let uses_keeper = plan.features.has(Feature::Keeper) && !operates && !rng.one_in(4);
+        let has_wide_xids = plan.features.has(Feature::WideXids) && !rng.one_in(3);
         let timeout_ms = plan.min_session_ms.max(400) + 700 * index as i32;
         SimClient {
             bystander: None,
             application: None,
             uses_keeper,
-            xid_base: has_wide_xids.then(|| dice.pick(&wide_xids::BASES)),
+            xid_base: has_wide_xids.then(|| rng.pick(&wide_xids::BASES)),
             limit: limited.then_some(plan.features.max_txn_bytes),
             huge_multis: index == 0 && plan.features.has(Feature::HugeMultis),
             xids,
             patient,
             index,
             node,
-            dice,
+            rng,
             session: Session::default(),
             links: Vec::new(),
             mood: Mood::Busy,
@@ -182,11 +182,11 @@ impl World<'_> {
         let now = self.now;
         let me = &mut self.clients[client];
         if me.mood_ends <= now {
-            let (mood, us) = Mood::draw(&mut me.dice, me.granted_ms);
+            let (mood, us) = Mood::draw(&mut me.rng, me.granted_ms);
             let scale = if mood == Mood::Silent { 1 } else { self.plan.time_scale };
             (me.mood, me.mood_ends) = (mood, now + us * scale);
         }
-        let usual = me.dice.between(3_000, 60_000) * self.plan.pause_scale;
+        let usual = me.rng.between(3_000, 60_000) * self.plan.pause_scale;
         let Some(conn) = me.working() else {
             if me.link(Purpose::Work).is_none() {
                 self.dial_server(client, Purpose::Work);
@@ -225,13 +225,13 @@ impl World<'_> {
 
     fn act_busily(&mut self, client: usize, conn: ConnId) {
         let me = &mut self.clients[client];
-        match me.dice.below(900) {
+        match me.rng.below(900) {
             0..6 => self.hang_up_client(client, conn),
             6..9 => self.request(client, conn, vec![Op::Close]),
             9..14 if me.links.len() == 1 => _ = self.dial_server(client, Purpose::Move),
             14..16 if me.links.len() == 1 => _ = self.dial_server(client, Purpose::Intrude),
             16..26 if me.xids != Xids::PerSession => {
-                let (ops, delay) = (vec![me.write()], me.dice.between(300, 3_000));
+                let (ops, delay) = (vec![me.write()], me.rng.between(300, 3_000));
                 self.request(client, conn, ops);
                 self.after(delay, Event::Aimed { client, action: Aimed::Reconnect { times: 3 } });
             }
@@ -243,7 +243,7 @@ impl World<'_> {
         let Some(left) = self.clients[client].link(Purpose::Left).map(|link| link.conn) else {
             return;
         };
-        match self.clients[client].dice.below(12) {
+        match self.clients[client].rng.below(12) {
             0 => self.hang_up_client(client, left),
             _ => self.burst(client, left, 1, 3),
         }
@@ -251,9 +251,9 @@ impl World<'_> {
 
     /// Connects to a random server. Returns `None` if that server cannot be reached.
     fn dial_server(&mut self, client: usize, purpose: Purpose) -> Option<ConnId> {
-        let dice = &mut self.clients[client].dice;
-        let server = dice.below(self.servers.len() as u64) as usize;
-        let read_only = dice.pick(&[None, Some(false), Some(true), Some(true)]);
+        let rng = &mut self.clients[client].rng;
+        let server = rng.below(self.servers.len() as u64) as usize;
+        let read_only = rng.pick(&[None, Some(false), Some(true), Some(true)]);
         self.dial_to(client, server, purpose, read_only)
     }
 
@@ -321,7 +321,7 @@ impl World<'_> {
         // Who resumes a session may go on without waiting for the answer.
         let resumes =
             session != 0 && purpose == Purpose::Work && self.clients[client].application.is_none();
-        if resumes && self.clients[client].dice.one_in(3) {
+        if resumes && self.clients[client].rng.one_in(3) {
             self.begin(client, conn);
         }
         Some(conn)
@@ -358,7 +358,7 @@ impl World<'_> {
         let (works, offer) = (link.purpose == Purpose::Work, link.offer);
         let writes = me.mood != Mood::Reading;
         let mut ops = Vec::new();
-        for _ in 0..me.dice.between(least, most) {
+        for _ in 0..me.rng.between(least, most) {
             let op = match me.uses_keeper {
                 true => me.next_keeper_op(offer, &self.checks.clients.model),
                 false => me.next_op(),
@@ -422,7 +422,7 @@ impl World<'_> {
             ops.push(Op::SetWatches { seen: me.session.told, watches: me.session.held.list() });
         }
         // The other connections read the flags later, with requests in flight.
-        if me.uses_keeper && !me.dice.one_in(6) {
+        if me.uses_keeper && !me.rng.one_in(6) {
             ops.push(Op::ReadFlags);
         }
         if me.application.is_none() && (!self.checks.clients.setup_done || me.session.foreign) {

@@ -123,7 +123,7 @@ impl World<'_> {
                     }
                     accepted.arrived_at = self.now;
                 }
-                let delay = self.dice.below(200);
+                let delay = self.rng.below(200);
                 self.after(delay, Event::ClientTask { conn: id });
             }
             Message::End => self.unregister(server, id),
@@ -135,7 +135,7 @@ impl World<'_> {
     pub fn schedule_woken(&mut self) {
         let woken = std::mem::take(&mut *self.woken.lock().unwrap_or_else(PoisonError::into_inner));
         for conn in woken {
-            let delay = self.dice.below(300);
+            let delay = self.rng.below(300);
             self.after(delay, Event::ClientTask { conn });
         }
     }
@@ -265,7 +265,7 @@ impl World<'_> {
             if progress.pause.is_some() || client.has_large_output() {
                 // The task goes on when the socket has taken the output. Until then, large output
                 // counts against the budget of all connections.
-                let delay = self.dice.below(if client.has_large_output() { 30_000 } else { 2_000 });
+                let delay = self.rng.below(if client.has_large_output() { 30_000 } else { 2_000 });
                 self.after(delay, Event::ClientTask { conn: id });
             }
         } else if has_next_part {

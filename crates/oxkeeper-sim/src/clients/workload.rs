@@ -7,7 +7,7 @@ use oxkeeper_replica::shared::MaintenanceLimits;
 use crate::check::attempt::Rules;
 use crate::clients::SimClient;
 use crate::clients::ops::{AclChoice, Create, Mode, Op};
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 /// Makes the numbers of this file another stream than the plan's.
 const STREAM: u64 = 0xc11e_0475_0000_0001;
@@ -30,19 +30,19 @@ pub struct WorkPlan {
 impl WorkPlan {
     /// The settings of a seed.
     pub fn of(seed: u64) -> WorkPlan {
-        let mut dice = Dice::new(seed ^ STREAM);
-        let (extended_types, enforce_quota) = (!dice.one_in(4), !dice.one_in(3));
+        let mut rng = Rng::new(seed ^ STREAM);
+        let (extended_types, enforce_quota) = (!rng.one_in(4), !rng.one_in(3));
         // The run's features decide the other rules.
         let rules = Rules { extended_types, enforce_quota, ..Rules::default() };
-        let reap_interval_ms = dice.pick(&[200, 200, 700, 60_000]);
-        let reap_per_minute = dice.pick(&[10_000, 6_000_000]);
+        let reap_interval_ms = rng.pick(&[200, 200, 700, 60_000]);
+        let reap_per_minute = rng.pick(&[10_000, 6_000_000]);
         let usual = MaintenanceLimits::DEFAULT;
         let tiny =
             MaintenanceLimits { reap_search: 2, reap_deletions: 1, expiry_checks: 1, ..usual };
-        let mut maintenance = dice.pick(&[tiny, usual]);
+        let mut maintenance = rng.pick(&[tiny, usual]);
         // Half of the runs close even small sessions in steps.
-        maintenance.close_at_once = dice.pick(&[0, 1, usual.close_at_once, usual.close_at_once]);
-        maintenance.close_deletions = dice.pick(&[1, 1, 3]);
+        maintenance.close_at_once = rng.pick(&[0, 1, usual.close_at_once, usual.close_at_once]);
+        maintenance.close_deletions = rng.pick(&[1, 1, 3]);
         WorkPlan { rules, reap_interval_ms, reap_per_minute, maintenance, seed: seed ^ STREAM }
     }
 }
@@ -64,13 +64,13 @@ pub enum Mood {
 
 impl Mood {
     /// The next one, and for how long in µs.
-    pub fn draw(dice: &mut Dice, timeout_ms: i32) -> (Mood, u64) {
-        match dice.below(24) {
-            0..3 => (Mood::Idle, dice.between(500_000, 4_000_000)),
-            3 => (Mood::Silent, timeout_ms as u64 * 1000 + dice.between(0, 1_500_000)),
+    pub fn draw(rng: &mut Rng, timeout_ms: i32) -> (Mood, u64) {
+        match rng.below(24) {
+            0..3 => (Mood::Idle, rng.between(500_000, 4_000_000)),
+            3 => (Mood::Silent, timeout_ms as u64 * 1000 + rng.between(0, 1_500_000)),
             4 => (Mood::Flood, 0),
-            5..10 => (Mood::Reading, dice.between(500_000, 3_000_000)),
-            _ => (Mood::Busy, dice.between(200_000, 2_000_000)),
+            5..10 => (Mood::Reading, rng.between(500_000, 3_000_000)),
+            _ => (Mood::Busy, rng.between(200_000, 2_000_000)),
         }
     }
 }
@@ -99,34 +99,34 @@ pub fn setup() -> Vec<Op> {
 pub const LAST_OF_SETUP: &str = "/zookeeper/quota/q/zookeeper_stats";
 
 /// A node of the tree that everyone changes.
-fn tree(dice: &mut Dice) -> String {
-    let above = dice.pick(&["a", "b", "c", "d"]);
-    match dice.below(3) {
+fn tree(rng: &mut Rng) -> String {
+    let above = rng.pick(&["a", "b", "c", "d"]);
+    match rng.below(3) {
         0 => format!("/t/{above}"),
-        _ => format!("/t/{above}/{}", dice.pick(&["x", "y", "z"])),
+        _ => format!("/t/{above}/{}", rng.pick(&["x", "y", "z"])),
     }
 }
 
 /// Nodes that may be watched.
-fn watched(dice: &mut Dice) -> String {
-    match dice.below(8) {
-        0..4 => tree(dice),
+fn watched(rng: &mut Rng) -> String {
+    match rng.below(8) {
+        0..4 => tree(rng),
         4 => "/t".to_owned(),
-        5 => format!("/p/{}", dice.below(3)),
-        _ => register(dice),
+        5 => format!("/p/{}", rng.below(3)),
+        _ => register(rng),
     }
 }
 
-fn register(dice: &mut Dice) -> String {
-    format!("/r{}", dice.below(4))
+fn register(rng: &mut Rng) -> String {
+    format!("/r{}", rng.below(4))
 }
 
-fn mode(dice: &mut Dice) -> Mode {
-    match dice.below(10) {
+fn mode(rng: &mut Rng) -> Mode {
+    match rng.below(10) {
         0..4 => Mode::Plain,
         4..7 => Mode::Ephemeral,
         7..9 => Mode::Container,
-        _ => Mode::Ttl { ms: dice.pick(&[50, 300, 2_000]) },
+        _ => Mode::Ttl { ms: rng.pick(&[50, 300, 2_000]) },
     }
 }
 
@@ -134,7 +134,7 @@ impl SimClient {
     /// The version that a conditional write expects: the one last seen, mostly.
     fn version(&mut self, path: &str) -> i32 {
         let known = self.session.versions.get(path).copied();
-        match self.dice.below(8) {
+        match self.rng.below(8) {
             0..4 => known.unwrap_or(0),
             4 => known.unwrap_or(0) + 1,
             _ => -1,
@@ -149,8 +149,8 @@ impl SimClient {
     /// Where the plan says so, what one client writes is large now and then.
     fn large_value(&mut self, most: u64) -> Vec<u8> {
         let mut value = self.value();
-        if self.large && self.dice.one_in(5) {
-            value.resize(self.dice.between(20_000, most) as usize, b'x');
+        if self.large && self.rng.one_in(5) {
+            value.resize(self.rng.between(20_000, most) as usize, b'x');
         }
         value
     }
@@ -158,14 +158,14 @@ impl SimClient {
     /// What it asks next.
     pub fn next_op(&mut self) -> Op {
         if let Some(limit) = self.limit
-            && self.dice.one_in(if self.mood == Mood::Flood { 2 } else { 10 })
+            && self.rng.one_in(if self.mood == Mood::Flood { 2 } else { 10 })
         {
             return self.near_limit(limit);
         }
-        if self.huge_multis && self.dice.one_in(150) {
+        if self.huge_multis && self.rng.one_in(150) {
             return huge_multi();
         }
-        match self.dice.below(100) {
+        match self.rng.below(100) {
             0..16 => self.set_data_of(Where::Register),
             16..28 => self.get_data(Where::Register),
             28..33 => self.exists(),
@@ -182,9 +182,7 @@ impl SimClient {
             80..85 => self.with_acl(),
             85..90 => self.about_watches(),
             90..94 => Op::Sync,
-            94..96 => {
-                Op::GetEphemerals { prefix: self.dice.pick(&["/", "/t", "/seq/"]).to_owned() }
-            }
+            94..96 => Op::GetEphemerals { prefix: self.rng.pick(&["/", "/t", "/seq/"]).to_owned() },
             96 => Op::CountDescendants { path: "/t".to_owned() },
             97 => Op::GetAcl { path: self.path(Where::Anywhere) },
             98 => Op::WhoAmI,
@@ -194,7 +192,7 @@ impl SimClient {
 
     /// A write whose outcome differs from that of most other writes.
     pub fn write(&mut self) -> Op {
-        match self.dice.below(4) {
+        match self.rng.below(4) {
             0 => self.create_in_tree(),
             _ => self.set_data_of(Where::Register),
         }
@@ -206,21 +204,21 @@ impl SimClient {
         let limit = limit as u64;
         let padded = |client: &mut SimClient, least: u64, most: u64| {
             let mut data = client.value();
-            data.resize(client.dice.between(least, most) as usize, b'x');
-            Op::SetData { path: register(&mut client.dice), data, version: -1 }
+            data.resize(client.rng.between(least, most) as usize, b'x');
+            Op::SetData { path: register(&mut client.rng), data, version: -1 }
         };
-        match self.dice.below(10) {
+        match self.rng.below(10) {
             0..4 => padded(self, limit - 200, limit),
             4..6 => {
                 let large = (0..3).map(|_| padded(self, limit / 6, limit / 2)).collect::<Vec<_>>();
                 Op::Multi(large.into_iter().chain([self.create_in_tree()]).collect())
             }
             6 => {
-                let check = Op::Check { path: register(&mut self.dice), version: -1 };
-                Op::Multi(vec![check; self.dice.between(limit / 30, limit / 10) as usize])
+                let check = Op::Check { path: register(&mut self.rng), version: -1 };
+                Op::Multi(vec![check; self.rng.between(limit / 30, limit / 10) as usize])
             }
             _ => {
-                let name = "e".repeat(self.dice.between(limit / 8, limit / 3) as usize);
+                let name = "e".repeat(self.rng.between(limit / 8, limit / 3) as usize);
                 let create = Create::plain(format!("/seq/{name}"), "");
                 Op::Create(Create { mode: Mode::Ephemeral, sequential: true, ..create })
             }
@@ -229,8 +227,8 @@ impl SimClient {
 
     /// Writes that a backup gets wrong unless it is exact: a new ACL, and a multi.
     pub fn changes(&mut self) -> Vec<Op> {
-        let path = format!("/p/{}", self.dice.below(3));
-        let acl = self.dice.pick(&[AclChoice::Open, AclChoice::Ben, AclChoice::BenWrites]);
+        let path = format!("/p/{}", self.rng.below(3));
+        let acl = self.rng.pick(&[AclChoice::Open, AclChoice::Ben, AclChoice::BenWrites]);
         let create = Op::Create(Create::plain(path.clone(), self.value()));
         let set = |path: &str| Op::SetData { path: path.into(), data: Vec::new(), version: -1 };
         vec![create, Op::SetAcl { path, acl, version: -1 }, Op::Multi(vec![set("/r0"), set("/t")])]
@@ -238,9 +236,9 @@ impl SimClient {
 
     /// One or two rounds of a sync, a read and a write of the same znode.
     pub fn pipeline(&mut self) -> Vec<Op> {
-        let path = register(&mut self.dice);
+        let path = register(&mut self.rng);
         let mut ops = Vec::new();
-        for _ in 0..self.dice.between(1, 2) {
+        for _ in 0..self.rng.between(1, 2) {
             ops.push(Op::Sync);
             ops.push(Op::GetData { path: path.clone(), watch: false });
             ops.push(Op::SetData { path: path.clone(), data: self.value(), version: -1 });
@@ -250,9 +248,9 @@ impl SimClient {
 
     fn path(&mut self, place: Where) -> String {
         match place {
-            Where::Register => register(&mut self.dice),
-            Where::Tree => tree(&mut self.dice),
-            Where::Anywhere => watched(&mut self.dice),
+            Where::Register => register(&mut self.rng),
+            Where::Tree => tree(&mut self.rng),
+            Where::Anywhere => watched(&mut self.rng),
         }
     }
 
@@ -267,42 +265,42 @@ impl SimClient {
     }
 
     fn get_data(&mut self, place: Where) -> Op {
-        Op::GetData { path: self.path(place), watch: self.dice.one_in(3) }
+        Op::GetData { path: self.path(place), watch: self.rng.one_in(3) }
     }
 
     fn exists(&mut self) -> Op {
-        Op::Exists { path: watched(&mut self.dice), watch: !self.dice.one_in(3) }
+        Op::Exists { path: watched(&mut self.rng), watch: !self.rng.one_in(3) }
     }
 
     fn get_children(&mut self) -> Op {
-        let path = match self.dice.below(16) {
+        let path = match self.rng.below(16) {
             0 => "/log".to_owned(),
             1..4 => "/seq".to_owned(),
             4..9 => "/t".to_owned(),
-            _ => tree(&mut self.dice),
+            _ => tree(&mut self.rng),
         };
-        Op::GetChildren { path, watch: self.dice.one_in(2), stat: self.dice.one_in(2) }
+        Op::GetChildren { path, watch: self.rng.one_in(2), stat: self.rng.one_in(2) }
     }
 
     fn create_in_tree(&mut self) -> Op {
-        let path = tree(&mut self.dice);
+        let path = tree(&mut self.rng);
         let data = self.value();
-        let (mode, stat) = (mode(&mut self.dice), self.dice.one_in(2));
+        let (mode, stat) = (mode(&mut self.rng), self.rng.one_in(2));
         Op::Create(Create { mode, stat, ..Create::plain(path, data) })
     }
 
     fn delete_in_tree(&mut self) -> Op {
-        let path = tree(&mut self.dice);
+        let path = tree(&mut self.rng);
         let version = self.version(&path);
         Op::Delete { path, version }
     }
 
     /// Under names that are never given out twice.
     fn create_numbered(&mut self) -> Op {
-        let (path, mode, data) = match self.dice.below(3) {
+        let (path, mode, data) = match self.rng.below(3) {
             _ if self.fills => {
                 let mut data = self.value();
-                data.resize(self.dice.between(50_000, 150_000) as usize, b'x');
+                data.resize(self.rng.between(50_000, 150_000) as usize, b'x');
                 ("/log/s-", Mode::Plain, data)
             }
             0 => ("/log/s-", Mode::Plain, self.large_value(80_000)),
@@ -315,27 +313,27 @@ impl SimClient {
     fn delete_own(&mut self) -> Op {
         match self.session.made.pop_front() {
             Some(path) if !self.fills => {
-                Op::Delete { path, version: self.dice.pick(&[-1, -1, 0, 1]) }
+                Op::Delete { path, version: self.rng.pick(&[-1, -1, 0, 1]) }
             }
             _ => Op::Sync,
         }
     }
 
     fn multi(&mut self) -> Op {
-        let parts = self.dice.between(1, 4);
-        let part = |client: &mut SimClient| match client.dice.below(6) {
+        let parts = self.rng.between(1, 4);
+        let part = |client: &mut SimClient| match client.rng.below(6) {
             0 => client.set_data_of(Where::Register),
             1 => client.create_in_tree(),
             2 => client.delete_in_tree(),
             3 => client.create_numbered(),
             4 => {
-                let path = register(&mut client.dice);
+                let path = register(&mut client.rng);
                 let version = client.version(&path);
                 Op::Check { path, version }
             }
             _ => {
-                let path = format!("/m/{}", client.dice.below(4));
-                match client.dice.below(3) {
+                let path = format!("/m/{}", client.rng.below(4));
+                match client.rng.below(3) {
                     0 => Op::Delete { path, version: -1 },
                     1 => Op::SetData { path, data: client.value(), version: -1 },
                     _ => Op::Create(Create::plain(path, client.value())),
@@ -346,20 +344,20 @@ impl SimClient {
     }
 
     fn multi_read(&mut self) -> Op {
-        let parts = self.dice.between(1, 4);
-        let part = |client: &mut SimClient| match client.dice.one_in(3) {
-            true => Op::GetChildren { path: tree(&mut client.dice), watch: false, stat: false },
-            false => Op::GetData { path: watched(&mut client.dice), watch: false },
+        let parts = self.rng.between(1, 4);
+        let part = |client: &mut SimClient| match client.rng.one_in(3) {
+            true => Op::GetChildren { path: tree(&mut client.rng), watch: false, stat: false },
+            false => Op::GetData { path: watched(&mut client.rng), watch: false },
         };
         Op::MultiRead((0..parts).map(|_| part(self)).collect())
     }
 
     fn under_quota(&mut self) -> Op {
-        let path = format!("/q/{}", self.dice.below(8));
-        let data = vec![b'q'; self.dice.below(30) as usize];
-        match self.dice.below(16) {
+        let path = format!("/q/{}", self.rng.below(8));
+        let data = vec![b'q'; self.rng.below(30) as usize];
+        match self.rng.below(16) {
             0 => {
-                let (bytes, count) = (self.dice.between(20, 90), self.dice.between(3, 7));
+                let (bytes, count) = (self.rng.between(20, 90), self.rng.between(3, 7));
                 let text =
                     format!("count=4,bytes=-1=;byteHardLimit={bytes};countHardLimit={count}");
                 let path = "/zookeeper/quota/q/zookeeper_limits".to_owned();
@@ -367,39 +365,39 @@ impl SimClient {
             }
             1 => Op::GetData { path: LAST_OF_SETUP.to_owned(), watch: false },
             2..5 => Op::Delete { path, version: -1 },
-            5..9 => Op::SetData { path, data, version: self.dice.pick(&[-1, -1, 0]) },
+            5..9 => Op::SetData { path, data, version: self.rng.pick(&[-1, -1, 0]) },
             _ => Op::Create(Create::plain(path, data)),
         }
     }
 
     fn with_acl(&mut self) -> Op {
-        let path = format!("/p/{}", self.dice.below(3));
+        let path = format!("/p/{}", self.rng.below(3));
         let choices = [AclChoice::Open, AclChoice::Ben, AclChoice::BenWrites, AclChoice::Creator];
-        let acl = self.dice.pick(&choices);
-        match self.dice.below(10) {
+        let acl = self.rng.pick(&choices);
+        match self.rng.below(10) {
             0 | 1 => Op::Create(Create { acl, ..Create::plain(path, self.value()) }),
             2 => Op::Delete { path, version: -1 },
-            3 => Op::SetAcl { path, acl, version: self.dice.pick(&[-1, -1, 0, 1]) },
+            3 => Op::SetAcl { path, acl, version: self.rng.pick(&[-1, -1, 0, 1]) },
             4 | 5 => Op::SetData { path, data: self.value(), version: -1 },
             6 | 7 => Op::GetAcl { path },
-            _ => Op::GetData { path, watch: self.dice.one_in(2) },
+            _ => Op::GetData { path, watch: self.rng.one_in(2) },
         }
     }
 
     fn about_watches(&mut self) -> Op {
-        let nth = self.dice.any();
+        let nth = self.rng.any();
         let held = self.session.held.nth(nth).map(|(path, _)| path.clone());
-        let path = match held.filter(|_| !self.dice.one_in(4)) {
+        let path = match held.filter(|_| !self.rng.one_in(4)) {
             Some(path) => path,
-            None => watched(&mut self.dice),
+            None => watched(&mut self.rng),
         };
-        match self.dice.below(6) {
+        match self.rng.below(6) {
             0..3 => {
-                let path = watched(&mut self.dice);
-                Op::AddWatch { path, recursive: self.dice.one_in(2) }
+                let path = watched(&mut self.rng);
+                Op::AddWatch { path, recursive: self.rng.one_in(2) }
             }
-            3 => Op::CheckWatches { path, kind: self.dice.between(1, 5) as i32 },
-            _ => Op::RemoveWatches { path, kind: self.dice.between(1, 5) as i32 },
+            3 => Op::CheckWatches { path, kind: self.rng.between(1, 5) as i32 },
+            _ => Op::RemoveWatches { path, kind: self.rng.between(1, 5) as i32 },
         }
     }
 }

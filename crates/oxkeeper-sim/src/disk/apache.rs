@@ -10,8 +10,8 @@ use oxkeeper_storage::log_reader::log_files;
 use oxkeeper_storage::pairing::DATA_MARKER;
 use oxkeeper_storage::{Dir, Disk, LogReader, MemDisk, names};
 
-use crate::dice::Dice;
-use crate::disk::trust::HarmKind;
+use crate::disk::trust::CorruptionKind;
+use crate::rng::Rng;
 use crate::server::Death;
 use crate::world::World;
 
@@ -83,14 +83,14 @@ impl World<'_> {
     /// The process ends, and the directory is as Apache's would be with the same history.
     pub fn leave_to_apache(&mut self, server: usize, pick: u64) {
         let me = &self.servers[server];
-        if !me.is_up() || me.trust.harm.is_some() {
+        if !me.is_up() || me.trust.corruption.is_some() {
             return;
         }
         self.crash(server, Death::Kill);
         if self.servers[server].trust.under_way.is_some() {
             return;
         }
-        let mut dice = Dice::new(pick);
+        let mut rng = Rng::new(pick);
         let (disk, durable) = (self.servers[server].disk.mem.clone(), self.servers[server].durable);
         self.note(|| format!("s{} is left as by Apache", server + 1));
         self.summary.count_disk("Apache's directory");
@@ -106,35 +106,35 @@ impl World<'_> {
         if older {
             self.summary.count_disk("Apache's older history");
         }
-        pad_logs(&disk, &mut dice);
-        end_badly(&disk, &mut dice, durable);
-        if dice.one_in(2)
+        pad_logs(&disk, &mut rng);
+        end_badly(&disk, &mut rng, durable);
+        if rng.one_in(2)
             && self.plan.features.allow_fuzzy_snapshots()
-            && make_fuzzy(&disk, &mut dice)
+            && make_fuzzy(&disk, &mut rng)
         {
             self.summary.count_disk("fuzzy snapshot");
         }
-        // Where no seam is proven a start may refuse this, so it counts as harm.
-        if dice.one_in(3)
-            && self.may_harm(server)
-            && let Some(name) = leave_snapshot(&disk, &mut dice, durable)
+        // Where no seam is proven a start may refuse this, so it counts as corruption.
+        if rng.one_in(3)
+            && self.may_corrupt(server)
+            && let Some(name) = leave_snapshot(&disk, &mut rng, durable)
         {
-            self.harm(server, HarmKind::Damaged, vec![(Dir::Snapshots, name)]);
+            self.mark_corrupt(server, CorruptionKind::Damaged, vec![(Dir::Snapshots, name)]);
         }
         // The older history is there, and nothing leads from it to what came by the snapshot.
         if older
-            && dice.one_in(2)
-            && self.may_harm(server)
+            && rng.one_in(2)
+            && self.may_corrupt(server)
             && let Some((_, name)) = files(&disk, Dir::Snapshots).pop()
         {
             disk.damage(Dir::Snapshots, &name, &|bytes| {
                 let middle = bytes.len() / 2;
                 bytes.iter_mut().skip(middle).take(1).for_each(|byte| *byte ^= 4);
             });
-            self.harm(server, HarmKind::Damaged, vec![(Dir::Snapshots, name)]);
+            self.mark_corrupt(server, CorruptionKind::Damaged, vec![(Dir::Snapshots, name)]);
         }
         for name in ["acceptedEpoch.tmp", "currentEpoch.tmp"] {
-            if dice.one_in(3) && disk.bytes(Dir::Snapshots, name).is_none() {
+            if rng.one_in(3) && disk.bytes(Dir::Snapshots, name).is_none() {
                 disk.put(Dir::Snapshots, name, b"");
             }
         }
@@ -142,15 +142,15 @@ impl World<'_> {
 }
 
 /// Apache writes zeros ahead in large pieces.
-fn pad_logs(disk: &MemDisk, dice: &mut Dice) {
+fn pad_logs(disk: &MemDisk, rng: &mut Rng) {
     for (_, name) in files(disk, Dir::Logs) {
-        let zeros = dice.pick(&[0, 1, 511, 4096, 20_000]);
+        let zeros = rng.pick(&[0, 1, 511, 4096, 20_000]);
         disk.damage(Dir::Logs, &name, &|bytes| bytes.resize(bytes.len() + zeros, 0));
     }
 }
 
 /// A process that dies leaves the beginning of a record, or of a log.
-fn end_badly(disk: &MemDisk, dice: &mut Dice, durable: Zxid) {
+fn end_badly(disk: &MemDisk, rng: &mut Rng, durable: Zxid) {
     let next = names::log(Zxid(durable.0 + 1));
     // A log gets the name of its first record: nothing may be there yet that comes behind.
     let behind = Zxid(durable.0 + 1);
@@ -158,7 +158,7 @@ fn end_badly(disk: &MemDisk, dice: &mut Dice, durable: Zxid) {
     let written = LogReader::new(disk.clone(), behind, 1 << 20)
         .is_ok_and(|mut reader| !matches!(reader.next_record(), Ok(None)));
     let there = newer || written;
-    match dice.below(4) {
+    match rng.below(4) {
         0 if !there => disk.put(Dir::Logs, &next, b""),
         1 if !there => disk.put(Dir::Logs, &next, &HEADER),
         2 => {
@@ -178,9 +178,9 @@ fn end_badly(disk: &MemDisk, dice: &mut Dice, durable: Zxid) {
 
 /// The newest snapshot gets an older name: it was begun then, and the tree has changed while it was
 /// written. The log has what lies between.
-fn make_fuzzy(disk: &MemDisk, dice: &mut Dice) -> bool {
+fn make_fuzzy(disk: &MemDisk, rng: &mut Rng) -> bool {
     let Some((zxid, name)) = files(disk, Dir::Snapshots).pop() else { return false };
-    let begun = Zxid(zxid.0 - dice.between(1, 30) as i64);
+    let begun = Zxid(zxid.0 - rng.between(1, 30) as i64);
     let suffix = name.splitn(3, '.').nth(2).map_or(String::new(), |end| format!(".{end}"));
     let other = format!("snapshot.{:x}{suffix}", begun.0);
     if !covers(disk, begun, zxid) || disk.bytes(Dir::Snapshots, &other).is_some() {
@@ -210,14 +210,14 @@ fn covers(disk: &MemDisk, begun: Zxid, end: Zxid) -> bool {
 }
 
 /// A snapshot of which nothing or not all was written when the process died.
-fn leave_snapshot(disk: &MemDisk, dice: &mut Dice, durable: Zxid) -> Option<String> {
+fn leave_snapshot(disk: &MemDisk, rng: &mut Rng, durable: Zxid) -> Option<String> {
     let (newest, name) = files(disk, Dir::Snapshots).pop()?;
     let bytes = disk.bytes(Dir::Snapshots, &name).unwrap_or_default();
     let suffix = name.splitn(3, '.').nth(2).map_or(String::new(), |end| format!(".{end}"));
     if durable <= newest {
         return None;
     }
-    let mut len = dice.below(bytes.len() as u64) as usize * dice.below(2) as usize;
+    let mut len = rng.below(bytes.len() as u64) as usize * rng.below(2) as usize;
     // Cut right after a seal, the file would be a valid snapshot of the older tree.
     len -= usize::from(bytes[..len].ends_with(b"\0\0\0\x01/"));
     let left = format!("snapshot.{:x}{suffix}", durable.0);

@@ -7,7 +7,7 @@ use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{Dir, Disk, FileState, Inventory};
 
 use crate::disk::Phase;
-use crate::disk::trust::HarmKind;
+use crate::disk::trust::CorruptionKind;
 use crate::server::Death;
 use crate::violation::{Rule, Violation};
 use crate::world::{Due, World};
@@ -18,7 +18,7 @@ pub const CHECK_INTERVAL: u64 = 700_000;
 impl World<'_> {
     /// Kills a server, and empties its separate log directory.
     pub fn lose_log_directory(&mut self, server: usize) {
-        if !self.plan.disk.two_directories || !self.may_harm(server) {
+        if !self.plan.disk.two_directories || !self.may_corrupt(server) {
             return;
         }
         if self.servers[server].is_up() {
@@ -30,8 +30,8 @@ impl World<'_> {
         }
         self.summary.count_disk("lost log directory");
         self.delete_files(server, Dir::Logs);
-        let kind = if leaves_trace { HarmKind::Damaged } else { HarmKind::Forgot };
-        self.harm(server, kind, Vec::new());
+        let kind = if leaves_trace { CorruptionKind::Damaged } else { CorruptionKind::Forgot };
+        self.mark_corrupt(server, kind, Vec::new());
     }
 
     /// Whether `pair-data` names the newest snapshot. A full disk or another release ends that.
@@ -47,11 +47,11 @@ impl World<'_> {
     /// Deletes all files of a running server, as a clean-up job would.
     pub fn delete_data_files(&mut self, server: usize) {
         // The server goes on acknowledging, so a restart must be as safe as one with an empty disk.
-        if self.servers[server].is_up() && self.may_harm(server) && self.is_remembered(server) {
+        if self.servers[server].is_up() && self.may_corrupt(server) && self.is_remembered(server) {
             self.summary.count_disk("deleted data files");
             self.delete_files(server, Dir::Snapshots);
             self.delete_files(server, Dir::Logs);
-            self.harm(server, HarmKind::Forgot, Vec::new());
+            self.mark_corrupt(server, CorruptionKind::Forgot, Vec::new());
         }
     }
 
@@ -73,15 +73,15 @@ impl World<'_> {
         let Some(inventory) = Inventory::take(&self.servers[server].disk) else { return Ok(()) };
         let Some(state) = self.check_inventory(server, &inventory)? else { return Ok(()) };
         if state != FileState::Intact {
-            if self.dice.one_in(3) {
+            if self.rng.one_in(3) {
                 self.queue_disk(server, [Op::Snapshot]);
             }
             return Ok(());
         }
         self.summary.count_event("deleted files saved again");
-        let harm = self.servers[server].trust.harm.as_ref();
+        let corruption = self.servers[server].trust.corruption.as_ref();
         let is_only_deleted =
-            harm.is_some_and(|it| it.kind == HarmKind::Forgot && it.files.is_empty());
+            corruption.is_some_and(|it| it.kind == CorruptionKind::Forgot && it.files.is_empty());
         // A member that has never logged a transaction has no history that could be missing.
         let has_history = Zxid::ZERO < self.servers[server].durable;
         if is_only_deleted

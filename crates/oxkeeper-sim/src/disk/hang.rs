@@ -75,7 +75,7 @@ impl World<'_> {
 
     /// When all other faults are over: on some runs the leader's disk hangs, and nobody ends that.
     pub fn begin_last_hang(&mut self) {
-        let chosen = self.dice.one_in(8) || self.wants_last_hang;
+        let chosen = self.rng.one_in(8) || self.wants_last_hang;
         let Some(leader) = leader_of(&self.servers).filter(|_| chosen) else { return };
         // Those who have lost something do not vote: a quorum must be left without them and this one.
         if !self.others_suffice(leader) || self.servers.iter().any(|server| server.foreign) {

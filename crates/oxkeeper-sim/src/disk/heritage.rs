@@ -18,8 +18,8 @@ use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::{Dir, names};
 use oxkeeper_zab::{DiskRequest, Proposal};
 
-use crate::dice::Dice;
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::server::MAX_TIMEOUT_MS;
 use crate::violation::Violation;
 use crate::world::World;
@@ -47,19 +47,19 @@ pub struct Heritage {
 impl Heritage {
     /// That of a seed, in some of the runs in which servers are Apache's at times.
     pub fn of(seed: u64, plan: &Plan) -> Option<Heritage> {
-        let mut dice = Dice::new(seed ^ STREAM);
-        if !plan.disk.apache || plan.shape.is_standalone() || !dice.one_in(3) {
+        let mut rng = Rng::new(seed ^ STREAM);
+        if !plan.disk.apache || plan.shape.is_standalone() || !rng.one_in(3) {
             return None;
         }
         // Before the old sessions end, which would be something to propose.
-        let alone = dice.between(500_000, 3_000_000);
+        let alone = rng.between(500_000, 3_000_000);
         Some(Heritage {
             // Of these two each could lead in every ensemble.
-            led: dice.below(2) as usize,
-            leaderships: dice.between(2, 4) as u32,
-            sessions: dice.between(1, 3) as u32,
+            led: rng.below(2) as usize,
+            leaderships: rng.between(2, 4) as u32,
+            sessions: rng.between(1, 3) as u32,
             alone,
-            unseen: alone + dice.between(0, 1_000_000),
+            unseen: alone + rng.between(0, 1_000_000),
         })
     }
 }

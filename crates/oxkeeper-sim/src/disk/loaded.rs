@@ -17,7 +17,7 @@ use oxkeeper_storage::{StorageError, names};
 use oxkeeper_zab::Proposal;
 
 use crate::check::tree;
-use crate::disk::trust::{HarmKind, UnderWay};
+use crate::disk::trust::{CorruptionKind, UnderWay};
 use crate::violation::{Rule, Violation};
 use crate::world::World;
 
@@ -26,7 +26,11 @@ impl World<'_> {
     pub fn check_loaded(&mut self, server: usize, loaded: &LoadedState) -> Result<(), Violation> {
         let last = loaded.history.last_zxid.max(Zxid::ZERO);
         let me = &self.servers[server];
-        let told = me.trust.harm.as_ref().map_or(me.durable, |harm| harm.told.max(me.durable));
+        let told = me
+            .trust
+            .corruption
+            .as_ref()
+            .map_or(me.durable, |corruption| corruption.reported.max(me.durable));
         let enough = told <= last
             || match me.trust.under_way {
                 None => false,
@@ -35,13 +39,13 @@ impl World<'_> {
             };
         let lost = loaded.history.lost_tail;
         let whom = format!("s{}", server + 1);
-        match (me.trust.harm.as_ref().map(|harm| harm.kind), lost) {
-            (None | Some(HarmKind::Lying), Some(to)) => {
+        match (me.trust.corruption.as_ref().map(|corruption| corruption.kind), lost) {
+            (None | Some(CorruptionKind::Lying), Some(to)) => {
                 return Err(Rule::Storage.broken(format!(
                     "{whom} says that it has lost what follows {last} up to {to}; its disk has lost nothing"
                 )));
             }
-            (None | Some(HarmKind::Lying | HarmKind::Damaged), None) if !enough => {
+            (None | Some(CorruptionKind::Lying | CorruptionKind::Damaged), None) if !enough => {
                 return Err(Rule::Storage.broken(format!(
                     "{whom} loads only {last} without a word, and {told} was durable"
                 )));
@@ -49,26 +53,28 @@ impl World<'_> {
             _ => {}
         }
         self.check_history(server, loaded)?;
-        let harmed = self.servers[server].trust.harm.is_some();
+        let corrupt = self.servers[server].trust.corruption.is_some();
         if lost.is_some() {
             self.summary.count_disk("lost tail told");
-        } else if harmed {
-            self.summary.count_disk("loaded after harm");
+        } else if corrupt {
+            self.summary.count_disk("loaded after corruption");
         }
         let me = &mut self.servers[server];
         me.durable = last;
-        if let Some(harm) = &mut me.trust.harm {
+        if let Some(corruption) = &mut me.trust.corruption {
             // What it acknowledged until it ended counts, whatever it has now.
-            harm.told = told;
+            corruption.reported = told;
         }
         if me.trust.under_way == Some(UnderWay::Adoption(last)) {
             // The power went after the leader's snapshot had got its name.
             me.trust.misleading |= !self.checks.clients.history.is_state(last.0);
         }
         let interrupted = me.trust.under_way.take().is_some();
-        if let Some(harm) = me.trust.harm.as_mut().filter(|_| interrupted && lost.is_none()) {
+        if let Some(corruption) =
+            me.trust.corruption.as_mut().filter(|_| interrupted && lost.is_none())
+        {
             // It was to go.
-            harm.told = harm.told.min(last);
+            corruption.reported = corruption.reported.min(last);
         }
         Ok(())
     }
@@ -77,10 +83,14 @@ impl World<'_> {
     /// an old leader, and one that is in an epoch without having been could outrank those who were.
     pub fn check_epochs(&self, server: usize, told: Epochs) -> Result<(), Violation> {
         let trust = &self.servers[server].trust;
-        let forgot = trust.harm.as_ref().is_some_and(|harm| harm.kind == HarmKind::Forgot);
+        let forgot = trust
+            .corruption
+            .as_ref()
+            .is_some_and(|corruption| corruption.kind == CorruptionKind::Forgot);
         let (accepted, current) = (trust.accepted, trust.current);
         // A start resets currentEpoch if damage has taken the only file of an empty history.
-        let may_reset = trust.harm.as_ref().is_some_and(|harm| harm.told <= Zxid::ZERO);
+        let may_reset =
+            trust.corruption.as_ref().is_some_and(|corruption| corruption.reported <= Zxid::ZERO);
         let keeps_current = told.current <= current || may_reset && current == 0;
         let kept = told.accepted <= accepted && keeps_current && current <= told.accepted;
         if kept || forgot || self.servers[server].incarnation == 1 {
@@ -103,7 +113,10 @@ impl World<'_> {
         }
         let is_mixed = loaded.state.last_digest_mismatch().is_some() || self.hides_gap(loaded);
         let trust = &mut self.servers[server].trust;
-        let forgot = trust.harm.as_ref().is_some_and(|harm| harm.kind == HarmKind::Forgot);
+        let forgot = trust
+            .corruption
+            .as_ref()
+            .is_some_and(|corruption| corruption.kind == CorruptionKind::Forgot);
         if !forgot || !is_mixed {
             return false;
         }
@@ -128,7 +141,7 @@ impl World<'_> {
     /// one. Only digests can reveal a loss there, and they do not cover sessions.
     pub fn has_unproven_log(&self, server: usize) -> bool {
         let me = &self.servers[server];
-        let files = me.trust.harm.iter().flat_map(|harm| &harm.files);
+        let files = me.trust.corruption.iter().flat_map(|corruption| &corruption.files);
         files.filter_map(|(_, name)| names::log_zxid(name)).any(|damaged| {
             let disk = me.disk.mem.copy();
             let seams = PreviousZxids::read(&disk).ok().flatten().unwrap_or_default();

@@ -5,7 +5,7 @@
 //! | [`plan`] | what the seed decides |
 //! | [`apache`] | directories as another server leaves them |
 //! | [`heritage`] | ensembles that were Apache's until now |
-//! | [`fuse`] | a disk that loses power at any operation of any phase |
+//! | [`crash_points`] | a disk that loses power at any operation of any phase |
 //! | [`trust`] | who kept his promises; how many may break them; when another disk may take a place |
 //! | [`hang`] | disks that do nothing |
 //! | [`loaded`] | what a start must find |
@@ -14,8 +14,8 @@
 //! | [`rot`] | damage to files |
 
 pub mod apache;
+pub mod crash_points;
 pub mod deleted;
-pub mod fuse;
 pub mod hang;
 pub mod heritage;
 pub mod loaded;
@@ -24,6 +24,6 @@ pub mod rot;
 pub mod space;
 pub mod trust;
 
-pub use fuse::{Aims, FuseDisk, Phase};
+pub use crash_points::{Aims, CrashingDisk, Phase};
 pub use plan::DiskPlan;
 pub use trust::Trust;

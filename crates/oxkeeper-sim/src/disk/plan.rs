@@ -2,8 +2,8 @@
 
 use oxkeeper_storage::{Compression, MemDisk};
 
-use crate::dice::Dice;
 use crate::disk::space::SpacePlan;
+use crate::rng::Rng;
 
 /// A stream of its own: what other parts of the plan draw does not change this one.
 const STREAM: u64 = 0x6469_736b_5f70_6c61;
@@ -27,7 +27,7 @@ pub struct DiskPlan {
     /// Servers are Apache's at times: it leaves its directories otherwise.
     pub apache: bool,
     /// Disks also break their promises, at a minority of the voters at a time.
-    pub harm: bool,
+    pub may_corrupt: bool,
     /// The time of one fsync on a healthy disk, in µs.
     pub fsync_us: u64,
     /// The size of the disks, if the run gives them one.
@@ -37,25 +37,25 @@ pub struct DiskPlan {
 impl DiskPlan {
     /// The plan of a seed.
     pub fn of(seed: u64) -> DiskPlan {
-        let mut dice = Dice::new(seed ^ STREAM);
-        let force_sync = !dice.one_in(12);
+        let mut rng = Rng::new(seed ^ STREAM);
+        let force_sync = !rng.one_in(12);
         DiskPlan {
-            preallocate_kib: dice.pick(&[4, 4, 1, 16, 64, 0]),
+            preallocate_kib: rng.pick(&[4, 4, 1, 16, 64, 0]),
             force_sync,
             space: SpacePlan::of(seed),
-            autocreate: !dice.one_in(4),
-            two_directories: dice.one_in(4),
-            blocks: dice.one_in(2),
-            compression: dice.pick(&[
+            autocreate: !rng.one_in(4),
+            two_directories: rng.one_in(4),
+            blocks: rng.one_in(2),
+            compression: rng.pick(&[
                 Compression::None,
                 Compression::None,
                 Compression::None,
                 Compression::Gzip,
                 Compression::Snappy,
             ]),
-            apache: dice.one_in(3),
-            harm: force_sync && dice.one_in(2),
-            fsync_us: dice.pick(&[50, 200, 600]),
+            apache: rng.one_in(3),
+            may_corrupt: force_sync && rng.one_in(2),
+            fsync_us: rng.pick(&[50, 200, 600]),
         }
     }
 

@@ -4,9 +4,9 @@ use oxkeeper_proto::Epoch;
 use oxkeeper_storage::acknowledged::{self, Found};
 use oxkeeper_storage::{Dir, Disk, MemDisk, names};
 
-use crate::dice::Dice;
-use crate::disk::FuseDisk;
-use crate::disk::trust::HarmKind;
+use crate::disk::CrashingDisk;
+use crate::disk::trust::CorruptionKind;
+use crate::rng::Rng;
 use crate::server::Death;
 use crate::world::World;
 
@@ -59,9 +59,9 @@ pub struct Rot {
 
 impl Rot {
     /// Draws one.
-    pub fn draw(dice: &mut Dice) -> Rot {
+    pub fn draw(rng: &mut Rng) -> Rot {
         use Target::*;
-        let target = dice.pick(&[
+        let target = rng.pick(&[
             NewestLog,
             NewestLog,
             NewestLog,
@@ -75,7 +75,7 @@ impl Rot {
             AcceptedEpoch,
             CurrentEpoch,
         ]);
-        let damage = dice.pick(&[
+        let damage = rng.pick(&[
             Damage::Flip,
             Damage::Flip,
             Damage::Zeros,
@@ -87,11 +87,11 @@ impl Rot {
             Damage::Gone,
             Damage::Unreadable,
         ]);
-        Rot { target, damage, place: dice.any(), len: dice.between(1, 600) }
+        Rot { target, damage, place: rng.any(), len: rng.between(1, 600) }
     }
 
     /// The file on this disk.
-    fn file(self, disk: &FuseDisk) -> Option<(Dir, String)> {
+    fn file(self, disk: &CrashingDisk) -> Option<(Dir, String)> {
         let sorted = |place: Dir, zxid: fn(&str) -> Option<oxkeeper_proto::Zxid>| {
             let mut files = disk.list(place).unwrap_or_default();
             files.retain(|name| zxid(name).is_some());
@@ -185,7 +185,7 @@ impl Rot {
 impl World<'_> {
     /// Damages a file of a server, unless that is more than anybody promises to survive.
     pub fn rot(&mut self, server: usize, rot: Rot, kill: bool) {
-        if !self.may_harm(server) {
+        if !self.may_corrupt(server) {
             return;
         }
         // Read by a start alone.
@@ -214,8 +214,8 @@ impl World<'_> {
             Target::CurrentEpoch => "rot in currentEpoch",
         });
         let files = if is_history { vec![(place, name)] } else { Vec::new() };
-        let kind = if forgets { HarmKind::Forgot } else { HarmKind::Damaged };
-        self.harm(server, kind, files);
+        let kind = if forgets { CorruptionKind::Forgot } else { CorruptionKind::Damaged };
+        self.mark_corrupt(server, kind, files);
     }
 
     /// Does the mark tell of all that was acknowledged? After a loss of power it may be a second old.

@@ -10,8 +10,8 @@ use oxkeeper_replica::guard::Level;
 use oxkeeper_storage::mem_disk::Capacity;
 use oxkeeper_storage::{Dir, Disk, names};
 
-use crate::dice::Dice;
 use crate::features::Feature;
+use crate::rng::Rng;
 use crate::violation::{Rule, Violation};
 use crate::world::World;
 
@@ -32,9 +32,9 @@ pub struct SpacePlan {
 impl SpacePlan {
     /// The plan of a seed.
     pub fn of(seed: u64) -> SpacePlan {
-        let mut dice = Dice::new(seed ^ STREAM);
-        let total = dice.pick(&[32, 64, 128, 512]) << 10;
-        SpacePlan { total, retain: dice.pick(&[None, Some(3), Some(3), Some(3), Some(20)]) }
+        let mut rng = Rng::new(seed ^ STREAM);
+        let total = rng.pick(&[32, 64, 128, 512]) << 10;
+        SpacePlan { total, retain: rng.pick(&[None, Some(3), Some(3), Some(3), Some(20)]) }
     }
 }
 
@@ -50,7 +50,7 @@ impl World<'_> {
         let capacity = match self.now < self.plan.faults_end {
             true => {
                 let free = total.saturating_sub(self.servers[server].disk.mem.used(Dir::Logs));
-                let left = self.dice.pick(&[0, total / 12, total / 6, total / 4, total, total]);
+                let left = self.rng.pick(&[0, total / 12, total / 6, total / 4, total, total]);
                 Capacity { total, foreign: free.saturating_sub(left), is_enforced: false }
             }
             false => Capacity { total: 2 * PLENTY, foreign: 0, is_enforced: false },
@@ -92,7 +92,7 @@ impl World<'_> {
             self.summary.count_event("disk space reclaimed down to one snapshot");
         }
         let me = &self.servers[server];
-        if me.trust.harm.is_none() && Zxid::ZERO < me.durable && !self.loads_whole(server)? {
+        if me.trust.corruption.is_none() && Zxid::ZERO < me.durable && !self.loads_whole(server)? {
             return broken(", and a start would not find all that is durable");
         }
         Ok(())

@@ -1,10 +1,10 @@
 //! Whose disk has kept its promises.
 //!
-//! A disk **harms** its server when it loses or changes what it said was durable. The product survives
+//! A disk is **corrupt** when it loses or changes what it said was durable. The product survives
 //! that at a minority of the voters at a time, as long as what is lost leaves a trace: a log and the mark
 //! that tells of its end do not go together, and an empty disk is noticed by those who have served with its
-//! server. Without a trace (an older disk) it survives only while a quorum of the others, all unharmed,
-//! **vouches**: they have all that this server may have acknowledged or promised. A server is harmed until its
+//! server. Without a trace (an older disk) it survives only while a quorum of the others, all intact,
+//! **vouches**: they have all that this server may have acknowledged or promised. A server is corrupt until its
 //! directory is whole again.
 
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ use crate::world::{Due, World};
 
 /// What the disk did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HarmKind {
+pub enum CorruptionKind {
     /// It says that things are durable which may not be. Nothing is lost as long as it has power.
     Lying,
     /// It has damaged files, or lost what it had said was durable.
@@ -30,12 +30,12 @@ pub enum HarmKind {
 
 /// What a disk did to its server.
 #[derive(Clone, Debug)]
-pub struct Harm {
+pub struct Corruption {
     /// What it did.
-    pub kind: HarmKind,
+    pub kind: CorruptionKind,
     /// All up to here it had told durable.
-    pub told: Zxid,
-    /// Damaged files that no start has to read; they harm as long as they are there.
+    pub reported: Zxid,
+    /// Damaged files that no start has to read; they count as long as they are there.
     pub files: Vec<(Dir, String)>,
     /// The process at the time; a later one has read the directory.
     pub incarnation: u64,
@@ -54,14 +54,14 @@ pub enum UnderWay {
 #[derive(Debug, Default)]
 pub struct Trust {
     /// Set while its disk may not hold what it said.
-    pub harm: Option<Harm>,
+    pub corruption: Option<Corruption>,
     /// acceptedEpoch that the disk told durable.
     pub accepted: Epoch,
     /// currentEpoch that the disk told durable.
     pub current: Epoch,
     /// Changes the history when the process ends.
     pub under_way: Option<UnderWay>,
-    /// How often it ended since it was harmed because of what its disk holds.
+    /// How often it ended since it was corrupt because of what its disk holds.
     pub refusals: u32,
     /// Its directory is to be replaced by an empty one, as soon as others vouch.
     pub given_up: bool,
@@ -77,50 +77,57 @@ const OF_RECOVERY: [&str; 3] = ["oxkeeper recover", "recovering ensemble", "lost
 const PATIENCE: u32 = 4;
 
 impl World<'_> {
-    /// Is there a quorum of unharmed servers without this one?
+    /// Is there a quorum of intact servers without this one?
     pub fn others_suffice(&self, server: usize) -> bool {
         self.has_quorum_without(&[server])
     }
 
-    /// Whether the unharmed servers other than `absent` form a quorum.
+    /// Whether the intact servers other than `absent` form a quorum.
     pub fn has_quorum_without(&self, absent: &[usize]) -> bool {
         self.can_agree(|id| {
             let at = (id - 1) as usize;
-            !absent.contains(&at) && self.servers[at].trust.harm.is_none() && !self.is_blank(at)
+            !absent.contains(&at)
+                && self.servers[at].trust.corruption.is_none()
+                && !self.is_blank(at)
         })
     }
 
-    /// May this one be harmed now? Not before there is an epoch: it could begin with this one, and leave out
+    /// May this one be corrupt now? Not before there is an epoch: it could begin with this one, and leave out
     /// another, which then has nothing to stand in with.
-    pub fn may_harm(&self, server: usize) -> bool {
-        self.plan.disk.harm
+    pub fn may_corrupt(&self, server: usize) -> bool {
+        self.plan.disk.may_corrupt
             && self.disaster.is_none()
             && self.servers.iter().any(|any| any.trust.current > 0)
             && self.now < self.plan.faults_end
-            && self.servers[server].trust.harm.is_none()
+            && self.servers[server].trust.corruption.is_none()
             && self.servers[server].incarnation > 0
             && self.others_suffice(server)
     }
 
     /// Its disk breaks its promises from now on.
-    pub fn harm(&mut self, server: usize, kind: HarmKind, files: Vec<(Dir, String)>) {
+    pub fn mark_corrupt(&mut self, server: usize, kind: CorruptionKind, files: Vec<(Dir, String)>) {
         let (told, incarnation) = (self.servers[server].durable, self.servers[server].incarnation);
-        self.note(|| format!("s{} is harmed: {kind:?} {files:?}", server + 1));
-        self.servers[server].trust.harm = Some(Harm { kind, told, files, incarnation });
+        self.note(|| format!("s{} is corrupt: {kind:?} {files:?}", server + 1));
+        self.servers[server].trust.corruption =
+            Some(Corruption { kind, reported: told, files, incarnation });
         self.after_verification(server);
     }
 
-    /// Whether a quorum of unharmed others has everything that this server may have acknowledged,
+    /// Whether a quorum of intact others has everything that this server may have acknowledged,
     /// is bound by every epoch that it promised, and has not missed the ensemble id.
     pub fn vouched(&self, server: usize) -> bool {
         let me = &self.servers[server];
-        let told = me.trust.harm.as_ref().map_or(me.durable, |harm| harm.told.max(me.durable));
+        let told = me
+            .trust
+            .corruption
+            .as_ref()
+            .map_or(me.durable, |corruption| corruption.reported.max(me.durable));
         let vouches = |other: &Server| {
             let trust = &other.trust;
             // A history is newer by the epoch that it was acknowledged in, and may end in an older one.
             let (theirs, mine) = (trust.current, me.trust.current.max(told.epoch()));
             let history = mine < theirs || mine == theirs && told <= other.durable;
-            trust.harm.is_none()
+            trust.corruption.is_none()
                 && trust.under_way.is_none()
                 && history
                 && trust.accepted >= me.trust.accepted
@@ -144,8 +151,8 @@ impl World<'_> {
         let vouched = self.vouched(server);
         let durable = self.servers[server].durable;
         let mem = self.servers[server].disk.mem.clone();
-        let Some(harm) = &mut self.servers[server].trust.harm else { return };
-        harm.told = harm.told.max(durable);
+        let Some(corruption) = &mut self.servers[server].trust.corruption else { return };
+        corruption.reported = corruption.reported.max(durable);
         // A fault takes the end of the log or what is known of it, never both.
         mem.write_back(Dir::Logs, acknowledged::ACKNOWLEDGED);
         if let Some(mark) = mem.bytes(Dir::Logs, acknowledged::ACKNOWLEDGED) {
@@ -154,23 +161,23 @@ impl World<'_> {
         }
         match mem.lie() {
             None => {}
-            Some(Lie::Logs) => harm.kind = HarmKind::Damaged,
-            Some(Lie::Everything) if vouched => harm.kind = HarmKind::Forgot,
+            Some(Lie::Logs) => corruption.kind = CorruptionKind::Damaged,
+            Some(Lie::Everything) if vouched => corruption.kind = CorruptionKind::Forgot,
             Some(Lie::Everything) => {
                 // It was lucky: all of it had reached the disk.
                 mem.set_lie(None);
-                self.servers[server].trust.harm = None;
+                self.servers[server].trust.corruption = None;
             }
         }
     }
 
     /// Does the power really go? It does not in runs whose log is not synced.
     pub fn loses_power(&mut self, server: usize, power: bool) -> bool {
-        let blown = self.servers[server].disk.is_blown();
-        if !self.plan.disk.force_sync || !(power || blown) {
+        let lost_power = self.servers[server].disk.has_lost_power();
+        if !self.plan.disk.force_sync || !(power || lost_power) {
             return false;
         }
-        if blown {
+        if lost_power {
             let phase = self.servers[server].disk.phase().name();
             *self.summary.power_lost.entry(phase).or_default() += 1;
         }
@@ -183,7 +190,7 @@ impl World<'_> {
         let me = &mut self.servers[server];
         let Some(lie) = me.disk.mem.lie() else { return };
         me.disk.mem.set_lie(None);
-        let Some(harm) = &mut me.trust.harm else { return };
+        let Some(corruption) = &mut me.trust.corruption else { return };
         // Any of them may lack something.
         for place in [Dir::Logs, Dir::Snapshots] {
             let names = me.disk.list(place).unwrap_or_default();
@@ -191,14 +198,14 @@ impl World<'_> {
                 names::log_zxid(name).is_some()
                     || lie == Lie::Everything && names::snapshot_zxid(name).is_some()
             };
-            harm.files.extend(names.into_iter().filter(named).map(|name| (place, name)));
+            corruption.files.extend(names.into_iter().filter(named).map(|name| (place, name)));
         }
         self.summary.count_disk("lie found out");
     }
 
-    /// Looks again in a while whether a harmed server is whole.
+    /// Looks again in a while whether a corrupt server is whole.
     pub fn after_verification(&mut self, server: usize) {
-        if self.servers[server].trust.harm.is_some() && self.servers[server].is_up() {
+        if self.servers[server].trust.corruption.is_some() && self.servers[server].is_up() {
             self.after_for(server, 400_000, Due::Verify);
         }
     }
@@ -210,8 +217,8 @@ impl World<'_> {
             StorageError::Disk(error) | StorageError::SnapshotWrite(error) => was_injected(error),
             _ => false,
         };
-        let harmed = self.servers[server].trust.harm.is_some();
-        if !harmed {
+        let corrupt = self.servers[server].trust.corruption.is_some();
+        if !corrupt {
             return match struck {
                 true => Ok(()),
                 false => Err(Rule::Storage.broken(format!("s{}: {error}", server + 1))),
@@ -250,10 +257,14 @@ impl World<'_> {
     /// Does it say that it lacks what it has acknowledged, as it must, or ask whether others do, and one does?
     pub fn may_warn_of_loss(&self, server: usize, warning: &str) -> bool {
         let forgot = |server: &Server| {
-            server.trust.harm.as_ref().is_some_and(|harm| harm.kind == HarmKind::Forgot)
+            server
+                .trust
+                .corruption
+                .as_ref()
+                .is_some_and(|corruption| corruption.kind == CorruptionKind::Forgot)
         };
         let of_recovery = |text: &&str| warning.contains(text);
-        let harmed = self.servers[server].trust.harm.is_some();
+        let corrupt = self.servers[server].trust.corruption.is_some();
         // Apache ZooKeeper names snapshots after epochs without transactions, which then look
         // like committed history that the leader lacks. So do proposals that seem to span hours.
         let may_lose_history = self.disaster.is_some()
@@ -261,21 +272,21 @@ impl World<'_> {
             || !self.checks.clients.restores.is_empty()
             || self.servers[server].trust.misleading
             || self.faults.clock_jumped
-            || harmed;
+            || corrupt;
         warning.contains("have voted before")
             || may_lose_history && warning.contains("is set aside as entry")
-            || harmed && warning.contains("is damaged")
-            || harmed && warning.contains("were deleted while it was running")
-            || harmed && warning.contains("was deleted or moved before it was complete")
+            || corrupt && warning.contains("is damaged")
+            || corrupt && warning.contains("were deleted while it was running")
+            || corrupt && warning.contains("was deleted or moved before it was complete")
             // A fault can destroy the only snapshot of a server that has no log yet.
-            || harmed && warning.contains("Resetting currentEpoch")
+            || corrupt && warning.contains("Resetting currentEpoch")
             // A damaged directory may hold parts of two histories. Other rules check that the
             // server does not go on with such a tree.
-            || harmed && warning.contains("Digest mismatch")
+            || corrupt && warning.contains("Digest mismatch")
             || self.disaster.is_some() && OF_RECOVERY.iter().any(of_recovery)
             || warning.contains("Have other members lost their data?")
                 && self.servers.iter().any(forgot)
-            || harmed && warning.contains("has acknowledged transactions")
+            || corrupt && warning.contains("has acknowledged transactions")
     }
 
     /// What an operator does with a directory that no server starts on. False: nothing can be done yet.
@@ -294,8 +305,8 @@ impl World<'_> {
     pub fn replace_disk(&mut self, server: usize) {
         self.note(|| format!("s{} gets an empty disk", server + 1));
         self.summary.count_disk("empty disk");
-        let marked = self.dice.one_in(3);
-        let told = self.servers[server].told();
+        let marked = self.rng.one_in(3);
+        let told = self.servers[server].reported_durable();
         let me = &mut self.servers[server];
         me.disk.mem.replace_by_empty();
         if marked {
@@ -304,34 +315,34 @@ impl World<'_> {
         me.durable = Zxid::ZERO;
         me.trust = Trust::default();
         me.files.voted.clear();
-        self.harm(server, HarmKind::Forgot, Vec::new());
-        if let Some(harm) = &mut self.servers[server].trust.harm {
+        self.mark_corrupt(server, CorruptionKind::Forgot, Vec::new());
+        if let Some(corruption) = &mut self.servers[server].trust.corruption {
             // What it has acknowledged counted, and others have it, too.
-            harm.told = told;
+            corruption.reported = told;
         }
     }
 
-    /// Looks whether a harmed server is whole again.
+    /// Looks whether a corrupt server is whole again.
     pub fn verify(&mut self, server: usize) -> Result<(), Violation> {
         let me = &self.servers[server];
-        let Some(harm) = &me.trust.harm else { return Ok(()) };
+        let Some(corruption) = &me.trust.corruption else { return Ok(()) };
         let settled = me
             .process
             .as_ref()
             .is_some_and(|process| process.seen.serving && process.queue.is_idle());
         let mem = &me.disk.mem;
         let over = mem.lie().is_none() && !mem.damage_pending();
-        let read = harm.incarnation < me.incarnation && over;
+        let read = corruption.incarnation < me.incarnation && over;
         let there = |(place, name): &(Dir, String)| {
             me.disk.list(*place).is_ok_and(|names| names.contains(name))
         };
         let misdirected = me.disk.mem.misdirected();
-        let gone = !harm.files.iter().chain(&misdirected).any(there);
+        let gone = !corruption.files.iter().chain(&misdirected).any(there);
         if settled && read && gone && self.loads_whole(server)? {
             self.note(|| format!("s{} is whole again", server + 1));
             self.summary.count_disk("whole again");
             let trust = &mut self.servers[server].trust;
-            trust.harm = None;
+            trust.corruption = None;
             (trust.refusals, trust.given_up) = (0, false);
             return Ok(());
         }

@@ -1,8 +1,8 @@
 //! Wall clocks that jump. (How fast clocks run is a server's own, see [`crate::shape`]; standing still is
 //! [`ProcessFault::Freeze`](crate::faults::ProcessFault::Freeze).)
 
-use crate::dice::Dice;
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::world::World;
 
 /// What happens to clocks.
@@ -17,13 +17,13 @@ pub enum ClockFault {
 
 impl ClockFault {
     /// Draws one.
-    pub fn draw(dice: &mut Dice, plan: &Plan) -> ClockFault {
-        let server = dice.below(plan.servers() as u64) as usize;
-        if dice.one_in(4) {
+    pub fn draw(rng: &mut Rng, plan: &Plan) -> ClockFault {
+        let server = rng.below(plan.servers() as u64) as usize;
+        if rng.one_in(4) {
             return ClockFault::SetRight { server };
         }
-        let hours_ms = dice.between(1_000, 20 * 3_600_000) as i64;
-        let ms = if dice.one_in(2) { hours_ms } else { -hours_ms };
+        let hours_ms = rng.between(1_000, 20 * 3_600_000) as i64;
+        let ms = if rng.one_in(2) { hours_ms } else { -hours_ms };
         ClockFault::Jump { server, ms }
     }
 

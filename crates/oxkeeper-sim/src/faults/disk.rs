@@ -2,12 +2,12 @@
 
 use oxkeeper_storage::mem_disk::Lie;
 
-use crate::dice::Dice;
 use crate::disk::Phase;
 use crate::disk::rot::Rot;
-use crate::disk::trust::HarmKind;
+use crate::disk::trust::CorruptionKind;
 use crate::faults::leader_of;
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::server::Death;
 use crate::world::{Event, World};
 
@@ -16,7 +16,7 @@ use crate::world::{Event, World};
 #[allow(missing_docs)]
 pub enum DiskFault {
     /// The power goes at the `nth` change from now, whatever the storage is doing then.
-    Fuse { server: usize, nth: u64 },
+    CrashPoint { server: usize, nth: u64 },
     /// The power goes at the `nth` change from where somebody's storage next begins this.
     Aim { phase: Phase, nth: u64 },
     /// The `nth` sync from now fails although the power is there.
@@ -61,59 +61,59 @@ pub enum Ailment {
 
 impl DiskFault {
     /// Draws one of those that every run has.
-    pub fn draw(dice: &mut Dice, plan: &Plan) -> DiskFault {
-        let server = dice.below(plan.servers() as u64) as usize;
-        match dice.below(8) {
-            0..5 => DiskFault::Fuse { server, nth: dice.between(1, 60) },
-            5 => DiskFault::FailSync { server, nth: dice.between(1, 40) },
-            6 => DiskFault::FailWrite { server, nth: dice.between(1, 40) },
+    pub fn draw(rng: &mut Rng, plan: &Plan) -> DiskFault {
+        let server = rng.below(plan.servers() as u64) as usize;
+        match rng.below(8) {
+            0..5 => DiskFault::CrashPoint { server, nth: rng.between(1, 60) },
+            5 => DiskFault::FailSync { server, nth: rng.between(1, 40) },
+            6 => DiskFault::FailWrite { server, nth: rng.between(1, 40) },
             _ => {
-                let (factor, us) = (dice.between(2, 60), dice.between(100_000, 2_000_000));
+                let (factor, us) = (rng.between(2, 60), rng.between(100_000, 2_000_000));
                 DiskFault::Slow { server, factor, us }
             }
         }
     }
 
     /// Draws one of the others. Those that a run does not allow find nothing to do when they strike.
-    pub fn draw_special(dice: &mut Dice, plan: &Plan) -> DiskFault {
-        let server = dice.below(plan.servers() as u64) as usize;
-        match dice.below(20) {
+    pub fn draw_special(rng: &mut Rng, plan: &Plan) -> DiskFault {
+        let server = rng.below(plan.servers() as u64) as usize;
+        match rng.below(20) {
             0..5 => {
-                let (phase, most) = dice.pick(&Phase::AIMS);
-                DiskFault::Aim { phase, nth: dice.between(1, most) }
+                let (phase, most) = rng.pick(&Phase::AIMS);
+                DiskFault::Aim { phase, nth: rng.between(1, most) }
             }
-            5 => DiskFault::FailRead { server, nth: dice.between(1, 12) },
-            6 => DiskFault::Full { server, us: dice.between(10_000, 2_000_000) },
+            5 => DiskFault::FailRead { server, nth: rng.between(1, 12) },
+            6 => DiskFault::Full { server, us: rng.between(10_000, 2_000_000) },
             7 => DiskFault::Hang {
-                server: dice.one_in(3).then_some(server),
-                us: dice.between(100_000, 6_000_000),
-                killed: dice.one_in(2),
+                server: rng.one_in(3).then_some(server),
+                us: rng.between(100_000, 6_000_000),
+                killed: rng.one_in(2),
             },
             8..10 => DiskFault::Lie {
                 server,
-                lie: dice.pick(&[Lie::Logs, Lie::Logs, Lie::Everything]),
-                us: dice.between(100_000, 3_000_000),
-                power: !dice.one_in(5),
+                lie: rng.pick(&[Lie::Logs, Lie::Logs, Lie::Everything]),
+                us: rng.between(100_000, 3_000_000),
+                power: !rng.one_in(5),
             },
             10 => DiskFault::Misdirect {
                 server,
-                nth: dice.between(1, 20),
-                sectors: dice.between(0, 16) as i64 - 8,
-                file: dice.below(4) as usize,
+                nth: rng.between(1, 20),
+                sectors: rng.between(0, 16) as i64 - 8,
+                file: rng.below(4) as usize,
             },
-            11 => DiskFault::TearSectors { server, nth: dice.between(1, 40) },
-            12..15 => DiskFault::Rot { server, rot: Rot::draw(dice), killed: !dice.one_in(3) },
+            11 => DiskFault::TearSectors { server, nth: rng.between(1, 40) },
+            12..15 => DiskFault::Rot { server, rot: Rot::draw(rng), killed: !rng.one_in(3) },
             15 => DiskFault::Replace { server },
             16 | 17 => DiskFault::LoseLogs { server },
             18 => DiskFault::DeleteFiles { server },
-            _ => DiskFault::Apache { server, pick: dice.any() },
+            _ => DiskFault::Apache { server, pick: rng.any() },
         }
     }
 
     /// What it is counted as.
     pub fn kind(self) -> &'static str {
         match self {
-            DiskFault::Fuse { .. } => "loss of power in a disk operation",
+            DiskFault::CrashPoint { .. } => "loss of power in a disk operation",
             DiskFault::Aim { .. } => "loss of power aimed at",
             DiskFault::FailSync { .. } => "failed sync",
             DiskFault::FailWrite { .. } => "failed write",
@@ -137,7 +137,7 @@ impl World<'_> {
     /// Performs it.
     pub fn strike_disk(&mut self, fault: DiskFault) {
         match fault {
-            DiskFault::Fuse { server, nth } => self.servers[server].disk.set_fuse(nth),
+            DiskFault::CrashPoint { server, nth } => self.servers[server].disk.set_crash_point(nth),
             DiskFault::Aim { phase, nth } => self.aims.add(phase, nth),
             DiskFault::FailSync { server, nth } => self.servers[server].disk.mem.fail_sync(nth),
             DiskFault::FailWrite { server, nth } => self.servers[server].disk.mem.fail_write(nth),
@@ -155,30 +155,32 @@ impl World<'_> {
                     self.hang_disk(server, us, killed);
                 }
             }
-            DiskFault::Lie { server, lie, us, power } if self.may_harm(server) => {
+            DiskFault::Lie { server, lie, us, power } if self.may_corrupt(server) => {
                 self.summary.count_disk("lies");
                 self.servers[server].disk.mem.set_lie(Some(lie));
-                self.harm(server, HarmKind::Lying, Vec::new());
+                self.mark_corrupt(server, CorruptionKind::Lying, Vec::new());
                 self.after(us, Event::DiskHeals { server, from: Ailment::Lie { power } });
             }
             // Not while it is down: a loss of power may have set the mark back that would tell of the damage.
             DiskFault::Misdirect { server, nth, sectors, file }
-                if self.may_harm(server) && self.servers[server].is_up() =>
+                if self.may_corrupt(server) && self.servers[server].is_up() =>
             {
                 self.summary.count_disk("misdirected write");
                 self.servers[server].disk.mem.misdirect_write(nth, sectors, file);
-                self.harm(server, HarmKind::Damaged, Vec::new());
+                self.mark_corrupt(server, CorruptionKind::Damaged, Vec::new());
             }
-            DiskFault::TearSectors { server, nth } if self.may_harm(server) => {
+            DiskFault::TearSectors { server, nth } if self.may_corrupt(server) => {
                 self.summary.count_disk("torn sectors");
                 self.servers[server].disk.mem.tear_sectors();
-                self.servers[server].disk.set_fuse(nth);
-                self.harm(server, HarmKind::Damaged, Vec::new());
+                self.servers[server].disk.set_crash_point(nth);
+                self.mark_corrupt(server, CorruptionKind::Damaged, Vec::new());
             }
             DiskFault::LoseLogs { server } => self.lose_log_directory(server),
             DiskFault::DeleteFiles { server } => self.delete_data_files(server),
             DiskFault::Rot { server, rot, killed } => self.rot(server, rot, killed),
-            DiskFault::Replace { server } if self.may_harm(server) && self.may_forget(server) => {
+            DiskFault::Replace { server }
+                if self.may_corrupt(server) && self.may_forget(server) =>
+            {
                 if self.servers[server].is_up() {
                     self.crash(server, Death::Kill);
                 }
@@ -209,7 +211,7 @@ impl World<'_> {
                     self.crash(server, Death::Power);
                 } else {
                     self.servers[server].disk.mem.set_lie(None);
-                    self.servers[server].trust.harm = None;
+                    self.servers[server].trust.corruption = None;
                 }
             }
             Ailment::Lie { .. } => {}
@@ -220,7 +222,7 @@ impl World<'_> {
     pub fn end_disk_faults(&mut self) {
         self.aims.clear();
         for server in 0..self.servers.len() {
-            self.servers[server].disk.set_fuse(0);
+            self.servers[server].disk.set_crash_point(0);
             self.disk_heals(server, Ailment::Full);
             self.disk_heals(server, Ailment::Lie { power: false });
             if self.servers[server].hangs_until > self.now {

@@ -1,9 +1,9 @@
 //! Partitions of every kind, broken connections, far and narrow lines.
 
-use crate::dice::Dice;
 use crate::faults::{Fault, ProcessFault, leader_of};
 use crate::net::{ConnId, Cut, Kind};
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::server::Death;
 use crate::world::{Event, World};
 
@@ -32,7 +32,7 @@ pub enum NetworkFault {
     /// The leader loses the other servers, but not its clients: it goes on to log proposals that nobody
     /// else gets. The others elect a leader that no client reaches before `unseen`, so nothing happens in
     /// the new epoch until the old leader is back, with a history that must be cut.
-    StrandLeader { alone: u64, unseen: u64, fuse: Option<u64> },
+    StrandLeader { alone: u64, unseen: u64, crash_point: Option<u64> },
     /// The same of a server that has led before the run began.
     Strand { server: usize, alone: u64, unseen: u64 },
     /// The next leader that serves and sends a tree loses all but its receiver while it does, for `us`: its role ends
@@ -60,77 +60,77 @@ pub enum NetworkFault {
 
 impl NetworkFault {
     /// Draws one.
-    pub fn draw(dice: &mut Dice, plan: &Plan) -> NetworkFault {
+    pub fn draw(rng: &mut Rng, plan: &Plan) -> NetworkFault {
         let servers = plan.servers() as u64;
-        let server = dice.below(servers) as usize;
-        let other = (server + dice.between(1, servers.max(2) - 1) as usize) % servers as usize;
-        let us = dice.between(100_000, 3_000_000);
-        match dice.below(25) {
+        let server = rng.below(servers) as usize;
+        let other = (server + rng.between(1, servers.max(2) - 1) as usize) % servers as usize;
+        let us = rng.between(100_000, 3_000_000);
+        match rng.below(25) {
             24 => NetworkFault::Damage { server },
-            0..2 => NetworkFault::Isolate { server, us, clients: dice.one_in(2) },
+            0..2 => NetworkFault::Isolate { server, us, clients: rng.one_in(2) },
             2 => NetworkFault::Partition { a: server, b: other, us },
             3 => NetworkFault::OneWay { from: server, to: other, us },
             4 => NetworkFault::Mute { server, us },
             5 => NetworkFault::Deaf { server, us },
             6..8 => {
-                let kind = dice.pick(&[Kind::Quorum, Kind::Election, Kind::Client]);
+                let kind = rng.pick(&[Kind::Quorum, Kind::Election, Kind::Client]);
                 NetworkFault::Port { server, kind, us }
             }
             8 => {
-                let (times, down) = (dice.between(3, 12), dice.between(5_000, 250_000));
-                let up = dice.between(5_000, 250_000);
+                let (times, down) = (rng.between(3, 12), rng.between(5_000, 250_000));
+                let up = rng.between(5_000, 250_000);
                 NetworkFault::Flap { a: server, b: other, times, down, up }
             }
             9..11 => NetworkFault::ResetSome { server },
             11..13 => NetworkFault::BreakSome { server },
-            13 => NetworkFault::Slow { us: dice.between(0, 30_000) },
+            13 => NetworkFault::Slow { us: rng.between(0, 30_000) },
             14 => {
-                let extra = dice.between(5_000, 120_000);
+                let extra = rng.between(5_000, 120_000);
                 NetworkFault::Far { from: server, to: other, extra, us }
             }
-            15..17 => NetworkFault::narrow(dice, plan, server),
+            15..17 => NetworkFault::narrow(rng, plan, server),
             _ => {
-                let alone = dice.between(200_000, 2_500_000);
-                let unseen = alone + dice.between(0, 1_500_000);
-                let fuse = dice.one_in(3).then(|| dice.between(5, 200));
-                NetworkFault::StrandLeader { alone, unseen, fuse }
+                let alone = rng.between(200_000, 2_500_000);
+                let unseen = alone + rng.between(0, 1_500_000);
+                let crash_point = rng.one_in(3).then(|| rng.between(5, 200));
+                NetworkFault::StrandLeader { alone, unseen, crash_point }
             }
         }
     }
 
-    fn narrow(dice: &mut Dice, plan: &Plan, server: usize) -> NetworkFault {
-        let us = dice.between(500_000, 8_000_000);
+    fn narrow(rng: &mut Rng, plan: &Plan, server: usize) -> NetworkFault {
+        let us = rng.between(500_000, 8_000_000);
         // As much as a large value or two, or as the usual small ones, in the time that a learner has.
         let bytes = match plan.shape.large_values {
-            true => dice.between(450_000, 1_500_000),
-            false => dice.between(3_000, 100_000),
+            true => rng.between(450_000, 1_500_000),
+            false => rng.between(3_000, 100_000),
         };
         NetworkFault::Narrow { server, rate: bytes * 1_000_000 / plan.init_limit_us(), us }
     }
 
     /// Draws what makes a leader old without its knowing it.
-    pub fn draw_absence(dice: &mut Dice, plan: &Plan) -> NetworkFault {
-        let us = plan.sync_limit_us() + dice.between(50_000, 700_000);
-        let cut_off = us + dice.between(20_000, 2 * plan.sync_limit_us());
-        NetworkFault::AbsentLeader { us, cut_off, stands: !dice.one_in(3) }
+    pub fn draw_absence(rng: &mut Rng, plan: &Plan) -> NetworkFault {
+        let us = plan.sync_limit_us() + rng.between(50_000, 700_000);
+        let cut_off = us + rng.between(20_000, 2 * plan.sync_limit_us());
+        NetworkFault::AbsentLeader { us, cut_off, stands: !rng.one_in(3) }
     }
 
     /// Draws what makes a leader end its role amid a stream.
-    pub fn draw_stream(dice: &mut Dice, plan: &Plan) -> NetworkFault {
-        NetworkFault::StrandStream { us: plan.sync_limit_us() * 2 + dice.between(0, 1_000_000) }
+    pub fn draw_stream(rng: &mut Rng, plan: &Plan) -> NetworkFault {
+        NetworkFault::StrandStream { us: plan.sync_limit_us() * 2 + rng.between(0, 1_000_000) }
     }
 
     /// Draws followers that lag by more than a tick and less than syncLimit.
-    pub fn draw_lag(dice: &mut Dice, plan: &Plan) -> NetworkFault {
-        let extra = dice.between(plan.tick_ms * 1100, plan.tick_ms * 3000);
-        NetworkFault::Lag { extra, us: extra * dice.between(2, 5) }
+    pub fn draw_lag(rng: &mut Rng, plan: &Plan) -> NetworkFault {
+        let extra = rng.between(plan.tick_ms * 1100, plan.tick_ms * 3000);
+        NetworkFault::Lag { extra, us: extra * rng.between(2, 5) }
     }
 
     /// Draws an isolation that lasts long enough for read-only mode to begin.
-    pub fn draw_long_isolation(dice: &mut Dice, plan: &Plan) -> NetworkFault {
-        let us = plan.init_limit_us() + dice.between(2_200_000, 3_500_000);
-        let server = dice.below(plan.servers() as u64) as usize;
-        match dice.one_in(3) {
+    pub fn draw_long_isolation(rng: &mut Rng, plan: &Plan) -> NetworkFault {
+        let us = plan.init_limit_us() + rng.between(2_200_000, 3_500_000);
+        let server = rng.below(plan.servers() as u64) as usize;
+        match rng.one_in(3) {
             true => NetworkFault::Isolate { server, us, clients: false },
             false => NetworkFault::IsolateAfterSnap { restarts: server, us },
         }
@@ -206,11 +206,11 @@ impl World<'_> {
                     }
                 }
             }
-            NetworkFault::StrandLeader { alone, unseen, fuse } => {
+            NetworkFault::StrandLeader { alone, unseen, crash_point } => {
                 let Some(leader) = leader_of(&self.servers) else { return };
                 self.strand(leader, alone, unseen);
-                if let Some(nth) = fuse {
-                    self.servers[leader].disk.set_fuse(nth);
+                if let Some(nth) = crash_point {
+                    self.servers[leader].disk.set_crash_point(nth);
                 }
             }
             NetworkFault::Strand { server, alone, unseen } => self.strand(server, alone, unseen),
@@ -260,7 +260,7 @@ impl World<'_> {
         let tree = process.shared.state.read().approximate_data_size();
         let server = (leader + 1) % self.servers.len();
         let limit_us = self.plan.init_limit_us();
-        let times = self.dice.between(2, 5);
+        let times = self.rng.between(2, 5);
         // A large value is to arrive within half of initLimit.
         let rate = (tree / times).max(450_000) * 1_000_000 / limit_us;
         self.summary.count_fault("narrow line to the end");
@@ -331,7 +331,7 @@ impl World<'_> {
     /// Returns the µs until the next piece of a stream that a fault slows down. This delay does not
     /// count toward the time within which the learner must serve.
     pub fn delay_slow_stream(&mut self, link: ConnId) -> u64 {
-        let delay = self.dice.between(50, self.plan.sync_limit_us() / 2);
+        let delay = self.rng.between(50, self.plan.sync_limit_us() / 2);
         let [learner, _] = self.conns[&link].nodes;
         if let Some(served) = self.faults.served.get_mut(learner) {
             *served = (self.faults.disturbed.max(*served) + delay).min(self.now);
@@ -344,14 +344,14 @@ impl World<'_> {
         let slow = self.faults.slow_stream == Some(link);
         if let Some(us) = self.faults.isolate_after_snap.take_if(|_| slow) {
             let fault = Fault::Network(NetworkFault::Isolate { server, us, clients: false });
-            let delay = self.dice.below(3_000);
+            let delay = self.rng.below(3_000);
             self.after(delay, Event::Again { fault });
         }
     }
 
     fn reset_some(&mut self, server: usize, midway: bool) {
         for id in self.conns_of(server) {
-            match self.dice.one_in(2) {
+            match self.rng.one_in(2) {
                 true if midway => self.break_midway(id),
                 true => self.reset(id),
                 false => {}

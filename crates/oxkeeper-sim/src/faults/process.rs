@@ -4,9 +4,9 @@ use oxkeeper_node::Event as Mail;
 use oxkeeper_proto::ServerId;
 use oxkeeper_replica::Input;
 
-use crate::dice::Dice;
 use crate::faults::{Fault, leader_of};
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::server::Death;
 use crate::world::{Event, World};
 
@@ -49,24 +49,24 @@ impl ProcessFault {
         ProcessFault::RollingRestart { next: 0, patience: PATIENCE };
 
     /// Draws one.
-    pub fn draw(dice: &mut Dice, plan: &Plan) -> ProcessFault {
-        let server = dice.below(plan.servers() as u64) as usize;
-        match dice.below(24) {
-            0..10 => ProcessFault::Crash { server, power: !dice.one_in(4) },
+    pub fn draw(rng: &mut Rng, plan: &Plan) -> ProcessFault {
+        let server = rng.below(plan.servers() as u64) as usize;
+        match rng.below(24) {
+            0..10 => ProcessFault::Crash { server, power: !rng.one_in(4) },
             10 => ProcessFault::Stop { server },
-            11..14 => ProcessFault::Pause { server, us: dice.between(50_000, 3_000_000) },
+            11..14 => ProcessFault::Pause { server, us: rng.between(50_000, 3_000_000) },
             14..18 => {
-                let us = dice.between(50_000, 5_000_000);
-                ProcessFault::Freeze { server, us, stands: dice.one_in(2) }
+                let us = rng.between(50_000, 5_000_000);
+                ProcessFault::Freeze { server, us, stands: rng.one_in(2) }
             }
             18 => ProcessFault::AllLosePower,
             19 => ProcessFault::AllKilled,
             20 => {
-                let (times, every) = (dice.between(3, 10), dice.between(1_000, 400_000));
+                let (times, every) = (rng.between(3, 10), rng.between(1_000, 400_000));
                 ProcessFault::RestartLoop { server, times, every }
             }
             21..23 => {
-                let (times, every) = (dice.between(2, 6), dice.between(100_000, 1_500_000));
+                let (times, every) = (rng.between(2, 6), rng.between(100_000, 1_500_000));
                 ProcessFault::KillLeaders { times, every }
             }
             _ => ProcessFault::ROLLING_RESTART,
@@ -74,9 +74,9 @@ impl ProcessFault {
     }
 
     /// Draws a leader that gives way.
-    pub fn draw_handover(dice: &mut Dice, plan: &Plan) -> ProcessFault {
-        let server = dice.below(plan.ensemble.servers.len() as u64) as usize;
-        match dice.below(5) {
+    pub fn draw_handover(rng: &mut Rng, plan: &Plan) -> ProcessFault {
+        let server = rng.below(plan.ensemble.servers.len() as u64) as usize;
+        match rng.below(5) {
             0 => ProcessFault::StopLeader,
             1 | 2 => ProcessFault::Handover { to: Some(server) },
             _ => ProcessFault::Handover { to: None },

@@ -1,10 +1,10 @@
 //! Faults that are aimed at an application: at the holder of a lock, or at a write in flight.
 
-use crate::dice::Dice;
 use crate::faults::{Fault, NetworkFault, ProcessFault, leader_of};
 use crate::net::{ConnId, Kind};
 use crate::plan::Plan;
 use crate::recipes::Step;
+use crate::rng::Rng;
 use crate::world::{Event, World};
 
 /// Time after which a fault that has found no holder or no leader is tried again, in µs.
@@ -40,8 +40,8 @@ pub enum HolderFault {
 
 impl RecipeFault {
     /// Draws one.
-    pub fn draw(dice: &mut Dice, plan: &Plan) -> RecipeFault {
-        let fault = match dice.below(16) {
+    pub fn draw(rng: &mut Rng, plan: &Plan) -> RecipeFault {
+        let fault = match rng.below(16) {
             0..3 => HolderFault::CutOffMember,
             3..5 => HolderFault::SilenceLeader,
             5 => HolderFault::CutOffPair,
@@ -49,10 +49,10 @@ impl RecipeFault {
             7 => HolderFault::CutOffClient,
             8 => HolderFault::KillClient,
             _ => {
-                return RecipeFault::InterruptWrite(dice.between(50_000, plan.sync_limit_us() / 2));
+                return RecipeFault::InterruptWrite(rng.between(50_000, plan.sync_limit_us() / 2));
             }
         };
-        RecipeFault::AtHolder(fault, dice.between(2_000_000, 6_000_000 + plan.sync_limit_us()))
+        RecipeFault::AtHolder(fault, rng.between(2_000_000, 6_000_000 + plan.sync_limit_us()))
     }
 
     /// The name in the summary.
@@ -86,7 +86,7 @@ impl World<'_> {
             let fault = Fault::Recipe(RecipeFault::AtHolder(fault, us));
             return self.after(RETRY, Event::Again { fault });
         };
-        let (client, server) = self.dice.pick(&holders);
+        let (client, server) = self.rng.pick(&holders);
         let us = us.min(self.plan.faults_end.saturating_sub(self.now));
         self.note(|| format!("the fault is aimed at client {client} on s{}", server + 1));
         if let Some(app) = &mut self.clients[client].application {
@@ -95,7 +95,7 @@ impl World<'_> {
         let servers = self.servers.len();
         match fault {
             HolderFault::CutOffMember => {
-                let fault = self.dice.pick(&[
+                let fault = self.rng.pick(&[
                     NetworkFault::Isolate { server, us, clients: false },
                     NetworkFault::Port { server, kind: Kind::Quorum, us },
                     NetworkFault::Mute { server, us },
@@ -115,7 +115,7 @@ impl World<'_> {
                     pair.into_iter().for_each(|member| self.partition(member, other, us));
                 }
             }
-            HolderFault::StallMember => match self.dice.one_in(2) {
+            HolderFault::StallMember => match self.rng.one_in(2) {
                 true => self.hang_disk(server, us, false),
                 false => self.strike_process(ProcessFault::Freeze { server, us, stands: false }),
             },
@@ -136,7 +136,7 @@ impl World<'_> {
         self.faults.disturbed = self.now;
         let leader = leader_of(&self.servers).unwrap_or(server);
         let next = (server + 1) % self.servers.len();
-        match self.dice.below(4) {
+        match self.rng.below(4) {
             0 if leader != server => {
                 self.strike_network(NetworkFault::OneWay { from: server, to: leader, us });
             }
@@ -144,8 +144,8 @@ impl World<'_> {
             1 => self.hang_disk(next, us, false),
             _ => (0..self.servers.len()).for_each(|server| self.hang_disk(server, us, false)),
         }
-        if !self.dice.one_in(4) {
-            let delay = self.dice.between(500, 6_000);
+        if !self.rng.one_in(4) {
+            let delay = self.rng.between(500, 6_000);
             self.after(delay, Event::Again { fault: Fault::Recipe(RecipeFault::Reset(conn)) });
         }
     }

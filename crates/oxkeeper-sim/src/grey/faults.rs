@@ -1,10 +1,10 @@
 //! Pauses, packet loss, narrow links with bulk traffic, and clients that stall or die.
 
-use crate::dice::Dice;
 use crate::faults::{Fault, NetworkFault, ProcessFault, leader_of};
 use crate::grey::plan::Activity;
 use crate::net::{ConnId, Loss};
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::world::{Event, World};
 
 /// A narrow link carries this many bulk values in a tick.
@@ -52,31 +52,31 @@ pub enum GreyFault {
 
 impl GreyFault {
     /// Draws one.
-    pub fn draw(dice: &mut Dice, plan: &Plan) -> GreyFault {
+    pub fn draw(rng: &mut Rng, plan: &Plan) -> GreyFault {
         let (tick, sync_limit) = (plan.tick_us(), plan.sync_limit_us());
-        let us = dice.between(tick / 4, sync_limit * 6 / 5);
-        let short_us = dice.between(1_100_000, 2_500_000).min(plan.short_pause_us());
+        let us = rng.between(tick / 4, sync_limit * 6 / 5);
+        let short_us = rng.between(1_100_000, 2_500_000).min(plan.short_pause_us());
         // With up to three servers, a hung disk only prevents the election.
-        match dice.below(if plan.servers() > 3 { 20 } else { 17 }) {
+        match rng.below(if plan.servers() > 3 { 20 } else { 17 }) {
             0 => GreyFault::PauseLeader { us, times: 1, every: 0 },
             1 | 2 => GreyFault::PauseLeader {
                 us: short_us,
-                times: dice.between(3, 6),
-                every: dice.between(sync_limit, sync_limit * 3 / 2),
+                times: rng.between(3, 6),
+                every: rng.between(sync_limit, sync_limit * 3 / 2),
             },
-            3 | 4 => GreyFault::StallLearner { us, only_disk: dice.one_in(3) },
+            3 | 4 => GreyFault::StallLearner { us, only_disk: rng.one_in(3) },
             5..8 => GreyFault::LosePackets {
-                at_leader: dice.one_in(2),
-                percent: dice.pick(&[20, 50, 100, 100]),
+                at_leader: rng.one_in(2),
+                percent: rng.pick(&[20, 50, 100, 100]),
                 us: us / 2,
             },
-            8..11 => GreyFault::FillLink { is_upload: dice.one_in(2), ticks: dice.between(2, 10) },
+            8..11 => GreyFault::FillLink { is_upload: rng.one_in(2), ticks: rng.between(2, 10) },
             11 => GreyFault::StallJoin { us },
             12 => GreyFault::StallReader { us },
             13 | 14 => GreyFault::PauseOnSlowDisks {
                 us: short_us,
-                slow: dice.pick(&[SlowDisks::Leader, SlowDisks::Learner, SlowDisks::All]),
-                fsync_us: dice.pick(&[10_000, 60_000, 400_000, 1_000_000]).min(tick / 2),
+                slow: rng.pick(&[SlowDisks::Leader, SlowDisks::Learner, SlowDisks::All]),
+                fsync_us: rng.pick(&[10_000, 60_000, 400_000, 1_000_000]).min(tick / 2),
             },
             15 => GreyFault::KillClient,
             _ => GreyFault::PauseWithHungDisk { us: short_us, hang_us: sync_limit * 4 / 5 },
@@ -107,7 +107,7 @@ impl World<'_> {
     pub fn strike_grey(&mut self, fault: GreyFault) {
         let Some(leader) = leader_of(&self.servers) else { return };
         let servers = self.servers.len();
-        let learner = (leader + 1 + self.dice.below(servers as u64 - 1) as usize) % servers;
+        let learner = (leader + 1 + self.rng.below(servers as u64 - 1) as usize) % servers;
         let left = self.plan.faults_end.saturating_sub(self.now);
         match fault {
             GreyFault::PauseLeader { us, times, every } => {
@@ -188,7 +188,7 @@ impl World<'_> {
     fn draw_bulk_bytes(&mut self) -> usize {
         let shape = &self.plan.shape;
         let most = (shape.limits.queued_bytes / 8).min(shape.outbox / 64);
-        self.dice.pick(&[2_000, 17_000]).min(most).min(self.plan.features.max_txn_bytes / 2)
+        self.rng.pick(&[2_000, 17_000]).min(most).min(self.plan.features.max_txn_bytes / 2)
     }
 
     /// Narrows the links of `learner`, sends the idle clients there, and lets a client of `source`
@@ -196,7 +196,7 @@ impl World<'_> {
     fn fill_link(&mut self, learner: usize, source: usize, ticks: u64) {
         let (tick, bytes) = (self.plan.tick_us(), self.draw_bulk_bytes());
         let rate = (bytes as u64 + 200) * VALUES_PER_TICK * 1_000_000 / tick;
-        let is_symmetric = self.dice.one_in(2);
+        let is_symmetric = self.rng.one_in(2);
         for other in (0..self.servers.len()).filter(|other| *other != learner) {
             for (from, to) in [(learner, other), (other, learner)] {
                 if is_symmetric || (from == learner) == (source == learner) {
@@ -209,7 +209,7 @@ impl World<'_> {
             self.move_bystander(client, learner);
         }
         self.write_in_bulk(source, ticks * VALUES_PER_TICK, bytes);
-        let delay = self.dice.between(tick / 2, 2 * tick);
+        let delay = self.rng.between(tick / 2, 2 * tick);
         self.grey_after(delay, GreyFault::Reconnect);
     }
 

@@ -1,10 +1,10 @@
 //! The settings, the bystanders and the schedule of a run with grey faults.
 
-use crate::dice::Dice;
 use crate::faults::{Fault, ProcessFault, Strike};
 use crate::features::Feature;
 use crate::grey::faults::{GreyFault, SLOW_BEFORE_PAUSE_TICKS};
 use crate::plan::{Plan, SYNC_LIMIT};
+use crate::rng::Rng;
 
 /// Selects an RNG stream of its own.
 const STREAM: u64 = 0x6772_6579_5f70_6c6e;
@@ -47,9 +47,9 @@ pub struct TimeoutChange {
 /// Changes the settings of a plan whose faults are not drawn yet, and adds the bystanders. The
 /// run gets little other traffic, so that it stays cheap although it is long.
 pub fn adjust_plan(seed: u64, plan: &mut Plan) {
-    let mut dice = Dice::new(seed ^ STREAM);
+    let mut rng = Rng::new(seed ^ STREAM);
     if !plan.features.has(Feature::Recipes) {
-        (plan.tick_ms, plan.time_scale) = dice.pick(&[(500, 2), (2_000, 5)]);
+        (plan.tick_ms, plan.time_scale) = rng.pick(&[(500, 2), (2_000, 5)]);
         plan.min_session_ms = 2 * plan.tick_ms as i32;
         plan.max_session_ms = 20 * plan.tick_ms as i32;
         plan.features.use_default_failover();
@@ -60,12 +60,12 @@ pub fn adjust_plan(seed: u64, plan: &mut Plan) {
     }
     let tick_ms = plan.tick_ms.max(500) as i32;
     for (activity, ticks) in [
-        (Activity::Idle, dice.pick(&[2, 3, 5])),
-        (Activity::Idle, dice.pick(&[5, 10, 20])),
-        (Activity::SmallWrites, dice.pick(&[5, 10])),
+        (Activity::Idle, rng.pick(&[2, 3, 5])),
+        (Activity::Idle, rng.pick(&[5, 10, 20])),
+        (Activity::SmallWrites, rng.pick(&[5, 10])),
         (Activity::Bulk, 20),
-        (Activity::Roaming, dice.pick(&[4, 5, 6])),
-        (Activity::Roaming, dice.pick(&[5, 10, 20])),
+        (Activity::Roaming, rng.pick(&[4, 5, 6])),
+        (Activity::Roaming, rng.pick(&[5, 10, 20])),
     ] {
         plan.bystanders.push(BystanderPlan { activity, timeout_ms: ticks * tick_ms });
     }
@@ -74,27 +74,27 @@ pub fn adjust_plan(seed: u64, plan: &mut Plan) {
     }
     if plan.features.has(Feature::ChangedTimeouts) {
         let (low, high) = (3 * tick_ms, plan.max_session_ms);
-        let (before_ms, after_ms) = if dice.one_in(3) { (high, low) } else { (low, high) };
-        let at = dice.between(2_000_000, plan.faults_end / 2);
+        let (before_ms, after_ms) = if rng.one_in(3) { (high, low) } else { (low, high) };
+        let at = rng.between(2_000_000, plan.faults_end / 2);
         plan.timeout_change = Some(TimeoutChange { at, before_ms, after_ms });
     }
 }
 
-/// Adds the grey faults to a plan. Their harm shows only if nothing else ends the sessions or the
+/// Adds the grey faults to a plan. Their effect shows only if nothing else ends the sessions or the
 /// leadership first, so most runs lose some of their other faults.
 pub fn add_strikes(seed: u64, plan: &mut Plan) {
-    let mut dice = Dice::new(!seed ^ STREAM);
-    let keep_one_in = dice.pick(&[1, 4, 16, 64]);
+    let mut rng = Rng::new(!seed ^ STREAM);
+    let keep_one_in = rng.pick(&[1, 4, 16, 64]);
     let end = plan.faults_end;
     plan.strikes.retain(|strike| {
         let is_feature =
             matches!(strike.fault, Fault::LoseMajority | Fault::Backup(_) | Fault::Upload(_));
-        strike.at < end && (is_feature || strike.at == 0 || dice.one_in(keep_one_in))
+        strike.at < end && (is_feature || strike.at == 0 || rng.one_in(keep_one_in))
     });
     let tick = plan.tick_us().max(200_000);
-    let mut at = dice.between(2_000_000, 4_000_000);
+    let mut at = rng.between(2_000_000, 4_000_000);
     while at < end {
-        let fault = GreyFault::draw(&mut dice, plan);
+        let fault = GreyFault::draw(&mut rng, plan);
         if let GreyFault::PauseWithHungDisk { hang_us, .. } = fault {
             // A further fault would excuse the expiry that this one may cause.
             plan.strikes.retain(|strike| {
@@ -103,7 +103,7 @@ pub fn add_strikes(seed: u64, plan: &mut Plan) {
             });
         }
         plan.strikes.push(Strike { at, fault: Fault::Grey(fault) });
-        at += dice.between(tick, 12 * tick);
+        at += rng.between(tick, 12 * tick);
         at += match fault {
             GreyFault::PauseLeader { times, every, .. } => (times - 1) * every,
             GreyFault::PauseOnSlowDisks { .. } => (SLOW_BEFORE_PAUSE_TICKS + SYNC_LIMIT) * tick,

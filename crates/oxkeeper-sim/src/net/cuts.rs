@@ -132,7 +132,7 @@ impl World<'_> {
     fn mended(&mut self, from: usize, to: usize, kind: Kind) {
         self.note(|| format!("network: {from} reaches {to} again, {kind:?}"));
         for id in self.conns_between(from, to) {
-            let lost = self.dice.one_in(8);
+            let lost = self.rng.one_in(8);
             let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.kind == kind) else {
                 continue;
             };

@@ -3,7 +3,7 @@
 //! TCP doubles its pause after each lost retransmission, and delivers in order. A connection can
 //! therefore stay silent for twice as long as the loss lasts.
 
-use crate::dice::Dice;
+use crate::rng::Rng;
 use crate::world::{Event, World};
 
 /// The shortest retransmission timeout of Linux, in µs.
@@ -29,9 +29,9 @@ impl Loss {
     }
 
     /// When a packet gets through that is first sent at `at`.
-    pub(super) fn passes_at(self, mut at: u64, dice: &mut Dice) -> u64 {
+    pub(super) fn passes_at(self, mut at: u64, rng: &mut Rng) -> u64 {
         let mut timeout = FIRST_TIMEOUT;
-        while at < self.until && dice.below(100) < self.percent {
+        while at < self.until && rng.below(100) < self.percent {
             at += timeout;
             timeout *= 2;
         }
@@ -55,9 +55,9 @@ mod tests {
 
     #[test]
     fn a_loss_of_800_ms_silences_a_connection_for_1400_ms() {
-        let (loss, mut dice) = (Loss::new(0, 800_000, 100), Dice::new(0));
-        assert_eq!(loss.passes_at(0, &mut dice), 1_400_000);
-        assert_eq!(loss.passes_at(800_000, &mut dice), 800_000);
+        let (loss, mut rng) = (Loss::new(0, 800_000, 100), Rng::new(0));
+        assert_eq!(loss.passes_at(0, &mut rng), 1_400_000);
+        assert_eq!(loss.passes_at(800_000, &mut rng), 800_000);
         assert!(1_400_000 <= loss.recovered_at());
     }
 }

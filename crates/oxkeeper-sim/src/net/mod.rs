@@ -14,7 +14,7 @@ use oxkeeper_proto::quorum::Notification;
 
 pub use cuts::{Cut, Lines};
 pub use loss::Loss;
-pub use outbox::{Outbox, TELL};
+pub use outbox::{Outbox, PROGRESS_INTERVAL};
 
 use crate::quorum_port::Reader;
 use crate::violation::Violation;
@@ -131,11 +131,11 @@ impl World<'_> {
 
     /// One way's delay in µs, on lines that nothing is wrong with.
     pub fn delay(&mut self) -> u64 {
-        if self.dice.one_in(200) {
-            return self.dice.between(5_000, 60_000);
+        if self.rng.one_in(200) {
+            return self.rng.between(5_000, 60_000);
         }
         let most = 1_500 + self.net.slow;
-        self.dice.between(100, most)
+        self.rng.between(100, most)
     }
 
     /// Makes a connection; both ends are told by [`Message::Opened`].
@@ -187,7 +187,7 @@ impl World<'_> {
         let (extra, us) = self.net.lines.cost(from, to, message.size());
         let mut at = pipe.last_at.max(now + delay + extra) + us;
         for loss in self.net.lines.losses(from, to) {
-            at = loss.passes_at(at, &mut self.dice);
+            at = loss.passes_at(at, &mut self.rng);
         }
         pipe.last_at = at;
         if extra + us > 0 {
@@ -225,7 +225,7 @@ impl World<'_> {
 
     fn tear(&mut self, id: ConnId, midway: bool) {
         for end in 0..2 {
-            let (messages, bytes) = (self.dice.any(), self.dice.any());
+            let (messages, bytes) = (self.rng.any(), self.rng.any());
             let Some(conn) = self.conns.get_mut(&id) else { return };
             let pipe = &mut conn.pipes[end];
             pipe.outbox.clear();

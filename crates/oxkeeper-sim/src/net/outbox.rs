@@ -15,7 +15,7 @@ use crate::server::Mail;
 use crate::world::{Event, World};
 
 /// How often the progress of a snapshot is told at most, in µs.
-pub const TELL: u64 = PROGRESS_INTERVAL_MS * 1_000;
+pub const PROGRESS_INTERVAL: u64 = PROGRESS_INTERVAL_MS * 1_000;
 
 #[derive(Debug)]
 struct Tree {
@@ -26,7 +26,7 @@ struct Tree {
     last: bool,
     /// Bytes that the socket has taken.
     sent: u64,
-    told_at: u64,
+    reported_at: u64,
     /// The next piece is being made.
     making: bool,
 }
@@ -131,9 +131,10 @@ impl World<'_> {
 
     /// Sends a tree; what is sent later waits.
     pub fn send_tree(&mut self, id: ConnId, source: TreeStream) {
-        let told_at = self.now;
+        let reported_at = self.now;
         let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.open[1]) else { return };
-        let tree = Tree { source, piece: Vec::new(), last: false, sent: 0, told_at, making: false };
+        let tree =
+            Tree { source, piece: Vec::new(), last: false, sent: 0, reported_at, making: false };
         conn.pipes[0].outbox.queue.push_snapshot(Box::new(tree));
         self.summary.streams += 1;
         let [learner, leader] = conn.nodes;
@@ -194,7 +195,7 @@ impl World<'_> {
                     tree.making = true;
                     let delay = match self.faults.slow_stream == Some(id) {
                         true => self.delay_slow_stream(id),
-                        false => self.dice.between(50, 3_000),
+                        false => self.rng.between(50, 3_000),
                     };
                     self.after(delay, Event::Stream { conn: id });
                 }
@@ -211,10 +212,10 @@ impl World<'_> {
         let outbox = &mut conn.pipes[end].outbox;
         let Some(Writing::Tree(tree)) = outbox.writing.as_mut() else { return };
         let (bytes, ended) = (tree.sent, tree.last);
-        if !ended && now < tree.told_at + TELL {
+        if !ended && now < tree.reported_at + PROGRESS_INTERVAL {
             return;
         }
-        tree.told_at = now;
+        tree.reported_at = now;
         if ended {
             outbox.writing = None;
         }
@@ -233,7 +234,7 @@ impl World<'_> {
             .map(|(id, _)| *id)
             .collect();
         for id in streams {
-            let steps = self.dice.pick(&[0, 1, 1_000]);
+            let steps = self.rng.pick(&[0, 1, 1_000]);
             for _ in 0..steps {
                 self.stream_step(id);
             }
@@ -242,7 +243,7 @@ impl World<'_> {
 
     /// The next piece of a snapshot stream is made.
     pub fn stream_step(&mut self, id: ConnId) {
-        let nodes = self.dice.between(1, 24) as u32;
+        let nodes = self.rng.between(1, 24) as u32;
         let Some(conn) = self.conns.get_mut(&id) else { return };
         let outbox = &mut conn.pipes[0].outbox;
         let Some(Writing::Tree(tree)) = outbox.writing.as_mut() else { return };

@@ -9,8 +9,8 @@ pub mod plan;
 use oxkeeper_proto::{DecodeError, ErrorCode, Reader};
 
 use crate::clients::ops::{Create, Mode, Op};
-use crate::dice::Dice;
 use crate::recipes::plan::{Library, Role};
+use crate::rng::Rng;
 
 /// Number of digits that a server appends to the name of a sequential znode.
 const SEQUENCE_DIGITS: usize = 10;
@@ -177,12 +177,12 @@ impl Recipe {
     pub fn replied(
         &mut self,
         now: u64,
-        dice: &mut Dice,
+        rng: &mut Rng,
         err: i32,
         body: &[u8],
     ) -> Result<Option<Outcome>, DecodeError> {
         let is_missing = err == ErrorCode::NoNode.code();
-        let pause_ends = now + dice.between(10_000, 3_000_000);
+        let pause_ends = now + rng.between(10_000, 3_000_000);
         match self.step {
             _ if err == ErrorCode::BadArguments.code() => self.end_round(now + 200_000),
             Step::CreateParent => self.step = self.first_step(),
@@ -201,7 +201,7 @@ impl Recipe {
                     own.map(|it| self.created(it, now, pause_ends).unwrap_or(Outcome::Found))
                 );
             }
-            Step::List => return Ok(self.listed(self.children(body)?, now, dice)),
+            Step::List => return Ok(self.listed(self.children(body)?, now, rng)),
             Step::Watch => self.step = if is_missing { Step::List } else { Step::Wait },
             Step::Release => self.end_round(pause_ends),
             Step::Take => {
@@ -228,7 +228,7 @@ impl Recipe {
         None
     }
 
-    fn listed(&mut self, mut children: Vec<String>, now: u64, dice: &mut Dice) -> Option<Outcome> {
+    fn listed(&mut self, mut children: Vec<String>, now: u64, rng: &mut Rng) -> Option<Outcome> {
         if self.role == Role::Consumer {
             match children.into_iter().next() {
                 Some(first) => (self.other, self.step) = (first, Step::Take),
@@ -239,9 +239,9 @@ impl Recipe {
         match children.iter().position(|path| *path == self.own) {
             None => Some(Outcome::Vanished),
             Some(0) => {
-                let is_long = self.role == Role::Latch || dice.one_in(5);
+                let is_long = self.role == Role::Latch || rng.one_in(5);
                 let longest = if is_long { 20_000_000 } else { 1_000_000 };
-                self.step = Step::Hold(now + dice.between(1_000, longest));
+                self.step = Step::Hold(now + rng.between(1_000, longest));
                 Some(Outcome::Acquired)
             }
             Some(position) => {

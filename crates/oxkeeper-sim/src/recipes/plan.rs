@@ -1,7 +1,7 @@
 //! The applications of a run, and the timing of the ensemble that they use.
 
-use crate::dice::Dice;
 use crate::plan::Plan;
+use crate::rng::Rng;
 
 /// Selects an RNG stream of its own.
 const STREAM: u64 = 0x7265_6369_7065_7321;
@@ -67,22 +67,22 @@ pub struct ApplicationPlan {
 /// Adds applications to a plan whose faults are not drawn yet. Most such runs get the default
 /// timing of a real ensemble, and little other traffic so that they stay cheap.
 pub fn add_applications(seed: u64, plan: &mut Plan) {
-    let mut dice = Dice::new(seed ^ STREAM);
-    let mut roles = vec![Role::Lock; dice.between(2, 3) as usize];
-    roles.extend(vec![Role::Latch; dice.pick(&[0, 2, 3])]);
-    if dice.one_in(2) {
+    let mut rng = Rng::new(seed ^ STREAM);
+    let mut roles = vec![Role::Lock; rng.between(2, 3) as usize];
+    roles.extend(vec![Role::Latch; rng.pick(&[0, 2, 3])]);
+    if rng.one_in(2) {
         roles.extend([Role::Producer, Role::Consumer, Role::Consumer]);
     }
     for role in roles {
-        let library = dice.pick(&[Library::Curator, Library::Kazoo]);
+        let library = rng.pick(&[Library::Curator, Library::Kazoo]);
         // Only sessions shorter than syncLimit can expire while a cut-off member still follows.
         let longest =
-            dice.pick(&[SHORTEST_SESSION_MS, SHORTEST_SESSION_MS, 10_000, LONGEST_SESSION_MS]);
-        let timeout_ms = dice.between(SHORTEST_SESSION_MS as u64, longest as u64) as i32;
+            rng.pick(&[SHORTEST_SESSION_MS, SHORTEST_SESSION_MS, 10_000, LONGEST_SESSION_MS]);
+        let timeout_ms = rng.between(SHORTEST_SESSION_MS as u64, longest as u64) as i32;
         plan.applications.push(ApplicationPlan { role, library, timeout_ms });
     }
     plan.max_session_ms = LONGEST_SESSION_MS;
-    if !dice.one_in(8) {
+    if !rng.one_in(8) {
         plan.tick_ms = 2_000;
         plan.min_session_ms = SHORTEST_SESSION_MS;
         plan.features.use_default_failover();
@@ -91,7 +91,7 @@ pub fn add_applications(seed: u64, plan: &mut Plan) {
         plan.work_end = plan.faults_end + 4_000_000;
     }
     plan.pause_scale = plan.time_scale;
-    if !dice.one_in(16) {
+    if !rng.one_in(16) {
         plan.clients = 2;
         plan.pause_scale *= 6;
     }

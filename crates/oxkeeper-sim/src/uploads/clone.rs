@@ -101,7 +101,11 @@ impl World<'_> {
     ) -> Option<ClonedServer> {
         let (me, agent) = (&self.servers[server], &uploads.members[server].as_ref()?.agent);
         let position = oxkeeper_node::backup::position(me.process.as_ref()?.replica())?;
-        if me.foreign || me.trust.harm.is_some() || !agent.serves() || agent.status.zxid.is_none() {
+        if me.foreign
+            || me.trust.corruption.is_some()
+            || !agent.serves()
+            || agent.status.zxid.is_none()
+        {
             return None;
         }
         let (disk, settings) = (me.disk.mem.copy(), self.store_settings());
@@ -143,16 +147,16 @@ impl World<'_> {
         let Some(clone) = &mut uploads.clone else { return };
         let is_working = self.now < self.plan.faults_end;
         if clone.starts_at + clone.plan.writes_after * interval_us <= self.now
-            && (clone.writes == 0 || is_working && uploads.dice.one_in(10))
+            && (clone.writes == 0 || is_working && uploads.rng.one_in(10))
         {
             for _ in 0..clone.plan.burst.min(MAX_WRITES - clone.writes) {
                 clone.write(clone.wall_ms + (self.now / 1000) as i64);
             }
-            if uploads.dice.one_in(10) {
+            if uploads.rng.one_in(10) {
                 clone.snapshot();
             }
         }
-        if is_working && uploads.dice.one_in(300) {
+        if is_working && uploads.rng.one_in(300) {
             clone.agent = None;
         }
     }
@@ -163,7 +167,7 @@ impl World<'_> {
             return;
         };
         let agent = clone.agent.get_or_insert_with(|| {
-            let (name, token) = ("s1".to_owned(), uploads.dice.any());
+            let (name, token) = ("s1".to_owned(), uploads.rng.any());
             let settings = Settings { name, token, ..uploads.settings.clone() };
             Agent::new(settings, clone.disk.clone(), clone.site.clone(), self.now)
         });

@@ -3,10 +3,10 @@
 
 use super::Uploads;
 use super::clone::ClonePlan;
-use crate::dice::Dice;
 use crate::faults::{Fault, Strike, leader_of};
 use crate::features::Feature;
 use crate::plan::Plan;
+use crate::rng::Rng;
 use crate::world::{Event, World};
 
 /// Selects an RNG stream of its own.
@@ -65,7 +65,7 @@ impl UploadFault {
 
 /// Whether the wall clocks agree unless they jump. The rules about times are strictest then.
 pub(super) fn has_synchronized_clocks(seed: u64, plan: &Plan) -> bool {
-    plan.features.has(Feature::BackupFaults) && !Dice::new(seed.rotate_left(32) ^ STREAM).one_in(4)
+    plan.features.has(Feature::BackupFaults) && !Rng::new(seed.rotate_left(32) ^ STREAM).one_in(4)
 }
 
 /// Gives most runs clocks that hardly drift, and little traffic so that they stay cheap.
@@ -73,7 +73,7 @@ pub fn adjust_plan(seed: u64, plan: &mut Plan) {
     if has_synchronized_clocks(seed, plan) {
         plan.shape.drifts.iter_mut().for_each(|drift| *drift /= 50);
     }
-    if !plan.features.has(Feature::Recipes) && !Dice::new(!seed ^ STREAM).one_in(64) {
+    if !plan.features.has(Feature::Recipes) && !Rng::new(!seed ^ STREAM).one_in(64) {
         // With shorter ticks, pings take half of the time of a run.
         plan.tick_ms = 200;
         plan.clients = 2;
@@ -84,46 +84,46 @@ pub fn adjust_plan(seed: u64, plan: &mut Plan) {
 /// Adds the faults of the backup to a plan. Some rules apply only while production is undisturbed,
 /// so most runs lose some of their other faults.
 pub fn add_strikes(seed: u64, plan: &mut Plan) {
-    let mut dice = Dice::new(seed ^ STREAM);
-    let keep_one_in = dice.pick(&[1, 2, 4, 16]);
+    let mut rng = Rng::new(seed ^ STREAM);
+    let keep_one_in = rng.pick(&[1, 2, 4, 16]);
     plan.strikes.retain(|strike| {
         matches!(strike.fault, Fault::LoseMajority | Fault::Recipe(_))
             || strike.at == 0
-            || dice.one_in(keep_one_in)
+            || rng.one_in(keep_one_in)
     });
     let end = plan.faults_end;
     let mut add = |at, fault| plan.strikes.push(Strike { at, fault: Fault::Upload(fault) });
-    if dice.below(5) < 2 {
+    if rng.below(5) < 2 {
         let clone = ClonePlan {
-            same_addresses: dice.one_in(2),
-            standalone: dice.one_in(5),
-            starts_after: dice.pick(&[0, 0, 2, 10]),
-            writes_after: dice.pick(&[0, 0, 3, 15]),
-            burst: dice.pick(&[1, 3, 40]),
+            same_addresses: rng.one_in(2),
+            standalone: rng.one_in(5),
+            starts_after: rng.pick(&[0, 0, 2, 10]),
+            writes_after: rng.pick(&[0, 0, 3, 15]),
+            burst: rng.pick(&[1, 3, 40]),
         };
-        add(dice.between(end / 8, end * 3 / 4), UploadFault::Clone(clone));
+        add(rng.between(end / 8, end * 3 / 4), UploadFault::Clone(clone));
     }
-    for _ in 0..dice.pick(&[0, 0, 0, 0, 1, 2]) {
-        let at = dice.between(end / 8, end);
-        let most_ms = dice.pick(&[10_000, 3_600_000, 400 * 86_400_000]);
-        let ms = dice.between(most_ms / 3, most_ms) as i64 * dice.pick(&[-1, 1]);
-        add(at, UploadFault::Jump(dice.pick(&[Target::Uploader, Target::Leader, Target::All]), ms));
-        if !dice.one_in(3) {
-            add((at + dice.below(end / 4)).min(end), UploadFault::SetClocksRight);
+    for _ in 0..rng.pick(&[0, 0, 0, 0, 1, 2]) {
+        let at = rng.between(end / 8, end);
+        let most_ms = rng.pick(&[10_000, 3_600_000, 400 * 86_400_000]);
+        let ms = rng.between(most_ms / 3, most_ms) as i64 * rng.pick(&[-1, 1]);
+        add(at, UploadFault::Jump(rng.pick(&[Target::Uploader, Target::Leader, Target::All]), ms));
+        if !rng.one_in(3) {
+            add((at + rng.below(end / 4)).min(end), UploadFault::SetClocksRight);
         }
     }
-    for _ in 0..dice.pick(&[0, 0, 0, 0, 1, 2]) {
-        let fault = dice.pick(&[UploadFault::Empty, UploadFault::DeleteObject]);
-        add(dice.between(end / 8, end), fault);
+    for _ in 0..rng.pick(&[0, 0, 0, 0, 1, 2]) {
+        let fault = rng.pick(&[UploadFault::Empty, UploadFault::DeleteObject]);
+        add(rng.between(end / 8, end), fault);
     }
-    if dice.one_in(5) {
-        add(dice.below(end) * dice.below(2), UploadFault::StaySlow(dice.pick(&[50, 100, 200])));
+    if rng.one_in(5) {
+        add(rng.below(end) * rng.below(2), UploadFault::StaySlow(rng.pick(&[50, 100, 200])));
     }
-    if dice.one_in(5) {
-        add(dice.between(end / 3, end - 1), UploadFault::Fill(dice.pick(&[0, 500, 10_000])));
+    if rng.one_in(5) {
+        add(rng.between(end / 3, end - 1), UploadFault::Fill(rng.pick(&[0, 500, 10_000])));
     }
-    if dice.one_in(8) {
-        add(dice.below(end) * dice.below(2), UploadFault::WriteOnce);
+    if rng.one_in(8) {
+        add(rng.below(end) * rng.below(2), UploadFault::WriteOnce);
     }
     plan.strikes.sort_by_key(|strike| strike.at);
 }
@@ -142,7 +142,7 @@ impl World<'_> {
     fn try_upload_fault(&mut self, uploads: &mut Uploads, fault: UploadFault) -> Option<()> {
         match fault {
             UploadFault::Clone(plan) => {
-                let server = uploads.dice.below(self.servers.len() as u64) as usize;
+                let server = uploads.rng.below(self.servers.len() as u64) as usize;
                 let clone = self.copy_server(uploads, server, plan)?;
                 self.note(|| format!("backup: s{} is cloned at {}", server + 1, clone.shared));
                 uploads.clone = Some(clone);
@@ -164,11 +164,11 @@ impl World<'_> {
                 uploads.seen.deleted(self.now, uploads.objects.objects.take().into_keys());
             }
             UploadFault::DeleteObject => {
-                let kind = uploads.dice.pick(&["/log.", "/snapshot.", "/index.", "/manifest"]);
+                let kind = uploads.rng.pick(&["/log.", "/snapshot.", "/index.", "/manifest"]);
                 let mut objects = uploads.objects.objects.borrow_mut();
                 // The newest objects matter most, and their names mostly sort last.
                 let newest = objects.keys().rev().filter(|name| name.contains(kind));
-                let name = newest.take(uploads.dice.between(1, 6) as usize).last()?.clone();
+                let name = newest.take(uploads.rng.between(1, 6) as usize).last()?.clone();
                 objects.remove(&name);
                 self.note(|| format!("backup: {name} is deleted from outside"));
                 uploads.seen.deleted(self.now, [name]);

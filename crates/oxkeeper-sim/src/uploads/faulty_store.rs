@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use oxkeeper_backup::store::{Listing, MemoryStore, Pending};
 use oxkeeper_backup::{Store, StoreError};
 
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 /// How the store behaves for a while.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,9 +29,9 @@ pub enum Condition {
 }
 
 impl Condition {
-    pub fn draw(dice: &mut Dice) -> Condition {
+    pub fn draw(rng: &mut Rng) -> Condition {
         use Condition::*;
-        dice.pick(&[Healthy, Healthy, Healthy, Healthy, Slow, Slow, Gone, Full, LosesReplies, Late])
+        rng.pick(&[Healthy, Healthy, Healthy, Healthy, Slow, Slow, Gone, Full, LosesReplies, Late])
     }
 }
 
@@ -93,19 +93,19 @@ pub struct Request {
 
 impl Request {
     /// Decides the request's fate. Returns the delays of its arrival and of its answer, in µs.
-    pub fn plan(&mut self, condition: Condition, limits: Limits, dice: &mut Dice) -> (u64, u64) {
+    pub fn plan(&mut self, condition: Condition, limits: Limits, rng: &mut Rng) -> (u64, u64) {
         let longest = if condition == Condition::Slow { 250_000 } else { 3_000 };
         let latency = limits.latency_us;
-        let mut one_way = || dice.between(100 + latency / 4, longest + latency / 2);
+        let mut one_way = || rng.between(100 + latency / 4, longest + latency / 2);
         let arrives = one_way();
         let answered = arrives + one_way();
         let is_put = matches!(self.change, Some(Change::Put(..) | Change::Create(..)));
         match condition {
             Condition::Gone => self.effect = None,
             Condition::Full if is_put => self.effect = None,
-            Condition::LosesReplies => self.loses_reply = dice.one_in(4),
-            Condition::Late if dice.one_in(4) => {
-                return (dice.between(answered, 4_000_000 + latency), answered);
+            Condition::LosesReplies => self.loses_reply = rng.one_in(4),
+            Condition::Late if rng.one_in(4) => {
+                return (rng.between(answered, 4_000_000 + latency), answered);
             }
             _ => {}
         }

@@ -51,7 +51,7 @@ impl World<'_> {
         // Files are put in place directly, so that they do not use up the disk's faults.
         let disk = &me.disk.mem;
         let member = slot.get_or_insert_with(|| {
-            let (name, token) = (format!("s{}", server + 1), uploads.dice.any());
+            let (name, token) = (format!("s{}", server + 1), uploads.rng.any());
             // Some restarts are reboots, which change the identity of the directory.
             let known = disk.bytes(Dir::Logs, DIRECTORY_FILE).filter(|_| token % 8 != 0);
             let known = known.and_then(|bytes| String::from_utf8(bytes).ok());

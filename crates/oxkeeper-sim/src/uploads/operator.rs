@@ -13,7 +13,7 @@ impl World<'_> {
     /// Begins a prune on a machine whose wall clock shows `wall_ms`.
     fn prune(&self, uploads: &mut Uploads, manifest: Manifest, wall_ms: i64) -> Task<()> {
         // A server counts ages between its prunes, and a command knows only those of the manifest.
-        if uploads.dice.one_in(2) {
+        if uploads.rng.one_in(2) {
             uploads.ages = Ages::default();
         }
         let (store, timeline, mono_ms) =
@@ -60,10 +60,10 @@ impl World<'_> {
         if timelines.is_empty() {
             return Ok(Box::pin(async {}));
         }
-        let manifest = timelines.swap_remove(uploads.dice.below(timelines.len() as u64) as usize);
+        let manifest = timelines.swap_remove(uploads.rng.below(timelines.len() as u64) as usize);
         let machine = uploads.uploaders().next().map_or(0, |(server, _)| server);
         let (store, now_ms) = (uploads.store.clone(), self.clocks(machine).wall_ms);
-        if uploads.dice.one_in(2) {
+        if uploads.rng.one_in(2) {
             self.check_uploaded(uploads)?;
             self.summary.count_event("backup pruned");
             return Ok(self.prune(uploads, manifest, now_ms));
@@ -77,7 +77,7 @@ impl World<'_> {
             };
         }
         // Now and then a chain is called damaged, which makes the uploader add a snapshot.
-        let damage = (uploads.dice.one_in(5) && self.now < self.plan.faults_end)
+        let damage = (uploads.rng.one_in(5) && self.now < self.plan.faults_end)
             .then_some(Error::Conflict { timeline: 0 });
         if damage.is_some() {
             uploads.seen.damage_recorded_at = self.now;

@@ -8,35 +8,35 @@ use crate::check::model::Model;
 use crate::clients::SimClient;
 use crate::clients::keeper::{Details, Filter, KeeperWrite, List, Offer};
 use crate::clients::ops::{AclChoice, Create, Mode, Op};
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 /// A znode that often has descendants.
-fn top(dice: &mut Dice) -> String {
-    match dice.below(10) {
-        0..6 => format!("/t/{}", dice.pick(&["a", "b", "c", "d"])),
-        6 => tree(dice),
-        7 => format!("/q/{}", dice.below(8)),
-        _ => format!("/p/{}", dice.below(3)),
+fn top(rng: &mut Rng) -> String {
+    match rng.below(10) {
+        0..6 => format!("/t/{}", rng.pick(&["a", "b", "c", "d"])),
+        6 => tree(rng),
+        7 => format!("/q/{}", rng.below(8)),
+        _ => format!("/p/{}", rng.below(3)),
     }
 }
 
 /// A [`top`], or a child of one.
-fn target(dice: &mut Dice) -> String {
-    match dice.one_in(3) {
-        true => top(dice),
-        false => format!("{}/{}", top(dice), dice.pick(&["x", "y", "z"])),
+fn target(rng: &mut Rng) -> String {
+    match rng.one_in(3) {
+        true => top(rng),
+        false => format!("{}/{}", top(rng), rng.pick(&["x", "y", "z"])),
     }
 }
 
 /// Replaces some fields of `stat` by -1, and sometimes makes one of them wrong.
-fn pattern(dice: &mut Dice, mut stat: Stat) -> Stat {
+fn pattern(rng: &mut Rng, mut stat: Stat) -> Stat {
     let Stat { czxid, mzxid, ctime, mtime, ephemeral_owner, pzxid, .. } = &mut stat;
     for field in [czxid, mzxid, ctime, mtime, ephemeral_owner, pzxid] {
-        *field = if dice.one_in(3) { -1 } else { *field + i64::from(dice.one_in(20)) };
+        *field = if rng.one_in(3) { -1 } else { *field + i64::from(rng.one_in(20)) };
     }
     let Stat { version, cversion, aversion, data_length, num_children, .. } = &mut stat;
     for field in [version, cversion, aversion, data_length, num_children] {
-        *field = if dice.one_in(3) { -1 } else { *field + i32::from(dice.one_in(20)) };
+        *field = if rng.one_in(3) { -1 } else { *field + i32::from(rng.one_in(20)) };
     }
     stat
 }
@@ -44,7 +44,7 @@ fn pattern(dice: &mut Dice, mut stat: Stat) -> Stat {
 impl SimClient {
     /// The next request on a connection with this `offer`. `model` supplies the stats to check.
     pub fn next_keeper_op(&mut self, offer: Offer, model: &Model) -> Op {
-        match self.dice.below(100) {
+        match self.rng.below(100) {
             0 => Op::ReadFlags,
             _ if offer == Offer::Nothing => self.next_op(),
             1..13 => self.list(),
@@ -58,29 +58,29 @@ impl SimClient {
 
     /// One of the three lists.
     pub fn list(&mut self) -> Op {
-        let dice = &mut self.dice;
-        let path = match dice.below(10) {
+        let rng = &mut self.rng;
+        let path = match rng.below(10) {
             0..4 => "/t".to_owned(),
             4 => "/p".to_owned(),
-            5 => dice.pick(&["/seq", "/q"]).to_owned(),
-            _ => top(dice),
+            5 => rng.pick(&["/seq", "/q"]).to_owned(),
+            _ => top(rng),
         };
-        let filter = dice.pick(&[Filter::All, Filter::All, Filter::Persistent, Filter::Ephemeral]);
-        let details = Details { stats: !dice.one_in(4), data: !dice.one_in(4) };
-        let watch = dice.one_in(3);
-        Op::List(match dice.below(6) {
+        let filter = rng.pick(&[Filter::All, Filter::All, Filter::Persistent, Filter::Ephemeral]);
+        let details = Details { stats: !rng.one_in(4), data: !rng.one_in(4) };
+        let watch = rng.one_in(3);
+        Op::List(match rng.below(6) {
             0 => List::Children { path, watch, filter, details: None },
             1..4 => List::Children { path, watch, filter, details: Some(details) },
-            _ => List::Recursive { path, limit: dice.pick(&[0, 2, 7, 1_000, u32::MAX]) },
+            _ => List::Recursive { path, limit: rng.pick(&[0, 2, 7, 1_000, u32::MAX]) },
         })
     }
 
     fn keeper_multi_read(&mut self) -> Op {
-        let parts = self.dice.between(0, 5);
-        let part = |client: &mut SimClient| match client.dice.below(6) {
+        let parts = self.rng.between(0, 5);
+        let part = |client: &mut SimClient| match client.rng.below(6) {
             0 => client.exists(),
             1 => client.get_children(),
-            2 => Op::GetData { path: watched(&mut client.dice), watch: client.dice.one_in(2) },
+            2 => Op::GetData { path: watched(&mut client.rng), watch: client.rng.one_in(2) },
             _ => client.list(),
         };
         Op::MultiRead((0..parts).map(|_| part(self)).collect())
@@ -88,15 +88,15 @@ impl SimClient {
 
     /// A standard write that changes what a list shows or a recursive removal deletes.
     pub fn change_subtree(&mut self) -> Op {
-        match self.dice.below(10) {
+        match self.rng.below(10) {
             0 | 1 => self.create_in_tree(),
             2 => self.delete_in_tree(),
             3 => self.set_data_of(Where::Tree),
             4 | 5 => {
                 // Only a client that can undo it locks the others out of a subtree.
                 let locked = if self.ben { AclChoice::Ben } else { AclChoice::Open };
-                let acl = self.dice.pick(&[AclChoice::Open, AclChoice::Open, locked]);
-                Op::SetAcl { path: tree(&mut self.dice), acl, version: -1 }
+                let acl = self.rng.pick(&[AclChoice::Open, AclChoice::Open, locked]);
+                Op::SetAcl { path: tree(&mut self.rng), acl, version: -1 }
             }
             _ => Op::Create(self.create_in_subtree()),
         }
@@ -105,34 +105,34 @@ impl SimClient {
     fn create_in_subtree(&mut self) -> Create {
         let path = match self.limit {
             // The deletes of a few of these znodes do not fit into one transaction.
-            Some(limit) if self.dice.one_in(2) => {
-                let len = self.dice.between(limit as u64 / 6, limit as u64 / 2);
-                format!("/t/{}/{}", self.dice.pick(&["a", "b"]), "n".repeat(len as usize))
+            Some(limit) if self.rng.one_in(2) => {
+                let len = self.rng.between(limit as u64 / 6, limit as u64 / 2);
+                format!("/t/{}/{}", self.rng.pick(&["a", "b"]), "n".repeat(len as usize))
             }
-            _ => target(&mut self.dice),
+            _ => target(&mut self.rng),
         };
-        let acl = match self.dice.below(12) {
+        let acl = match self.rng.below(12) {
             0 => AclChoice::Ben,
             1 => AclChoice::BenWrites,
             2 => AclChoice::Creator,
             _ => AclChoice::Open,
         };
-        let mode = self.dice.pick(&[Mode::Plain, Mode::Plain, Mode::Ephemeral]);
+        let mode = self.rng.pick(&[Mode::Plain, Mode::Plain, Mode::Ephemeral]);
         Create { acl, mode, ..Create::plain(path, self.value()) }
     }
 
     fn keeper_write(&mut self, model: &Model) -> Op {
-        let path = target(&mut self.dice);
+        let path = target(&mut self.rng);
         let node = model.get(&path);
         let current = node.map_or(0, |node| node.version);
-        let version = self.dice.pick(&[-1, -1, current, current + 1]);
-        Op::KeeperWrite(match self.dice.below(20) {
+        let version = self.rng.pick(&[-1, -1, current, current + 1]);
+        Op::KeeperWrite(match self.rng.below(20) {
             0..2 => KeeperWrite::CheckNotExists { path, version },
             2..8 => KeeperWrite::CreateIfNotExists(self.create_in_subtree()),
             8 => {
                 // The operation refuses these flags.
                 let (mode, sequential) =
-                    self.dice.pick(&[(Mode::Plain, true), (Mode::Container, false)]);
+                    self.rng.pick(&[(Mode::Plain, true), (Mode::Container, false)]);
                 KeeperWrite::CreateIfNotExists(Create {
                     mode,
                     sequential,
@@ -141,13 +141,13 @@ impl SimClient {
             }
             9..12 => KeeperWrite::TryRemove { path, version },
             12..16 => {
-                let path = if node.is_some() { path } else { top(&mut self.dice) };
+                let path = if node.is_some() { path } else { top(&mut self.rng) };
                 let stat = model.get(&path).map(|node| node.stat()).unwrap_or_default();
-                KeeperWrite::CheckStat { path, version, stat: pattern(&mut self.dice, stat) }
+                KeeperWrite::CheckStat { path, version, stat: pattern(&mut self.rng, stat) }
             }
             _ => {
-                let path = if self.dice.one_in(50) { "/".to_owned() } else { top(&mut self.dice) };
-                let limit = self.dice.pick(&[0, 2, 3, 4, 1_000, u32::MAX, u32::MAX]);
+                let path = if self.rng.one_in(50) { "/".to_owned() } else { top(&mut self.rng) };
+                let limit = self.rng.pick(&[0, 2, 3, 4, 1_000, u32::MAX, u32::MAX]);
                 KeeperWrite::RemoveRecursive { path, limit }
             }
         })
@@ -158,29 +158,29 @@ impl SimClient {
             |path: String| Op::KeeperWrite(KeeperWrite::RemoveRecursive { path, limit: u32::MAX });
         let ensure =
             |path: String| Op::KeeperWrite(KeeperWrite::CreateIfNotExists(Create::plain(path, "")));
-        let mut ops = match self.dice.below(24) {
+        let mut ops = match self.rng.below(24) {
             // These subtrees hold the ephemeral znodes of all sessions, and must exist afterwards.
             0 => {
-                let path = self.dice.pick(&["/seq", "/t", "/p"]);
+                let path = self.rng.pick(&["/seq", "/t", "/p"]);
                 vec![remove(path.to_owned()), ensure(path.to_owned())]
             }
             // Builds a subtree, and sometimes removes it while it is only in the overlay.
             1..9 => {
-                let path = top(&mut self.dice);
+                let path = top(&mut self.rng);
                 let mut ops = ["", "/x", "/y", "/x/z"].map(|it| ensure(path.clone() + it)).to_vec();
-                ops.extend(self.dice.one_in(3).then(|| remove(path)));
+                ops.extend(self.rng.one_in(3).then(|| remove(path)));
                 ops
             }
             _ => Vec::new(),
         };
-        for _ in 0..self.dice.between(if ops.is_empty() { 2 } else { 0 }, 3) {
-            let op = match self.dice.below(8) {
+        for _ in 0..self.rng.between(if ops.is_empty() { 2 } else { 0 }, 3) {
+            let op = match self.rng.below(8) {
                 0 => self.set_data_of(Where::Register),
                 1 => self.create_in_tree(),
                 2 => Op::Create(self.create_in_subtree()),
                 _ => self.keeper_write(model),
             };
-            ops.insert(self.dice.between(0, ops.len() as u64) as usize, op);
+            ops.insert(self.rng.between(0, ops.len() as u64) as usize, op);
         }
         Op::Multi(ops)
     }

@@ -1,16 +1,16 @@
 //! All randomness of a run, from its seed.
 
-use rand::rand_core::{Rng, SeedableRng};
+use rand::rand_core::{Rng as _, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// Seeded random numbers; the same on every machine.
 #[derive(Debug)]
-pub struct Dice(ChaCha8Rng);
+pub struct Rng(ChaCha8Rng);
 
-impl Dice {
+impl Rng {
     /// The numbers of `seed`.
-    pub fn new(seed: u64) -> Dice {
-        Dice(ChaCha8Rng::seed_from_u64(seed))
+    pub fn new(seed: u64) -> Rng {
+        Rng(ChaCha8Rng::seed_from_u64(seed))
     }
 
     /// Any number.

@@ -66,7 +66,7 @@ impl World<'_> {
     }
 
     /// What a server is about to do.
-    pub fn tell_output(&self, server: usize, output: &Output) -> Vec<Line> {
+    pub fn describe_output(&self, server: usize, output: &Output) -> Vec<Line> {
         let me = format!("s{}", server + 1);
         let sends = |to: String, sent: &Packet| {
             packet(sent).map(|(name, zxid)| Line { what: format!("{me} -> {to}  {name}"), zxid })
@@ -125,7 +125,7 @@ impl World<'_> {
     }
 
     /// What reaches a server.
-    pub fn tell_mail(&self, server: usize, mail: &Mail) -> Vec<Line> {
+    pub fn describe_mail(&self, server: usize, mail: &Mail) -> Vec<Line> {
         let me = format!("s{}", server + 1);
         let hears = |from: String, packets: &[Packet]| {
             let told = packets.iter().filter_map(packet);

@@ -1,4 +1,4 @@
-//! A disk with a fuse: after a number of operations the power is lost, in the middle of whatever the
+//! A disk with a crash point: after a number of operations the power is lost, in the middle of whatever the
 //! storage was doing. It also adds up the time that its fsyncs and its bytes would take.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -60,7 +60,7 @@ impl Phase {
     }
 }
 
-/// Fuses for whichever disk begins a phase next: the power goes at the nth change from there.
+/// Crash points for whichever disk begins a phase next: the power goes at the nth change from there.
 #[derive(Clone, Debug, Default)]
 pub struct Aims(Arc<Mutex<Vec<(Phase, u64)>>>);
 
@@ -84,32 +84,32 @@ impl Aims {
 
 /// A [`MemDisk`] whose changes can be cut off after any operation. Clones are the same disk.
 #[derive(Clone, Debug)]
-pub struct FuseDisk {
+pub struct CrashingDisk {
     /// The disk itself.
     pub mem: MemDisk,
-    fuse: Arc<Fuse>,
+    crash_point: Arc<CrashPoint>,
     aims: Aims,
 }
 
 #[derive(Debug)]
-struct Fuse {
+struct CrashPoint {
     phase: Mutex<Phase>,
-    /// Operations left; 0: no fuse set.
+    /// Operations left; 0: no crash point set.
     left: AtomicU64,
-    blown: AtomicBool,
+    lost_power: AtomicBool,
     /// The time of one fsync, in µs.
     fsync_us: AtomicU64,
-    /// The fsyncs and the bytes since the last [`FuseDisk::start_meter`].
+    /// The fsyncs and the bytes since the last [`CrashingDisk::start_meter`].
     fsyncs: AtomicU64,
     bytes: AtomicU64,
 }
 
-impl Default for Fuse {
-    fn default() -> Fuse {
-        Fuse {
+impl Default for CrashPoint {
+    fn default() -> CrashPoint {
+        CrashPoint {
             phase: Mutex::new(Phase::Start),
             left: AtomicU64::new(0),
-            blown: AtomicBool::new(false),
+            lost_power: AtomicBool::new(false),
             fsync_us: AtomicU64::new(0),
             fsyncs: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
@@ -117,7 +117,7 @@ impl Default for Fuse {
     }
 }
 
-impl Fuse {
+impl CrashPoint {
     fn charge_fsync(&self) -> Duration {
         self.fsyncs.fetch_add(1, Ordering::Relaxed);
         Duration::from_micros(self.fsync_us.load(Ordering::Relaxed))
@@ -132,80 +132,81 @@ impl Fuse {
         if left > 0 {
             self.left.store(left - 1, Ordering::Relaxed);
             if left == 1 {
-                self.blown.store(true, Ordering::Relaxed);
+                self.lost_power.store(true, Ordering::Relaxed);
             }
         }
-        if self.blown.load(Ordering::Relaxed) {
+        if self.lost_power.load(Ordering::Relaxed) {
             return Err(DiskError::new(op, path, std::io::Error::other("the power is lost")));
         }
         Ok(())
     }
 }
 
-impl FuseDisk {
-    /// `mem` without a fuse, under the same aims as others.
-    pub fn new(mem: MemDisk, aims: Aims) -> FuseDisk {
-        FuseDisk { mem, fuse: Arc::default(), aims }
+impl CrashingDisk {
+    /// `mem` without a crash point, under the same aims as others.
+    pub fn new(mem: MemDisk, aims: Aims) -> CrashingDisk {
+        CrashingDisk { mem, crash_point: Arc::default(), aims }
     }
 
     /// Another disk with what reads of this one show, and without faults.
-    pub fn copy(&self) -> FuseDisk {
-        FuseDisk::new(self.mem.copy(), Aims::default())
+    pub fn copy(&self) -> CrashingDisk {
+        CrashingDisk::new(self.mem.copy(), Aims::default())
     }
 
     /// The storage begins this.
     pub fn enter(&self, phase: Phase) {
-        *self.fuse.phase.lock().unwrap_or_else(PoisonError::into_inner) = phase;
+        *self.crash_point.phase.lock().unwrap_or_else(PoisonError::into_inner) = phase;
         if let Some(nth) = self.aims.take(phase) {
-            self.set_fuse(nth);
+            self.set_crash_point(nth);
         }
     }
 
     /// What the storage began last.
     pub fn phase(&self) -> Phase {
-        *self.fuse.phase.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.crash_point.phase.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The power goes at the `nth` change from now (1: the next one). 0: never.
-    pub fn set_fuse(&self, nth: u64) {
-        self.fuse.left.store(nth, Ordering::Relaxed);
+    pub fn set_crash_point(&self, nth: u64) {
+        self.crash_point.left.store(nth, Ordering::Relaxed);
     }
 
     /// Begins to count fsyncs and bytes. From now on, each fsync takes `fsync_us`.
     pub fn start_meter(&self, fsync_us: u64) {
-        self.fuse.fsync_us.store(fsync_us, Ordering::Relaxed);
-        self.fuse.fsyncs.store(0, Ordering::Relaxed);
-        self.fuse.bytes.store(0, Ordering::Relaxed);
+        self.crash_point.fsync_us.store(fsync_us, Ordering::Relaxed);
+        self.crash_point.fsyncs.store(0, Ordering::Relaxed);
+        self.crash_point.bytes.store(0, Ordering::Relaxed);
     }
 
     /// The µs that the operations since [`Self::start_meter`] have taken, if each byte takes
     /// `byte_factor` times as long as on a healthy disk.
     pub fn metered_us(&self, byte_factor: u64) -> u64 {
-        let [fsync_us, fsyncs, bytes] = [&self.fuse.fsync_us, &self.fuse.fsyncs, &self.fuse.bytes]
-            .map(|number| number.load(Ordering::Relaxed));
+        let [fsync_us, fsyncs, bytes] =
+            [&self.crash_point.fsync_us, &self.crash_point.fsyncs, &self.crash_point.bytes]
+                .map(|number| number.load(Ordering::Relaxed));
         fsyncs * fsync_us + bytes * NS_PER_BYTE * byte_factor / 1000
     }
 
     /// Has the power gone?
-    pub fn is_blown(&self) -> bool {
-        self.fuse.blown.load(Ordering::Relaxed)
+    pub fn has_lost_power(&self) -> bool {
+        self.crash_point.lost_power.load(Ordering::Relaxed)
     }
 
-    /// Power is back, no fuse.
+    /// Power is back, no crash point.
     pub fn repair(&self) {
-        self.fuse.left.store(0, Ordering::Relaxed);
-        self.fuse.blown.store(false, Ordering::Relaxed);
+        self.crash_point.left.store(0, Ordering::Relaxed);
+        self.crash_point.lost_power.store(false, Ordering::Relaxed);
     }
 }
 
-/// An open file of a [`FuseDisk`].
+/// An open file of a [`CrashingDisk`].
 #[derive(Debug)]
-pub struct FuseFile<F> {
+pub struct CrashingFile<F> {
     file: F,
-    fuse: Arc<Fuse>,
+    crash_point: Arc<CrashPoint>,
 }
 
-impl<F: DiskFile> DiskFile for FuseFile<F> {
+impl<F: DiskFile> DiskFile for CrashingFile<F> {
     fn path(&self) -> &str {
         self.file.path()
     }
@@ -216,39 +217,39 @@ impl<F: DiskFile> DiskFile for FuseFile<F> {
         self.file.len()
     }
     fn read_at(&self, buf: &mut [u8], offset: u64) -> Result<usize, DiskError> {
-        self.file.read_at(buf, offset).inspect(|read| self.fuse.charge_bytes(*read))
+        self.file.read_at(buf, offset).inspect(|read| self.crash_point.charge_bytes(*read))
     }
     fn write_at(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         // Written first: the crash tears what was not synced.
-        if !self.fuse.blown.load(Ordering::Relaxed) {
+        if !self.crash_point.lost_power.load(Ordering::Relaxed) {
             self.file.write_at(bytes, offset)?;
         }
-        self.fuse.charge_bytes(bytes.len());
-        self.fuse.spend("write", self.file.path())
+        self.crash_point.charge_bytes(bytes.len());
+        self.crash_point.spend("write", self.file.path())
     }
     fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
-        if !self.fuse.blown.load(Ordering::Relaxed) {
+        if !self.crash_point.lost_power.load(Ordering::Relaxed) {
             self.file.write_direct(bytes, offset)?;
         }
-        self.fuse.charge_bytes(bytes.len());
-        self.fuse.spend("write", self.file.path())
+        self.crash_point.charge_bytes(bytes.len());
+        self.crash_point.spend("write", self.file.path())
     }
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
         self.write_direct(bytes, offset)?;
         self.sync()
     }
     fn set_len(&self, len: u64) -> Result<(), DiskError> {
-        self.fuse.spend("cut", self.file.path())?;
+        self.crash_point.spend("cut", self.file.path())?;
         self.file.set_len(len)
     }
     fn sync(&self) -> Result<Duration, DiskError> {
-        self.fuse.spend("sync", self.file.path())?;
-        self.file.sync().map(|_| self.fuse.charge_fsync())
+        self.crash_point.spend("sync", self.file.path())?;
+        self.file.sync().map(|_| self.crash_point.charge_fsync())
     }
 }
 
-impl Disk for FuseDisk {
-    type File = FuseFile<<MemDisk as Disk>::File>;
+impl Disk for CrashingDisk {
+    type File = CrashingFile<<MemDisk as Disk>::File>;
 
     fn one_directory(&self) -> bool {
         self.mem.one_directory()
@@ -260,34 +261,43 @@ impl Disk for FuseDisk {
         self.mem.list(place)
     }
     fn open(&self, place: Dir, name: &str) -> Result<Self::File, DiskError> {
-        Ok(FuseFile { file: self.mem.open(place, name)?, fuse: self.fuse.clone() })
+        Ok(CrashingFile {
+            file: self.mem.open(place, name)?,
+            crash_point: self.crash_point.clone(),
+        })
     }
     fn open_for_write(&self, place: Dir, name: &str) -> Result<Self::File, DiskError> {
-        Ok(FuseFile { file: self.mem.open_for_write(place, name)?, fuse: self.fuse.clone() })
+        Ok(CrashingFile {
+            file: self.mem.open_for_write(place, name)?,
+            crash_point: self.crash_point.clone(),
+        })
     }
     fn create(&self, place: Dir, name: &str) -> Result<Self::File, DiskError> {
         // What a log begins with is noted first.
         if name == "tmp-seams" {
             self.enter(Phase::Roll);
         }
-        self.fuse.spend("create", name)?;
-        Ok(FuseFile { file: self.mem.create(place, name)?, fuse: self.fuse.clone() })
+        self.crash_point.spend("create", name)?;
+        Ok(CrashingFile {
+            file: self.mem.create(place, name)?,
+            crash_point: self.crash_point.clone(),
+        })
     }
     fn rename(&self, place: Dir, from: &str, to: &str) -> Result<(), DiskError> {
-        self.fuse.spend("rename", from)?;
+        self.crash_point.spend("rename", from)?;
         self.mem.rename(place, from, to)
     }
     fn link(&self, place: Dir, from: &str, to: &str) -> Result<(), DiskError> {
-        self.fuse.spend("link", from)?;
+        self.crash_point.spend("link", from)?;
         self.mem.link(place, from, to)
     }
     fn remove(&self, place: Dir, name: &str) -> Result<(), DiskError> {
-        self.fuse.spend("remove", name)?;
+        self.crash_point.spend("remove", name)?;
         self.mem.remove(place, name)
     }
     fn sync_dir(&self, place: Dir) -> Result<(), DiskError> {
-        self.fuse.spend("sync directory", "")?;
-        self.fuse.charge_fsync();
+        self.crash_point.spend("sync directory", "")?;
+        self.crash_point.charge_fsync();
         self.mem.sync_dir(place)
     }
     fn space(&self, dir: Dir) -> Option<oxkeeper_storage::Space> {
