@@ -3,7 +3,7 @@
 
 use oxkeeper_replica::Now;
 
-use crate::world::World;
+use crate::cluster::Cluster;
 
 const MILLION: i128 = 1_000_000;
 /// What all wall clocks show when a run begins, about.
@@ -108,7 +108,7 @@ impl Clock {
 /// A process's monotonic clock begins anew.
 const INCARNATION_MS: u64 = 777;
 
-impl World<'_> {
+impl Cluster {
     /// What a server's process sees.
     pub fn clocks(&self, server: usize) -> Now {
         self.clocks_of(server, self.servers[server].incarnation)

@@ -19,6 +19,7 @@ use tracing::field::{Field, Visit};
 
 use crate::clients::keeper::{KeeperWrite, List};
 use crate::clients::ops::Op;
+use crate::cluster::Cluster;
 use crate::features::Feature;
 use crate::net::ConnId;
 use crate::server::Mail;
@@ -177,34 +178,43 @@ pub fn refusal_of(op: &Op, got: i32) -> (i32, Vec<u8>) {
     (0, body)
 }
 
+impl Cluster {
+    /// Whether no server that serves refuses anything.
+    pub fn guard_has_lifted(&self) -> bool {
+        let mut processes = self.servers.iter().filter_map(|server| server.process.as_ref());
+        !processes.any(|it| it.replica().is_serving() && it.shared.guard.is_refusing())
+    }
+}
+
 impl World<'_> {
     /// Schedules the first shortage, if the run has any.
     pub fn start_shortages(&mut self) {
         // Refusals are left over if the last run of this thread has panicked.
         REFUSALS.take();
         CLOSED.take();
-        if self.plan.features.has(Feature::Guard) {
-            self.checks.clients.shortages.has_small_limit = self.rng.one_in(2);
+        if self.cluster.plan.features.has(Feature::Guard) {
+            self.ledger.clients.shortages.has_small_limit = self.rng.one_in(2);
             self.after(2_000_000, Event::Shortage);
         }
     }
 
     /// Ends the shortages. Until the faults end, it may also begin new ones.
     pub fn change_shortage(&mut self) {
-        let left = self.plan.faults_end.saturating_sub(self.now);
+        let left = self.cluster.plan.faults_end.saturating_sub(self.cluster.now);
         let (is_disk, one_in) = (self.rng.one_in(3), self.rng.between(1, 4));
-        let seen = &mut self.checks.clients.shortages;
-        if seen.plenty_until <= self.now
+        let seen = &mut self.ledger.clients.shortages;
+        if seen.plenty_until <= self.cluster.now
             && Level::Short <= seen.memory.max(seen.disk)
             && self.rng.one_in(8)
         {
-            seen.plenty_until = self.now + PLENTY_US;
+            seen.plenty_until = self.cluster.now + PLENTY_US;
         }
-        let may_begin = left > 0 && seen.plenty_until <= self.now && self.checks.clients.setup_done;
-        for server in 0..self.servers.len() {
+        let may_begin =
+            left > 0 && seen.plenty_until <= self.cluster.now && self.ledger.clients.setup_done;
+        for server in 0..self.cluster.servers.len() {
             let (mut sample, mut disk) = (PLENTY, Level::Normal);
             if self.rng.one_in(one_in) && may_begin {
-                let seen = &mut self.checks.clients.shortages;
+                let seen = &mut self.ledger.clients.shortages;
                 if is_disk {
                     disk = self.rng.pick(&[Level::Low, Level::Short, Level::Short, Level::Full]);
                     seen.disk = seen.disk.max(disk);
@@ -227,20 +237,20 @@ impl World<'_> {
                 self.note(|| format!("s{} has {sample:?}, and its disk is {disk:?}", server + 1));
             }
             self.mail(server, Mail::Input(Input::Memory(sample)));
-            if self.small_disks().is_none() {
+            if self.cluster.small_disks().is_none() {
                 self.mail(server, Mail::Input(Input::DiskLevel(disk)));
             }
         }
         if left > 0 {
-            let delay = self.rng.between(100_000, 2_500_000) * self.plan.time_scale;
+            let delay = self.rng.between(100_000, 2_500_000) * self.cluster.plan.time_scale;
             self.after(delay.min(left), Event::Shortage);
         }
     }
 
     /// Checks the writes that `server` has refused in its last step, and tells the other checkers.
     pub fn follow_refusals(&mut self, server: usize) -> Result<(), Violation> {
-        let checks = &mut self.checks.clients;
-        if let Some(process) = &self.servers[server].process {
+        let checks = &mut self.ledger.clients;
+        if let Some(process) = &self.cluster.servers[server].process {
             // A server also finds the level of its disk by itself.
             let level = process.shared.guard.status().disk.own_level;
             checks.shortages.disk = checks.shortages.disk.max(level);
@@ -249,12 +259,12 @@ impl World<'_> {
             let Some(connection) = connection else {
                 self.summary.count_event("forwarded write refused by the guard");
                 // An ensemble of emptied servers uses the same zxids for other writes.
-                checks.refused_at.extend(zxid.filter(|_| !self.servers[server].foreign));
+                checks.refused_at.extend(zxid.filter(|_| !self.cluster.servers[server].foreign));
                 continue;
             };
             self.summary.count_event("write refused by the guard");
             let op = checks.writes.refuse(connection, xid);
-            let process = self.servers[server].process.as_ref();
+            let process = self.cluster.servers[server].process.as_ref();
             let may_refuse = |op: &Op| match process {
                 Some(process) => checks.shortages.may_refuse_in(op, |path| {
                     version_and_children(&process.shared.state.read(), path)
@@ -266,11 +276,5 @@ impl World<'_> {
             }
         }
         Ok(())
-    }
-
-    /// Whether no server that serves refuses anything.
-    pub fn guard_has_lifted(&self) -> bool {
-        let mut processes = self.servers.iter().filter_map(|server| server.process.as_ref());
-        !processes.any(|it| it.replica().is_serving() && it.shared.guard.is_refusing())
     }
 }

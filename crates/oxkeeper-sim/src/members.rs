@@ -7,7 +7,9 @@ use oxkeeper_proto::ensemble::{EnsembleConfig, Role};
 use oxkeeper_proto::{ErrorCode, ServerId, Zxid};
 use oxkeeper_zab::{Membership, Voted};
 
+use crate::check::ledger::Ledger;
 use crate::clients::ops::Op;
+use crate::cluster::Cluster;
 use crate::faults::leader_of;
 use crate::net::ConnId;
 use crate::rng::Rng;
@@ -188,38 +190,7 @@ fn anew(rng: &mut Rng, servers: usize) -> EnsembleConfig {
     config
 }
 
-impl World<'_> {
-    /// What a server goes by at its start.
-    pub fn members_at_start(&mut self, server: usize) -> Membership {
-        let mut members = match self.plan.shape.joiners {
-            None => Membership::fixed(self.plan.ensemble.clone()),
-            Some(_) => self.members_in_files(server),
-        };
-        members.voted = self.servers[server].files.voted();
-        members.may_found = !self.is_empty_pod(server);
-        members
-    }
-
-    fn members_in_files(&mut self, server: usize) -> Membership {
-        let first = &self.plan.ensemble;
-        let me = server as ServerId + 1;
-        // A pod's entry point knows only the members of the first start.
-        let newest =
-            if self.plan.shape.growth.is_some() { first } else { self.checks.members.newest() };
-        let Server { incarnation, files, .. } = &mut self.servers[server];
-        if *incarnation == 0 {
-            files.committed = first.clone();
-        }
-        if !files.committed.servers.contains_key(&me) {
-            // It would not start: an operator writes down who the members are, and itself.
-            let mut config = EnsembleConfig { version: 0, ..newest.clone() };
-            (config.groups, config.weights) = Default::default();
-            add(&mut config, me, Role::Participant);
-            (files.committed, files.next) = (config, None);
-        }
-        files.read()
-    }
-
+impl Cluster {
     /// Whether a removed server has promised a newer epoch than the leader's, and so cannot follow
     /// it. A leader steps down for that only for members (`docs/spec/quorum-protocol.md` 9.4).
     pub fn is_turned_away(&self, server: usize) -> bool {
@@ -261,25 +232,27 @@ impl World<'_> {
         me.durable <= Zxid::ZERO
             && later.any(|other| id(server).zip(id(other)).is_some_and(|(mine, its)| mine != its))
     }
+}
 
+impl Ledger {
     /// Do all others that have a vote know that this one had one?
-    pub fn is_remembered(&self, server: usize) -> bool {
+    pub fn is_remembered(&self, cluster: &Cluster, server: usize) -> bool {
         let me = server as ServerId + 1;
         let knows = |id: ServerId| {
-            let other = &self.servers[(id - 1) as usize];
+            let other = &cluster.servers[(id - 1) as usize];
             other.trust.current > 0 && other.files.voted.contains(&me)
         };
-        self.checks.members.newest().voters().all(|id| id == me || knows(id))
+        self.members.newest().voters().all(|id| id == me || knows(id))
     }
 
     /// Do these servers form a quorum, whoever of them goes by which members? If nobody who is there knows that
     /// the newest are in force, the older ones are needed, too; and those that are only proposed always are.
-    pub fn can_agree(&self, mut has: impl FnMut(ServerId) -> bool) -> bool {
-        let newest = self.checks.members.newest();
+    pub fn can_agree(&self, cluster: &Cluster, mut has: impl FnMut(ServerId) -> bool) -> bool {
+        let newest = self.members.newest();
         if !newest.is_quorum(&mut has) {
             return false;
         }
-        let there = self.servers.iter().filter_map(|server| server.process.as_ref());
+        let there = cluster.servers.iter().filter_map(|server| server.process.as_ref());
         let known: Vec<_> =
             there.filter_map(|process| Some(process.replica().zab()?.members())).collect();
         let told = known.iter().any(|members| members.committed().version == newest.version);
@@ -289,17 +262,53 @@ impl World<'_> {
                 && proposed.is_none_or(|config| config.is_quorum(&mut has))
         })
     }
+}
+
+impl World<'_> {
+    /// What a server goes by at its start.
+    pub fn members_at_start(&mut self, server: usize) -> Membership {
+        let mut members = match self.cluster.plan.shape.joiners {
+            None => Membership::fixed(self.cluster.plan.ensemble.clone()),
+            Some(_) => self.members_in_files(server),
+        };
+        members.voted = self.cluster.servers[server].files.voted();
+        members.may_found = !self.cluster.is_empty_pod(server);
+        members
+    }
+
+    fn members_in_files(&mut self, server: usize) -> Membership {
+        let first = &self.cluster.plan.ensemble;
+        let me = server as ServerId + 1;
+        // A pod's entry point knows only the members of the first start.
+        let newest = if self.cluster.plan.shape.growth.is_some() {
+            first
+        } else {
+            self.ledger.members.newest()
+        };
+        let Server { incarnation, files, .. } = &mut self.cluster.servers[server];
+        if *incarnation == 0 {
+            files.committed = first.clone();
+        }
+        if !files.committed.servers.contains_key(&me) {
+            // It would not start: an operator writes down who the members are, and itself.
+            let mut config = EnsembleConfig { version: 0, ..newest.clone() };
+            (config.groups, config.weights) = Default::default();
+            add(&mut config, me, Role::Participant);
+            (files.committed, files.next) = (config, None);
+        }
+        files.read()
+    }
 
     /// The operator's next move. Tells when to act again, in µs.
     pub fn operate(&mut self, client: usize, conn: ConnId) -> u64 {
-        let now = self.checks.members.newest().clone();
+        let now = self.ledger.members.newest().clone();
         // Then all settles, and who is left must do.
-        let over = self.plan.faults_end < self.now + 1_000_000;
-        let (servers, may) = (self.servers.len(), self.checks.clients.setup_done && !over);
-        let rng = &mut self.clients[client].rng;
+        let over = self.cluster.plan.faults_end < self.cluster.now + 1_000_000;
+        let (servers, may) = (self.cluster.servers.len(), self.ledger.clients.setup_done && !over);
+        let rng = &mut self.cluster.clients[client].rng;
         let delay = rng.between(50_000, 400_000);
         let ops = match rng.below(6) {
-            0..4 if may && self.plan.shape.growth.is_some() => {
+            0..4 if may && self.cluster.plan.shape.growth.is_some() => {
                 vec![Change::grow(&now, servers).map_or(Op::Sync, Op::Reconfig)]
             }
             0 | 1 if may => vec![Op::Reconfig(Change::draw(rng, &now, servers))],

@@ -6,8 +6,8 @@ use oxkeeper_proto::quorum::{NO_VOTE, Notification, Packet, PacketKind, ServerSt
 use oxkeeper_replica::{Input, Output};
 use oxkeeper_zab::{DiskRequest, ElectionRequest, Input as Z, LinkId, PortRequest};
 
+use crate::cluster::Cluster;
 use crate::server::Mail;
-use crate::world::World;
 
 /// One line of a conversation. Lines that differ in nothing but the zxid are told as one.
 #[derive(Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ fn vote(n: &Notification) -> String {
     }
 }
 
-impl World<'_> {
+impl Cluster {
     fn learner(&self, link: LinkId) -> String {
         self.conns.get(&link).map_or("?".into(), |conn| format!("s{}", conn.nodes[0] + 1))
     }

@@ -11,6 +11,7 @@ use oxkeeper_state::{Options, StateLoader};
 use oxkeeper_zab::LinkId;
 
 use crate::check::leases::is_probe;
+use crate::faults::network;
 use crate::net::{ConnId, Kind, Message, PROGRESS_INTERVAL};
 use crate::server::Mail;
 use crate::violation::{Rule, Violation};
@@ -54,12 +55,12 @@ impl QuorumPort {
 
 impl World<'_> {
     fn port(&mut self, server: usize) -> Option<&mut QuorumPort> {
-        self.servers[server].process.as_mut().map(|process| &mut process.port)
+        self.cluster.servers[server].process.as_mut().map(|process| &mut process.port)
     }
 
     /// Starts to connect to a leader.
     pub fn start_dial(&mut self, server: usize, role: RoleId, leader: usize, listener: Listener) {
-        let begun = self.now;
+        let begun = self.cluster.now;
         let Some(port) = self.port(server) else { return };
         port.dialed = Some((role, listener));
         let delay = self.delay();
@@ -89,8 +90,9 @@ impl World<'_> {
         if let Some(port) = self.port(server) {
             port.listening = None;
         }
-        let incarnation = self.servers[server].incarnation;
+        let incarnation = self.cluster.servers[server].incarnation;
         let links: Vec<_> = self
+            .cluster
             .conns
             .iter()
             .filter(|(_, conn)| {
@@ -108,9 +110,9 @@ impl World<'_> {
     /// Sends packets to the leader.
     pub fn send_to_leader(&mut self, server: usize, packets: Vec<u8>) {
         if let Some(conn) = self.port(server).and_then(|port| port.leader)
-            && self.conns.get(&conn).is_some_and(|conn| conn.open[0])
+            && self.cluster.conns.get(&conn).is_some_and(|conn| conn.open[0])
         {
-            let packets = match self.plan.shape.old_voices.contains(&server) {
+            let packets = match self.cluster.plan.shape.old_voices.contains(&server) {
                 true => self.as_an_old_follower(conn, packets),
                 false => packets,
             };
@@ -121,8 +123,8 @@ impl World<'_> {
     /// What a follower sends, as one of 3.8.0 would: its ACKs of the synchronization's last proposals overtake
     /// that of NEWLEADER (ZOOKEEPER-4685).
     fn as_an_old_follower(&mut self, conn: ConnId, packets: Vec<u8>) -> Vec<u8> {
-        let Some(conn) = self.conns.get_mut(&conn) else { return packets };
-        let durable = self.servers[conn.nodes[0]].durable;
+        let Some(conn) = self.cluster.conns.get_mut(&conn) else { return packets };
+        let durable = self.cluster.servers[conn.nodes[0]].durable;
         let uncommitted = &mut conn.readers[0].uncommitted;
         let (mut rest, mut out) = (&packets[..], Vec::new());
         while let Ok(Some((packet, len))) = Packet::decode(rest, MAX_LEN) {
@@ -139,7 +141,7 @@ impl World<'_> {
 
     /// Sends packets to a learner.
     pub fn send_to_learner(&mut self, link: LinkId, packets: Vec<u8>) {
-        if self.conns.get(&link).is_some_and(|conn| conn.open[1]) {
+        if self.cluster.conns.get(&link).is_some_and(|conn| conn.open[1]) {
             self.send(link, 0, Message::Bytes(packets));
         }
     }
@@ -148,17 +150,22 @@ impl World<'_> {
     pub fn dial(&mut self, server: usize, role: RoleId, target: usize, begun: u64) {
         let dialed = self.port(server).and_then(|port| port.dialed);
         let Some((_, wanted)) = dialed.filter(|(dialed, _)| *dialed == role) else { return };
-        let blocked = self.is_blocked(server, target, Kind::Quorum);
+        let blocked = self.cluster.is_blocked(server, target, Kind::Quorum);
         let listening = self.port(target).and_then(|port| port.listening);
         if let Some((leader_role, _)) = listening.filter(|(_, open)| !blocked && *open == wanted) {
-            let incarnations = [self.servers[server].incarnation, self.servers[target].incarnation];
+            let incarnations = [
+                self.cluster.servers[server].incarnation,
+                self.cluster.servers[target].incarnation,
+            ];
             let roles = [role, leader_role];
             let conn = self.connect(Kind::Quorum, [server, target], incarnations, roles);
             if let Some(port) = self.port(server) {
                 port.dialed = None;
                 port.leader = Some(conn);
             }
-        } else if self.now < begun + if blocked { self.plan.init_limit_us() } else { REFUSED_FOR } {
+        } else if self.cluster.now
+            < begun + if blocked { self.cluster.plan.init_limit_us() } else { REFUSED_FOR }
+        {
             let delay = self.rng.between(5_000, 100_000);
             self.after_for(server, delay, Due::Dial { role, target, begun });
         } else {
@@ -173,8 +180,8 @@ impl World<'_> {
         end: usize,
         message: Message,
     ) -> Result<(), Violation> {
-        let now = self.now;
-        let Some(conn) = self.conns.get_mut(&id) else { return Ok(()) };
+        let now = self.cluster.now;
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return Ok(()) };
         let (node, role) = (conn.nodes[end], conn.roles[end]);
         let learner = end == 0;
         let mut events = Vec::new();
@@ -199,17 +206,17 @@ impl World<'_> {
         }
         for mut event in events {
             if let PortEvent::FromLeader(packets) = &mut event
-                && self.faults.to_damage.contains(&node)
+                && self.cluster.faults.to_damage.contains(&node)
                 && let Some(data) = packets.iter_mut().find_map(proposed)
             {
                 // What is left has its header, so that it looks like a proposal.
                 data.truncate(data.len() - 1);
-                self.faults.to_damage.remove(&node);
-                self.faults.damaged.insert((node, self.servers[node].incarnation));
+                self.cluster.faults.to_damage.remove(&node);
+                self.cluster.faults.damaged.insert((node, self.cluster.servers[node].incarnation));
                 self.note(|| format!("s{} gets a proposal without its end", node + 1));
             }
             if let PortEvent::SnapshotReceived(_) = event {
-                self.snapshot_received(id, node);
+                network::snapshot_received(self, id, node);
             }
             let revalidates = is_revalidation(&event);
             self.mail(node, Mail::Port { role, event });

@@ -275,19 +275,19 @@ fn attempt(seed: u64, wishes: &Wishes, trace: &mut Trace) -> Result<Summary, Vio
         let mut world = World::new(seed, wishes, trace);
         // Left over if the last run of this thread panicked.
         crate::overheard::take();
-        let result = world.run();
-        for server in &world.servers {
+        let result = world.prepare().and_then(|()| world.finish());
+        for server in &world.cluster.servers {
             if let Some(zab) = server.process.as_ref().and_then(|process| process.replica().zab()) {
                 world.summary.add_syncs(zab.sync_counts());
                 world.summary.elections += zab.elections();
             }
         }
         world.summary.seeds = 1;
-        world.summary.transactions = std::mem::take(&mut world.checks.clients.counts);
-        world.summary.ensembles.insert(world.plan.kind(), 1);
+        world.summary.transactions = std::mem::take(&mut world.ledger.clients.counts);
+        world.summary.ensembles.insert(world.cluster.plan.kind(), 1);
         world.summary.features =
-            world.plan.features.all().map(|feature| (feature.name(), 1)).collect();
-        world.summary.simulated_us = world.now;
+            world.cluster.plan.features.all().map(|feature| (feature.name(), 1)).collect();
+        world.summary.simulated_us = world.cluster.now;
         result.map(|()| world.summary)
     };
     let run = || tracing::subscriber::with_default(Listener, run);

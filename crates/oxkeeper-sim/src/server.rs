@@ -11,13 +11,14 @@ use oxkeeper_replica::{Client, ClientPortSettings, Input, Output, Replica, Repli
 use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_storage::StorageError;
-use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership, PortRequest};
+use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership, Zab};
 
 use crate::check::diagnostics::Diagnostics;
-use crate::check::leases::ProcessLease;
+use crate::check::{kept, replication, storage, warnings};
 use crate::clients::ops::OPERATOR;
 use crate::clients::port::Accepted;
 use crate::clock::Clock;
+use crate::cluster::Cluster;
 use crate::disk::apache::Attic;
 use crate::disk::deleted::CHECK_INTERVAL;
 use crate::disk::{Aims, CrashingDisk, DiskPlan, Phase, Trust};
@@ -28,7 +29,7 @@ use crate::plan::SYNC_LIMIT;
 use crate::quorum_port::{Listener, QuorumPort};
 use crate::rng::Rng;
 use crate::store::Queue;
-use crate::violation::{Rule, Violation};
+use crate::violation::Violation;
 use crate::world::{Due, Event, World};
 
 /// What waits for the node.
@@ -57,14 +58,8 @@ pub struct Process {
     pub seen: Seen,
     /// When `seen` last changed, in µs.
     pub changed_at: u64,
-    /// The current step has asked the disk to save a tree that replaces the history.
-    pub installs: bool,
     /// Whether it held its clients through an election after its last step.
     pub holds_clients: bool,
-    /// While its disk hangs and its proposals wait: the last committed zxid, and since when, in ms.
-    pub uncommitted_since: Option<(Zxid, u64)>,
-    /// The observations for the rules about leases.
-    pub lease: ProcessLease,
     /// The diagnostic commands that an operator runs.
     pub diagnostics: Diagnostics,
 }
@@ -171,6 +166,11 @@ impl Server {
         }
     }
 
+    /// The Zab core of its process, unless it is down or standalone.
+    pub fn zab(&self) -> Option<&Zab> {
+        self.process.as_ref()?.replica().zab()
+    }
+
     /// Does a process run?
     pub fn is_up(&self) -> bool {
         self.process.is_some()
@@ -198,148 +198,7 @@ pub const MIN_TIMEOUT_MS: i32 = 200;
 /// `maxSessionTimeout` in runs without applications.
 pub const MAX_TIMEOUT_MS: i32 = 4_000;
 
-impl World<'_> {
-    /// Starts a process on what the disk holds.
-    pub fn restart(&mut self, server: usize) -> Result<(), Violation> {
-        if self.servers[server].is_up() {
-            return Ok(());
-        }
-        if self.now < self.servers[server].down_until {
-            self.after(self.servers[server].down_until - self.now, Event::Restart { server });
-            return Ok(());
-        }
-        self.classify_at_start(server);
-        let retired = self.servers[server].incarnation > 0 && self.is_outsider(server);
-        if retired && self.now < self.plan.faults_end && self.rng.one_in(2) {
-            // Nobody needs it for now.
-            self.after(2_000_000, Event::Restart { server });
-            return Ok(());
-        }
-        if self.is_held_back(server) || !self.care_for_disk(server) {
-            self.after(300_000, Event::Restart { server });
-            return Ok(());
-        }
-        let me = &mut self.servers[server];
-        me.disk.repair();
-        if me.incarnation == 0 && !self.plan.disk.autocreate {
-            // Who starts an ensemble says so until it has started.
-            me.disk.mem.put_initialize();
-        }
-        me.disk.enter(Phase::Start);
-        if self.now < self.plan.faults_end && self.rng.one_in(8) {
-            let nth = self.rng.between(1, 12);
-            self.servers[server].disk.set_crash_point(nth);
-        }
-        self.vary_space(server);
-        let loaded = self.load(server);
-        if let Ok(loaded) = &loaded
-            && !self.servers[server].disk.has_lost_power()
-        {
-            if self.is_mixture(server, loaded) {
-                overheard::take();
-                self.after(300_000, Event::Restart { server });
-                return Ok(());
-            }
-            self.check_loaded(server, loaded)?;
-            self.check_kept()?;
-        }
-        let Trust { accepted, current, .. } = self.servers[server].trust;
-        let snapshots = self.small_disks().map(|_| self.snapshots_on_disk(server));
-        let started = loaded.and_then(|loaded| self.start(server, loaded));
-        self.follow_new_snapshots(server, snapshots);
-        self.check_overheard(server)?;
-        if started.is_ok() {
-            self.check_epochs(server, Epochs { accepted, current })?;
-        }
-        if self.survives(server, started, "start")? && self.runs_standalone(server) {
-            let last = self.servers[server].durable;
-            return self.check_standalone_start(last);
-        }
-        Ok(())
-    }
-
-    /// It has warned of nothing that it need not.
-    pub fn check_overheard(&self, server: usize) -> Result<(), Violation> {
-        match overheard::take() {
-            Some(warning) if !self.may_warn_of_loss(server, &warning) => {
-                Err(Rule::Accusation.broken(format!("s{} says: {warning}", server + 1)))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn start(&mut self, server: usize, loaded: LoadedState) -> Result<(), StorageError> {
-        // Two processes of one machine never begin at the same time.
-        self.servers[server].clock.go_on(self.now);
-        let disk = self.servers[server].disk.clone();
-        let members = self.members_at_start(server);
-        let last = loaded.history.last_zxid;
-        let mut rng = Rng::new(self.rng.any());
-        let shape = &self.plan.shape;
-        let settings = NodeSettings {
-            store: self.store_settings(),
-            clients: self.client_port_settings(server),
-            replica: ReplicaConfig {
-                prepare: PrepareSettings {
-                    extended_types: self.plan.work.rules.extended_types,
-                    enforce_quota: self.plan.work.rules.enforce_quota,
-                    max_txn_bytes: self.plan.work.rules.max_txn_bytes,
-                    close_session_lists_paths: self.plan.work.rules.lists_ephemerals,
-                    ..PrepareSettings::default()
-                },
-                reap_interval_ms: self.plan.work.reap_interval_ms,
-                reap_per_minute: self.plan.work.reap_per_minute,
-                leader_serves: shape.leader_serves,
-                ensemble: self.plan.features.ensemble_rules(),
-                audit: None,
-            },
-            zab: (!self.runs_standalone(server)).then(|| self.zab_config(server, members)),
-            guard: Default::default(),
-            watch_seed: 11,
-            random: Box::new(move || rng.any()),
-        };
-        let Started { shared, node, store, epochs } =
-            oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
-        let queue = Queue::new(store)?;
-        self.servers[server].incarnation += 1;
-        self.servers[server].durable = last.max(Zxid::ZERO);
-        self.checks.deliveries.loaded(server, last.max(Zxid::ZERO));
-        let trust = &mut self.servers[server].trust;
-        let epochs = epochs.unwrap_or_default();
-        (trust.accepted, trust.current) = (epochs.accepted, epochs.current);
-        self.note(|| format!("s{} starts: last {last}, {epochs:?}", server + 1));
-        self.servers[server].process = Some(Process {
-            node: Some(node),
-            shared,
-            mailbox: Vec::new(),
-            wake_at: None,
-            stopping: false,
-            changed_at: self.now,
-            installs: false,
-            holds_clients: false,
-            uncommitted_since: None,
-            lease: ProcessLease::default(),
-            diagnostics: Diagnostics::new(self.now),
-            queue,
-            port: QuorumPort::default(),
-            clients: BTreeMap::new(),
-            unwatching: Vec::new(),
-            seen: Seen { state: ServerState::Looking, serving: false },
-        });
-        self.after_for(server, 1_000_000, Due::ReapIdle);
-        let delay = self.rng.between(10_000, 3_000_000);
-        self.after_for(server, delay, Due::Purge);
-        if self.small_disks().is_some() {
-            self.after_for(server, 1_000, Due::PollSpace);
-        }
-        self.after_for(server, delay % 1_000_000, Due::SyncMark);
-        self.after_for(server, CHECK_INTERVAL, Due::CheckFiles);
-        self.after_verification(server);
-        // Performs what the start has left to do.
-        self.wake_within(server, 0);
-        Ok(())
-    }
-
+impl Cluster {
     fn zab_config(&self, server: usize, members: Membership) -> oxkeeper_zab::Config {
         oxkeeper_zab::Config {
             me: server as i64 + 1,
@@ -375,11 +234,150 @@ impl World<'_> {
             keeper: self.plan.features.keeper_settings(server),
         }
     }
+}
+
+impl World<'_> {
+    /// Starts a process on what the disk holds.
+    pub fn restart(&mut self, server: usize) -> Result<(), Violation> {
+        if self.cluster.servers[server].is_up() {
+            return Ok(());
+        }
+        if self.cluster.now < self.cluster.servers[server].down_until {
+            self.after(
+                self.cluster.servers[server].down_until - self.cluster.now,
+                Event::Restart { server },
+            );
+            return Ok(());
+        }
+        self.classify_at_start(server);
+        let retired =
+            self.cluster.servers[server].incarnation > 0 && self.cluster.is_outsider(server);
+        if retired && self.cluster.now < self.cluster.plan.faults_end && self.rng.one_in(2) {
+            // Nobody needs it for now.
+            self.after(2_000_000, Event::Restart { server });
+            return Ok(());
+        }
+        if self.cluster.is_held_back(server) || !self.care_for_disk(server) {
+            self.after(300_000, Event::Restart { server });
+            return Ok(());
+        }
+        let me = &mut self.cluster.servers[server];
+        me.disk.repair();
+        if me.incarnation == 0 && !self.cluster.plan.disk.autocreate {
+            // Who starts an ensemble says so until it has started.
+            me.disk.mem.put_initialize();
+        }
+        me.disk.enter(Phase::Start);
+        if self.cluster.now < self.cluster.plan.faults_end && self.rng.one_in(8) {
+            let nth = self.rng.between(1, 12);
+            self.cluster.servers[server].disk.set_crash_point(nth);
+        }
+        self.vary_space(server);
+        let loaded = self.cluster.load(server);
+        if let Ok(loaded) = &loaded
+            && !self.cluster.servers[server].disk.has_lost_power()
+        {
+            if let Some(what) = storage::mixture(&self.cluster, &self.ledger, server, loaded) {
+                self.summary.count_disk(what);
+                self.cluster.servers[server].trust.given_up = true;
+                overheard::take();
+                self.after(300_000, Event::Restart { server });
+                return Ok(());
+            }
+            storage::check_loaded(&self.cluster, &self.ledger, server, loaded)?;
+            self.note_loaded(server, loaded);
+            kept::check_kept(&self.cluster, &self.ledger, &mut self.summary)?;
+        }
+        let Trust { accepted, current, .. } = self.cluster.servers[server].trust;
+        let snapshots = self.cluster.small_disks().map(|_| self.cluster.snapshots_on_disk(server));
+        let started = loaded.and_then(|loaded| self.start(server, loaded));
+        self.follow_new_snapshots(server, snapshots);
+        warnings::check_overheard(&self.cluster, &self.ledger, server)?;
+        if started.is_ok() {
+            storage::check_epochs(&self.cluster, server, Epochs { accepted, current })?;
+        }
+        if self.survives(server, started, "start")? && self.cluster.runs_standalone(server) {
+            let last = self.cluster.servers[server].durable;
+            return replication::check_standalone_start(&self.cluster, &mut self.ledger, last);
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, server: usize, loaded: LoadedState) -> Result<(), StorageError> {
+        // Two processes of one machine never begin at the same time.
+        self.cluster.servers[server].clock.go_on(self.cluster.now);
+        let disk = self.cluster.servers[server].disk.clone();
+        let members = self.members_at_start(server);
+        let last = loaded.history.last_zxid;
+        let mut rng = Rng::new(self.rng.any());
+        let shape = &self.cluster.plan.shape;
+        let settings = NodeSettings {
+            store: self.cluster.store_settings(),
+            clients: self.cluster.client_port_settings(server),
+            replica: ReplicaConfig {
+                prepare: PrepareSettings {
+                    extended_types: self.cluster.plan.work.rules.extended_types,
+                    enforce_quota: self.cluster.plan.work.rules.enforce_quota,
+                    max_txn_bytes: self.cluster.plan.work.rules.max_txn_bytes,
+                    close_session_lists_paths: self.cluster.plan.work.rules.lists_ephemerals,
+                    ..PrepareSettings::default()
+                },
+                reap_interval_ms: self.cluster.plan.work.reap_interval_ms,
+                reap_per_minute: self.cluster.plan.work.reap_per_minute,
+                leader_serves: shape.leader_serves,
+                ensemble: self.cluster.plan.features.ensemble_rules(),
+                audit: None,
+            },
+            zab: (!self.cluster.runs_standalone(server))
+                .then(|| self.cluster.zab_config(server, members)),
+            guard: Default::default(),
+            watch_seed: 11,
+            random: Box::new(move || rng.any()),
+        };
+        let Started { shared, node, store, epochs } =
+            oxkeeper_node::start(disk, loaded, settings, self.cluster.clocks_of_next(server))?;
+        let queue = Queue::new(store)?;
+        self.cluster.servers[server].incarnation += 1;
+        self.cluster.servers[server].durable = last.max(Zxid::ZERO);
+        self.ledger.deliveries.loaded(server, last.max(Zxid::ZERO));
+        let trust = &mut self.cluster.servers[server].trust;
+        let epochs = epochs.unwrap_or_default();
+        (trust.accepted, trust.current) = (epochs.accepted, epochs.current);
+        self.note(|| format!("s{} starts: last {last}, {epochs:?}", server + 1));
+        self.cluster.servers[server].process = Some(Process {
+            node: Some(node),
+            shared,
+            mailbox: Vec::new(),
+            wake_at: None,
+            stopping: false,
+            changed_at: self.cluster.now,
+            holds_clients: false,
+            diagnostics: Diagnostics::new(self.cluster.now),
+            queue,
+            port: QuorumPort::default(),
+            clients: BTreeMap::new(),
+            unwatching: Vec::new(),
+            seen: Seen { state: ServerState::Looking, serving: false },
+        });
+        self.checks.leases.process_starts(server);
+        self.after_for(server, 1_000_000, Due::ReapIdle);
+        let delay = self.rng.between(10_000, 3_000_000);
+        self.after_for(server, delay, Due::Purge);
+        if self.cluster.small_disks().is_some() {
+            self.after_for(server, 1_000, Due::PollSpace);
+        }
+        self.after_for(server, delay % 1_000_000, Due::SyncMark);
+        self.after_for(server, CHECK_INTERVAL, Due::CheckFiles);
+        self.after_verification(server);
+        // Performs what the start has left to do.
+        self.wake_within(server, 0);
+        Ok(())
+    }
 
     /// Stops a process as SIGTERM does: it refuses new clients, and a leader transfers leadership
     /// before it ends.
     pub fn stop_gracefully(&mut self, server: usize) {
-        let Some(process) = &mut self.servers[server].process else { return };
+        let Some(process) = &mut self.cluster.servers[server].process else { return };
         process.stopping = true;
         process.shared.shut_down();
         if process.seen.leads() {
@@ -393,9 +391,8 @@ impl World<'_> {
     /// Ends a process.
     pub fn crash(&mut self, server: usize, death: Death) {
         self.summary.crashes += 1;
-        self.excuse_lost_member();
-        self.end_pause();
-        self.faults.disturbed = self.now;
+        self.checks.grey.follow_lost_member(&self.cluster);
+        self.ledger.disturbed_at = self.cluster.now;
         self.note(|| format!("s{} ends: {death:?}", server + 1));
         let Some(conns) = self.end_process(server) else {
             // It was starting.
@@ -403,15 +400,17 @@ impl World<'_> {
             return;
         };
         self.power_off(server, death == Death::Power);
-        let silent = death != Death::Stop && self.now < self.plan.faults_end && self.rng.one_in(3);
+        let silent = death != Death::Stop
+            && self.cluster.now < self.cluster.plan.faults_end
+            && self.rng.one_in(3);
         for id in conns {
-            let Some(conn) = self.conns.get_mut(&id) else { continue };
+            let Some(conn) = self.cluster.conns.get_mut(&id) else { continue };
             let end = usize::from(conn.nodes[1] == server);
             if silent {
                 // The peers find out by silence, or when the machine is back.
                 conn.open[end] = false;
                 conn.pipes[1 - end].outbox.clear();
-                self.faults.silent.push(id);
+                self.cluster.faults.silent.push(id);
             } else {
                 self.close_end(id, end);
             }
@@ -420,15 +419,15 @@ impl World<'_> {
 
     fn power_off(&mut self, server: usize, power: bool) {
         let power = self.loses_power(server, power);
-        let disk = &mut self.servers[server].disk;
+        let disk = &mut self.cluster.servers[server].disk;
         if power {
             disk.mem.crash(|n| self.rng.below(n));
         } else {
             disk.mem.kill();
         }
         disk.repair();
-        self.servers[server].hangs_until = 0;
-        self.servers[server].paused_until = 0;
+        self.cluster.servers[server].hangs_until = 0;
+        self.cluster.servers[server].paused_until = 0;
         if power {
             self.after_power_loss(server);
         }
@@ -438,23 +437,23 @@ impl World<'_> {
 
     /// The connections that the process had.
     fn end_process(&mut self, server: usize) -> Option<Vec<ConnId>> {
-        let process = self.servers[server].process.take()?;
+        let process = self.cluster.servers[server].process.take()?;
         let counts = process.replica().zab().map(|zab| (zab.sync_counts(), zab.elections()));
         if let Some((counts, elections)) = counts {
             self.summary.add_syncs(counts);
             self.summary.elections += elections;
         }
-        self.checks.leader_roles.end_role(server);
+        self.ledger.leader_roles.end_role(server);
         self.forget_votes(server);
         self.forget_election_conns(server);
-        let ids = self.conns.iter().filter(|(_, conn)| conn.nodes.contains(&server));
+        let ids = self.cluster.conns.iter().filter(|(_, conn)| conn.nodes.contains(&server));
         Some(ids.map(|(id, _)| *id).collect())
     }
 
     /// Gives a server something for its mailbox.
     pub fn mail(&mut self, server: usize, mail: Mail) {
         let delay = self.rng.below(200);
-        if let Some(process) = &mut self.servers[server].process {
+        if let Some(process) = &mut self.cluster.servers[server].process {
             process.mailbox.push(mail);
             self.wake_within(server, delay);
         }
@@ -466,8 +465,8 @@ impl World<'_> {
     }
 
     fn wake_within(&mut self, server: usize, delay: u64) {
-        let at = self.now + delay;
-        let Some(process) = &mut self.servers[server].process else { return };
+        let at = self.cluster.now + delay;
+        let Some(process) = &mut self.cluster.servers[server].process else { return };
         if process.wake_at.is_none_or(|earlier| at < earlier) {
             process.wake_at = Some(at);
             self.after_for(server, delay, Due::Wake);
@@ -475,19 +474,19 @@ impl World<'_> {
     }
 
     fn schedule_wake(&mut self, server: usize) {
-        let Some(process) = &self.servers[server].process else { return };
+        let Some(process) = &self.cluster.servers[server].process else { return };
         if let Some(deadline) = process.replica().next_timeout() {
-            let at = self.when(server, deadline);
-            self.wake_within(server, at.saturating_sub(self.now).max(1));
+            let at = self.cluster.when(server, deadline);
+            self.wake_within(server, at.saturating_sub(self.cluster.now).max(1));
         }
     }
 
     /// The replica task runs once.
     pub fn wake(&mut self, server: usize) -> Result<(), Violation> {
-        let paused_until = self.servers[server].paused_until;
-        let clocks = self.clocks(server);
-        let (now, step) = (self.now, self.rng.between(100, 2000));
-        let Some(process) = &mut self.servers[server].process else { return Ok(()) };
+        let paused_until = self.cluster.servers[server].paused_until;
+        let clocks = self.cluster.clocks(server);
+        let (now, step) = (self.cluster.now, self.rng.between(100, 2000));
+        let Some(process) = &mut self.cluster.servers[server].process else { return Ok(()) };
         if process.wake_at.is_none_or(|at| now < at) {
             // An earlier one was scheduled meanwhile and has run.
             return Ok(());
@@ -499,32 +498,32 @@ impl World<'_> {
         }
         let mut node = process.node.take().expect("no step is under way");
         let mailbox = std::mem::take(&mut process.mailbox);
-        self.follow_mail(server, node.replica().zab(), &mailbox);
+        self.checks.follow_mail(
+            &self.cluster,
+            &mut self.ledger,
+            &mut self.summary,
+            server,
+            node.replica().zab(),
+            &mailbox,
+        );
         for mail in mailbox {
-            self.narrate(|world| world.describe_mail(server, &mail));
-            self.backups.follow_request(server, node.replica().restored(), &mail);
-            self.follow_control(server, &mail);
+            self.narrate(|cluster| cluster.describe_mail(server, &mail));
+            self.checks.restores.follow_request(server, node.replica().restored(), &mail);
+            self.checks.rates.follow_control(&self.cluster, &mut self.ledger, server, &mail);
             node.handle(clocks, mail);
         }
         let mut surroundings = Surroundings { world: self, server, violation: None };
         node.finish(clocks, &mut surroundings);
         let violation = surroundings.violation;
-        if let Some(process) = &mut self.servers[server].process {
+        if let Some(process) = &mut self.cluster.servers[server].process {
             process.node = Some(node);
         }
-        self.check_overheard(server)?;
+        warnings::check_overheard(&self.cluster, &self.ledger, server)?;
         self.follow_refusals(server)?;
         violation.map_or(Ok(()), Err)?;
-        self.classify(server)?;
-        self.check_one_history(server)?;
-        self.follow_restore(server)?;
-        self.check_server(server)?;
-        self.check_offer(server)?;
-        self.check_hang(server)?;
-        self.step_diagnostics(server)?;
-        self.probe_exactness(server);
+        self.observe_step(server)?;
         self.schedule_wake(server);
-        let process = self.servers[server].process.as_ref();
+        let process = self.cluster.servers[server].process.as_ref();
         if process.is_some_and(|process| process.stopping && !process.replica().is_transferring()) {
             self.crash(server, Death::Stop);
         }
@@ -542,33 +541,7 @@ struct Surroundings<'w, 't> {
 
 impl oxkeeper_node::Driver for Surroundings<'_, '_> {
     fn performing(&mut self, output: &Output) {
-        let (world, server) = (&mut *self.world, self.server);
-        world.narrate(|world| world.describe_output(server, output));
-        if matches!(output, Output::Port(PortRequest::StopListening)) {
-            world.streams_go_on(server);
-            world.checks.leader_roles.end_role(server);
-        }
-        let result = match output {
-            Output::Disk(request) => world.check_request(server, request),
-            Output::Port(PortRequest::ToLeader(packet)) => {
-                world.follow_packet(server, packet);
-                world.check_forwarded(server, packet).and(world.check_ack(server, packet))
-            }
-            Output::Port(PortRequest::ToLearner(link, packet)) => {
-                world.check_to_learner(server, *link, packet)
-            }
-            Output::Port(PortRequest::ProposalToLearner { link, proposal, .. }) => {
-                world.check_proposal(server, *link, proposal.zxid)
-            }
-            Output::Port(PortRequest::Inform { links, proposal }) => {
-                links.iter().try_for_each(|link| world.check_proposal(server, *link, proposal.zxid))
-            }
-            Output::Port(PortRequest::CloseLearner { reason, .. }) if reason.breaks_protocol() => {
-                Err(Rule::Accusation.broken(format!("s{} closes a link: {reason}", server + 1)))
-            }
-            _ => Ok(()),
-        };
-        if let Err(violation) = result {
+        if let Err(violation) = self.world.observe_output(self.server, output) {
             self.violation.get_or_insert(violation);
         }
     }

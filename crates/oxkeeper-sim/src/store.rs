@@ -17,11 +17,11 @@ use oxkeeper_storage::{
     Dir, Disk, EpochPreparer, FileState, Inventory, LoadOptions, LogOptions, OnLostTail,
     Preallocation, PurgeJob, PurgeStep, RollSettings, StorageError, WatermarkSync,
 };
-use oxkeeper_zab::DiskRequest;
-use oxkeeper_zab::Input as Z;
-use oxkeeper_zab::{LogRead, Membership};
+use oxkeeper_zab::{DiskRequest, Input as Z, LogRead, Membership};
 
 use crate::backup::BackupProgress;
+use crate::check::{kept, storage, warnings};
+use crate::cluster::Cluster;
 use crate::disk::apache::Attic;
 use crate::disk::trust::UnderWay;
 use crate::disk::{CrashingDisk, Phase};
@@ -135,11 +135,7 @@ fn is_append(op: &Op<CrashingDisk>) -> bool {
     matches!(op, Op::Request(DiskRequest::Append(_)))
 }
 
-impl World<'_> {
-    fn queue(&mut self, server: usize) -> Option<&mut Queue> {
-        self.servers[server].process.as_mut().map(|process| &mut process.queue)
-    }
-
+impl Cluster {
     /// Settings of a server's store.
     pub fn store_settings(&self) -> StoreSettings {
         StoreSettings {
@@ -184,6 +180,21 @@ impl World<'_> {
         load_state(&self.servers[server].disk, &self.store_settings().load, &|_| {})
     }
 
+    fn shared(&self, server: usize) -> Option<Arc<Shared>> {
+        self.servers[server].process.as_ref().map(|process| process.shared.clone())
+    }
+
+    /// What a start would find now; the disk stays as it is.
+    pub fn load_copy(&self, server: usize) -> Result<LoadedState, StorageError> {
+        load_state(&self.servers[server].disk.copy(), &self.store_settings().load, &|_| {})
+    }
+}
+
+impl World<'_> {
+    fn queue(&mut self, server: usize) -> Option<&mut Queue> {
+        self.cluster.servers[server].process.as_mut().map(|process| &mut process.queue)
+    }
+
     /// Queues work.
     pub fn queue_disk(&mut self, server: usize, ops: impl IntoIterator<Item = Op<CrashingDisk>>) {
         if let Some(queue) = self.queue(server) {
@@ -201,9 +212,10 @@ impl World<'_> {
     }
 
     fn start_disk(&mut self, server: usize) {
-        let (slow, now) = (self.servers[server].disk_slow, self.clocks(server).mono_ms);
+        let (slow, now) =
+            (self.cluster.servers[server].disk_slow, self.cluster.clocks(server).mono_ms);
         let most = self.rng.between(1, 40) as usize;
-        let Server { process, files, .. } = &mut self.servers[server];
+        let Server { process, files, .. } = &mut self.cluster.servers[server];
         let Some(queue) = process.as_mut().map(|process| &mut process.queue) else { return };
         if !queue.busy.is_empty() || queue.finishing.is_some() {
             return;
@@ -245,29 +257,35 @@ impl World<'_> {
             self.check_op(server, op)?;
         }
         let replaces = busy.iter().any(|op| matches!(phase(op), Phase::Cut | Phase::Adoption));
-        let files = busy.iter().all(is_append).then(|| self.history_files(server));
+        let files = busy.iter().all(is_append).then(|| self.cluster.history_files(server));
         let publishes = busy.iter().any(|op| matches!(op, Op::Publish { .. }));
         // A small disk may also write a snapshot at once, to make room for the log.
-        let publishes = publishes || self.small_disks().is_some();
-        let snapshots = publishes.then(|| self.snapshots_on_disk(server));
-        let Server { disk, disk_slow, slow_fsync_us, .. } = &self.servers[server];
+        let publishes = publishes || self.cluster.small_disks().is_some();
+        let snapshots = publishes.then(|| self.cluster.snapshots_on_disk(server));
+        let Server { disk, disk_slow, slow_fsync_us, .. } = &self.cluster.servers[server];
         let slow = *disk_slow;
-        disk.start_meter((self.plan.disk.fsync_us * slow).max(*slow_fsync_us));
+        disk.start_meter((self.cluster.plan.disk.fsync_us * slow).max(*slow_fsync_us));
         let result = self.carry_out(server, busy);
-        let took_us = self.servers[server].disk.metered_us(slow);
-        if self.servers[server].slow_fsync_us > 0 {
-            self.servers[server].slow_operation_until = self.now + took_us;
+        let took_us = self.cluster.servers[server].disk.metered_us(slow);
+        if self.cluster.servers[server].slow_fsync_us > 0 {
+            self.cluster.servers[server].slow_operation_until = self.cluster.now + took_us;
         }
         self.after_for(server, took_us, Due::DiskDone);
         self.follow_new_snapshots(server, snapshots);
         // Checked now, or a warning would be blamed on the next server that takes a step.
-        self.check_overheard(server)?;
+        warnings::check_overheard(&self.cluster, &self.ledger, server)?;
         if !self.survives(server, result, "disk queue")? {
             return Ok(());
         }
-        self.check_reclaimed(server, &files.unwrap_or_default())?;
+        kept::check_reclaimed(
+            &self.cluster,
+            &self.ledger,
+            &mut self.summary,
+            server,
+            &files.unwrap_or_default(),
+        )?;
         if replaces {
-            self.check_kept()?;
+            kept::check_kept(&self.cluster, &self.ledger, &mut self.summary)?;
         }
         if let Some((state, name)) = self.queue(server).and_then(|queue| queue.published.take()) {
             self.backup_published(server, state, &name)?;
@@ -301,7 +319,7 @@ impl World<'_> {
             return Ok(None);
         }
         let result = queue.store.check_files(inventory, &mut |done| all.push(done));
-        self.check_overheard(server)?;
+        warnings::check_overheard(&self.cluster, &self.ledger, server)?;
         if !self.survives(server, result, "check of the files")? {
             return Ok(None);
         }
@@ -312,13 +330,13 @@ impl World<'_> {
 
     /// Asks the store for a preallocation, which then races with the following operations.
     fn begin_preallocation(&mut self, server: usize) -> Result<(), Violation> {
-        let now = Duration::from_millis(self.clocks(server).mono_ms);
+        let now = Duration::from_millis(self.cluster.clocks(server).mono_ms);
         let Some(queue) = self.queue(server) else { return Ok(()) };
         match queue.store.prepare(now) {
             Ok(None) => Ok(()),
             Ok(job) => {
                 queue.preallocation = job;
-                let delay = self.rng.below(20_000) * self.servers[server].disk_slow;
+                let delay = self.rng.below(20_000) * self.cluster.servers[server].disk_slow;
                 self.after_for(server, delay, Due::Preallocate);
                 Ok(())
             }
@@ -331,7 +349,7 @@ impl World<'_> {
         if self.hangs(server, Due::Preallocate) {
             return Ok(());
         }
-        self.servers[server].disk.enter(Phase::Preparation);
+        self.cluster.servers[server].disk.enter(Phase::Preparation);
         if let Some(job) = self.queue(server).and_then(|queue| queue.preallocation.take()) {
             job.run();
         }
@@ -345,7 +363,7 @@ impl World<'_> {
     fn check_op(&mut self, server: usize, op: &Op<CrashingDisk>) -> Result<(), Violation> {
         match op {
             Op::Request(DiskRequest::SaveCurrentEpoch(epoch)) => {
-                self.check_current_epoch(server, *epoch)
+                self.checks.replication.check_current_epoch(&self.cluster, server, *epoch)
             }
             _ => Ok(()),
         }
@@ -360,7 +378,7 @@ impl World<'_> {
         during: &str,
     ) -> Result<bool, Violation> {
         match result {
-            _ if self.servers[server].disk.has_lost_power() => {
+            _ if self.cluster.servers[server].disk.has_lost_power() => {
                 self.note(|| format!("s{} loses power in the {during}", server + 1));
                 self.crash(server, Death::Power);
                 Ok(false)
@@ -368,7 +386,8 @@ impl World<'_> {
             Ok(()) => Ok(true),
             Err(error) => {
                 self.note(|| format!("s{} ends: {during}: {error}", server + 1));
-                self.excuses(server, &error)?;
+                storage::check_error(&self.cluster, server, &error)?;
+                self.note_error(server, &error);
                 let power = self.rng.one_in(2);
                 self.crash(server, if power { Death::Power } else { Death::Kill });
                 Ok(false)
@@ -387,9 +406,9 @@ impl World<'_> {
         {
             // No snapshot is this old, so the store refuses the truncation.
             *zxid = Zxid(i64::MIN);
-            self.end_pause();
+            self.checks.grey.end_pause();
         } else if let Some(op) = ops.first() {
-            self.servers[server].disk.enter(phase(op));
+            self.cluster.servers[server].disk.enter(phase(op));
             self.changes_history(server, op);
         }
         let Some(queue) = self.queue(server) else { return Ok(()) };
@@ -410,23 +429,23 @@ impl World<'_> {
 
     /// What a start may find if the process ends in the middle of it.
     fn changes_history(&mut self, server: usize, op: &Op<CrashingDisk>) {
-        let durable = self.servers[server].durable;
-        self.servers[server].trust.under_way = match op {
+        let durable = self.cluster.servers[server].durable;
+        self.cluster.servers[server].trust.under_way = match op {
             Op::Request(DiskRequest::Truncate(zxid) | DiskRequest::TruncateLog(zxid)) => {
-                self.servers[server].attic = Attic::default();
+                self.cluster.servers[server].attic = Attic::default();
                 Some(UnderWay::Down(*zxid))
             }
             Op::Request(DiskRequest::SaveCurrentEpoch(_)) => Some(UnderWay::Down(durable)),
             Op::Request(DiskRequest::SaveSnapshot) => {
-                let shared = self.shared(server);
+                let shared = self.cluster.shared(server);
                 let zxid = shared.map_or(Zxid::ZERO, |shared| shared.state.read().last_zxid());
                 // Apache ZooKeeper would keep the files of another ensemble only by mistake.
-                if self.servers[server].trust.corruption.is_some() {
+                if self.cluster.servers[server].trust.corruption.is_some() {
                     // Damaged files must not come back after the disk counts as whole again.
-                    self.servers[server].attic = Attic::default();
-                } else if self.plan.disk.apache && self.disaster.is_none() {
-                    let disk = &self.servers[server].disk.mem;
-                    self.servers[server].attic = Attic::of(disk, durable, zxid);
+                    self.cluster.servers[server].attic = Attic::default();
+                } else if self.cluster.plan.disk.apache && self.cluster.disaster.is_none() {
+                    let disk = &self.cluster.servers[server].disk.mem;
+                    self.cluster.servers[server].attic = Attic::of(disk, durable, zxid);
                 }
                 Some(UnderWay::Adoption(zxid))
             }
@@ -436,7 +455,7 @@ impl World<'_> {
 
     /// That was carried out. What a leader cuts off is nobody's loss.
     fn has_changed_history(&mut self, server: usize) {
-        let trust = &mut self.servers[server].trust;
+        let trust = &mut self.cluster.servers[server].trust;
         if let (Some(UnderWay::Down(zxid)), Some(corruption)) =
             (trust.under_way, &mut trust.corruption)
         {
@@ -472,8 +491,8 @@ impl World<'_> {
             }
             Done::Published { zxid, .. } => {
                 self.summary.snapshots += 1;
-                let committed = self.checks.clients.history.is_state(zxid.0);
-                self.servers[server].trust.misleading |= !committed;
+                let committed = self.ledger.clients.history.is_state(zxid.0);
+                self.cluster.servers[server].trust.misleading |= !committed;
             }
             Done::Files(state) => {
                 if let Some(queue) = self.queue(server) {
@@ -495,34 +514,34 @@ impl World<'_> {
 
     /// Draws whether a snapshot or SNAP stream is fuzzy, as those of Apache ZooKeeper are.
     pub fn imitates_fuzzy(&mut self) -> bool {
-        self.plan.features.allow_fuzzy_snapshots() && !self.rng.one_in(3)
+        self.cluster.plan.features.allow_fuzzy_snapshots() && !self.rng.one_in(3)
     }
 
     /// What an answer says about the disk.
     fn note_durable(&mut self, server: usize, input: &Input) {
         match input {
-            Input::Zab(Z::Flushed(zxid)) => self.servers[server].durable = *zxid,
+            Input::Zab(Z::Flushed(zxid)) => self.cluster.servers[server].durable = *zxid,
             Input::Zab(Z::SnapshotSaved) => {
-                let shared = self.shared(server);
+                let shared = self.cluster.shared(server);
                 let last = shared.map(|shared| shared.state.read().last_zxid());
-                self.servers[server].durable = last.unwrap_or_default();
-                self.checks.deliveries.adopted(server, last.unwrap_or_default());
+                self.cluster.servers[server].durable = last.unwrap_or_default();
+                self.ledger.deliveries.adopted(server, last.unwrap_or_default());
                 self.forget_loss(server);
             }
             Input::Reloaded(_, history) => {
-                self.servers[server].durable = history.last_zxid;
-                self.checks.deliveries.loaded(server, history.last_zxid);
+                self.cluster.servers[server].durable = history.last_zxid;
+                self.ledger.deliveries.loaded(server, history.last_zxid);
             }
             Input::Zab(Z::LogTruncated(zxid)) => {
-                self.servers[server].durable = *zxid;
-                self.checks.deliveries.loaded(server, *zxid);
+                self.cluster.servers[server].durable = *zxid;
+                self.ledger.deliveries.loaded(server, *zxid);
                 self.summary.count_event("log truncated with clients held");
             }
             Input::Zab(Z::AcceptedEpochSaved(epoch)) => {
-                self.servers[server].trust.accepted = *epoch;
+                self.cluster.servers[server].trust.accepted = *epoch;
             }
             Input::Zab(Z::CurrentEpochSaved(epoch)) => {
-                self.servers[server].trust.current = *epoch;
+                self.cluster.servers[server].trust.current = *epoch;
                 self.forget_loss(server);
             }
             Input::Zab(Z::TruncateFailed) => self.summary.refused_cuts += 1,
@@ -532,14 +551,10 @@ impl World<'_> {
 
     /// A leader has told what the history is: what was lost beyond that is nobody's loss.
     fn forget_loss(&mut self, server: usize) {
-        let durable = self.servers[server].durable;
-        if let Some(corruption) = &mut self.servers[server].trust.corruption {
+        let durable = self.cluster.servers[server].durable;
+        if let Some(corruption) = &mut self.cluster.servers[server].trust.corruption {
             corruption.reported = durable;
         }
-    }
-
-    fn shared(&self, server: usize) -> Option<Arc<Shared>> {
-        self.servers[server].process.as_ref().map(|process| process.shared.clone())
     }
 
     /// The next few nodes of a periodic snapshot.
@@ -547,7 +562,7 @@ impl World<'_> {
         if self.hangs(server, Due::SnapshotStep) {
             return Ok(());
         }
-        self.servers[server].disk.enter(Phase::Snapshot);
+        self.cluster.servers[server].disk.enter(Phase::Snapshot);
         let size = StepSize { nodes: self.rng.between(1, 24) as u32, bytes: 4096, chunk: 1 };
         let Some(queue) = self.queue(server) else { return Ok(()) };
         let Some(mut job) = queue.snapshot.take() else { return Ok(()) };
@@ -578,7 +593,7 @@ impl World<'_> {
             return Ok(());
         }
         self.after_for(server, 1_000_000, Due::SyncMark);
-        self.servers[server].disk.enter(Phase::Mark);
+        self.cluster.servers[server].disk.enter(Phase::Mark);
         let Some(queue) = self.queue(server) else { return Ok(()) };
         let result = queue.mark.sync().and_then(|_| queue.epochs.prepare());
         self.survives(server, result, "sync of the mark").map(|_| ())
@@ -591,23 +606,24 @@ impl World<'_> {
         }
         self.after_for(server, 500_000, Due::PollSpace);
         self.vary_space(server);
-        self.servers[server].disk.enter(Phase::Purge);
-        let files = self.history_files(server);
-        let (data, mut all) = (self.servers[server].disk.space(Dir::Snapshots), Vec::new());
+        self.cluster.servers[server].disk.enter(Phase::Purge);
+        let files = self.cluster.history_files(server);
+        let (data, mut all) = (self.cluster.servers[server].disk.space(Dir::Snapshots), Vec::new());
         let Some(queue) = self.queue(server) else { return Ok(()) };
         let result = queue.store.poll_space(data, &mut |done| all.push(done));
         if !self.survives(server, result, "look at the free space")? {
             return Ok(());
         }
         all.into_iter().for_each(|done| self.done(server, done));
-        self.check_reclaimed(server, &files)?;
+        kept::check_reclaimed(&self.cluster, &self.ledger, &mut self.summary, server, &files)?;
         let level = self.queue(server).map(|queue| queue.level).unwrap_or_default();
         // A restore can undo the set-up, and a shortage must end all the same.
-        let may_report = self.checks.clients.setup_done || self.plan.faults_end <= self.now;
-        if self.plan.features.has(Feature::Guard) && may_report {
+        let may_report =
+            self.ledger.clients.setup_done || self.cluster.plan.faults_end <= self.cluster.now;
+        if self.cluster.plan.features.has(Feature::Guard) && may_report {
             self.mail(server, Mail::Input(Input::DiskLevel(level)));
         }
-        self.check_disk_level(server, level)
+        storage::check_disk_level(&self.cluster, server, level)
     }
 
     /// Takes one step of a purge, whatever else the disk is doing.
@@ -616,7 +632,7 @@ impl World<'_> {
             return Ok(());
         }
         let max_files = self.rng.between(1, 3) as usize;
-        self.servers[server].disk.enter(Phase::Purge);
+        self.cluster.servers[server].disk.enter(Phase::Purge);
         let Some(queue) = self.queue(server) else { return Ok(()) };
         let mut job = queue.purge.take().unwrap_or_else(|| queue.store.purger().job(3));
         let mut result = Ok(());

@@ -27,8 +27,8 @@ use self::agent::Agent;
 use self::clone::ClonedServer;
 use self::faulty_store::{Condition, Limits, Request, SlowStore};
 use self::member::Member;
-use crate::check::uploaded::Observations;
 use crate::features::Feature;
+use crate::overheard;
 use crate::plan::Plan;
 use crate::rng::Rng;
 use crate::violation::Violation;
@@ -39,6 +39,8 @@ const STREAM: u64 = 0x7570_6c6f_6164_7321;
 /// The rounds that the backup may need after the faults. Taking over after lost races, and giving
 /// up a timeline, take many.
 const SETTLING_ROUNDS: u64 = 150;
+/// A backup that has a backlog must advance within this many rounds.
+const PROGRESS_ROUNDS: u64 = 60;
 
 /// A user of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,7 +89,6 @@ pub struct Uploads {
     pub has_unproven_source: bool,
     /// The last committed zxid that a recovery has kept, and the first zxid after the recovery.
     pub forgotten: Option<(Zxid, Zxid)>,
-    pub(crate) seen: Observations,
     pub(crate) clone: Option<ClonedServer>,
     pub(crate) limits: Limits,
     /// The last time at which the store was full or not [`Condition::Healthy`], in µs.
@@ -153,7 +154,6 @@ impl Uploads {
             objects: MemoryStore::default(),
             has_unproven_source: false,
             forgotten: None,
-            seen: Observations::default(),
             clone: None,
             limits: Limits::default(),
             troubled_at: 0,
@@ -222,11 +222,11 @@ impl World<'_> {
     /// Starts the actors, if the run has a continuous backup.
     pub fn start_uploads(&mut self) {
         let Some(uploads) = &mut self.uploads else { return };
-        self.plan.give_up += SETTLING_ROUNDS * uploads.interval_us();
+        self.cluster.plan.give_up += SETTLING_ROUNDS * uploads.interval_us();
         if uploads.has_synchronized_clocks {
-            self.servers.iter_mut().for_each(|server| server.clock.synchronize());
+            self.cluster.servers.iter_mut().for_each(|server| server.clock.synchronize());
         }
-        let first_change = if uploads.is_reliable { self.plan.faults_end } else { 500_000 };
+        let first_change = if uploads.is_reliable { self.cluster.plan.faults_end } else { 500_000 };
         let (interval_ms, retention_ms) = (uploads.settings.interval_ms, uploads.retention_ms);
         self.note(|| format!("backup: every {interval_ms} ms, kept for {retention_ms} ms"));
         self.after(0, Event::Backup(UploadEvent::Tick));
@@ -248,14 +248,14 @@ impl World<'_> {
         event: UploadEvent,
     ) -> Result<(), Violation> {
         if uploads.condition != Condition::Healthy || uploads.limits.capacity.is_some() {
-            uploads.troubled_at = self.now;
+            uploads.troubled_at = self.cluster.now;
         }
         match event {
             UploadEvent::Weather => {
-                if self.now < self.plan.faults_end {
+                if self.cluster.now < self.cluster.plan.faults_end {
                     uploads.condition = Condition::draw(&mut uploads.rng);
                     let lasts = uploads.rng.between(200_000, 3_000_000);
-                    let lasts = lasts.min(self.plan.faults_end - self.now);
+                    let lasts = lasts.min(self.cluster.plan.faults_end - self.cluster.now);
                     self.after(lasts, Event::Backup(UploadEvent::Weather));
                 } else {
                     (uploads.condition, uploads.limits.capacity) = (Condition::Healthy, None);
@@ -269,7 +269,20 @@ impl World<'_> {
                 uploads.requests.retain(|_, (_, request)| !request.is_done());
                 let Some(change) = change else { return Ok(()) };
                 self.note(|| format!("backup: {change:?} by {actor}"));
-                self.check_store_change(uploads, actor, &change)
+                // A slow store gets as long as it needs for a backlog, provided that it shrinks.
+                if self.checks.backup.check_store_change(
+                    &self.cluster,
+                    &self.ledger,
+                    &mut self.summary,
+                    uploads,
+                    actor,
+                    &change,
+                )? && uploads.limits.latency_us > 0
+                {
+                    let until = self.cluster.now + PROGRESS_ROUNDS * uploads.round_us();
+                    self.cluster.plan.give_up = self.cluster.plan.give_up.max(until);
+                }
+                Ok(())
             }
             UploadEvent::Answer(request) => {
                 let (actor, sent) = uploads.requests.get_mut(&request).expect("it was sent");
@@ -280,7 +293,7 @@ impl World<'_> {
             }
             UploadEvent::Tick => {
                 self.after(uploads.tick_us(), Event::Backup(event));
-                self.record_moment(uploads);
+                self.checks.backup.record_moment(&self.cluster, &self.ledger, uploads);
                 self.use_clone(uploads);
                 uploads.servers().try_for_each(|actor| self.poll_actor(uploads, actor))
             }
@@ -300,7 +313,14 @@ impl World<'_> {
             Actor::Clone => self.poll_clone(uploads),
             Actor::Operator => {
                 if uploads.operator.take_if(|task| poll(task).is_ready()).is_some() {
-                    self.check_freed(uploads)?;
+                    if let Some((manifest, chain)) = uploads.must_free.take() {
+                        self.checks.backup.check_freed(
+                            &mut self.summary,
+                            uploads,
+                            &manifest,
+                            chain,
+                        )?;
+                    }
                     self.after(5 * uploads.round_us(), Event::Backup(UploadEvent::Maintain));
                 }
             }
@@ -316,7 +336,35 @@ impl World<'_> {
             self.after(arrives, Event::Backup(UploadEvent::Arrives(uploads.sent)));
             self.after(answered, Event::Backup(UploadEvent::Answer(uploads.sent)));
         }
-        self.check_alarms(uploads, actor)?;
-        self.check_status(uploads, actor)
+        let warning = overheard::take();
+        if let Some(warning) = &warning {
+            self.note(|| format!("backup: {actor} warns: {warning}"));
+        }
+        self.checks.backup.check_alarms(
+            &self.cluster,
+            &self.ledger,
+            &mut self.summary,
+            uploads,
+            actor,
+            warning,
+        )?;
+        self.checks.backup.check_status(
+            &self.cluster,
+            &self.ledger,
+            &mut self.summary,
+            uploads,
+            actor,
+        )
+    }
+
+    /// Checks the backup as it is at this moment, if the run has one.
+    pub fn check_backup(&mut self) -> Result<(), Violation> {
+        let Some(uploads) = &self.uploads else { return Ok(()) };
+        self.checks.backup.check_uploaded(&self.cluster, &self.ledger, &mut self.summary, uploads)
+    }
+
+    /// Describes what the backup must still achieve before the run can end, if anything.
+    pub fn unfinished_backup(&self) -> Option<String> {
+        self.checks.backup.unfinished(&self.cluster, &self.ledger, self.uploads.as_ref()?)
     }
 }

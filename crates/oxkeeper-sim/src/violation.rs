@@ -123,7 +123,8 @@ pub enum Rule {
     /// The traffic of clients alone ends no role and closes no connection.
     Overload,
     /// A disk that keeps its promises loads without an error, and all of it. After damage a start gives the
-    /// history as it was, says what is missing, or refuses with the name of the file: see `disk::loaded`.
+    /// history as it was, says what is missing, or refuses with the name of the file: see
+    /// `check::storage`.
     Storage,
     /// Once the faults are over, everyone serves and agrees in bounded time.
     Liveness,

@@ -1,32 +1,34 @@
 //! The event queue, and everything that events change.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeSet, BinaryHeap};
 
 use oxkeeper_node::RoleId;
 use oxkeeper_zab::LogRead;
 
 use crate::backup::Backups;
-use crate::check::Checks;
-use crate::clients::SimClient;
+use crate::check::ledger::Ledger;
+use crate::check::{Checks, end, kept, recipes};
 use crate::clients::aimed::Aimed;
 use crate::clients::port::Woken;
+use crate::cluster::Cluster;
 use crate::controls::Controls;
-use crate::disaster::Disaster;
-use crate::disk::Aims;
-use crate::election_port::ElectionPort;
-use crate::faults::{Ailment, Fault, FaultState};
+use crate::disk::{Aims, hang, heritage};
+use crate::faults::{Ailment, Fault, disk};
 use crate::features::Feature;
 use crate::narration::Line;
-use crate::net::{Conn, ConnId, Cut, Network};
+use crate::net::{ConnId, Cut};
 use crate::plan::{Plan, Wishes};
 use crate::rng::Rng;
 use crate::run::Summary;
-use crate::scaling::Scaling;
-use crate::server::{Death, Server};
+use crate::server::Death;
 use crate::trace::Trace;
 use crate::uploads::{UploadEvent, Uploads};
-use crate::violation::{Rule, Violation};
+use crate::violation::Violation;
+use crate::{backup, controls, disaster, faults, scaling};
+
+/// The time between two samples of the checks, in µs.
+const SAMPLE_INTERVAL: u64 = 50_000;
 
 /// What can be due.
 #[derive(Clone, Copy, Debug)]
@@ -178,46 +180,30 @@ impl Agenda {
     }
 }
 
-/// The simulated world.
+/// Drives a run: it changes the cluster event by event, and shows each change to the checks.
 #[derive(Debug)]
 pub struct World<'t> {
-    /// Virtual time in µs.
-    pub now: u64,
     agenda: Agenda,
-    /// Randomness.
+    /// The source of all randomness during the run.
     pub rng: Rng,
-    /// Record.
+    /// The record of the run.
     pub trace: &'t mut Trace,
-    /// Settings.
-    pub plan: Plan,
-    /// Servers; index + 1 is the id.
-    pub servers: Vec<Server>,
-    /// Clients; node number is the number of servers plus the index.
-    pub clients: Vec<SimClient>,
-    /// Partitions and delays.
-    pub net: Network,
-    /// Connections.
-    pub conns: BTreeMap<ConnId, Conn>,
+    /// The machines.
+    pub cluster: Cluster,
+    /// The history so far, which the checks share.
+    pub ledger: Ledger,
+    /// The checks.
+    pub checks: Checks,
     /// Client connections whose tasks are to run.
     pub woken: Woken,
-    /// Election connections.
-    pub elections: ElectionPort,
-    /// What must hold.
-    pub checks: Checks,
     /// Backups and restores.
     pub backups: Backups,
     /// Closed sessions and rate limits.
     pub controls: Controls,
     /// The continuous backup, if the run has one.
     pub uploads: Option<Uploads>,
-    /// The loss of a majority of disks, once it has happened.
-    pub disaster: Option<Disaster>,
-    /// The growth of the installation.
-    pub scaling: Scaling,
     /// Counters.
     pub summary: Summary,
-    /// Faults under way.
-    pub faults: FaultState,
     /// Phases of storage in which the power will go.
     pub aims: Aims,
     /// Numbers of the strikes that do not take place.
@@ -226,128 +212,7 @@ pub struct World<'t> {
     pub wants_last_hang: bool,
 }
 
-impl<'t> World<'t> {
-    /// A world in which nothing has happened.
-    pub fn new(seed: u64, wishes: &Wishes, trace: &'t mut Trace) -> World<'t> {
-        let plan = Plan::of(seed, wishes);
-        let servers = plan.servers();
-        let first_bystander = plan.clients + plan.applications.len();
-        let aims = Aims::default();
-        World {
-            now: 0,
-            agenda: Agenda::default(),
-            // Another stream than the plan's.
-            rng: Rng::new(!seed),
-            trace,
-            servers: (0..servers)
-                .map(|index| Server::new(index, plan.shape.drifts[index], &plan.disk, aims.clone()))
-                .collect(),
-            clients: (0..plan.clients)
-                .map(|index| SimClient::new(index, servers + index, &plan))
-                .chain(plan.applications.iter().zip(plan.clients..).map(|(application, index)| {
-                    SimClient::for_application(index, servers + index, &plan, *application)
-                }))
-                .chain(plan.bystanders.iter().zip(first_bystander..).map(|(bystander, index)| {
-                    SimClient::for_bystander(index, servers + index, &plan, *bystander)
-                }))
-                .collect(),
-            checks: Checks::new(&plan),
-            uploads: plan.features.has(Feature::Uploads).then(|| Uploads::new(seed, &plan)),
-            plan,
-            net: Network::default(),
-            conns: BTreeMap::new(),
-            woken: Woken::default(),
-            elections: ElectionPort::default(),
-            backups: Backups::default(),
-            controls: Controls::default(),
-            disaster: None,
-            scaling: Scaling::default(),
-            summary: Summary::default(),
-            faults: FaultState::default(),
-            aims,
-            without: wishes.without.clone(),
-            wants_last_hang: wishes.last_hang,
-        }
-    }
-
-    /// Puts an event into the queue, `delay` µs from now.
-    pub fn after(&mut self, delay: u64, event: Event) {
-        self.agenda.push(self.now + delay, event);
-    }
-
-    /// The same, in the process that `server` has now.
-    pub fn after_for(&mut self, server: usize, delay: u64, due: Due) {
-        let incarnation = self.servers[server].incarnation;
-        self.after(delay, Event::Process { server, incarnation, due });
-    }
-
-    /// Adds a line to the record.
-    pub fn note(&mut self, text: impl FnOnce() -> String) {
-        self.trace.line(self.now, text);
-    }
-
-    /// Adds lines of a conversation to the record.
-    pub fn narrate(&mut self, lines: impl FnOnce(&Self) -> Vec<Line>) {
-        if self.trace.recording {
-            for line in lines(self) {
-                self.trace.narrate(self.now, line);
-            }
-        }
-    }
-
-    /// Runs from the first start to the quiet end.
-    pub fn run(&mut self) -> Result<(), Violation> {
-        let features: Vec<_> = self.plan.features.all().map(Feature::name).collect();
-        let kind = self.plan.kind();
-        let tick_ms = self.plan.tick_ms;
-        self.note(|| format!("{kind}, tickTime {tick_ms}, with {features:?}"));
-        self.inherit()?;
-        for server in 0..self.servers.len() {
-            let mut delay = self.rng.below(200_000);
-            if self.is_outsider(server) {
-                delay = self.rng.between(500_000, 6_000_000);
-            }
-            self.after(delay, Event::Restart { server });
-        }
-        for client in 0..self.clients.len() {
-            let delay = self.rng.between(300_000, 900_000);
-            self.after(delay, Event::Client { client });
-        }
-        for number in 0..self.plan.strikes.len() {
-            self.after(self.plan.strikes[number].at, Event::Strike { number });
-        }
-        if self.plan.features.has(Feature::Controls) {
-            self.after(0, Event::Control);
-        }
-        if self.plan.shape.growth.is_some() {
-            self.after(0, Event::Scale);
-        }
-        self.after(self.plan.faults_end, Event::FaultsEnd);
-        self.after(0, Event::Sample);
-        self.start_shortages();
-        self.start_uploads();
-        let mut next_quiet_check = self.plan.work_end;
-        while let Some((at, event)) = self.agenda.pop() {
-            self.now = at;
-            self.handle(event)?;
-            self.schedule_woken();
-            if self.now >= next_quiet_check {
-                next_quiet_check = self.now + 200_000;
-                if self.is_quiet() && self.guard_has_lifted() && !self.awaits_abandoned_requests() {
-                    self.check_end()?;
-                    self.check_idle_memory()?;
-                    return self.check_mismatch_is_logged();
-                }
-            }
-            if self.now > self.plan.give_up {
-                self.check_progress()?;
-                return Err(Rule::Liveness
-                    .broken(format!("not quiet after the faults: {}", self.describe())));
-            }
-        }
-        Err(Rule::Liveness.broken("nothing is due any more"))
-    }
-
+impl Cluster {
     /// The server whose machine must run for this.
     fn machine(&self, event: &Event) -> Option<usize> {
         let of = |conn: &ConnId, end: usize| self.conns.get(conn).map(|conn| conn.nodes[end]);
@@ -358,18 +223,144 @@ impl<'t> World<'t> {
             _ => None,
         }
     }
+}
+
+impl<'t> World<'t> {
+    /// A world in which nothing has happened.
+    pub fn new(seed: u64, wishes: &Wishes, trace: &'t mut Trace) -> World<'t> {
+        let plan = Plan::of(seed, wishes);
+        let aims = Aims::default();
+        World {
+            agenda: Agenda::default(),
+            // Another stream than the plan's.
+            rng: Rng::new(!seed),
+            trace,
+            ledger: Ledger::new(&plan),
+            checks: Checks::new(&plan),
+            uploads: plan.features.has(Feature::Uploads).then(|| Uploads::new(seed, &plan)),
+            cluster: Cluster::new(plan, &aims),
+            woken: Woken::default(),
+            backups: Backups::default(),
+            controls: Controls::default(),
+            summary: Summary::default(),
+            aims,
+            without: wishes.without.clone(),
+            wants_last_hang: wishes.last_hang,
+        }
+    }
+
+    /// Puts an event into the queue, `delay` µs from now.
+    pub fn after(&mut self, delay: u64, event: Event) {
+        self.agenda.push(self.cluster.now + delay, event);
+    }
+
+    /// The same, in the process that `server` has now.
+    pub fn after_for(&mut self, server: usize, delay: u64, due: Due) {
+        let incarnation = self.cluster.servers[server].incarnation;
+        self.after(delay, Event::Process { server, incarnation, due });
+    }
+
+    /// Adds a line to the record.
+    pub fn note(&mut self, text: impl FnOnce() -> String) {
+        self.trace.line(self.cluster.now, text);
+    }
+
+    /// Adds lines of a conversation to the record.
+    pub fn narrate(&mut self, lines: impl FnOnce(&Cluster) -> Vec<Line>) {
+        if self.trace.recording {
+            for line in lines(&self.cluster) {
+                self.trace.narrate(self.cluster.now, line);
+            }
+        }
+    }
+
+    /// Prepares the disks, and schedules the first starts and the faults of the plan.
+    pub fn prepare(&mut self) -> Result<(), Violation> {
+        let features: Vec<_> = self.cluster.plan.features.all().map(Feature::name).collect();
+        let kind = self.cluster.plan.kind();
+        let tick_ms = self.cluster.plan.tick_ms;
+        self.note(|| format!("{kind}, tickTime {tick_ms}, with {features:?}"));
+        heritage::inherit(self)?;
+        for server in 0..self.cluster.servers.len() {
+            let mut delay = self.rng.below(200_000);
+            if self.cluster.is_outsider(server) {
+                delay = self.rng.between(500_000, 6_000_000);
+            }
+            self.after(delay, Event::Restart { server });
+        }
+        for client in 0..self.cluster.clients.len() {
+            let delay = self.rng.between(300_000, 900_000);
+            self.after(delay, Event::Client { client });
+        }
+        for number in 0..self.cluster.plan.strikes.len() {
+            self.after(self.cluster.plan.strikes[number].at, Event::Strike { number });
+        }
+        if self.cluster.plan.features.has(Feature::Controls) {
+            self.after(0, Event::Control);
+        }
+        if self.cluster.plan.shape.growth.is_some() {
+            self.after(0, Event::Scale);
+        }
+        self.after(self.cluster.plan.faults_end, Event::FaultsEnd);
+        self.after(0, Event::Sample);
+        self.start_shortages();
+        self.start_uploads();
+        Ok(())
+    }
+
+    /// Handles the next event.
+    pub fn step(&mut self) -> Result<(), Violation> {
+        let (at, event) = self.agenda.pop().expect("the checks always have a next sample");
+        self.cluster.now = at;
+        self.handle(event)?;
+        self.schedule_woken();
+        Ok(())
+    }
+
+    /// Handles events until the work is over and the ensemble is quiet, and checks that state.
+    pub fn finish(&mut self) -> Result<(), Violation> {
+        let mut next_quiet_check = self.cluster.plan.work_end;
+        loop {
+            self.step()?;
+            if self.cluster.now >= next_quiet_check {
+                next_quiet_check = self.cluster.now + 200_000;
+                if end::is_quiet(&self.cluster, &self.ledger) && self.unfinished_backup().is_none()
+                {
+                    break;
+                }
+            }
+            if self.cluster.now > self.cluster.plan.give_up {
+                recipes::check_progress(&self.cluster)?;
+                let backup = self.unfinished_backup().unwrap_or_default();
+                return Err(end::not_quiet(&self.cluster, &backup));
+            }
+        }
+        for server in 0..self.cluster.servers.len() {
+            if self.cluster.is_turned_away(server) {
+                self.summary.count_event("removed server turned away");
+                self.cluster.servers[server].process = None;
+            }
+        }
+        end::check_trees(&self.cluster, &self.ledger)?;
+        kept::check_kept(&self.cluster, &self.ledger, &mut self.summary)?;
+        self.check_backup()?;
+        end::check_equal_trees(&self.cluster)?;
+        end::check_idle_memory(&self.cluster)?;
+        end::check_mismatch_is_logged(&self.cluster)
+    }
 
     fn handle(&mut self, event: Event) -> Result<(), Violation> {
-        if let Some(server) = self.machine(&event).and_then(|server| self.servers.get(server))
-            && self.now < server.frozen_until
+        if let Some(server) =
+            self.cluster.machine(&event).and_then(|server| self.cluster.servers.get(server))
+            && self.cluster.now < server.frozen_until
         {
-            let delay = server.frozen_until - self.now;
+            let delay = server.frozen_until - self.cluster.now;
             self.after(delay, event);
             return Ok(());
         }
         match event {
             Event::Process { server, incarnation, due } => {
-                if self.servers[server].is_running(incarnation) {
+                if self.cluster.servers[server].is_running(incarnation) {
                     return self.handle_due(server, due);
                 }
             }
@@ -381,35 +372,48 @@ impl<'t> World<'t> {
             Event::ClientTask { conn } => return self.client_task(conn),
             Event::Aimed { client, action } => self.act_aimed(client, action),
             Event::Strike { number } => {
-                self.strike(number);
-                return self.check_grey();
+                faults::strike(self, number);
+                return self.checks.grey.check_grey(
+                    &self.cluster,
+                    &mut self.ledger,
+                    &self.checks.leases,
+                    &mut self.summary,
+                );
             }
-            Event::Upload { server } => self.upload(server, false),
-            Event::Control => return self.control_step(),
-            Event::Recover => self.recover(),
-            Event::Scale => return self.scale(),
+            Event::Upload { server } => backup::upload(self, server, false),
+            Event::Control => return controls::control_step(self),
+            Event::Recover => disaster::recover(self),
+            Event::Scale => return scaling::scale(self),
             Event::Shortage => self.change_shortage(),
-            Event::FaultsEnd => self.end_faults(),
+            Event::FaultsEnd => faults::end_faults(self),
             Event::Heal { cut } => {
-                self.faults.disturbed = self.now;
+                self.ledger.disturbed_at = self.cluster.now;
                 self.heal(cut);
             }
             Event::Unacknowledged { conn, end, since } => self.unacknowledged(conn, end, since),
             Event::Again { fault } => {
-                self.strike_again(fault);
-                return self.check_grey();
+                faults::strike_again(self, fault);
+                return self.checks.grey.check_grey(
+                    &self.cluster,
+                    &mut self.ledger,
+                    &self.checks.leases,
+                    &mut self.summary,
+                );
             }
-            Event::LossEnds => self.net.lines.end_losses(self.now),
+            Event::LossEnds => self.cluster.net.lines.end_losses(self.cluster.now),
             Event::Widened { from, to } => {
-                self.faults.disturbed = self.now;
-                self.net.lines.set_far(from, to, 0);
-                self.net.lines.set_rate(from, to, 0);
+                self.ledger.disturbed_at = self.cluster.now;
+                self.cluster.net.lines.set_far(from, to, 0);
+                self.cluster.net.lines.set_rate(from, to, 0);
             }
-            Event::Sample => return self.check_calm(),
-            Event::SlowDiskEnds { server } => self.servers[server].disk_slow = 1,
-            Event::SlowFsyncsEnd { server } => self.servers[server].slow_fsync_us = 0,
-            Event::DiskHeals { server, from } => self.disk_heals(server, from),
-            Event::LastHang => return self.check_last_hang(),
+            Event::Sample => {
+                self.after(SAMPLE_INTERVAL, Event::Sample);
+                return self.checks.sample(&self.cluster, &mut self.ledger, &mut self.summary);
+            }
+            Event::SlowDiskEnds { server } => self.cluster.servers[server].disk_slow = 1,
+            Event::SlowFsyncsEnd { server } => self.cluster.servers[server].slow_fsync_us = 0,
+            Event::DiskHeals { server, from } => disk::disk_heals(self, server, from),
+            Event::LastHang => return hang::end_last_hang(self),
             Event::Backup(event) => return self.upload_event(event),
         }
         Ok(())

@@ -16,7 +16,6 @@ use oxkeeper_state::{NodeId, State, Tree};
 use crate::rng::Rng;
 use crate::run::Summary;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// The diagnostic commands that are running in one process.
 #[derive(Debug)]
@@ -89,6 +88,18 @@ impl Diagnostics {
     /// Creates the diagnostics of a process, with nothing running.
     pub fn new(seed: u64) -> Diagnostics {
         Diagnostics { rng: Rng::new(seed), scan: None, sampling: None }
+    }
+
+    /// Begins, continues or checks the commands after a step of the server.
+    pub fn step(
+        &mut self,
+        shared: &Shared,
+        now_ms: u64,
+        summary: &mut Summary,
+    ) -> Result<(), Violation> {
+        self.step_scan(shared, summary)
+            .and_then(|()| self.step_sampling(shared, now_ms, summary))
+            .map_err(|what| Rule::Diagnostics.broken(what))
     }
 
     fn begin_scan(&mut self, state: &State, state_id: StateId) -> Option<Scan> {
@@ -171,18 +182,5 @@ impl Diagnostics {
             summary.count_event("hot paths sampled");
         }
         Ok(())
-    }
-}
-
-impl World<'_> {
-    /// Begins, continues or checks the diagnostic commands of a server.
-    pub fn step_diagnostics(&mut self, server: usize) -> Result<(), Violation> {
-        let now_ms = self.clocks(server).mono_ms;
-        let Some(process) = &mut self.servers[server].process else { return Ok(()) };
-        let (diagnostics, shared) = (&mut process.diagnostics, &process.shared);
-        diagnostics
-            .step_scan(shared, &mut self.summary)
-            .and_then(|()| diagnostics.step_sampling(shared, now_ms, &mut self.summary))
-            .map_err(|what| Rule::Diagnostics.broken(what).by(format_args!("s{}", server + 1)))
     }
 }

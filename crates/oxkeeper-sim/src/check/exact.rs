@@ -8,50 +8,41 @@ use oxkeeper_proto::txn::Payload;
 use oxkeeper_replica::Service;
 use oxkeeper_state::State;
 
+use crate::check::ledger::Ledger;
 use crate::check::tree;
+use crate::cluster::Cluster;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
-impl World<'_> {
-    /// Whether the digest of `state` differs from the digest that belongs to its zxid.
-    pub fn is_inexact(&self, state: &State) -> bool {
-        let zxid = state.last_zxid();
-        let logged = self.checks.clients.history.payload(zxid).ok();
-        match logged.and_then(|bytes| Payload::decode(&bytes).ok()?.digest) {
-            Some(digest) => digest.tree as u64 != state.digest(),
-            None => self.checks.digest_at(zxid).is_some_and(|known| known != tree::digest(state)),
-        }
+/// Whether the digest of `state` differs from the digest that belongs to its zxid.
+pub fn is_inexact(ledger: &Ledger, state: &State) -> bool {
+    let zxid = state.last_zxid();
+    let logged = ledger.clients.history.payload(zxid).ok();
+    match logged.and_then(|bytes| Payload::decode(&bytes).ok()?.digest) {
+        Some(digest) => digest.tree as u64 != state.digest(),
+        None => ledger.digest_at(zxid).is_some_and(|known| known != tree::digest(state)),
     }
+}
 
-    /// Whether the server accepts clients although its tree is not exact.
-    fn offers_inexact_tree(&self, server: usize) -> bool {
-        let me = &self.servers[server];
-        let Some(process) = me.process.as_ref().filter(|_| !me.foreign) else { return false };
-        let state = process.shared.state.read();
-        let doubtful = match process.shared.service() {
-            Service::None => false,
-            Service::ReadOnly => true,
-            Service::Full => state.last_zxid() < me.fuzzy_until,
-        };
-        doubtful && self.is_inexact(&state)
-    }
+/// Whether the server accepts clients although its tree is not exact.
+pub fn offers_inexact_tree(cluster: &Cluster, ledger: &Ledger, server: usize) -> bool {
+    let me = &cluster.servers[server];
+    let Some(process) = me.process.as_ref().filter(|_| !me.foreign) else { return false };
+    let state = process.shared.state.read();
+    let doubtful = match process.shared.service() {
+        Service::None => false,
+        Service::ReadOnly => true,
+        Service::Full => state.last_zxid() < me.fuzzy_until,
+    };
+    doubtful && is_inexact(ledger, &state)
+}
 
-    /// Sends a client to a server that accepts clients although its tree is not exact. The server
-    /// may still refuse that client or delay its reads.
-    pub fn probe_exactness(&mut self, server: usize) {
-        if self.offers_inexact_tree(server) {
-            self.visit(server);
-        }
-    }
-
-    /// Checks the tree from which a server has just answered reads.
-    pub fn check_read_tree(&self, server: usize) -> Result<(), Violation> {
-        match self.offers_inexact_tree(server) {
-            false => Ok(()),
-            true => Err(Rule::ExactTree.broken(format!(
-                "s{} answers a read from a tree that is not the state after its last zxid",
-                server + 1
-            ))),
-        }
+/// Checks the tree from which a server has just answered reads.
+pub fn check_read_tree(cluster: &Cluster, ledger: &Ledger, server: usize) -> Result<(), Violation> {
+    match offers_inexact_tree(cluster, ledger, server) {
+        false => Ok(()),
+        true => Err(Rule::ExactTree.broken(format!(
+            "s{} answers a read from a tree that is not the state after its last zxid",
+            server + 1
+        ))),
     }
 }

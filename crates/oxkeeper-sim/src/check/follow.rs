@@ -12,32 +12,47 @@ use oxkeeper_replica::Input;
 use oxkeeper_zab::{Proposal, Zab};
 
 use crate::check::leases::is_probe;
+use crate::check::ledger::Ledger;
 use crate::check::output::{frames, op_of};
-use crate::check::tree;
-use crate::narration;
+use crate::check::{Checks, leaders, tree};
+use crate::cluster::Cluster;
 use crate::net::ConnId;
-use crate::server::{Mail, Seen};
+use crate::run::Summary;
+use crate::server::Mail;
+use crate::steps::Step;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
-impl World<'_> {
+impl Ledger {
+    /// Whether `server` runs, and logs `zxid` as the leader of its epoch or as a standalone server.
+    pub fn is_proposer(&self, cluster: &Cluster, server: usize, zxid: Zxid) -> bool {
+        let leads = self.clients.epochs.get(&server) == Some(&zxid.epoch());
+        cluster.servers[server].is_up() && (leads || cluster.runs_standalone(server))
+    }
+}
+
+impl Checks {
     /// After each step of a server: what is committed becomes history.
     pub fn follow(
         &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        summary: &mut Summary,
         server: usize,
-        before: Seen,
-        seen: Seen,
+        Step { before, seen, .. }: Step,
         epoch: Epoch,
     ) -> Result<(), Violation> {
-        let now_ms = self.clocks(server).mono_ms;
-        let checks = &mut self.checks.clients;
-        for entry in self.checks.deliveries.committed_since(checks.history.count()) {
-            checks.commit(entry.zxid, &self.checks.members)?;
+        let now_ms = cluster.clocks(server).mono_ms;
+        let checks = &mut ledger.clients;
+        for entry in ledger.deliveries.committed_since(checks.history.count()) {
+            checks.commit(entry.zxid, &ledger.members)?;
         }
-        self.follow_expiries();
-        let delay_ms =
-            if seen.leads() && !before.leads() { self.allowed_expiry_delay_ms() } else { 0 };
-        let checks = &mut self.checks.clients;
+        self.leases.follow_expiries(cluster, ledger);
+        let delay_ms = if seen.leads() && !before.leads() {
+            self.leases.allowed_expiry_delay_ms(cluster)
+        } else {
+            0
+        };
+        let checks = &mut ledger.clients;
         if before.serving && !seen.serving {
             checks.lives.serves_no_more(server);
         }
@@ -50,16 +65,17 @@ impl World<'_> {
         if !before.leads() {
             let begin = Zxid::new(epoch, 0).0;
             checks.begin_to_lead(server, now_ms, begin);
-            if let Some(process) = &self.servers[server].process {
-                let earliest_ms =
-                    now_ms + process.lease.apache_elects_at.saturating_sub(self.now) / 1000;
+            if cluster.servers[server].is_up() {
+                let earliest_ms = now_ms
+                    + self.leases.processes[server].apache_elects_at.saturating_sub(cluster.now)
+                        / 1000;
                 checks.lives.delay_inherited(server, earliest_ms, now_ms + delay_ms);
-                let me = (server, self.servers[server].incarnation);
-                if self.checks.leaders.get(&epoch.wrapping_sub(1)) == Some(&me) {
+                let me = (server, cluster.servers[server].incarnation);
+                if ledger.leaders.get(&epoch.wrapping_sub(1)) == Some(&me) {
                     checks.lives.continue_timeouts((server, now_ms), (server, now_ms));
                 }
                 if now_ms < earliest_ms {
-                    self.summary.count_event("expiry delayed after a silent leader");
+                    summary.count_event("expiry delayed after a silent leader");
                 }
             }
             checks.epochs.insert(server, epoch);
@@ -69,121 +85,24 @@ impl World<'_> {
             }
             // Another may have led since without its knowing.
             if checks.history.between(begin, i64::MAX).is_empty() {
-                self.compare_tree(server)?;
+                compare_tree(cluster, ledger, server)?;
             }
         }
-        self.follow_clock(server)
-    }
-
-    /// The same, of a server without others: what it has applied is committed.
-    pub fn follow_alone(&mut self, server: usize, applied: Zxid) -> Result<(), Violation> {
-        let checks = &mut self.checks.clients;
-        for zxid in checks.history.logged_until(applied) {
-            checks.commit(zxid, &self.checks.members)?;
-        }
-        let serves = self.servers[server].process.as_ref().is_some_and(|it| it.seen.serving);
-        if serves && !checks.lives.is_leader(server) {
-            // A restore has ended.
-            let now_ms = self.clocks(server).mono_ms;
-            self.checks.clients.begin_to_lead(server, now_ms, applied.0);
-            self.compare_tree(server)?;
-        }
-        self.follow_clock(server)
-    }
-
-    /// A server without others begins with a history that ends at `last`.
-    pub fn follow_start_alone(&mut self, last: Zxid) -> Result<(), Violation> {
-        let now_ms = self.clocks(0).mono_ms;
-        let checks = &mut self.checks.clients;
-        checks.history.forget_behind(last);
-        checks.restores.retain(|zxid, _| *zxid <= last.0);
-        for zxid in checks.history.logged_until(last) {
-            checks.commit(zxid, &self.checks.members)?;
-        }
-        // Like a new leader, a restarted server owes no deletes to a closeSession of its last run.
-        checks.must_repeat = None;
-        checks.begin_to_lead(0, now_ms, last.0);
-        self.compare_tree(0)
-    }
-
-    /// A leader has looked at its clock.
-    fn follow_clock(&mut self, server: usize) -> Result<(), Violation> {
-        let now_ms = self.clocks(server).mono_ms;
-        let Some(process) = &self.servers[server].process else { return Ok(()) };
-        let applied = process.shared.state.read().last_zxid();
-        let replica = process.replica();
-        let drains = replica.is_transferring() || replica.zab().is_some_and(Zab::is_restoring);
-        if replica.has_parked_requests() {
-            self.summary.count_event("steps with parked requests");
-        }
-        let checks = &mut self.checks.clients;
-        checks.stood.insert(server, applied.0);
-        for accepted in process.clients.values().filter(|it| it.client.heard_ms() == now_ms) {
-            checks.lives.answered(server, now_ms, accepted.client.session());
-        }
-        if !self.runs_standalone(server) {
-            let followed_ms = self.quorum_followed_ms(server);
-            self.checks.clients.lives.quorum_followed(
-                server,
-                now_ms,
-                followed_ms,
-                self.plan.tick_ms,
-            );
-        }
-        let may_hold_back = self.may_hold_back(server, now_ms, applied);
-        let checks = &mut self.checks.clients;
-        checks.lives.congestion(server, now_ms, may_hold_back);
-        if drains {
-            // It proposes nothing any more, and no end of a session.
-            return Ok(());
-        }
-        match self.plan.work.maintenance.expiry_checks {
-            1 => checks.lives.none_stays_late(server, now_ms, self.plan.tick_ms),
-            _ => checks.lives.none_is_late(server, now_ms, self.plan.tick_ms),
-        }
-    }
-
-    /// A server that begins to lead has the tree that the history makes.
-    fn compare_tree(&self, server: usize) -> Result<(), Violation> {
-        let Some(process) = &self.servers[server].process else { return Ok(()) };
-        let state = process.shared.state.read();
-        match tree::difference(&state, &self.checks.clients.model) {
-            None => Ok(()),
-            Some(difference) => Err(Rule::CommittedHistory
-                .broken(format!("s{} begins to lead, but {difference}", server + 1))),
-        }
-    }
-
-    /// Is there still something that the leader should delete on its own account, and soon?
-    pub fn is_reaping(&self) -> bool {
-        let soon = self.plan.work.reap_interval_ms < 10_000;
-        let leads = |server: &usize| {
-            self.servers[*server].process.as_ref().is_some_and(|process| process.seen.leads())
-        };
-        soon && (0..self.servers.len()).filter(leads).any(|server| {
-            let now_ms = self.clocks(server).wall_ms;
-            self.checks.clients.model.overdue(now_ms).is_some()
-        })
-    }
-
-    /// At the end every server has the tree that the history makes.
-    pub fn check_trees(&self) -> Result<(), Violation> {
-        for (index, server) in self.servers.iter().enumerate() {
-            let Some(process) = &server.process else { continue };
-            let state = process.shared.state.read();
-            if let Some(difference) = tree::difference(&state, &self.checks.clients.model) {
-                return Err(
-                    Rule::Durability.broken(format!("at the end, at s{}: {difference}", index + 1))
-                );
-            }
-        }
-        Ok(())
+        follow_clock(cluster, ledger, summary, server)
     }
 
     /// A server hands a proposal to its disk.
-    pub fn follow_proposal(&mut self, server: usize, proposal: &Proposal) -> Result<(), Violation> {
-        let (now, is_standalone) = (self.clocks(server), self.runs_standalone(server));
-        let checks = &mut self.checks.clients;
+    pub fn follow_proposal(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        summary: &mut Summary,
+        server: usize,
+        proposal: &Proposal,
+    ) -> Result<(), Violation> {
+        let now = cluster.clocks(server);
+        let is_proposer = ledger.is_proposer(cluster, server, proposal.zxid);
+        let checks = &mut ledger.clients;
         checks.history.log(proposal.zxid, &proposal.payload);
         let Ok(Payload { header, txn, .. }) = Payload::decode(&proposal.payload) else {
             return Ok(());
@@ -192,17 +111,14 @@ impl World<'_> {
             && checks.lives.global.insert(header.client_id)
             && checks.presented.contains_key(&header.client_id)
         {
-            self.summary.count_event("local session upgraded");
+            summary.count_event("local session upgraded");
         }
-        let leads = checks.epochs.get(&server) == Some(&proposal.zxid.epoch());
-        if !leads && !is_standalone {
-            return Ok(());
-        }
-        let Some(process) = &self.servers[server].process else { return Ok(()) };
+        let process = cluster.servers[server].process.as_ref();
+        let Some(process) = process.filter(|_| is_proposer) else { return Ok(()) };
         let after = process.shared.state.read().last_zxid().0;
         let before = checks.stood.get(&server).copied().unwrap_or(after);
         checks.prepared_at.insert(proposal.zxid.0, (before, after));
-        if !self.plan.features.has_extensions(server) {
+        if !cluster.plan.features.has_extensions(server) {
             checks.prepared_without_extensions.insert(proposal.zxid.0);
         }
         if checks.lives.is_overdue(server, now.mono_ms, header.client_id) {
@@ -220,36 +136,34 @@ impl World<'_> {
         checks.lives.last_expiry = None;
         checks.session_proposed(server, now.mono_ms, &proposal.payload)?;
         if let Some(session) = checks.lives.last_expiry
-            && !self.controls.banned.contains(&session)
+            && !ledger.banned.contains(&session)
         {
-            self.check_expiry(server, session)?;
+            self.grey.check_expiry(cluster, ledger, server, session)?;
         }
-        self.follow_proposed_bytes(proposal.queued_bytes());
+        self.grey.writes.follow_proposed_bytes(cluster, proposal.queued_bytes());
         let closes = matches!(txn, Txn::CloseSession { .. } | Txn::CreateSession { timeout_ms: 0 });
         let (zxid, bytes) = (proposal.zxid, proposal.queued_bytes());
-        self.checks.leader_roles.proposes(server, zxid, now.mono_ms, bytes, closes);
-        self.note(|| {
-            let (zxid, session) = (narration::zxid(proposal.zxid), header.client_id);
-            let (xid, kind) = (header.cxid, OpCode::from_code(header.kind));
-            format!("s{} proposes {zxid}: {kind:?} of {session:#x}, xid {xid}", server + 1)
-        });
-        if header.kind == OpCode::CloseSession.code() && header.cxid == 0 {
-            self.aim_at_expiry(header.client_id);
-        } else if matches!(txn, Txn::CreateSession { timeout_ms: 0 }) {
-            self.aim_at_ending(header.client_id);
-        }
+        ledger.leader_roles.proposes(server, zxid, now.mono_ms, bytes, closes);
         Ok(())
     }
 
     /// A learner sends a packet to its leader.
-    pub fn follow_packet(&mut self, server: usize, packet: &Packet) {
-        let (incarnation, now) = (self.servers[server].incarnation, self.clocks(server));
+    pub fn follow_packet(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        server: usize,
+        packet: &Packet,
+    ) {
+        let (incarnation, now) = (cluster.servers[server].incarnation, cluster.clocks(server));
         match packet.known_kind() {
             _ if is_report(packet) => {}
             _ if is_probe(packet) => return,
-            Some(PacketKind::FollowerInfo) => return self.follow_introduction(server),
+            Some(PacketKind::FollowerInfo) => {
+                return self.leases.follow_introduction(cluster, server);
+            }
             Some(PacketKind::Revalidate | PacketKind::Request) => {
-                let lives = &mut self.checks.clients.lives;
+                let lives = &mut ledger.clients.lives;
                 if let Some(session) = session_of(packet).or_else(|| new_session_of(packet)) {
                     lives.asks(server, incarnation, session);
                 }
@@ -257,28 +171,37 @@ impl World<'_> {
             }
             _ => return,
         }
-        let Some(process) = &self.servers[server].process else { return };
+        let Some(process) = &cluster.servers[server].process else { return };
         let Some(link) = process.port.leader() else { return };
-        if self.conns.get(&link).is_some_and(|conn| conn.open[0]) {
+        if cluster.conns.get(&link).is_some_and(|conn| conn.open[0]) {
             let clients = process.clients.values().map(|accepted| &accepted.client);
             let connected = clients.map(|client| (client.session(), client.heard_ms()));
-            let lives = &mut self.checks.clients.lives;
+            let lives = &mut ledger.clients.lives;
             lives.reports(link, server, incarnation, now.mono_ms, connected);
         }
     }
 
     /// A server is about to handle this: what a leader learns of its sessions from it.
-    pub fn follow_mail(&mut self, server: usize, zab: Option<&Zab>, mails: &[Mail]) {
-        let incarnation = self.servers[server].incarnation;
-        let now_ms = self.clocks(server).mono_ms;
-        let Some(process) = &mut self.servers[server].process else { return };
-        let lives = &mut self.checks.clients.lives;
-        process.lease.leader_heard_before_step = process.lease.leader_heard_at;
+    pub fn follow_mail(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        summary: &mut Summary,
+        server: usize,
+        zab: Option<&Zab>,
+        mails: &[Mail],
+    ) {
+        let incarnation = cluster.servers[server].incarnation;
+        let now_ms = cluster.clocks(server).mono_ms;
+        let Some(process) = &cluster.servers[server].process else { return };
+        let lives = &mut ledger.clients.lives;
+        self.leases.processes[server].leader_heard_before_step =
+            self.leases.processes[server].leader_heard_at;
         let mut pings = 0;
         let mut former = None;
         for mail in mails {
             if let Mail::Port { event: PortEvent::FromLearner(link, packets), .. } = mail {
-                packets.iter().for_each(|it| self.checks.leader_roles.receives(server, *link, it));
+                packets.iter().for_each(|it| ledger.leader_roles.receives(server, *link, it));
             }
             match mail {
                 Mail::Port { event: PortEvent::FromLeader(packets), .. } => {
@@ -287,7 +210,7 @@ impl World<'_> {
                         lives.asks(server, incarnation, session);
                     }
                     if packets.iter().any(is_ping) {
-                        process.lease.leader_heard_at = self.now;
+                        self.leases.processes[server].leader_heard_at = cluster.now;
                     }
                 }
                 Mail::Port { event: PortEvent::FromLearner(link, packets), .. }
@@ -332,7 +255,7 @@ impl World<'_> {
                 Mail::Input(Input::Connect { session, password, .. })
                     if *password == Some(session_password(*session)) =>
                 {
-                    match self.controls.banned.contains(session) {
+                    match ledger.banned.contains(session) {
                         true => lives.answered(server, now_ms, *session),
                         false => lives.touched(server, now_ms, *session),
                     }
@@ -343,19 +266,115 @@ impl World<'_> {
                 _ => {}
             }
         }
-        if let Some(former) = former.map(|former| (former, self.clocks(former).mono_ms)) {
-            self.summary.count_event("session deadlines passed on");
-            self.checks.clients.lives.continue_timeouts((server, now_ms), former);
+        if let Some(former) = former.map(|former| (former, cluster.clocks(former).mono_ms)) {
+            summary.count_event("session deadlines passed on");
+            ledger.clients.lives.continue_timeouts((server, now_ms), former);
         }
     }
+}
 
-    /// A server has taken these frames from a client's connection.
-    pub fn follow_frames(&mut self, server: usize, conn: ConnId, session: i64, taken: &[u8]) {
-        if frames(taken).any(|frame| !matches!(op_of(frame), Some(OpCode::Auth | OpCode::Sasl))) {
-            let (incarnation, now) = (self.servers[server].incarnation, self.clocks(server));
-            let lives = &mut self.checks.clients.lives;
-            lives.heard(conn, server, incarnation, session, now.mono_ms);
-        }
+/// The same, of a server without others: what it has applied is committed.
+pub fn follow_alone(
+    cluster: &Cluster,
+    ledger: &mut Ledger,
+    summary: &mut Summary,
+    server: usize,
+    applied: Zxid,
+) -> Result<(), Violation> {
+    let checks = &mut ledger.clients;
+    for zxid in checks.history.logged_until(applied) {
+        checks.commit(zxid, &ledger.members)?;
+    }
+    let serves = cluster.servers[server].process.as_ref().is_some_and(|it| it.seen.serving);
+    if serves && !checks.lives.is_leader(server) {
+        // A restore has ended.
+        let now_ms = cluster.clocks(server).mono_ms;
+        ledger.clients.begin_to_lead(server, now_ms, applied.0);
+        compare_tree(cluster, ledger, server)?;
+    }
+    follow_clock(cluster, ledger, summary, server)
+}
+
+/// A server without others begins with a history that ends at `last`.
+pub fn follow_start_alone(
+    cluster: &Cluster,
+    ledger: &mut Ledger,
+    last: Zxid,
+) -> Result<(), Violation> {
+    let now_ms = cluster.clocks(0).mono_ms;
+    let checks = &mut ledger.clients;
+    checks.history.forget_behind(last);
+    checks.restores.retain(|zxid, _| *zxid <= last.0);
+    for zxid in checks.history.logged_until(last) {
+        checks.commit(zxid, &ledger.members)?;
+    }
+    // Like a new leader, a restarted server owes no deletes to a closeSession of its last run.
+    checks.must_repeat = None;
+    checks.begin_to_lead(0, now_ms, last.0);
+    compare_tree(cluster, ledger, 0)
+}
+
+/// A leader has looked at its clock.
+fn follow_clock(
+    cluster: &Cluster,
+    ledger: &mut Ledger,
+    summary: &mut Summary,
+    server: usize,
+) -> Result<(), Violation> {
+    let now_ms = cluster.clocks(server).mono_ms;
+    let Some(process) = &cluster.servers[server].process else { return Ok(()) };
+    let applied = process.shared.state.read().last_zxid();
+    let replica = process.replica();
+    let drains = replica.is_transferring() || replica.zab().is_some_and(Zab::is_restoring);
+    if replica.has_parked_requests() {
+        summary.count_event("steps with parked requests");
+    }
+    let checks = &mut ledger.clients;
+    checks.stood.insert(server, applied.0);
+    for accepted in process.clients.values().filter(|it| it.client.heard_ms() == now_ms) {
+        checks.lives.answered(server, now_ms, accepted.client.session());
+    }
+    if !cluster.runs_standalone(server) {
+        let followed_ms = leaders::quorum_followed_ms(cluster, ledger, server);
+        ledger.clients.lives.quorum_followed(server, now_ms, followed_ms, cluster.plan.tick_ms);
+    }
+    let may_hold_back = leaders::may_hold_back(cluster, ledger, server, now_ms, applied);
+    let checks = &mut ledger.clients;
+    checks.lives.congestion(server, now_ms, may_hold_back);
+    if drains {
+        // It proposes nothing any more, and no end of a session.
+        return Ok(());
+    }
+    match cluster.plan.work.maintenance.expiry_checks {
+        1 => checks.lives.none_stays_late(server, now_ms, cluster.plan.tick_ms),
+        _ => checks.lives.none_is_late(server, now_ms, cluster.plan.tick_ms),
+    }
+}
+
+/// A server that begins to lead has the tree that the history makes.
+fn compare_tree(cluster: &Cluster, ledger: &Ledger, server: usize) -> Result<(), Violation> {
+    let Some(process) = &cluster.servers[server].process else { return Ok(()) };
+    let state = process.shared.state.read();
+    match tree::difference(&state, &ledger.clients.model) {
+        None => Ok(()),
+        Some(difference) => Err(Rule::CommittedHistory
+            .broken(format!("s{} begins to lead, but {difference}", server + 1))),
+    }
+}
+
+/// A server has taken these frames from a client's connection.
+pub fn follow_frames(
+    cluster: &Cluster,
+    ledger: &mut Ledger,
+    server: usize,
+    conn: ConnId,
+    session: i64,
+    taken: &[u8],
+) {
+    if frames(taken).any(|frame| !matches!(op_of(frame), Some(OpCode::Auth | OpCode::Sasl))) {
+        let (incarnation, now) = (cluster.servers[server].incarnation, cluster.clocks(server));
+        let lives = &mut ledger.clients.lives;
+        lives.heard(conn, server, incarnation, session, now.mono_ms);
     }
 }
 

@@ -11,66 +11,101 @@ mod pause;
 mod reach;
 
 use self::contact::{Contact, View};
+use crate::check::leases::Leases;
+use crate::check::ledger::Ledger;
+use crate::cluster::Cluster;
 use crate::grey::plan::Activity;
+use crate::run::Summary;
 use crate::violation::Violation;
-use crate::world::World;
 
 /// The observations for these rules.
 #[derive(Debug, Default)]
 pub struct GreyChecks {
     live: live::LiveSessions,
     reach: reach::Reach,
-    pause: Option<pause::Pause>,
+    pauses: pause::Pauses,
     dead: dead::DeadSessions,
-    writes: minority::HealthyWrites,
+    pub(super) writes: minority::HealthyWrites,
 }
 
-impl World<'_> {
+impl GreyChecks {
     /// Samples the ensemble, and checks the rules that limit a delay.
-    pub fn check_grey(&mut self) -> Result<(), Violation> {
-        let view = self.view_contact();
-        self.follow_live_sessions(&view);
-        self.follow_reach();
-        self.count_armed_sessions(&view);
-        self.check_reach()?;
-        self.check_pause()?;
-        self.check_dead_sessions(&view)?;
-        self.check_healthy_writes(&view)
+    pub fn check_grey(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        leases: &Leases,
+        summary: &mut Summary,
+    ) -> Result<(), Violation> {
+        let view = contact::view_contact(cluster, ledger);
+        self.live.follow_live_sessions(cluster, ledger, &view);
+        self.reach.follow_reach(cluster, ledger);
+        self.count_armed_sessions(cluster, summary, &view);
+        self.reach.check_reach(leases)?;
+        self.pauses.check_pause(cluster, ledger)?;
+        self.dead.check_dead_sessions(cluster, ledger, &self.writes, summary, &view)?;
+        self.writes.check_healthy_writes(cluster, ledger, summary, &view)
     }
 
     /// Notes that the leader is about to pause for `us`. The disk of the member `hung` hangs too.
-    pub fn follow_leader_pause(&mut self, leader: usize, us: u64, hung: Option<usize>) {
-        self.begin_pause(leader, us, hung);
+    pub fn follow_leader_pause(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        leader: usize,
+        us: u64,
+        hung: Option<usize>,
+    ) {
+        self.pauses.begin_pause(cluster, ledger, summary, leader, us, hung);
         if hung.is_none() {
-            self.count_through_pause(us);
+            self.dead.count_through_pause(cluster, ledger, us);
         }
     }
 
     /// Notes a further fault, after which the last pause is not the only cause of what follows.
     pub fn end_pause(&mut self) {
-        self.checks.grey.pause = None;
+        self.pauses.end();
+    }
+
+    /// Notes an event after which Apache ZooKeeper might hold an election too.
+    pub fn follow_outage(&mut self) {
+        self.dead.follow_outage();
+    }
+
+    /// Notes that a member has lost its process or its disk.
+    pub fn follow_lost_member(&mut self, cluster: &Cluster) {
+        self.dead.follow_lost_member(cluster.now);
+        self.end_pause();
     }
 
     /// Checks a session whose expiry `leader` has just proposed.
-    pub(super) fn check_expiry(&mut self, leader: usize, session: i64) -> Result<(), Violation> {
-        self.follow_expiry_in_reach(leader, session);
-        self.check_not_live(leader, session)
+    pub(super) fn check_expiry(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        leader: usize,
+        session: i64,
+    ) -> Result<(), Violation> {
+        self.reach.follow_expiry_in_reach(cluster, &self.pauses, leader, session);
+        self.live.check_not_live(cluster, ledger, leader, session)
     }
 
     /// Counts which rules protect the well-behaved clients while a member is unhealthy.
-    fn count_armed_sessions(&mut self, view: &View) {
-        if !self.is_during_faults() || view.members.iter().all(|it| *it == Contact::Healthy) {
+    fn count_armed_sessions(&self, cluster: &Cluster, summary: &mut Summary, view: &View) {
+        if !cluster.is_during_faults() || view.members.iter().all(|it| *it == Contact::Healthy) {
             return;
         }
-        for index in 0..self.clients.len() {
-            let activity = self.clients[index].bystander.as_ref().map(|it| it.activity);
-            if activity.is_none_or(|it| it == Activity::Bulk) || self.clients[index].session.id == 0
+        for index in 0..cluster.clients.len() {
+            let activity = cluster.clients[index].bystander.as_ref().map(|it| it.activity);
+            if activity.is_none_or(|it| it == Activity::Bulk)
+                || cluster.clients[index].session.id == 0
             {
                 continue;
             }
             let (is_live, is_in_reach) =
-                (self.checks.grey.live.covers(index), self.is_in_reach(index));
-            let armed = &mut self.summary.armed;
+                (self.live.covers(index), self.reach.is_in_reach(cluster, &self.pauses, index));
+            let armed = &mut summary.armed;
             armed.count("LiveSession", is_live);
             armed.count("LiveSession or ReachableQuorum", is_live || is_in_reach);
             if activity == Some(Activity::Roaming) {

@@ -8,9 +8,10 @@ use oxkeeper_proto::extensions::UNSOLICITED;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{ServerId, Zxid};
 
+use crate::check::ledger::Ledger;
+use crate::cluster::Cluster;
 use crate::features::Feature;
 use crate::net::ConnId;
-use crate::world::World;
 
 /// A proposal counts towards a burst for this many ms, or for a tick if that is shorter.
 const BURST_MS: u64 = 500;
@@ -102,39 +103,43 @@ impl Leaders {
     }
 }
 
-impl World<'_> {
-    /// When the leader sent the newest ping that a quorum has answered, or `u64::MAX` if it is a
-    /// quorum by itself.
-    pub(super) fn quorum_followed_ms(&mut self, server: usize) -> u64 {
-        let leader = self.checks.leader_roles.0.entry(server).or_default();
-        if let Some(ms) = leader.followed_ms.filter(|ms| *ms != u64::MAX) {
-            return ms;
-        }
-        let answers = leader.links.values().filter_map(|it| Some((it.server, it.answered_ms?)));
-        let answers: Vec<_> = answers.chain([(server as ServerId + 1, u64::MAX)]).collect();
-        let had_quorum = |at_ms: &u64| {
-            self.can_agree(|id| answers.iter().any(|it| it.0 == id && *at_ms <= it.1))
-        };
-        let followed_ms = answers.iter().map(|it| it.1).filter(had_quorum).max().unwrap_or(0);
-        self.checks.leader_roles.0.entry(server).or_default().followed_ms = Some(followed_ms);
-        followed_ms
+/// When the leader sent the newest ping that a quorum has answered, or `u64::MAX` if it is a
+/// quorum by itself.
+pub(super) fn quorum_followed_ms(cluster: &Cluster, ledger: &mut Ledger, server: usize) -> u64 {
+    let leader = ledger.leader_roles.0.entry(server).or_default();
+    if let Some(ms) = leader.followed_ms.filter(|ms| *ms != u64::MAX) {
+        return ms;
     }
+    let answers = leader.links.values().filter_map(|it| Some((it.server, it.answered_ms?)));
+    let answers: Vec<_> = answers.chain([(server as ServerId + 1, u64::MAX)]).collect();
+    let had_quorum = |at_ms: &u64| {
+        ledger.can_agree(cluster, |id| answers.iter().any(|it| it.0 == id && *at_ms <= it.1))
+    };
+    let followed_ms = answers.iter().map(|it| it.1).filter(had_quorum).max().unwrap_or(0);
+    ledger.leader_roles.0.entry(server).or_default().followed_ms = Some(followed_ms);
+    followed_ms
+}
 
-    /// Whether the leader has a reason to hold proposals back: its recent ones fill a quarter of a
-    /// queue, or a session is being closed. It has committed everything up to `applied`.
-    pub(super) fn may_hold_back(&mut self, server: usize, now_ms: u64, applied: Zxid) -> bool {
-        let leader = self.checks.leader_roles.0.entry(server).or_default();
-        let period_ms = BURST_MS.min(self.plan.tick_ms);
-        let is_past = |it: &mut Proposed| it.zxid <= applied && it.at_ms + period_ms < now_ms;
-        while let Some(past) = leader.proposals.pop_front_if(is_past) {
-            leader.proposed_bytes -= past.bytes;
-        }
-        // With little memory, a single proposal can fill a queue.
-        let has_little_memory =
-            [Feature::Guard, Feature::SmallDisks].iter().any(|it| self.plan.features.has(*it));
-        let limit = if has_little_memory { 0 } else { self.plan.shape.limits.queued_bytes / 4 };
-        limit < leader.proposed_bytes
-            || applied < leader.last_close
-            || self.checks.clients.lives.closes_in_steps(server)
+/// Whether the leader has a reason to hold proposals back: its recent ones fill a quarter of a
+/// queue, or a session is being closed. It has committed everything up to `applied`.
+pub(super) fn may_hold_back(
+    cluster: &Cluster,
+    ledger: &mut Ledger,
+    server: usize,
+    now_ms: u64,
+    applied: Zxid,
+) -> bool {
+    let leader = ledger.leader_roles.0.entry(server).or_default();
+    let period_ms = BURST_MS.min(cluster.plan.tick_ms);
+    let is_past = |it: &mut Proposed| it.zxid <= applied && it.at_ms + period_ms < now_ms;
+    while let Some(past) = leader.proposals.pop_front_if(is_past) {
+        leader.proposed_bytes -= past.bytes;
     }
+    // With little memory, a single proposal can fill a queue.
+    let has_little_memory =
+        [Feature::Guard, Feature::SmallDisks].iter().any(|it| cluster.plan.features.has(*it));
+    let limit = if has_little_memory { 0 } else { cluster.plan.shape.limits.queued_bytes / 4 };
+    limit < leader.proposed_bytes
+        || applied < leader.last_close
+        || ledger.clients.lives.closes_in_steps(server)
 }

@@ -9,9 +9,10 @@ use oxkeeper_proto::{Encode, ErrorCode, ServerId, Zxid};
 use oxkeeper_zab::Membership;
 
 use crate::check::attempt::Reply;
+use crate::check::ledger::Ledger;
+use crate::cluster::Cluster;
 use crate::members::Change;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// What was observed of the members.
 #[derive(Debug, Default)]
@@ -69,61 +70,68 @@ fn in_brief(config: &EnsembleConfig) -> String {
     format!(" {:x}:{:?}", config.version, config.voters().collect::<Vec<_>>())
 }
 
-impl World<'_> {
-    /// After each step of a server.
-    pub fn check_members(&mut self, server: usize) -> Result<(), Violation> {
-        let Some(process) = &self.servers[server].process else { return Ok(()) };
-        let Some(zab) = process.replica().zab() else { return Ok(()) };
-        let members = zab.members();
-        let version = members.committed().version;
-        let now = (version, members.last_seen().version);
-        if self.checks.members.looked.insert(server, now) != Some(now) {
-            let (committed, last_seen) = (members.committed().clone(), members.last_seen().clone());
-            self.checks.members.see(server, &committed)?;
-            self.checks.members.see(server, &last_seen)?;
-            if version != 0 && !self.checks.members.in_force.contains_key(&version) {
-                self.check_in_force(server, &committed)?;
-                self.checks.members.in_force.insert(version, EnsembleConfig::clone(&committed));
-            }
+/// After each step of a server.
+pub fn check_members(
+    cluster: &Cluster,
+    ledger: &mut Ledger,
+    server: usize,
+) -> Result<(), Violation> {
+    let Some(process) = &cluster.servers[server].process else { return Ok(()) };
+    let Some(zab) = process.replica().zab() else { return Ok(()) };
+    let members = zab.members();
+    let version = members.committed().version;
+    let now = (version, members.last_seen().version);
+    if ledger.members.looked.insert(server, now) != Some(now) {
+        let (committed, last_seen) = (members.committed().clone(), members.last_seen().clone());
+        ledger.members.see(server, &committed)?;
+        ledger.members.see(server, &last_seen)?;
+        if version != 0 && !ledger.members.in_force.contains_key(&version) {
+            check_in_force(cluster, ledger, server, &committed)?;
+            ledger.members.in_force.insert(version, EnsembleConfig::clone(&committed));
         }
-        let Some(process) = &self.servers[server].process else { return Ok(()) };
-        // Between two roles clients may be kept, while the tree is that of the next leader already.
-        let in_role = process.replica().zab().is_some_and(oxkeeper_zab::Zab::serving);
-        if !in_role || !process.replica().is_serving() {
-            return Ok(());
-        }
-        let zxid = process.shared.state.read().last_zxid();
-        let (known, first) = *self.checks.members.at.entry(zxid).or_insert((version, server));
-        if known != version {
-            return Err(Rule::Members.broken(format!(
-                "at {zxid} s{} goes by version {version:x}, s{} by {known:x}",
-                server + 1,
-                first + 1
-            )));
-        }
-        Ok(())
     }
-
-    /// Members that are in force for the first time: a quorum of them and of those before has them, in the log or
-    /// by the history of a later leader.
-    fn check_in_force(&self, server: usize, config: &EnsembleConfig) -> Result<(), Violation> {
-        let before = self.checks.members.until(config.version);
-        let has = |id: ServerId| {
-            let server = &self.servers[(id - 1) as usize];
-            config.version <= server.reported_durable().0
-                || Zxid(config.version).epoch() < server.trust.current
-        };
-        if before.same_members(config) || before.is_quorum(has) && config.is_quorum(has) {
-            return Ok(());
-        }
-        let who: Vec<_> = (1..=self.servers.len() as ServerId).filter(|id| has(*id)).collect();
-        Err(Rule::Members.broken(format!(
-            "s{} puts{} in force, and only {who:?} have it: no quorum of that and of{} before",
+    let Some(process) = &cluster.servers[server].process else { return Ok(()) };
+    // Between two roles clients may be kept, while the tree is that of the next leader already.
+    let in_role = process.replica().zab().is_some_and(oxkeeper_zab::Zab::serving);
+    if !in_role || !process.replica().is_serving() {
+        return Ok(());
+    }
+    let zxid = process.shared.state.read().last_zxid();
+    let (known, first) = *ledger.members.at.entry(zxid).or_insert((version, server));
+    if known != version {
+        return Err(Rule::Members.broken(format!(
+            "at {zxid} s{} goes by version {version:x}, s{} by {known:x}",
             server + 1,
-            in_brief(config),
-            in_brief(before)
-        )))
+            first + 1
+        )));
     }
+    Ok(())
+}
+
+/// Members that are in force for the first time: a quorum of them and of those before has them, in
+/// the log or by the history of a later leader.
+fn check_in_force(
+    cluster: &Cluster,
+    ledger: &Ledger,
+    server: usize,
+    config: &EnsembleConfig,
+) -> Result<(), Violation> {
+    let before = ledger.members.until(config.version);
+    let has = |id: ServerId| {
+        let server = &cluster.servers[(id - 1) as usize];
+        config.version <= server.reported_durable().0
+            || Zxid(config.version).epoch() < server.trust.current
+    };
+    if before.same_members(config) || before.is_quorum(has) && config.is_quorum(has) {
+        return Ok(());
+    }
+    let who: Vec<_> = (1..=cluster.servers.len() as ServerId).filter(|id| has(*id)).collect();
+    Err(Rule::Members.broken(format!(
+        "s{} puts{} in force, and only {who:?} have it: no quorum of that and of{} before",
+        server + 1,
+        in_brief(config),
+        in_brief(before)
+    )))
 }
 
 /// The reply to a change of members, if the transaction is one that it may become on top of `base`. (Whether a

@@ -3,36 +3,58 @@
 //!
 //! The checker learns a member's leader from the simulated links, not from the id in UPTODATE.
 
+use std::collections::BTreeMap;
+
 use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, Reader, Stat};
 use oxkeeper_replica::Service;
 
 use crate::clients::keeper::Offer;
+use crate::cluster::Cluster;
 use crate::features::Feature;
 use crate::net::ConnId;
+use crate::run::Summary;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
-impl World<'_> {
+/// The observations for this rule.
+#[derive(Debug, Default)]
+pub struct Offers {
+    /// For each link to a learner, whether its leader has the extensions on.
+    leaders_with_writes: BTreeMap<ConnId, bool>,
+}
+
+impl Offers {
     /// Records whether the leader at the far end of `link` has the extensions on. `server` is that
     /// leader or an observer master, and sends UPTODATE on the link.
-    pub fn follow_up_to_date(&mut self, server: usize, link: ConnId, is_master: bool) {
+    pub fn follow_up_to_date(
+        &mut self,
+        cluster: &Cluster,
+        server: usize,
+        link: ConnId,
+        is_master: bool,
+    ) {
         let serves = match is_master {
-            true => self.leader_serves_writes(server),
-            false => Some(self.plan.features.has_extensions(server)),
+            true => self.leader_serves_writes(cluster, server),
+            false => Some(cluster.plan.features.has_extensions(server)),
         };
-        self.checks.leaders_with_writes.extend(serves.map(|serves| (link, serves)));
+        self.leaders_with_writes.extend(serves.map(|serves| (link, serves)));
     }
 
     /// Whether the leader of a learner has the extensions on, or `None` if it has no leader.
-    fn leader_serves_writes(&self, learner: usize) -> Option<bool> {
-        let link = self.servers[learner].process.as_ref()?.port.leader()?;
-        self.checks.leaders_with_writes.get(&link).copied()
+    fn leader_serves_writes(&self, cluster: &Cluster, learner: usize) -> Option<bool> {
+        let link = cluster.servers[learner].process.as_ref()?.port.leader()?;
+        self.leaders_with_writes.get(&link).copied()
     }
 
     /// Checks that a learner forwards none of Keeper's writes to a leader without the extensions.
-    pub fn check_forwarded(&mut self, server: usize, packet: &Packet) -> Result<(), Violation> {
+    pub fn check_forwarded(
+        &self,
+        cluster: &Cluster,
+        summary: &mut Summary,
+        server: usize,
+        packet: &Packet,
+    ) -> Result<(), Violation> {
         if packet.known_kind() != Some(PacketKind::Request) {
             return Ok(());
         }
@@ -40,8 +62,8 @@ impl World<'_> {
         let op = packet.data.as_deref().and_then(|data| data.get(12..)?.first_chunk().copied());
         let op = op.and_then(|op| OpCode::from_code(i32::from_be_bytes(op)));
         let Some(op) = op.filter(|op| op.is_keeper_extension()) else { return Ok(()) };
-        self.summary.count_event("Keeper write forwarded");
-        match self.leader_serves_writes(server) {
+        summary.count_event("Keeper write forwarded");
+        match self.leader_serves_writes(cluster, server) {
             Some(false) => Err(Rule::KeeperOffer.broken(format!(
                 "s{} forwards {} to a leader that has the extensions off",
                 server + 1,
@@ -53,14 +75,14 @@ impl World<'_> {
 
     /// Checks after a step of `server` what it offers to new connections, and that it has closed
     /// the connections whose promise it cannot keep.
-    pub fn check_offer(&self, server: usize) -> Result<(), Violation> {
-        let Some(process) = &self.servers[server].process else { return Ok(()) };
+    pub fn check_offer(&self, cluster: &Cluster, server: usize) -> Result<(), Violation> {
+        let Some(process) = &cluster.servers[server].process else { return Ok(()) };
         let serves_writes = match process.replica().service() {
-            _ if !self.plan.features.has_extensions(server) => return Ok(()),
+            _ if !cluster.plan.features.has_extensions(server) => return Ok(()),
             Service::ReadOnly => Some(false),
             _ if !process.seen.serving => None,
             _ if process.seen.leads() => Some(true),
-            _ => self.leader_serves_writes(server),
+            _ => self.leader_serves_writes(cluster, server),
         };
         let Some(serves_writes) = serves_writes else { return Ok(()) };
         let offered = process.shared.keeper_features();
@@ -72,7 +94,7 @@ impl World<'_> {
                 if serves_writes { "can" } else { "cannot" }
             )));
         }
-        let is_promised = |conn| self.clients.iter().any(|it| it.offer(conn) == Offer::Writes);
+        let is_promised = |conn| cluster.clients.iter().any(|it| it.offer(conn) == Offer::Writes);
         let mut open = process.clients.iter().filter(|(_, it)| !it.client.is_closing());
         match !serves_writes && open.any(|(conn, _)| is_promised(*conn)) {
             false => Ok(()),
@@ -82,38 +104,38 @@ impl World<'_> {
             ))),
         }
     }
+}
 
-    /// Checks the reply to a read of the feature flags on a connection to `server` that had the
-    /// offer `earlier`. Returns the connection's offer from now on.
-    pub fn check_flags(
-        &self,
-        server: usize,
-        earlier: Offer,
-        read_only: bool,
-        err: i32,
-        body: &[u8],
-    ) -> Result<Offer, Violation> {
-        let features = &self.plan.features;
-        let mut reader = Reader::new(body);
-        let offer = match err {
-            0 => reader.buffer().ok().flatten().and_then(Offer::of).filter(|_| {
-                Stat::decode(&mut reader) == Ok(Stat { data_length: 2, ..Stat::default() })
-            }),
-            _ => (err == ErrorCode::NoNode.code()).then_some(Offer::Nothing),
-        };
-        let allowed = if !features.has_extensions(server) {
-            Offer::Nothing..=Offer::Nothing
-        } else if read_only {
-            Offer::Reads..=Offer::Reads
-        } else if features.has(Feature::KeeperMixed) {
-            earlier.max(Offer::Reads)..=Offer::Writes
-        } else {
-            Offer::Writes..=Offer::Writes
-        };
-        offer.filter(|offer| allowed.contains(offer) && reader.remaining() == 0).ok_or_else(|| {
-            Rule::KeeperOffer.broken(format!("the flags are {body:x?}, where {allowed:?} is right"))
-        })
-    }
+/// Checks the reply to a read of the feature flags on a connection to `server` that had the
+/// offer `earlier`. Returns the connection's offer from now on.
+pub fn check_flags(
+    cluster: &Cluster,
+    server: usize,
+    earlier: Offer,
+    read_only: bool,
+    err: i32,
+    body: &[u8],
+) -> Result<Offer, Violation> {
+    let features = &cluster.plan.features;
+    let mut reader = Reader::new(body);
+    let offer = match err {
+        0 => reader.buffer().ok().flatten().and_then(Offer::of).filter(|_| {
+            Stat::decode(&mut reader) == Ok(Stat { data_length: 2, ..Stat::default() })
+        }),
+        _ => (err == ErrorCode::NoNode.code()).then_some(Offer::Nothing),
+    };
+    let allowed = if !features.has_extensions(server) {
+        Offer::Nothing..=Offer::Nothing
+    } else if read_only {
+        Offer::Reads..=Offer::Reads
+    } else if features.has(Feature::KeeperMixed) {
+        earlier.max(Offer::Reads)..=Offer::Writes
+    } else {
+        Offer::Writes..=Offer::Writes
+    };
+    offer.filter(|offer| allowed.contains(offer) && reader.remaining() == 0).ok_or_else(|| {
+        Rule::KeeperOffer.broken(format!("the flags are {body:x?}, where {allowed:?} is right"))
+    })
 }
 
 #[cfg(test)]

@@ -22,10 +22,11 @@ use oxkeeper_state::State;
 
 use self::status::{Claim, FalseClaim};
 use self::times::Moment;
+use crate::check::ledger::Ledger;
 use crate::check::tree;
+use crate::cluster::Cluster;
 use crate::uploads::clone::FIRST_ZNODE;
 use crate::uploads::{Actor, Uploads};
-use crate::world::World;
 
 /// One of the two histories of a run with a clone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +42,7 @@ impl Side {
 }
 
 /// The observations about one timeline.
+#[derive(Debug)]
 struct Timeline {
     /// The newest manifest.
     manifest: Manifest,
@@ -51,8 +53,8 @@ struct Timeline {
 }
 
 /// The observations for the rules of the backup. Times are true times in µs.
-#[derive(Default)]
-pub(crate) struct Observations {
+#[derive(Debug, Default)]
+pub struct BackupChecks {
     /// When the operator last called a chain damaged.
     pub damage_recorded_at: u64,
     /// When a server last had no room for a snapshot.
@@ -96,7 +98,7 @@ pub(crate) struct Observations {
     reported_fork: BTreeSet<Side>,
 }
 
-impl Observations {
+impl BackupChecks {
     /// Notes that objects were deleted from outside.
     pub fn deleted(&mut self, now: u64, names: impl IntoIterator<Item = String>) {
         self.deleted.extend(names);
@@ -161,26 +163,12 @@ impl Observations {
     pub fn has_deletions(&self) -> bool {
         !self.deleted.is_empty()
     }
-}
-
-impl World<'_> {
-    /// Whether a timeline belongs to the ensemble that the model describes, and not to one that
-    /// empty servers have formed.
-    fn is_modelled(&self, manifest: &Manifest) -> bool {
-        self.disaster.as_ref().is_none_or(|disaster| {
-            manifest.ensemble.as_ref().is_some_and(|it| it.id == disaster.id.to_string())
-        })
-    }
-
-    /// Whether a recovery has given up `zxid`, which was committed and may be in the backup.
-    fn is_forgotten(&self, uploads: &Uploads, zxid: Zxid) -> bool {
-        uploads.forgotten.is_some_and(|(kept, next)| kept < zxid && zxid < next)
-            && !self.checks.clients.history.is_state(zxid.0)
-    }
 
     /// Compares a tree that was restored from `manifest` with the one that `side` had at `zxid`.
     fn compare_restored(
         &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
         uploads: &Uploads,
         (side, manifest): (Side, &Manifest),
         state: &State,
@@ -195,15 +183,29 @@ impl World<'_> {
             _ if state.tree.lookup(FIRST_ZNODE).is_some() => {
                 Some("the tree has the clone's writes".to_owned())
             }
-            _ if !self.is_modelled(manifest) || self.is_forgotten(uploads, zxid) => None,
+            _ if !is_modelled(cluster, manifest) || is_forgotten(ledger, uploads, zxid) => None,
             // A timeline may pass between two histories that differ only in sessions without
             // znodes. No application sees that, because a restore removes all sessions.
-            _ => tree::difference_at(state, &self.checks.clients.model, zxid.0).filter(|it| {
-                let is_clones = uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone);
+            _ => tree::difference_at(state, &ledger.clients.model, zxid.0).filter(|it| {
+                let is_clones = self.timelines[&manifest.id].writers.contains(&Side::Clone);
                 let is_after_fork = uploads.clone.as_ref().is_some_and(|it| it.shared < zxid);
                 !(it == tree::SESSIONS_DIFFER && is_clones && is_after_fork)
             }),
         };
         difference.map_or(Ok(()), |difference| Err(format!("at {zxid}, {difference}")))
     }
+}
+
+/// Whether a timeline belongs to the ensemble that the model describes, and not to one that
+/// empty servers have formed.
+pub fn is_modelled(cluster: &Cluster, manifest: &Manifest) -> bool {
+    cluster.disaster.as_ref().is_none_or(|disaster| {
+        manifest.ensemble.as_ref().is_some_and(|it| it.id == disaster.id.to_string())
+    })
+}
+
+/// Whether a recovery has given up `zxid`, which was committed and may be in the backup.
+pub fn is_forgotten(ledger: &Ledger, uploads: &Uploads, zxid: Zxid) -> bool {
+    uploads.forgotten.is_some_and(|(kept, next)| kept < zxid && zxid < next)
+        && !ledger.clients.history.is_state(zxid.0)
 }

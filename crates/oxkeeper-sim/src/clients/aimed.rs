@@ -36,7 +36,7 @@ pub enum Aimed {
 impl World<'_> {
     /// Makes every client send pipelines at random times within the next `us` microseconds.
     pub fn aim_pipelines(&mut self, us: u64) {
-        for client in 0..self.plan.clients {
+        for client in 0..self.cluster.plan.clients {
             for nth in 0..6 {
                 // Half of them come at the very beginning, where a transfer takes place.
                 let delay = self.rng.below(if nth < 3 { 4_000 } else { us });
@@ -48,7 +48,7 @@ impl World<'_> {
     /// Makes clients change ACLs and send multis within the next `us` microseconds, while a backup
     /// is being written.
     pub fn aim_changes(&mut self, us: u64) {
-        for client in 0..self.plan.clients {
+        for client in 0..self.cluster.plan.clients {
             for _ in 0..2 {
                 let delay = self.rng.below(us);
                 self.after(delay, Event::Aimed { client, action: Aimed::Change });
@@ -58,8 +58,8 @@ impl World<'_> {
 
     /// Makes `client` send several lists, and another client change the listed subtrees meanwhile.
     pub fn aim_at_lists(&mut self, client: usize, conn: ConnId) {
-        let count = self.plan.clients;
-        let me = &mut self.clients[client];
+        let count = self.cluster.plan.clients;
+        let me = &mut self.cluster.clients[client];
         let other = (client + 1 + me.rng.below(count as u64 - 1) as usize) % count;
         let delay = me.rng.below(500);
         let lists = (0..12).map(|_| me.list()).collect();
@@ -69,7 +69,9 @@ impl World<'_> {
 
     /// Makes the client of a session write while the expiry of that session is being committed.
     pub fn aim_at_expiry(&mut self, session: i64) {
-        if let Some(client) = self.clients.iter().position(|client| client.session.id == session) {
+        if let Some(client) =
+            self.cluster.clients.iter().position(|client| client.session.id == session)
+        {
             let delay = self.rng.below(1_500);
             self.after(delay, Event::Aimed { client, action: Aimed::Write });
         }
@@ -78,14 +80,14 @@ impl World<'_> {
     /// Makes one client wait for a session that begins to end in steps, and all clients send
     /// requests that may or may not overtake it.
     pub fn aim_at_ending(&mut self, session: i64) {
-        let client = self.rng.below(self.plan.clients as u64) as usize;
+        let client = self.rng.below(self.cluster.plan.clients as u64) as usize;
         let delay = self.rng.below(6_000);
         self.after(delay, Event::Aimed { client, action: Aimed::DeleteEphemeralOf(session) });
         if self.rng.one_in(3) {
             let action = Aimed::Reconnect { times: 1 };
             self.after(delay + 2_000, Event::Aimed { client, action });
         }
-        for client in 0..self.plan.clients {
+        for client in 0..self.cluster.plan.clients {
             let delay = delay + self.rng.below(8_000);
             let action = self.rng.pick(&[Aimed::Pipeline, Aimed::SyncAndWrite]);
             self.after(delay, Event::Aimed { client, action });
@@ -94,10 +96,12 @@ impl World<'_> {
 
     /// Makes a client give up its session and read from `server` with a new one.
     pub fn visit(&mut self, server: usize) {
-        if self.now < self.faults.visited + VISIT_INTERVAL || self.now > self.plan.work_end {
+        if self.cluster.now < self.cluster.faults.visited + VISIT_INTERVAL
+            || self.cluster.now > self.cluster.plan.work_end
+        {
             return;
         }
-        self.faults.visited = self.now;
+        self.cluster.faults.visited = self.cluster.now;
         let client = 1;
         self.forget_session(client);
         if let Some(conn) = self.dial_to(client, server, Purpose::Work, Some(true)) {
@@ -107,12 +111,12 @@ impl World<'_> {
 
     /// Performs an aimed action, if the client has a connection for it.
     pub fn act_aimed(&mut self, client: usize, action: Aimed) {
-        let me = &mut self.clients[client];
+        let me = &mut self.cluster.clients[client];
         let Some(conn) = me.link(Purpose::Work).map(|link| link.conn) else { return };
         if me.operates
             || me.application.is_some()
             || me.session.id == 0
-            || self.now > self.plan.work_end
+            || self.cluster.now > self.cluster.plan.work_end
         {
             return;
         }
@@ -140,7 +144,7 @@ impl World<'_> {
                 self.request(client, conn, ops);
             }
             Aimed::DeleteEphemeralOf(session) if me.working().is_some() => {
-                let last = self.checks.clients.model.ephemerals(session, i64::MAX).pop();
+                let last = self.ledger.clients.model.ephemerals(session, i64::MAX).pop();
                 // The session may survive this leader, and an application relies on its znodes.
                 let last = last.filter(|path| !is_lock_znode(path));
                 let delete = last.map(|path| Op::Delete { path: path.to_owned(), version: -1 });
@@ -153,17 +157,17 @@ impl World<'_> {
     }
 
     fn reconnect(&mut self, client: usize, times: u8) {
-        let links = &self.clients[client].links;
+        let links = &self.cluster.clients[client].links;
         if links.iter().flat_map(|link| &link.sent).any(|sent| sent.write.is_some()) {
             self.summary.count_event("reconnect with a write in flight");
         }
         self.hang_up_all(client);
-        if self.clients[client].session.foreign {
+        if self.cluster.clients[client].session.foreign {
             return;
         }
         let Some(conn) = self.dial_server(client, Purpose::Work) else { return };
         self.begin(client, conn);
-        let me = &mut self.clients[client];
+        let me = &mut self.cluster.clients[client];
         let ops = (0..me.rng.between(1, 2)).map(|_| me.write()).collect();
         let delay = me.rng.between(1_000, 8_000);
         self.request(client, conn, ops);

@@ -10,6 +10,7 @@ use oxkeeper_replica::Service;
 use crate::clients::SimClient;
 use crate::clients::ops::{Create, Mode, Op};
 use crate::clients::session::Purpose;
+use crate::cluster::Cluster;
 use crate::grey::plan::{Activity, BystanderPlan};
 use crate::net::ConnId;
 use crate::plan::Plan;
@@ -62,60 +63,7 @@ fn set_data(path: &str, bytes: usize) -> Op {
     Op::SetData { path: path.to_owned(), data: vec![b'b'; bytes], version: -1 }
 }
 
-impl World<'_> {
-    /// Lets a bystander do what is due.
-    pub(super) fn bystander_step(&mut self, client: usize) {
-        let roams = self.clients[client].as_bystander().activity == Activity::Roaming;
-        let is_searching = roams && self.clients[client].working().is_none();
-        self.after(if is_searching { ROAMING_STEP } else { STEP }, Event::Client { client });
-        let me = &self.clients[client];
-        let Some(link) = me.link(Purpose::Work) else { return self.connect_bystander(client) };
-        let patience = match (link.established, roams) {
-            (true, _) => me.timeout_us() * 2 / 3,
-            (false, true) => me.timeout_us() / self.servers.len() as u64,
-            (false, false) => me.timeout_us(),
-        };
-        if link.heard + patience <= self.now {
-            self.hang_up_all(client);
-        } else if link.established {
-            self.send_as_bystander(
-                client,
-                link.conn,
-                self.now - link.sent_at,
-                link.sent.is_empty(),
-            );
-        }
-    }
-
-    fn connect_bystander(&mut self, client: usize) {
-        let Bystander { mut member, activity, stays_until, .. } =
-            *self.clients[client].as_bystander();
-        if activity == Activity::Roaming {
-            member = (member + 1) % self.servers.len();
-        } else if stays_until <= self.now && !self.accepts_clients(member) {
-            member = self.clients[client].rng.below(self.servers.len() as u64) as usize;
-        }
-        self.clients[client].as_bystander().member = member;
-        self.dial_to(client, member, Purpose::Work, Some(false));
-    }
-
-    fn send_as_bystander(&mut self, client: usize, conn: ConnId, silent: u64, is_idle: bool) {
-        let me = &mut self.clients[client];
-        let (session, timeout) = (me.session.id, me.timeout_us());
-        let it = me.as_bystander();
-        let mut ops = std::mem::take(&mut it.queued);
-        if std::mem::replace(&mut it.registered, session) != session {
-            // This also makes a local session global.
-            let create = Create::plain("/seq/e-", "");
-            ops.push(Op::Create(Create { mode: Mode::Ephemeral, sequential: true, ..create }));
-        } else if it.activity == Activity::SmallWrites && is_idle && self.plan.tick_us() <= silent {
-            ops.push(set_data("/m", 1));
-        } else if timeout / 3 < silent + STEP {
-            ops.push(Op::Ping);
-        }
-        self.request(client, conn, ops);
-    }
-
+impl Cluster {
     /// Whether a server is open for clients that write.
     pub fn accepts_clients(&self, server: usize) -> bool {
         self.servers[server].process.as_ref().is_some_and(|process| {
@@ -131,16 +79,77 @@ impl World<'_> {
             |me: &&SimClient| me.bystander.as_ref().is_some_and(|it| it.activity == activity);
         self.clients.iter().filter(fits).map(|client| client.index).collect()
     }
+}
+
+impl World<'_> {
+    /// Lets a bystander do what is due.
+    pub(super) fn bystander_step(&mut self, client: usize) {
+        let roams = self.cluster.clients[client].as_bystander().activity == Activity::Roaming;
+        let is_searching = roams && self.cluster.clients[client].working().is_none();
+        self.after(if is_searching { ROAMING_STEP } else { STEP }, Event::Client { client });
+        let me = &self.cluster.clients[client];
+        let Some(link) = me.link(Purpose::Work) else { return self.connect_bystander(client) };
+        let patience = match (link.established, roams) {
+            (true, _) => me.timeout_us() * 2 / 3,
+            (false, true) => me.timeout_us() / self.cluster.servers.len() as u64,
+            (false, false) => me.timeout_us(),
+        };
+        if link.heard + patience <= self.cluster.now {
+            self.hang_up_all(client);
+        } else if link.established {
+            self.send_as_bystander(
+                client,
+                link.conn,
+                self.cluster.now - link.sent_at,
+                link.sent.is_empty(),
+            );
+        }
+    }
+
+    fn connect_bystander(&mut self, client: usize) {
+        let Bystander { mut member, activity, stays_until, .. } =
+            *self.cluster.clients[client].as_bystander();
+        if activity == Activity::Roaming {
+            member = (member + 1) % self.cluster.servers.len();
+        } else if stays_until <= self.cluster.now && !self.cluster.accepts_clients(member) {
+            member =
+                self.cluster.clients[client].rng.below(self.cluster.servers.len() as u64) as usize;
+        }
+        self.cluster.clients[client].as_bystander().member = member;
+        self.dial_to(client, member, Purpose::Work, Some(false));
+    }
+
+    fn send_as_bystander(&mut self, client: usize, conn: ConnId, silent: u64, is_idle: bool) {
+        let me = &mut self.cluster.clients[client];
+        let (session, timeout) = (me.session.id, me.timeout_us());
+        let it = me.as_bystander();
+        let mut ops = std::mem::take(&mut it.queued);
+        if std::mem::replace(&mut it.registered, session) != session {
+            // This also makes a local session global.
+            let create = Create::plain("/seq/e-", "");
+            ops.push(Op::Create(Create { mode: Mode::Ephemeral, sequential: true, ..create }));
+        } else if it.activity == Activity::SmallWrites
+            && is_idle
+            && self.cluster.plan.tick_us() <= silent
+        {
+            ops.push(set_data("/m", 1));
+        } else if timeout / 3 < silent + STEP {
+            ops.push(Op::Ping);
+        }
+        self.request(client, conn, ops);
+    }
 
     /// The index of a random bystander with this activity.
     pub fn pick_bystander(&mut self, activity: Activity) -> usize {
-        let clients = self.bystanders(activity);
+        let clients = self.cluster.bystanders(activity);
         self.rng.pick(&clients)
     }
 
     /// Makes a bystander resume its session on `member`, unless it is there already.
     pub fn move_bystander(&mut self, client: usize, member: usize) {
-        if std::mem::replace(&mut self.clients[client].as_bystander().member, member) != member {
+        if std::mem::replace(&mut self.cluster.clients[client].as_bystander().member, member)
+            != member
+        {
             self.hang_up_all(client);
         }
     }
@@ -151,23 +160,23 @@ impl World<'_> {
         self.move_bystander(client, member);
         let mut ops = vec![Op::Create(Create::plain(BULK_PATH, ""))];
         ops.extend((0..count).map(|_| set_data(BULK_PATH, bytes)));
-        self.clients[client].as_bystander().queued = ops;
+        self.cluster.clients[client].as_bystander().queued = ops;
     }
 
     /// Makes a client send reads and writes, and take no reply for `us`. The client that sends
     /// small writes moves to the same member.
     pub fn stall_reader(&mut self, us: u64) {
         let client = self.pick_bystander(Activity::Bulk);
-        let Some(conn) = self.clients[client].working() else { return };
-        if self.now < self.faults.stalled_reader.1 {
+        let Some(conn) = self.cluster.clients[client].working() else { return };
+        if self.cluster.now < self.cluster.faults.stalled_reader.1 {
             return;
         }
-        self.faults.stalled_reader = (conn, self.now + us);
+        self.cluster.faults.stalled_reader = (conn, self.cluster.now + us);
         self.after(us, Event::ClientTask { conn });
         let read = Op::GetData { path: BULK_PATH.to_owned(), watch: false };
         let round = [read.clone(), read.clone(), read, set_data("/m", 100)];
         self.request(client, conn, round.iter().cycle().take(60).cloned().collect());
-        let member = self.clients[client].as_bystander().member;
+        let member = self.cluster.clients[client].as_bystander().member;
         let writer = self.pick_bystander(Activity::SmallWrites);
         self.move_bystander(writer, member);
     }

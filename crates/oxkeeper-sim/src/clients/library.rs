@@ -5,11 +5,14 @@
 
 use oxkeeper_proto::ErrorCode;
 
+use crate::check::recipes;
 use crate::check::watches::Table;
 use crate::clients::SimClient;
 use crate::clients::ops::Op;
 use crate::clients::replies::unreadable;
 use crate::clients::session::{Link, Purpose, Xids};
+use crate::cluster::Cluster;
+use crate::faults::recipes::interrupt_write;
 use crate::net::{ConnId, Kind};
 use crate::plan::Plan;
 use crate::recipes::plan::{ApplicationPlan, Library, Role};
@@ -111,10 +114,27 @@ impl SimClient {
     }
 }
 
+impl Cluster {
+    /// When the library gives up its connection unless something arrives.
+    fn connection_deadline(&self, client: usize) -> Option<u64> {
+        let me = &self.clients[client];
+        let link = me.link(Purpose::Work)?;
+        Some(match link.established {
+            true => link.heard + me.timeout_us() * 2 / 3,
+            false => link.heard + me.timeout_us() / self.servers.len() as u64,
+        })
+    }
+
+    /// The applications with the indexes of their clients.
+    pub fn applications(&self) -> impl Iterator<Item = (usize, &Application)> {
+        self.clients.iter().filter_map(|client| Some((client.index, client.application.as_ref()?)))
+    }
+}
+
 impl World<'_> {
     /// Runs an application whose timer has fired, unless an earlier timer has replaced that one.
     pub(super) fn application_timer(&mut self, client: usize) -> Result<(), Violation> {
-        if self.now < self.clients[client].app().wake_at {
+        if self.cluster.now < self.cluster.clients[client].app().wake_at {
             return Ok(());
         }
         self.run_application(client)
@@ -122,35 +142,39 @@ impl World<'_> {
 
     /// Lets the client's application, if it has one, do everything that is due.
     pub(super) fn run_application(&mut self, client: usize) -> Result<(), Violation> {
-        if self.clients[client].application.as_ref().is_none_or(|app| app.is_done) {
+        if self.cluster.clients[client].application.as_ref().is_none_or(|app| app.is_done) {
             return Ok(());
         }
         self.restart_if_history_changed(client);
-        if self.connection_deadline(client).is_some_and(|deadline| deadline <= self.now) {
+        if self
+            .cluster
+            .connection_deadline(client)
+            .is_some_and(|deadline| deadline <= self.cluster.now)
+        {
             self.note(|| format!("client {client} gives up its silent connection"));
             self.summary.count_event("application times out");
             self.hang_up_all(client);
         }
-        self.clients[client].report_state(self.now);
-        let next = match self.clients[client].working() {
+        self.cluster.clients[client].report_state(self.cluster.now);
+        let next = match self.cluster.clients[client].working() {
             Some(conn) => self.run_recipe(client, conn),
             None => self.reconnect_application(client),
         };
-        let next = next.min(self.connection_deadline(client).unwrap_or(u64::MAX));
-        let app = self.clients[client].app();
-        if app.wake_at <= self.now || next < app.wake_at {
+        let next = next.min(self.cluster.connection_deadline(client).unwrap_or(u64::MAX));
+        let app = self.cluster.clients[client].app();
+        if app.wake_at <= self.cluster.now || next < app.wake_at {
             app.wake_at = next;
-            self.after(next - self.now, Event::Client { client });
+            self.after(next - self.cluster.now, Event::Client { client });
         }
-        self.check_exclusion(client)
+        recipes::check_exclusion(&self.cluster, &self.checks.leases, &mut self.summary, client)
     }
 
     /// A restore or a recovery takes back committed writes, which no recipe survives. The operator
     /// then restarts the applications on new znodes. Returns whether this one was restarted.
     fn restart_if_history_changed(&mut self, client: usize) -> bool {
-        let generation = self.checks.clients.generation;
-        let is_foreign = self.clients[client].session.foreign;
-        let app = self.clients[client].app();
+        let generation = self.ledger.clients.generation;
+        let is_foreign = self.cluster.clients[client].session.foreign;
+        let app = self.cluster.clients[client].app();
         let is_outdated = app.generation != generation;
         if is_outdated {
             app.generation = generation;
@@ -162,20 +186,10 @@ impl World<'_> {
         is_outdated || is_foreign
     }
 
-    /// When the library gives up its connection unless something arrives.
-    fn connection_deadline(&self, client: usize) -> Option<u64> {
-        let me = &self.clients[client];
-        let link = me.link(Purpose::Work)?;
-        Some(match link.established {
-            true => link.heard + me.timeout_us() * 2 / 3,
-            false => link.heard + me.timeout_us() / self.servers.len() as u64,
-        })
-    }
-
     /// Tries the servers in turn. Returns when to continue.
     fn reconnect_application(&mut self, client: usize) -> u64 {
-        let (now, servers) = (self.now, self.servers.len());
-        let me = &mut self.clients[client];
+        let (now, servers) = (self.cluster.now, self.cluster.servers.len());
+        let me = &mut self.cluster.clients[client];
         if !me.links.is_empty() {
             return u64::MAX;
         }
@@ -198,22 +212,22 @@ impl World<'_> {
             self.forget_session(client);
         }
         self.dial_to(client, server, Purpose::Work, Some(false));
-        if self.is_blocked(node, server, Kind::Client) {
-            self.clients[client].app().dial_at = Some(now + timeout / servers as u64);
+        if self.cluster.is_blocked(node, server, Kind::Client) {
+            self.cluster.clients[client].app().dial_at = Some(now + timeout / servers as u64);
         }
         now + 1_000
     }
 
     /// Sends the recipe's next request, or a ping. Returns when to continue.
     fn run_recipe(&mut self, client: usize, conn: ConnId) -> u64 {
-        let (now, may_exit) = (self.now, self.may_exit(client));
-        let mut interval = self.clients[client].timeout_us() / 3;
-        let app = self.clients[client].app();
+        let (now, may_exit) = (self.cluster.now, self.may_exit(client));
+        let mut interval = self.cluster.clients[client].timeout_us() / 3;
+        let app = self.cluster.clients[client].app();
         if app.library == Library::Curator {
             interval = interval.min(MAX_JAVA_PING_INTERVAL);
         }
         if let Step::Hold(until) = &mut app.recipe.step {
-            *until = (*until).min(self.plan.work_end.max(now + 100_000));
+            *until = (*until).min(self.cluster.plan.work_end.max(now + 100_000));
         }
         let timer = app.recipe.poll(now);
         let retry_at = (now < app.retry_at).then_some(app.retry_at);
@@ -224,7 +238,7 @@ impl World<'_> {
         } else if op.is_some() {
             app.awaits_reply = true;
             if app.recipe.step == Step::Take {
-                self.checks.queue.begin_take(app.session, &app.recipe.other);
+                self.checks.recipes.queue.begin_take(app.session, &app.recipe.other);
             }
         } else if app.sent_at + interval <= now {
             op = Some(Op::Ping);
@@ -236,7 +250,7 @@ impl World<'_> {
         if let Some(op) = op {
             self.note(|| format!("client {client} sends {op:?}"));
             if op.is_write() {
-                self.interrupt_write(conn);
+                interrupt_write(self, conn);
             }
             self.request(client, conn, vec![op]);
         }
@@ -246,21 +260,19 @@ impl World<'_> {
     /// Whether an application has completed a round after the last fault. Consumers stay until the
     /// producer has exited and the queue is empty.
     fn may_exit(&self, client: usize) -> bool {
-        let Some(Application { recipe, .. }) = &self.clients[client].application else {
+        let Some(Application { recipe, .. }) = &self.cluster.clients[client].application else {
             return false;
         };
         if recipe.role != Role::Consumer {
             return matches!(recipe.step, Step::Idle(_))
-                && self.plan.faults_end < recipe.succeeded_at;
+                && self.cluster.plan.faults_end < recipe.succeeded_at;
         }
         recipe.step == Step::Wait
-            && self.applications().all(|(_, app)| app.is_done || app.recipe.role != Role::Producer)
-            && self.checks.clients.model.get(&recipe.parent).is_some_and(|it| it.children == 0)
-    }
-
-    /// The applications with the indexes of their clients.
-    pub fn applications(&self) -> impl Iterator<Item = (usize, &Application)> {
-        self.clients.iter().filter_map(|client| Some((client.index, client.application.as_ref()?)))
+            && self
+                .cluster
+                .applications()
+                .all(|(_, app)| app.is_done || app.recipe.role != Role::Producer)
+            && self.ledger.clients.model.get(&recipe.parent).is_some_and(|it| it.children == 0)
     }
 
     /// Gives a reply to the client's application, if it has one.
@@ -271,7 +283,7 @@ impl World<'_> {
         err: i32,
         body: &[u8],
     ) -> Result<(), Violation> {
-        if self.clients[client].application.is_none()
+        if self.cluster.clients[client].application.is_none()
             || matches!(op, Op::Ping | Op::SetWatches { .. } | Op::Close)
             || self.restart_if_history_changed(client)
         {
@@ -284,14 +296,17 @@ impl World<'_> {
                 self.hang_up_all(client);
                 return Ok(());
             }
-            Some(ErrorCode::BadArguments) if self.checks.clients.shortages.may_refuse(op) => {}
+            Some(ErrorCode::BadArguments) if self.ledger.clients.shortages.may_refuse(op) => {}
             _ => return Err(Rule::Progress.broken(format!("{op:?} fails with error {err}"))),
         }
-        let me = &mut self.clients[client];
+        let me = &mut self.cluster.clients[client];
         let Some(app) = &mut me.application else { return Ok(()) };
         app.awaits_reply = false;
-        match app.recipe.replied(self.now, &mut me.rng, err, body).map_err(unreadable)? {
-            Some(outcome) => self.check_outcome(client, outcome),
+        match app.recipe.replied(self.cluster.now, &mut me.rng, err, body).map_err(unreadable)? {
+            Some(outcome) => {
+                self.note(|| format!("client {client}: {outcome:?}"));
+                self.checks.recipes.check_outcome(&self.cluster, &mut self.summary, client, outcome)
+            }
             None => Ok(()),
         }
     }

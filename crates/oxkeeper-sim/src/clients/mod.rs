@@ -29,7 +29,7 @@ use crate::features::Feature;
 use crate::net::{ConnId, Kind, Message};
 use crate::plan::Plan;
 use crate::rng::Rng;
-use crate::violation::{Rule, Violation};
+use crate::violation::Violation;
 use crate::world::{Event, World};
 
 /// A client gives a server up after this, in µs.
@@ -48,7 +48,7 @@ pub struct SimClient {
     /// Its session.
     pub session: Session,
     /// The connection that it works with, and perhaps another one.
-    links: Vec<Link>,
+    pub links: Vec<Link>,
     mood: Mood,
     /// In µs.
     mood_ends: u64,
@@ -148,24 +148,24 @@ impl SimClient {
 impl World<'_> {
     /// A client's next move.
     pub fn client_step(&mut self, client: usize) -> Result<(), Violation> {
-        if self.clients[client].application.is_some() {
+        if self.cluster.clients[client].application.is_some() {
             return self.application_timer(client);
         }
-        if self.now > self.plan.work_end {
+        if self.cluster.now > self.cluster.plan.work_end {
             // Half of the clients say good-bye, the others' sessions expire.
-            match self.clients[client].working().filter(|_| client.is_multiple_of(2)) {
+            match self.cluster.clients[client].working().filter(|_| client.is_multiple_of(2)) {
                 Some(conn) => self.request(client, conn, vec![Op::Close]),
                 None => self.hang_up_all(client),
             }
             return Ok(());
         }
-        if self.clients[client].bystander.is_some() {
+        if self.cluster.clients[client].bystander.is_some() {
             self.bystander_step(client);
             return Ok(());
         }
-        let since = self.now.saturating_sub(PATIENCE);
-        let patient = self.clients[client].patient;
-        let dead: Vec<_> = self.clients[client]
+        let since = self.cluster.now.saturating_sub(PATIENCE);
+        let patient = self.cluster.clients[client].patient;
+        let dead: Vec<_> = self.cluster.clients[client]
             .links
             .iter()
             .filter(|link| link.is_dead(since) && !(patient && link.established))
@@ -179,14 +179,14 @@ impl World<'_> {
 
     /// Acts, and tells when to act again, in µs.
     fn act(&mut self, client: usize) -> u64 {
-        let now = self.now;
-        let me = &mut self.clients[client];
+        let now = self.cluster.now;
+        let me = &mut self.cluster.clients[client];
         if me.mood_ends <= now {
             let (mood, us) = Mood::draw(&mut me.rng, me.granted_ms);
-            let scale = if mood == Mood::Silent { 1 } else { self.plan.time_scale };
+            let scale = if mood == Mood::Silent { 1 } else { self.cluster.plan.time_scale };
             (me.mood, me.mood_ends) = (mood, now + us * scale);
         }
-        let usual = me.rng.between(3_000, 60_000) * self.plan.pause_scale;
+        let usual = me.rng.between(3_000, 60_000) * self.cluster.plan.pause_scale;
         let Some(conn) = me.working() else {
             if me.link(Purpose::Work).is_none() {
                 self.dial_server(client, Purpose::Work);
@@ -196,10 +196,10 @@ impl World<'_> {
         let stuck = |link: &Link| link.is_dead(now.saturating_sub(PATIENCE / 4));
         if me.patient && me.link(Purpose::Work).is_some_and(stuck) {
             self.request(client, conn, vec![Op::Ping]);
-            return self.clients[client].timeout_us() / 4;
+            return self.cluster.clients[client].timeout_us() / 4;
         }
         if me.operates {
-            return self.operate(client, conn) * self.plan.time_scale;
+            return self.operate(client, conn) * self.cluster.plan.time_scale;
         }
         match me.mood {
             Mood::Busy => {
@@ -213,7 +213,7 @@ impl World<'_> {
             }
             Mood::Idle => {
                 self.request(client, conn, vec![Op::Ping]);
-                self.clients[client].timeout_us() / 4
+                self.cluster.clients[client].timeout_us() / 4
             }
             Mood::Silent => me.mood_ends - now,
             Mood::Flood => {
@@ -224,7 +224,7 @@ impl World<'_> {
     }
 
     fn act_busily(&mut self, client: usize, conn: ConnId) {
-        let me = &mut self.clients[client];
+        let me = &mut self.cluster.clients[client];
         match me.rng.below(900) {
             0..6 => self.hang_up_client(client, conn),
             6..9 => self.request(client, conn, vec![Op::Close]),
@@ -240,61 +240,64 @@ impl World<'_> {
             _ => self.burst(client, conn, 1, 6),
         }
         // What was left behind must have no effect any more, soon.
-        let Some(left) = self.clients[client].link(Purpose::Left).map(|link| link.conn) else {
+        let Some(left) = self.cluster.clients[client].link(Purpose::Left).map(|link| link.conn)
+        else {
             return;
         };
-        match self.clients[client].rng.below(12) {
+        match self.cluster.clients[client].rng.below(12) {
             0 => self.hang_up_client(client, left),
             _ => self.burst(client, left, 1, 3),
         }
     }
 
     /// Connects to a random server. Returns `None` if that server cannot be reached.
-    fn dial_server(&mut self, client: usize, purpose: Purpose) -> Option<ConnId> {
-        let rng = &mut self.clients[client].rng;
-        let server = rng.below(self.servers.len() as u64) as usize;
+    pub fn dial_server(&mut self, client: usize, purpose: Purpose) -> Option<ConnId> {
+        let rng = &mut self.cluster.clients[client].rng;
+        let server = rng.below(self.cluster.servers.len() as u64) as usize;
         let read_only = rng.pick(&[None, Some(false), Some(true), Some(true)]);
         self.dial_to(client, server, purpose, read_only)
     }
 
     /// Connects to `server`. `read_only` is the optional last field of the connect request.
-    fn dial_to(
+    pub fn dial_to(
         &mut self,
         client: usize,
         server: usize,
         purpose: Purpose,
         read_only: Option<bool>,
     ) -> Option<ConnId> {
-        let node = self.clients[client].node;
-        if self.is_blocked(node, server, Kind::Client) || !self.servers[server].is_up() {
+        let node = self.cluster.clients[client].node;
+        if self.cluster.is_blocked(node, server, Kind::Client)
+            || !self.cluster.servers[server].is_up()
+        {
             return None;
         }
-        if self.clients[client].session.foreign {
+        if self.cluster.clients[client].session.foreign {
             self.forget_session(client);
             if purpose != Purpose::Work {
                 return None;
             }
         }
-        let incarnation = self.servers[server].incarnation;
+        let incarnation = self.cluster.servers[server].incarnation;
         let conn =
             self.connect(Kind::Client, [node, server], [0, incarnation], [RoleId::default(); 2]);
-        self.checks.clients.writes.dialed(conn);
-        let session = self.clients[client].session.id;
+        self.ledger.clients.writes.dialed(conn);
+        let session = self.cluster.clients[client].session.id;
         self.note(|| format!("client {client} dials s{}: {purpose:?}, {session:#x}", server + 1));
-        let me = &mut self.clients[client];
-        let mut link = Link::new(conn, purpose, self.now, me.session.seen, me.ben);
+        let me = &mut self.cluster.clients[client];
+        let mut link = Link::new(conn, purpose, self.cluster.now, me.session.seen, me.ben);
         if let Xids::PerConnection { first } | Xids::WhenIdle { first } = me.xids {
             link.next_xid = first;
         }
         // A server with the extensions off would misread the handshake.
-        let xid_base = me.xid_base.filter(|_| self.plan.features.has_extensions(server));
+        let xid_base = me.xid_base.filter(|_| self.cluster.plan.features.has_extensions(server));
         (link.server, link.xid_base) = (server, xid_base);
         link.needs_writes = read_only == Some(false);
         let longest_ms =
-            self.servers[server].process.as_ref()?.shared.settings.max_session_timeout_ms;
-        link.timeout_ms = me.timeout_ms.clamp(self.plan.min_session_ms, longest_ms);
+            self.cluster.servers[server].process.as_ref()?.shared.settings.max_session_timeout_ms;
+        link.timeout_ms = me.timeout_ms.clamp(self.cluster.plan.min_session_ms, longest_ms);
         if purpose != Purpose::Intrude {
-            self.checks.clients.lives.renegotiates(session, link.timeout_ms);
+            self.ledger.clients.lives.renegotiates(session, link.timeout_ms);
         }
         me.links.push(link);
         let mut password = me.session.password;
@@ -302,7 +305,7 @@ impl World<'_> {
             password[0] ^= 1;
         }
         if me.session.id != 0 {
-            *self.checks.clients.presented.entry(me.session.id).or_default() += 1;
+            *self.ledger.clients.presented.entry(me.session.id).or_default() += 1;
         }
         let request = ConnectRequest {
             protocol_version: 0,
@@ -319,16 +322,17 @@ impl World<'_> {
         }
         self.send(conn, 1, Message::Bytes(bytes));
         // Who resumes a session may go on without waiting for the answer.
-        let resumes =
-            session != 0 && purpose == Purpose::Work && self.clients[client].application.is_none();
-        if resumes && self.clients[client].rng.one_in(3) {
+        let resumes = session != 0
+            && purpose == Purpose::Work
+            && self.cluster.clients[client].application.is_none();
+        if resumes && self.cluster.clients[client].rng.one_in(3) {
             self.begin(client, conn);
         }
         Some(conn)
     }
 
-    fn hang_up_client(&mut self, client: usize, conn: ConnId) {
-        let links = &mut self.clients[client].links;
+    pub fn hang_up_client(&mut self, client: usize, conn: ConnId) {
+        let links = &mut self.cluster.clients[client].links;
         if let Some(at) = links.iter().position(|link| link.conn == conn) {
             links.remove(at);
             self.close_end(conn, 0);
@@ -338,19 +342,19 @@ impl World<'_> {
     /// The client closes its connections and starts again as if it had never seen the ensemble.
     pub fn forget_session(&mut self, client: usize) {
         self.hang_up_all(client);
-        self.clients[client].session = Session::default();
+        self.cluster.clients[client].session = Session::default();
     }
 
     /// The client closes all its connections.
     pub fn hang_up_all(&mut self, client: usize) {
-        for link in std::mem::take(&mut self.clients[client].links) {
+        for link in std::mem::take(&mut self.cluster.clients[client].links) {
             self.close_end(link.conn, 0);
         }
     }
 
     /// Sends some requests, unless many wait for an answer already.
     fn burst(&mut self, client: usize, conn: ConnId, least: u64, most: u64) {
-        let me = &mut self.clients[client];
+        let me = &mut self.cluster.clients[client];
         let Some(link) = me.link_of(conn) else { return };
         if !link.established || link.sent.len() > PIPELINED {
             return;
@@ -360,7 +364,7 @@ impl World<'_> {
         let mut ops = Vec::new();
         for _ in 0..me.rng.between(least, most) {
             let op = match me.uses_keeper {
-                true => me.next_keeper_op(offer, &self.checks.clients.model),
+                true => me.next_keeper_op(offer, &self.ledger.clients.model),
                 false => me.next_op(),
             };
             // The watches of a session are on the connection that it works with.
@@ -374,8 +378,8 @@ impl World<'_> {
 
     /// Sends these.
     pub fn request(&mut self, client: usize, conn: ConnId, ops: Vec<Op>) {
-        let (now, acked_before) = (self.now, self.checks.clients.max_acked());
-        let me = &mut self.clients[client];
+        let (now, acked_before) = (self.cluster.now, self.ledger.clients.max_acked());
+        let me = &mut self.cluster.clients[client];
         let (ben, session) = (me.ben, &mut me.session);
         let Some(link) = me.links.iter_mut().find(|link| link.conn == conn) else { return };
         let mut bytes = Vec::new();
@@ -391,12 +395,12 @@ impl World<'_> {
             link.next_xid += i32::from(xid == next);
             let before = bytes.len();
             op.put(&mut bytes, xid);
-            self.checks.longest_request = self.checks.longest_request.max(bytes.len() - before);
+            self.ledger.longest_request = self.ledger.longest_request.max(bytes.len() - before);
             *self.summary.requests.entry(op.name()).or_default() += 1;
             let op = Rc::new(op);
             let write = op.is_write().then(|| {
                 let asked = Asked { op: op.clone(), xid, ben, acked_before };
-                self.checks.clients.writes.sent(session.id, conn, asked)
+                self.ledger.clients.writes.sent(session.id, conn, asked)
             });
             link.sent_at = now;
             link.sent.push_back(Sent { xid, op, at: now, write });
@@ -410,8 +414,8 @@ impl World<'_> {
     }
 
     /// What a client sends first on a connection that stands.
-    fn begin(&mut self, client: usize, conn: ConnId) {
-        let me = &mut self.clients[client];
+    pub fn begin(&mut self, client: usize, conn: ConnId) {
+        let me = &mut self.cluster.clients[client];
         let Some(link) = me.link_of(conn).filter(|link| !link.begun) else { return };
         link.begun = true;
         let mut ops = Vec::new();
@@ -425,49 +429,20 @@ impl World<'_> {
         if me.uses_keeper && !me.rng.one_in(6) {
             ops.push(Op::ReadFlags);
         }
-        if me.application.is_none() && (!self.checks.clients.setup_done || me.session.foreign) {
+        if me.application.is_none() && (!self.ledger.clients.setup_done || me.session.foreign) {
             ops.extend(setup());
         }
         self.request(client, conn, ops);
     }
 
-    /// Checks that no request on an open connection has waited too long while nothing was wrong.
-    pub fn check_answered(&mut self) -> Result<(), Violation> {
-        for (index, client) in self.clients.iter_mut().enumerate() {
-            for link in &mut client.links {
-                let (Some(oldest), Some(conn)) = (link.sent.front(), self.conns.get(&link.conn))
-                else {
-                    continue;
-                };
-                let [node, server] = conn.nodes;
-                let cut = |from, to| self.net.lines.is_cut(from, to, Kind::Client);
-                if !link.established || !conn.open[1] || cut(node, server) || cut(server, node) {
-                    link.waits_since = self.now;
-                }
-                let waited = self.now - link.waits_since.max(oldest.at).max(self.faults.disturbed);
-                if waited > self.plan.answer_within_us() {
-                    return Err(Rule::Answered.broken(format!(
-                        "nothing was wrong for {} ms, and s{} has neither answered {} {} of client \
-                         {index} nor closed its connection",
-                        waited / 1000,
-                        server + 1,
-                        oldest.op.name(),
-                        oldest.xid
-                    )));
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// Something arrived at a client.
     pub fn reply_arrived(&mut self, id: ConnId, message: Message) -> Result<(), Violation> {
-        let Some(conn) = self.conns.get(&id) else { return Ok(()) };
-        let client = conn.nodes[0] - self.servers.len();
-        let now = self.now;
+        let Some(conn) = self.cluster.conns.get(&id) else { return Ok(()) };
+        let client = conn.nodes[0] - self.cluster.servers.len();
+        let now = self.cluster.now;
         match message {
             Message::Bytes(bytes) => {
-                let Some(link) = self.clients[client].link_of(id) else { return Ok(()) };
+                let Some(link) = self.cluster.clients[client].link_of(id) else { return Ok(()) };
                 link.heard = now;
                 link.input.extend(bytes);
                 let input = std::mem::take(&mut link.input);
@@ -479,11 +454,11 @@ impl World<'_> {
                     self.frame(client, id, frame)
                         .map_err(|broken| broken.by(format_args!("client {client}")))?;
                 }
-                if let Some(link) = self.clients[client].link_of(id) {
+                if let Some(link) = self.cluster.clients[client].link_of(id) {
                     link.input = rest.to_vec();
                 }
             }
-            Message::End => self.clients[client].links.retain(|link| link.conn != id),
+            Message::End => self.cluster.clients[client].links.retain(|link| link.conn != id),
             _ => {}
         }
         self.run_application(client)

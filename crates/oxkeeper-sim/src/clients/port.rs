@@ -9,16 +9,13 @@ use oxkeeper_replica::flow::pause::{Limit, Pause};
 use oxkeeper_replica::{Client, ClientOutput, Connection, Input, Service, Written};
 
 use crate::check::output::Replies;
-use crate::clients::ops::Op;
+use crate::check::{connections, exact, follow};
 use crate::clients::wide_xids::narrow_frames;
 use crate::features::Feature;
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
-use crate::violation::{Rule, Violation};
+use crate::violation::Violation;
 use crate::world::{Due, Event, World};
-
-/// Upper bound of the bytes that a server counts for a request in addition to its frame.
-const REQUEST_OVERHEAD: usize = 400;
 
 /// A ping that arrives this much later than it is due still counts as punctual, in µs.
 const PING_JITTER: u64 = 5_000;
@@ -32,7 +29,7 @@ pub struct Accepted {
     /// The beginning of a reply that the server sends in parts. The checks need whole frames.
     partial_reply: Vec<u8>,
     /// When it was accepted, in µs.
-    opened_at: u64,
+    pub opened_at: u64,
     /// Bytes have arrived since its task last ran.
     arrived: bool,
     /// Whether its last turn was brief, and has left work undone.
@@ -43,7 +40,7 @@ pub struct Accepted {
     /// Since when bytes have arrived at least every third of the session timeout, in µs.
     punctual_since: u64,
     /// The server's count of lease disconnects when the connection's task last left it open.
-    lease_disconnects: u64,
+    pub lease_disconnects: u64,
 }
 
 /// Address of a client's machine, by its number in the network.
@@ -87,10 +84,10 @@ impl Connection for Scheduled {
 impl World<'_> {
     /// Something arrived at the server's end.
     pub fn client_bytes_arrived(&mut self, id: ConnId, message: Message) {
-        let Some(conn) = self.conns.get(&id) else { return };
+        let Some(conn) = self.cluster.conns.get(&id) else { return };
         let (node, server) = (conn.nodes[0], conn.nodes[1]);
-        let mono_ms = self.clocks(server).mono_ms;
-        let Some(process) = &mut self.servers[server].process else { return };
+        let mono_ms = self.cluster.clocks(server).mono_ms;
+        let Some(process) = &mut self.cluster.servers[server].process else { return };
         match message {
             Message::Opened => {
                 let peer = SocketAddr::new(address(node), 1000);
@@ -103,11 +100,11 @@ impl World<'_> {
                         client,
                         input: Vec::new(),
                         partial_reply: Vec::new(),
-                        opened_at: self.now,
+                        opened_at: self.cluster.now,
                         arrived: false,
                         needs_full_turn: false,
-                        arrived_at: self.now,
-                        punctual_since: self.now,
+                        arrived_at: self.cluster.now,
+                        punctual_since: self.cluster.now,
                         lease_disconnects,
                         replies: Replies::default(),
                     },
@@ -118,10 +115,10 @@ impl World<'_> {
                     accepted.input.extend(bytes);
                     accepted.arrived = true;
                     let interval = accepted.client.timeout_ms() as u64 * 1000 / 3;
-                    if accepted.arrived_at + interval + PING_JITTER < self.now {
-                        accepted.punctual_since = self.now;
+                    if accepted.arrived_at + interval + PING_JITTER < self.cluster.now {
+                        accepted.punctual_since = self.cluster.now;
                     }
-                    accepted.arrived_at = self.now;
+                    accepted.arrived_at = self.cluster.now;
                 }
                 let delay = self.rng.below(200);
                 self.after(delay, Event::ClientTask { conn: id });
@@ -142,23 +139,27 @@ impl World<'_> {
 
     /// The connection's task runs once.
     pub fn client_task(&mut self, id: ConnId) -> Result<(), Violation> {
-        let Some(conn) = self.conns.get(&id).filter(|conn| conn.open[1]) else { return Ok(()) };
+        let Some(conn) = self.cluster.conns.get(&id).filter(|conn| conn.open[1]) else {
+            return Ok(());
+        };
         let (server, incarnation) = (conn.nodes[1], conn.incarnations[1]);
-        if !self.servers[server].is_running(incarnation) {
+        if !self.cluster.servers[server].is_running(incarnation) {
             return Ok(());
         }
-        if self.servers[server].paused_until > self.now {
-            let delay = self.servers[server].paused_until - self.now;
+        if self.cluster.servers[server].paused_until > self.cluster.now {
+            let delay = self.cluster.servers[server].paused_until - self.cluster.now;
             self.after(delay, Event::ClientTask { conn: id });
             return Ok(());
         }
-        let foreign = self.servers[server].foreign;
-        if foreign && let Some(link) = self.clients[conn.nodes[0] - self.servers.len()].link_of(id)
+        let foreign = self.cluster.servers[server].foreign;
+        if foreign
+            && let Some(link) =
+                self.cluster.clients[conn.nodes[0] - self.cluster.servers.len()].link_of(id)
         {
             link.foreign = true;
         }
-        let mono_ms = self.clocks(server).mono_ms;
-        let Some(process) = &mut self.servers[server].process else { return Ok(()) };
+        let mono_ms = self.cluster.clocks(server).mono_ms;
+        let Some(process) = &mut self.cluster.servers[server].process else { return Ok(()) };
         let lease_disconnects = process.lease_disconnects();
         let Some(accepted) = process.clients.get_mut(&id) else { return Ok(()) };
         let (mut inputs, mut output) = (Vec::new(), Vec::new());
@@ -166,7 +167,7 @@ impl World<'_> {
         let served = client.session() != 0 && !client.is_closing();
         let queued = client.queued();
         // Every other connection finds the server busy, and begins with a brief turn.
-        let is_busy = self.plan.features.has(Feature::Flow) && id.is_multiple_of(2);
+        let is_busy = self.cluster.plan.features.has(Feature::Flow) && id.is_multiple_of(2);
         let is_brief = is_busy && !accepted.needs_full_turn;
         let on_input = if is_brief { Client::on_input_briefly } else { Client::on_input };
         let progress =
@@ -176,8 +177,9 @@ impl World<'_> {
         if client.awaits_pinned_read() {
             self.summary.count_event("read pinned before a write");
         }
-        let (stalled, reads_at) = self.faults.stalled_reader;
-        let closing = (stalled != id || reads_at <= self.now) && client.take_output(&mut output);
+        let (stalled, reads_at) = self.cluster.faults.stalled_reader;
+        let closing =
+            (stalled != id || reads_at <= self.cluster.now) && client.take_output(&mut output);
         let has_next_part = !output.is_empty() && client.has_backlog();
         if keep_partial_frame(&mut accepted.partial_reply, &mut output) && client.is_in_long_reply()
         {
@@ -213,13 +215,13 @@ impl World<'_> {
         if served {
             accepted.replies.taken(&taken);
         }
-        let limit = self.plan.features.flow_limits.output_bytes;
+        let limit = self.cluster.plan.features.flow_limits.output_bytes;
         let checked = accepted.replies.check(replies, limit);
         checked.map_err(|broken| broken.by(format_args!("s{}", server + 1)))?;
         if std::mem::take(&mut accepted.arrived) && progress.pause.is_some() && served {
             // Pings stay unparsed while the connection is held back.
             client.keep_alive(mono_ms);
-            self.checks.clients.lives.heard(id, server, incarnation, client.session(), mono_ms);
+            self.ledger.clients.lives.heard(id, server, incarnation, client.session(), mono_ms);
             self.summary.count_event("connection held back");
         }
         if served {
@@ -232,14 +234,44 @@ impl World<'_> {
                 let delay = (at_us.div_ceil(1000) - mono_ms) * 1000;
                 self.after(delay, Event::ClientTask { conn: id });
             }
-            self.follow_rate(server, &client, &taken, resume_us)?;
-            self.follow_frames(server, id, client.session(), &taken);
+            if let Some(at) = self.checks.rates.follow_rate(
+                &self.cluster,
+                &mut self.ledger,
+                server,
+                &client,
+                &taken,
+                resume_us,
+            )? {
+                self.resume_at(id, at);
+            }
+            follow::follow_frames(
+                &self.cluster,
+                &mut self.ledger,
+                server,
+                id,
+                client.session(),
+                &taken,
+            );
         }
         if answers {
-            self.check_not_expired(server, client.session(), client.timeout_ms(), punctual_since)?;
+            self.checks.leases.check_not_expired(
+                &self.cluster,
+                &self.ledger,
+                server,
+                client.session(),
+                client.timeout_ms(),
+                punctual_since,
+            )?;
         }
-        self.check_admitted(server)?;
-        self.check_flow(server, &client, inputs.len(), progress.pause)?;
+        connections::check_admitted(&self.cluster, &self.ledger, server)?;
+        connections::check_flow(
+            &self.cluster,
+            &mut self.summary,
+            server,
+            &client,
+            inputs.len(),
+            progress.pause,
+        )?;
         if progress.needs_full_turn {
             self.summary.count_event("connection queued for a full turn");
             self.after(300, Event::ClientTask { conn: id });
@@ -248,10 +280,10 @@ impl World<'_> {
             self.summary.count_event("output budget exhausted");
         }
         if progress.reads > 0 {
-            self.check_read_tree(server)?;
+            exact::check_read_tree(&self.cluster, &self.ledger, server)?;
         }
         if (closing || progress.close.is_some()) && !foreign {
-            self.check_close(server, id)?;
+            connections::check_close(&self.cluster, &self.ledger, &mut self.summary, server, id)?;
         }
         for input in inputs {
             self.mail(server, Mail::Input(input));
@@ -282,73 +314,21 @@ impl World<'_> {
     /// in which state, because the wire does not show that.
     fn follow_set_watches(&mut self, server: usize, id: ConnId, client: &Client) {
         let Some(paths) = client.watches_set_so_far() else { return };
-        let Some(process) = &self.servers[server].process else { return };
+        let Some(process) = &self.cluster.servers[server].process else { return };
         let zxid = process.shared.state.read().last_zxid().0;
-        let Some(conn) = self.conns.get(&id) else { return };
-        if let Some(link) = self.clients[conn.nodes[0] - self.servers.len()].link_of(id) {
+        let Some(conn) = self.cluster.conns.get(&id) else { return };
+        if let Some(link) =
+            self.cluster.clients[conn.nodes[0] - self.cluster.servers.len()].link_of(id)
+        {
             link.watching.note_step(zxid, paths);
             self.summary.count_event("setWatches in steps");
-        }
-    }
-
-    /// Checks the bytes of the requests in flight on a server. The request that crosses a limit is
-    /// still admitted.
-    fn check_admitted(&self, server: usize) -> Result<(), Violation> {
-        let longest = self.checks.longest_request;
-        let Some(process) = &self.servers[server].process else { return Ok(()) };
-        let limits = self.plan.features.flow_limits;
-        let most = limits.server_bytes + limits.light_server_bytes + longest + REQUEST_OVERHEAD;
-        match process.shared.admitted_bytes() {
-            bytes if bytes <= most => Ok(()),
-            bytes => Err(Rule::Bounds.broken(format!(
-                "s{} has {bytes} bytes of requests in flight, and {most} are allowed",
-                server + 1
-            ))),
-        }
-    }
-
-    /// Checks that the server has a reason to close a connection with a session. The amount that
-    /// its client sends or reads is no reason.
-    fn check_close(&mut self, server: usize, id: ConnId) -> Result<(), Violation> {
-        let Some(process) = &self.servers[server].process else { return Ok(()) };
-        let Some(Accepted { client, opened_at, lease_disconnects, .. }) = process.clients.get(&id)
-        else {
-            return Ok(());
-        };
-        if client.is_closed_by_ending_session() {
-            self.summary.count_event("pipelined read closed by an ending session");
-            return Ok(());
-        }
-        if self.checks.clients.shortages.explain_close(id) {
-            self.summary.count_event("connection closed by the guard");
-            return Ok(());
-        }
-        let (session, checks) = (client.session(), &self.checks.clients);
-        let silent_ms = self.clocks(server).mono_ms.saturating_sub(client.heard_ms());
-        let has_reason = session == 0
-            || *opened_at <= process.changed_at
-            || process.shared.service() != Service::Full
-            // `check_lease_disconnects` checks that the lease had a reason to end.
-            || *lease_disconnects < process.lease_disconnects()
-            || client.timeout_ms() as u64 <= silent_ms
-            || self.controls.banned.contains(&session)
-            || self.controls.sheddable.contains(&id)
-            || checks.lives.ending.contains(&session)
-            || checks.presented.get(&session).is_some_and(|times| *times > 1)
-            || checks.writes.any(session, |asked| matches!(*asked.op, Op::Close));
-        match has_reason {
-            true => Ok(()),
-            false => Err(Rule::Overload.broken(format!(
-                "s{} closes the connection of {session:#x} for no reason",
-                server + 1
-            ))),
         }
     }
 
     /// Ends the connections of a server that are still waiting for their session. Each is closing
     /// before the replica handles what is in its mailbox now.
     pub fn end_handshakes(&mut self, server: usize) {
-        let Some(process) = &self.servers[server].process else { return };
+        let Some(process) = &self.cluster.servers[server].process else { return };
         let waiting = process.clients.iter().filter(|(_, it)| it.client.session() == 0);
         for id in waiting.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.summary.count_event("connection ended as its session arrived");
@@ -357,11 +337,11 @@ impl World<'_> {
     }
 
     fn unregister(&mut self, server: usize, id: ConnId) {
-        let Some(process) = &mut self.servers[server].process else { return };
+        let Some(process) = &mut self.cluster.servers[server].process else { return };
         if let Some(accepted) = process.clients.remove(&id) {
             let client = &accepted.client;
-            self.trace.line(self.now, || format!("s{} has closed {client:?}", server + 1));
-            self.checks.clients.lives.ended(id);
+            self.trace.line(self.cluster.now, || format!("s{} has closed {client:?}", server + 1));
+            self.ledger.clients.lives.ended(id);
             client.disconnected_keeping_watches(&process.shared);
             if !remove_some_watches(&process.shared, id) {
                 process.unwatching.push(id);
@@ -374,8 +354,8 @@ impl World<'_> {
     /// Closes connections that were silent for too long.
     pub fn reap_idle(&mut self, server: usize) {
         self.after_for(server, 1_000_000, Due::ReapIdle);
-        let mono_ms = self.clocks(server).mono_ms;
-        let Some(process) = &mut self.servers[server].process else { return };
+        let mono_ms = self.cluster.clocks(server).mono_ms;
+        let Some(process) = &mut self.cluster.servers[server].process else { return };
         // Much slower than a real server, so that the watches fire while they are being removed.
         process.unwatching.retain(|id| !remove_some_watches(&process.shared, *id));
         let mut late = Vec::new();

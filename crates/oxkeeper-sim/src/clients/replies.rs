@@ -8,6 +8,7 @@ use oxkeeper_proto::client::{
 use oxkeeper_proto::{Decode, DecodeError, ErrorCode, Reader, Zxid};
 use oxkeeper_replica::NewSessions;
 
+use crate::check::offers;
 use crate::check::reads::{Reading, SetWatch};
 use crate::check::watches::bits_of_kind;
 use crate::clients::keeper::{Offer, keeper_event};
@@ -29,7 +30,7 @@ pub(super) fn unreadable(error: DecodeError) -> Violation {
 impl World<'_> {
     /// A frame has arrived on a connection that the client may have given up since.
     pub fn frame(&mut self, client: usize, conn: ConnId, frame: &[u8]) -> Result<(), Violation> {
-        let Some(link) = self.clients[client].link_of(conn) else { return Ok(()) };
+        let Some(link) = self.cluster.clients[client].link_of(conn) else { return Ok(()) };
         let narrow = link.xid_base.filter(|_| link.established);
         let narrow = narrow.map(|base| wide_xids::narrow_reply(frame, base)).transpose()?;
         let frame = narrow.as_deref().unwrap_or(frame);
@@ -58,7 +59,7 @@ impl World<'_> {
         let Some(sent) = link.sent.pop_front() else {
             return Err(Rule::Fifo.broken(format!("a reply {header:?} to nothing")));
         };
-        link.waits_since = self.now;
+        link.waits_since = self.cluster.now;
         link.skip_answered_pings();
         if sent.xid != header.xid {
             return Err(
@@ -77,14 +78,14 @@ impl World<'_> {
         conn: ConnId,
         frame: &[u8],
     ) -> Result<(), Violation> {
-        let me = &mut self.clients[client];
+        let me = &mut self.cluster.clients[client];
         let is_new = me.session.id == 0;
         let Some(link) = me.link_of(conn) else { return Ok(()) };
         if link.established {
             let header = ReplyHeader::decode(&mut Reader::new(frame)).map_err(unreadable)?;
             if header.xid != XID_NOTIFICATION {
                 link.sent.pop_front();
-                link.waits_since = self.now;
+                link.waits_since = self.cluster.now;
             }
             return Ok(());
         }
@@ -118,7 +119,7 @@ impl World<'_> {
             return Err(Rule::Watches.broken(format!("no notification is like {event:?}")));
         };
         self.summary.notifications += 1;
-        let me = &mut self.clients[client];
+        let me = &mut self.cluster.clients[client];
         let Some(link) = me.links.iter_mut().find(|link| link.conn == conn) else { return Ok(()) };
         let told = (kind, Rc::from(&*event.path));
         if !link.unchecked {
@@ -126,10 +127,10 @@ impl World<'_> {
             if header.zxid != -1
                 && let Some(Op::SetWatches { seen, watches }) = link.sent.front().map(|it| &*it.op)
             {
-                let checks = &self.checks.clients;
+                let checks = &self.ledger.clients;
                 link.watching.run_steps(&checks.history, &checks.model, *seen, watches);
             }
-            link.watching.notified(&self.checks.clients.history, header.zxid, told)?;
+            link.watching.notified(&self.ledger.clients.history, header.zxid, told)?;
         }
         if link.purpose == Purpose::Work {
             me.session.held.used_up(kind, &event.path);
@@ -142,7 +143,7 @@ impl World<'_> {
 
     fn connected(&mut self, client: usize, conn: ConnId, frame: &[u8]) -> Result<(), Violation> {
         let response = ConnectResponse::from_bytes(frame).map_err(unreadable)?;
-        let me = &mut self.clients[client];
+        let me = &mut self.cluster.clients[client];
         let old = me.session.id;
         let Some(link) = me.link_of(conn) else { return Ok(()) };
         let (purpose, shown, wanted) = (link.purpose, link.last_zxid, link.timeout_ms);
@@ -156,8 +157,8 @@ impl World<'_> {
             return Err(Rule::Sessions
                 .broken(format!("a timeout of {} ms, not of {wanted} ms", response.timeout_ms)));
         }
-        (link.established, link.sent_at) = (true, self.now);
-        self.checks.clients.writes.established(conn);
+        (link.established, link.sent_at) = (true, self.cluster.now);
+        self.ledger.clients.writes.established(conn);
         link.read_only = response.read_only == Some(true);
         if link.read_only {
             self.summary.count_event("read-only connection");
@@ -165,8 +166,8 @@ impl World<'_> {
         if std::mem::replace(&mut me.granted_ms, wanted) != wanted && old != 0 {
             self.summary.count_event("session timeout renegotiated");
         }
-        let server = self.conns.get(&conn).map_or(0, |conn| conn.nodes[1]);
-        let global = self.checks.clients.lives.global.contains(&response.session);
+        let server = self.cluster.conns.get(&conn).map_or(0, |conn| conn.nodes[1]);
+        let global = self.ledger.clients.lives.global.contains(&response.session);
         if old != 0 && !global && server != me.session.maker {
             return Err(Rule::Sessions.broken(format!(
                 "s{} has resumed {old:#x}, which is local to another server",
@@ -180,7 +181,7 @@ impl World<'_> {
             }
             let (id, password, seen) = (response.session, response.password, me.session.seen);
             me.session = Session { id, maker: server, password, seen, ..Session::default() };
-            if self.checks.clients.presented.insert(id, 1).is_some() {
+            if self.ledger.clients.presented.insert(id, 1).is_some() {
                 return Err(
                     Rule::Sessions.broken(format!("session id {id:#x} was given out twice"))
                 );
@@ -194,7 +195,7 @@ impl World<'_> {
         }
         if purpose == Purpose::Move {
             self.summary.moved += 1;
-            for link in &mut self.clients[client].links {
+            for link in &mut self.cluster.clients[client].links {
                 link.purpose = if link.conn == conn { Purpose::Work } else { Purpose::Left };
             }
         }
@@ -216,23 +217,23 @@ impl World<'_> {
             self.summary.intrusions += 1;
             return Ok(());
         }
-        let id = self.clients[client].session.id;
+        let id = self.cluster.clients[client].session.id;
         // A leader that was replaced without noticing may not know of a session; it turns away those who
         // show that they have seen more than itself, but a client that had seen nothing yet cannot.
-        let ends = self.checks.clients.lives.ending.contains(&id);
-        let created = self.checks.clients.model.sessions.get(&id).map(|record| record.created);
+        let ends = self.ledger.clients.lives.ending.contains(&id);
+        let created = self.ledger.clients.model.sessions.get(&id).map(|record| record.created);
         if !ends && created.is_some_and(|created| created <= shown) {
             return Err(
                 Rule::Sessions.broken(format!("{id:#x} is refused, but nobody has ended it"))
             );
         }
         // Only applications are checked, because a server in read-only mode shows uncommitted closes.
-        let checks = &self.checks.clients;
+        let checks = &self.ledger.clients;
         let may_survive = checks.model.sessions.get(&id).is_some_and(|record| {
             record.created <= shown && record.closed.is_none() && !record.is_ending_at(i64::MAX)
         });
-        let has_one_history = checks.restores.is_empty() && self.disaster.is_none();
-        if may_survive && has_one_history && self.clients[client].application.is_some() {
+        let has_one_history = checks.restores.is_empty() && self.cluster.disaster.is_none();
+        if may_survive && has_one_history && self.cluster.clients[client].application.is_some() {
             return Err(Rule::Sessions
                 .broken(format!("{id:#x} is reported as expired before its end is committed")));
         }
@@ -245,8 +246,8 @@ impl World<'_> {
     /// The client begins anew. What it has seen it has seen: no server may show it less.
     fn lose_session(&mut self, client: usize) {
         self.hang_up_all(client);
-        let seen = self.clients[client].session.seen;
-        self.clients[client].session = Session { seen, ..Session::default() };
+        let seen = self.cluster.clients[client].session.seen;
+        self.cluster.clients[client].session = Session { seen, ..Session::default() };
     }
 
     fn reply(
@@ -264,8 +265,8 @@ impl World<'_> {
                 _ => Err(Rule::Semantics.broken("an authentication that cannot fail")),
             };
         }
-        let checks = &mut self.checks.clients;
-        let me = &mut self.clients[client];
+        let checks = &mut self.ledger.clients;
+        let me = &mut self.cluster.clients[client];
         let (ben, node, session) = (me.ben, me.node, &mut me.session);
         let Some(link) = me.links.iter_mut().find(|link| link.conn == conn) else { return Ok(()) };
         let record = checks.model.sessions.get(&session.id);
@@ -293,7 +294,7 @@ impl World<'_> {
         if local_error.is_some_and(|right| err != right || body != local_body.unwrap_or_default()) {
             return Err(Rule::Semantics.broken(format!("error {local_error:?} is right")));
         }
-        if !checks.history.is_state(zxid) && !self.checks.deliveries.is_begin(Zxid(zxid)) {
+        if !checks.history.is_state(zxid) && !self.ledger.deliveries.is_begin(Zxid(zxid)) {
             if !link.read_only {
                 return Err(Rule::Agreement.broken("no such state was ever committed"));
             }
@@ -361,7 +362,7 @@ impl World<'_> {
                 Err(_) if ends_by_expiry && body.is_empty() => {}
                 checked => checked?,
             }
-            checks.acknowledged(self.now, zxid);
+            checks.acknowledged(self.cluster.now, zxid);
         } else if let Op::CheckWatches { path, kind } | Op::RemoveWatches { path, kind } = &*sent.op
         {
             let bits = bits_of_kind(*kind);
@@ -417,15 +418,15 @@ impl World<'_> {
         err: i32,
         body: &[u8],
     ) -> Result<(), Violation> {
-        let Some(link) = self.clients[client].link_of(conn) else { return Ok(()) };
+        let Some(link) = self.cluster.clients[client].link_of(conn) else { return Ok(()) };
         let (server, earlier, read_only) = (link.server, link.offer, link.read_only);
-        let offer = self.check_flags(server, earlier, read_only, err, body)?;
+        let offer = offers::check_flags(&self.cluster, server, earlier, read_only, err, body)?;
         self.summary.count_event(match offer {
             Offer::Nothing => "Keeper flags absent",
             Offer::Reads => "Keeper flags offer only reads",
             Offer::Writes => "Keeper flags offer writes",
         });
-        if let Some(link) = self.clients[client].link_of(conn) {
+        if let Some(link) = self.cluster.clients[client].link_of(conn) {
             link.offer = offer;
         }
         Ok(())
@@ -440,8 +441,8 @@ impl World<'_> {
         body: &[u8],
     ) -> Result<(), Violation> {
         let ReplyHeader { zxid, err, .. } = header;
-        let checks = &mut self.checks.clients;
-        let me = &mut self.clients[client];
+        let checks = &mut self.ledger.clients;
+        let me = &mut self.cluster.clients[client];
         let session = &mut me.session;
         let ok = err == 0;
         match &*sent.op {
@@ -459,9 +460,9 @@ impl World<'_> {
         }
         if let Op::GetData { path, .. } | Op::Exists { path, .. } | Op::SetData { path, .. } =
             &*sent.op
-            && let Some(node) = self.checks.clients.model.at(path, zxid)
+            && let Some(node) = self.ledger.clients.model.at(path, zxid)
         {
-            let session = &mut self.clients[client].session;
+            let session = &mut self.cluster.clients[client].session;
             session.versions.insert(path.clone(), node.version);
         }
         Ok(())
@@ -470,7 +471,7 @@ impl World<'_> {
     /// A sync shows all that was acknowledged before it was sent, even at a leader that was replaced
     /// without noticing.
     fn sync_is_fresh(&self, zxid: i64, sent_at: u64) -> Result<(), Violation> {
-        match self.checks.clients.acked_before(sent_at, zxid) {
+        match self.ledger.clients.acked_before(sent_at, zxid) {
             None => Ok(()),
             Some((at, acked)) => Err(Rule::Linearizability.broken(format!(
                 "{acked:#x} was acknowledged {} µs before it was sent",

@@ -73,7 +73,7 @@ pub struct Link {
     pub last_zxid: i64,
     /// The next xid, if the client counts xids per connection.
     pub next_xid: i32,
-    /// Since when the oldest unanswered request could have been answered, at the earliest, in µs.
+    /// When the connection was dialed, or got its last reply, in µs.
     pub waits_since: u64,
     /// The server has accepted the connection in read-only mode.
     pub read_only: bool,

@@ -79,64 +79,63 @@ fn files(disk: &MemDisk, place: Dir) -> Vec<(Zxid, String)> {
     files
 }
 
-impl World<'_> {
-    /// The process ends, and the directory is as Apache's would be with the same history.
-    pub fn leave_to_apache(&mut self, server: usize, pick: u64) {
-        let me = &self.servers[server];
-        if !me.is_up() || me.trust.corruption.is_some() {
-            return;
-        }
-        self.crash(server, Death::Kill);
-        if self.servers[server].trust.under_way.is_some() {
-            return;
-        }
-        let mut rng = Rng::new(pick);
-        let (disk, durable) = (self.servers[server].disk.mem.clone(), self.servers[server].durable);
-        self.note(|| format!("s{} is left as by Apache", server + 1));
-        self.summary.count_disk("Apache's directory");
-        // What Apache ignores is not changed by it; but here it may have been another's.
-        for name in ["acknowledged", "seams"] {
-            disk.vanish(Dir::Logs, name);
-        }
-        // Without a watermark and without a log, our own directory would look emptied.
-        if log_files(&disk).is_ok_and(|logs| logs.is_empty()) {
-            disk.vanish(Dir::Snapshots, DATA_MARKER);
-        }
-        let older = self.servers[server].attic.restore(&disk);
-        if older {
-            self.summary.count_disk("Apache's older history");
-        }
-        pad_logs(&disk, &mut rng);
-        end_badly(&disk, &mut rng, durable);
-        if rng.one_in(2)
-            && self.plan.features.allow_fuzzy_snapshots()
-            && make_fuzzy(&disk, &mut rng)
-        {
-            self.summary.count_disk("fuzzy snapshot");
-        }
-        // Where no seam is proven a start may refuse this, so it counts as corruption.
-        if rng.one_in(3)
-            && self.may_corrupt(server)
-            && let Some(name) = leave_snapshot(&disk, &mut rng, durable)
-        {
-            self.mark_corrupt(server, CorruptionKind::Damaged, vec![(Dir::Snapshots, name)]);
-        }
-        // The older history is there, and nothing leads from it to what came by the snapshot.
-        if older
-            && rng.one_in(2)
-            && self.may_corrupt(server)
-            && let Some((_, name)) = files(&disk, Dir::Snapshots).pop()
-        {
-            disk.damage(Dir::Snapshots, &name, &|bytes| {
-                let middle = bytes.len() / 2;
-                bytes.iter_mut().skip(middle).take(1).for_each(|byte| *byte ^= 4);
-            });
-            self.mark_corrupt(server, CorruptionKind::Damaged, vec![(Dir::Snapshots, name)]);
-        }
-        for name in ["acceptedEpoch.tmp", "currentEpoch.tmp"] {
-            if rng.one_in(3) && disk.bytes(Dir::Snapshots, name).is_none() {
-                disk.put(Dir::Snapshots, name, b"");
-            }
+/// The process ends, and the directory is as Apache's would be with the same history.
+pub fn leave_to_apache(world: &mut World<'_>, server: usize, pick: u64) {
+    let me = &world.cluster.servers[server];
+    if !me.is_up() || me.trust.corruption.is_some() {
+        return;
+    }
+    world.crash(server, Death::Kill);
+    if world.cluster.servers[server].trust.under_way.is_some() {
+        return;
+    }
+    let mut rng = Rng::new(pick);
+    let (disk, durable) =
+        (world.cluster.servers[server].disk.mem.clone(), world.cluster.servers[server].durable);
+    world.note(|| format!("s{} is left as by Apache", server + 1));
+    world.summary.count_disk("Apache's directory");
+    // What Apache ignores is not changed by it; but here it may have been another's.
+    for name in ["acknowledged", "seams"] {
+        disk.vanish(Dir::Logs, name);
+    }
+    // Without a watermark and without a log, our own directory would look emptied.
+    if log_files(&disk).is_ok_and(|logs| logs.is_empty()) {
+        disk.vanish(Dir::Snapshots, DATA_MARKER);
+    }
+    let older = world.cluster.servers[server].attic.restore(&disk);
+    if older {
+        world.summary.count_disk("Apache's older history");
+    }
+    pad_logs(&disk, &mut rng);
+    end_badly(&disk, &mut rng, durable);
+    if rng.one_in(2)
+        && world.cluster.plan.features.allow_fuzzy_snapshots()
+        && make_fuzzy(&disk, &mut rng)
+    {
+        world.summary.count_disk("fuzzy snapshot");
+    }
+    // Where no seam is proven a start may refuse this, so it counts as corruption.
+    if rng.one_in(3)
+        && world.ledger.may_corrupt(&world.cluster, server)
+        && let Some(name) = leave_snapshot(&disk, &mut rng, durable)
+    {
+        world.mark_corrupt(server, CorruptionKind::Damaged, vec![(Dir::Snapshots, name)]);
+    }
+    // The older history is there, and nothing leads from it to what came by the snapshot.
+    if older
+        && rng.one_in(2)
+        && world.ledger.may_corrupt(&world.cluster, server)
+        && let Some((_, name)) = files(&disk, Dir::Snapshots).pop()
+    {
+        disk.damage(Dir::Snapshots, &name, &|bytes| {
+            let middle = bytes.len() / 2;
+            bytes.iter_mut().skip(middle).take(1).for_each(|byte| *byte ^= 4);
+        });
+        world.mark_corrupt(server, CorruptionKind::Damaged, vec![(Dir::Snapshots, name)]);
+    }
+    for name in ["acceptedEpoch.tmp", "currentEpoch.tmp"] {
+        if rng.one_in(3) && disk.bytes(Dir::Snapshots, name).is_none() {
+            disk.put(Dir::Snapshots, name, b"");
         }
     }
 }

@@ -18,6 +18,7 @@ use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::{Dir, names};
 use oxkeeper_zab::{DiskRequest, Proposal};
 
+use crate::cluster::Cluster;
 use crate::plan::Plan;
 use crate::rng::Rng;
 use crate::server::MAX_TIMEOUT_MS;
@@ -64,80 +65,84 @@ impl Heritage {
     }
 }
 
-impl World<'_> {
-    /// Puts there what all disks begin with, before anyone starts.
-    pub fn inherit(&mut self) -> Result<(), Violation> {
-        let (begin, heritage) = (self.plan.shape.last_zxid, self.plan.heritage.clone());
-        if begin.is_some() || heritage.is_some() {
-            for server in 0..self.servers.len() {
-                self.write_snapshot(server, State::new(7), begin.unwrap_or_default());
-            }
+/// Puts there what all disks begin with, before anyone starts.
+pub fn inherit(world: &mut World<'_>) -> Result<(), Violation> {
+    let (begin, heritage) =
+        (world.cluster.plan.shape.last_zxid, world.cluster.plan.heritage.clone());
+    if begin.is_some() || heritage.is_some() {
+        for server in 0..world.cluster.servers.len() {
+            write_snapshot(&world.cluster, server, State::new(7), begin.unwrap_or_default());
         }
-        let Some(heritage) = heritage else { return Ok(()) };
-        self.summary.count_disk("Apache's heritage");
-        let epoch = begin.unwrap_or_default().epoch() + 1;
-        let last_epoch = epoch + heritage.leaderships + 1;
-        let committed: Vec<_> =
-            (1..=heritage.sessions).map(|nth| self.old_session(Zxid::new(epoch, nth))).collect();
-        for server in 0..self.servers.len() {
-            self.inherit_log(server, &committed)?;
-            let disk = &self.servers[server].disk.mem;
-            for name in ["acceptedEpoch", "currentEpoch"] {
-                disk.put(Dir::Snapshots, name, last_epoch.to_string().as_bytes());
-            }
-        }
-        let last = Zxid::new(epoch, heritage.sessions);
-        let begun = (epoch + 1..last_epoch).map(|epoch| Zxid::new(epoch, 0));
-        for zxid in std::iter::once(last).chain(begun) {
-            let loaded = self.load_copy(heritage.led).expect("its disk is whole");
-            self.write_snapshot(heritage.led, loaded.state, zxid);
-        }
-        self.inherit_log(heritage.led, &[self.old_session(Zxid::new(last_epoch, 1))])
     }
+    let Some(heritage) = heritage else { return Ok(()) };
+    world.summary.count_disk("Apache's heritage");
+    let epoch = begin.unwrap_or_default().epoch() + 1;
+    let last_epoch = epoch + heritage.leaderships + 1;
+    let committed: Vec<_> = (1..=heritage.sessions)
+        .map(|nth| old_session(&world.cluster, Zxid::new(epoch, nth)))
+        .collect();
+    for server in 0..world.cluster.servers.len() {
+        inherit_log(world, server, &committed)?;
+        let disk = &world.cluster.servers[server].disk.mem;
+        for name in ["acceptedEpoch", "currentEpoch"] {
+            disk.put(Dir::Snapshots, name, last_epoch.to_string().as_bytes());
+        }
+    }
+    let last = Zxid::new(epoch, heritage.sessions);
+    let begun = (epoch + 1..last_epoch).map(|epoch| Zxid::new(epoch, 0));
+    for zxid in std::iter::once(last).chain(begun) {
+        let loaded = world.cluster.load_copy(heritage.led).expect("its disk is whole");
+        write_snapshot(&world.cluster, heritage.led, loaded.state, zxid);
+    }
+    inherit_log(world, heritage.led, &[old_session(&world.cluster, Zxid::new(last_epoch, 1))])
+}
 
-    /// A client that has not been seen since.
-    fn old_session(&self, zxid: Zxid) -> Proposal {
-        let txn = Txn::CreateSession { timeout_ms: MAX_TIMEOUT_MS };
-        let header = TxnHeader {
-            client_id: zxid.0 & 0xff_ffff_ffff | 1 << 56,
-            cxid: 0,
-            zxid: zxid.0,
-            time_ms: self.clocks(0).wall_ms,
-            kind: txn.kind(),
-        };
-        let digest = TxnDigest { version: DIGEST_VERSION, tree: State::new(7).digest() as i64 };
-        let mut payload = Vec::new();
-        Payload { header, txn, digest: Some(digest) }.encode(&mut payload);
-        Proposal { zxid, payload: payload.into() }
-    }
+/// A client that has not been seen since.
+fn old_session(cluster: &Cluster, zxid: Zxid) -> Proposal {
+    let txn = Txn::CreateSession { timeout_ms: MAX_TIMEOUT_MS };
+    let header = TxnHeader {
+        client_id: zxid.0 & 0xff_ffff_ffff | 1 << 56,
+        cxid: 0,
+        zxid: zxid.0,
+        time_ms: cluster.clocks(0).wall_ms,
+        kind: txn.kind(),
+    };
+    let digest = TxnDigest { version: DIGEST_VERSION, tree: State::new(7).digest() as i64 };
+    let mut payload = Vec::new();
+    Payload { header, txn, digest: Some(digest) }.encode(&mut payload);
+    Proposal { zxid, payload: payload.into() }
+}
 
-    /// One more log, as Apache writes it: without notes beside it.
-    fn inherit_log(&mut self, server: usize, proposals: &[Proposal]) -> Result<(), Violation> {
-        let mut bytes = HEADER.to_vec();
-        for proposal in proposals {
-            put_record(&mut bytes, &proposal.payload);
-            self.check_request(server, &DiskRequest::Append(proposal.clone()))?;
-        }
-        bytes.resize(bytes.len() + 4096, 0);
-        let name = names::log(proposals[0].zxid);
-        self.servers[server].disk.mem.put(Dir::Logs, &name, &bytes);
-        Ok(())
+/// One more log, as Apache writes it: without notes beside it.
+fn inherit_log(
+    world: &mut World<'_>,
+    server: usize,
+    proposals: &[Proposal],
+) -> Result<(), Violation> {
+    let mut bytes = HEADER.to_vec();
+    for proposal in proposals {
+        put_record(&mut bytes, &proposal.payload);
+        world.observe_request(server, &DiskRequest::Append(proposal.clone()))?;
     }
+    bytes.resize(bytes.len() + 4096, 0);
+    let name = names::log(proposals[0].zxid);
+    world.cluster.servers[server].disk.mem.put(Dir::Logs, &name, &bytes);
+    Ok(())
+}
 
-    /// One more snapshot, named `zxid`.
-    fn write_snapshot(&self, server: usize, mut state: State, zxid: Zxid) {
-        state.set_last_zxid(zxid);
-        let job = SnapshotJob::new(
-            self.servers[server].disk.mem.clone(),
-            Arc::new(Shared::new(state, self.client_port_settings(server), 11)),
-            self.store_settings().snapshot,
-            HistoryId::default(),
-            Purpose::Install,
-        );
-        let Ok(Some(complete)) = job.finish() else {
-            panic!("nobody else has the state, and the disk is whole");
-        };
-        let disk = self.servers[server].disk.mem.clone();
-        oxkeeper_storage::ClosedDirectory::new(disk).publish(complete).expect("the disk is whole");
-    }
+/// One more snapshot, named `zxid`.
+fn write_snapshot(cluster: &Cluster, server: usize, mut state: State, zxid: Zxid) {
+    state.set_last_zxid(zxid);
+    let job = SnapshotJob::new(
+        cluster.servers[server].disk.mem.clone(),
+        Arc::new(Shared::new(state, cluster.client_port_settings(server), 11)),
+        cluster.store_settings().snapshot,
+        HistoryId::default(),
+        Purpose::Install,
+    );
+    let Ok(Some(complete)) = job.finish() else {
+        panic!("nobody else has the state, and the disk is whole");
+    };
+    let disk = cluster.servers[server].disk.mem.clone();
+    oxkeeper_storage::ClosedDirectory::new(disk).publish(complete).expect("the disk is whole");
 }

@@ -8,7 +8,6 @@
 //! | [`crash_points`] | a disk that loses power at any operation of any phase |
 //! | [`trust`] | who kept his promises; how many may break them; when another disk may take a place |
 //! | [`hang`] | disks that do nothing |
-//! | [`loaded`] | what a start must find |
 //! | [`space`] | disks that fill up |
 //! | [`deleted`] | files and log directories that are deleted |
 //! | [`rot`] | damage to files |
@@ -18,7 +17,6 @@ pub mod crash_points;
 pub mod deleted;
 pub mod hang;
 pub mod heritage;
-pub mod loaded;
 pub mod plan;
 pub mod rot;
 pub mod space;

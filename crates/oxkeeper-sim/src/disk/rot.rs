@@ -1,9 +1,10 @@
 //! Damage to files: bits that turn, sectors that are lost or come from elsewhere, files that are gone.
 
 use oxkeeper_proto::Epoch;
-use oxkeeper_storage::acknowledged::{self, Found};
-use oxkeeper_storage::{Dir, Disk, MemDisk, names};
+use oxkeeper_storage::acknowledged::Found;
+use oxkeeper_storage::{Dir, Disk, MemDisk, acknowledged, names};
 
+use crate::cluster::Cluster;
 use crate::disk::CrashingDisk;
 use crate::disk::trust::CorruptionKind;
 use crate::rng::Rng;
@@ -182,48 +183,46 @@ impl Rot {
     }
 }
 
-impl World<'_> {
-    /// Damages a file of a server, unless that is more than anybody promises to survive.
-    pub fn rot(&mut self, server: usize, rot: Rot, kill: bool) {
-        if !self.may_corrupt(server) {
-            return;
-        }
-        // Read by a start alone.
-        let at_rest = kill || rot.is_promise();
-        if at_rest && self.servers[server].is_up() {
-            self.crash(server, Death::Kill);
-        }
-        let disk = self.servers[server].disk.clone();
-        let Some((place, name)) = rot.file(&disk) else { return };
-        let is_history = names::log_zxid(&name).is_some() || names::snapshot_zxid(&name).is_some();
-        let promise_gone = rot.is_promise() && rot.damage == Damage::Gone;
-        let forgets = promise_gone || is_history && !self.end_is_noted(server);
-        if forgets && !self.vouched(server) {
-            return;
-        }
-        rot.apply(&disk.mem, place, &name);
-        self.summary.count_disk(match rot.target {
-            Target::NewestLog => "rot in the newest log",
-            Target::OlderLog => "rot in an older log",
-            Target::NewestSnapshot => "rot in the newest snapshot",
-            Target::OlderSnapshot => "rot in an older snapshot",
-            Target::Mark => "rot in the mark",
-            Target::Seams => "rot in the seams",
-            Target::Adopting => "rot in an adoption",
-            Target::AcceptedEpoch => "rot in acceptedEpoch",
-            Target::CurrentEpoch => "rot in currentEpoch",
-        });
-        let files = if is_history { vec![(place, name)] } else { Vec::new() };
-        let kind = if forgets { CorruptionKind::Forgot } else { CorruptionKind::Damaged };
-        self.mark_corrupt(server, kind, files);
+/// Damages a file of a server, unless that is more than anybody promises to survive.
+pub fn rot(world: &mut World<'_>, server: usize, rot: Rot, kill: bool) {
+    if !world.ledger.may_corrupt(&world.cluster, server) {
+        return;
     }
+    // Read by a start alone.
+    let at_rest = kill || rot.is_promise();
+    if at_rest && world.cluster.servers[server].is_up() {
+        world.crash(server, Death::Kill);
+    }
+    let disk = world.cluster.servers[server].disk.clone();
+    let Some((place, name)) = rot.file(&disk) else { return };
+    let is_history = names::log_zxid(&name).is_some() || names::snapshot_zxid(&name).is_some();
+    let promise_gone = rot.is_promise() && rot.damage == Damage::Gone;
+    let forgets = promise_gone || is_history && !end_is_noted(&world.cluster, server);
+    if forgets && !world.ledger.vouched(&world.cluster, server) {
+        return;
+    }
+    rot.apply(&disk.mem, place, &name);
+    world.summary.count_disk(match rot.target {
+        Target::NewestLog => "rot in the newest log",
+        Target::OlderLog => "rot in an older log",
+        Target::NewestSnapshot => "rot in the newest snapshot",
+        Target::OlderSnapshot => "rot in an older snapshot",
+        Target::Mark => "rot in the mark",
+        Target::Seams => "rot in the seams",
+        Target::Adopting => "rot in an adoption",
+        Target::AcceptedEpoch => "rot in acceptedEpoch",
+        Target::CurrentEpoch => "rot in currentEpoch",
+    });
+    let files = if is_history { vec![(place, name)] } else { Vec::new() };
+    let kind = if forgets { CorruptionKind::Forgot } else { CorruptionKind::Damaged };
+    world.mark_corrupt(server, kind, files);
+}
 
-    /// Does the mark tell of all that was acknowledged? After a loss of power it may be a second old.
-    pub fn end_is_noted(&self, server: usize) -> bool {
-        let me = &self.servers[server];
-        match acknowledged::read(&me.disk) {
-            Ok(Found::Intact(mark)) => me.durable <= mark.zxid && me.trust.current <= mark.epoch,
-            _ => false,
-        }
+/// Does the mark tell of all that was acknowledged? After a loss of power it may be a second old.
+pub fn end_is_noted(cluster: &Cluster, server: usize) -> bool {
+    let me = &cluster.servers[server];
+    match acknowledged::read(&me.disk) {
+        Ok(Found::Intact(mark)) => me.durable <= mark.zxid && me.trust.current <= mark.epoch,
+        _ => false,
     }
 }

@@ -5,20 +5,18 @@
 
 use std::collections::BTreeSet;
 
-use oxkeeper_proto::Zxid;
-use oxkeeper_replica::guard::Level;
 use oxkeeper_storage::mem_disk::Capacity;
 use oxkeeper_storage::{Dir, Disk, names};
 
+use crate::cluster::Cluster;
 use crate::features::Feature;
 use crate::rng::Rng;
-use crate::violation::{Rule, Violation};
 use crate::world::World;
 
 /// Selects an RNG stream of its own.
 const STREAM: u64 = 0x7370_6163_655f_706c;
 /// After the faults, a disk has more free bytes than this.
-const PLENTY: u64 = 1 << 39;
+pub const PLENTY: u64 = 1 << 39;
 
 /// The disks of a run with [`Feature::SmallDisks`].
 #[derive(Clone, Copy, Debug)]
@@ -38,75 +36,41 @@ impl SpacePlan {
     }
 }
 
-impl World<'_> {
+impl Cluster {
     /// The plan for the disks, if they have a size in this run.
     pub fn small_disks(&self) -> Option<SpacePlan> {
         self.plan.features.has(Feature::SmallDisks).then_some(self.plan.disk.space)
     }
 
-    /// Lets other programs take or free space on a server's disk.
-    pub fn vary_space(&mut self, server: usize) {
-        let Some(SpacePlan { total, .. }) = self.small_disks() else { return };
-        let capacity = match self.now < self.plan.faults_end {
-            true => {
-                let free = total.saturating_sub(self.servers[server].disk.mem.used(Dir::Logs));
-                let left = self.rng.pick(&[0, total / 12, total / 6, total / 4, total, total]);
-                Capacity { total, foreign: free.saturating_sub(left), is_enforced: false }
-            }
-            false => Capacity { total: 2 * PLENTY, foreign: 0, is_enforced: false },
-        };
-        self.servers[server].disk.mem.set_capacity(capacity);
-    }
-
-    /// Notes that a server has abandoned a snapshot. On a small disk, the backup may then lack one.
-    pub fn note_abandoned_snapshot(&mut self, server: usize) {
-        let space = self.servers[server].disk.mem.space(Dir::Snapshots);
-        if let Some(uploads) = &mut self.uploads
-            && space.is_some_and(|space| space.free < PLENTY)
-        {
-            uploads.seen.snapshot_skipped_at = self.now;
-        }
-    }
-
-    /// The names of a server's logs and snapshots, for [`World::check_reclaimed`].
+    /// The names of a server's logs and snapshots, for [`crate::check::kept::check_reclaimed`].
     pub fn history_files(&self, server: usize) -> BTreeSet<String> {
         let dirs = self.small_disks().into_iter().flat_map(|_| [Dir::Logs, Dir::Snapshots]);
         let all = dirs.flat_map(|dir| self.servers[server].disk.list(dir).unwrap_or_default());
         all.filter(|name| names::log_zxid(name).or(names::snapshot_zxid(name)).is_some()).collect()
     }
+}
 
-    /// Checks that files of `before` were removed only with purging on, and that nothing is lost.
-    pub fn check_reclaimed(
-        &mut self,
-        server: usize,
-        before: &BTreeSet<String>,
-    ) -> Result<(), Violation> {
-        let after = self.history_files(server);
-        let Some(gone) = before.difference(&after).next() else { return Ok(()) };
-        let broken = |why| Err(Rule::Kept.broken(format!("s{} removes {gone}{why}", server + 1)));
-        if self.plan.disk.space.retain.is_none() {
-            return broken(" although purging is off");
-        }
-        self.summary.count_event("disk space reclaimed");
-        if after.iter().filter_map(|name| names::snapshot_zxid(name)).count() == 1 {
-            self.summary.count_event("disk space reclaimed down to one snapshot");
-        }
-        let me = &self.servers[server];
-        if me.trust.corruption.is_none() && Zxid::ZERO < me.durable && !self.loads_whole(server)? {
-            return broken(", and a start would not find all that is durable");
-        }
-        Ok(())
+impl World<'_> {
+    /// Lets other programs take or free space on a server's disk.
+    pub fn vary_space(&mut self, server: usize) {
+        let Some(SpacePlan { total, .. }) = self.cluster.small_disks() else { return };
+        let capacity = match self.cluster.now < self.cluster.plan.faults_end {
+            true => {
+                let free =
+                    total.saturating_sub(self.cluster.servers[server].disk.mem.used(Dir::Logs));
+                let left = self.rng.pick(&[0, total / 12, total / 6, total / 4, total, total]);
+                Capacity { total, foreign: free.saturating_sub(left), is_enforced: false }
+            }
+            false => Capacity { total: 2 * PLENTY, foreign: 0, is_enforced: false },
+        };
+        self.cluster.servers[server].disk.mem.set_capacity(capacity);
     }
 
-    /// Checks the level that a server has after it has looked at its disk.
-    pub fn check_disk_level(&self, server: usize, level: Level) -> Result<(), Violation> {
-        let Some(space) = self.servers[server].disk.space(Dir::Logs) else { return Ok(()) };
-        if space.free == 0 && level != Level::Full || PLENTY < space.free && level != Level::Normal
-        {
-            return Err(
-                Rule::Storage.broken(format!("s{} is {level:?} with {space:?}", server + 1))
-            );
+    /// Notes that a server has abandoned a snapshot. On a small disk, the backup may then lack one.
+    pub fn note_abandoned_snapshot(&mut self, server: usize) {
+        let space = self.cluster.servers[server].disk.mem.space(Dir::Snapshots);
+        if space.is_some_and(|space| space.free < PLENTY) {
+            self.checks.backup.snapshot_skipped_at = self.cluster.now;
         }
-        Ok(())
     }
 }

@@ -35,14 +35,12 @@ impl ClockFault {
             ClockFault::SetRight { .. } => "wall clock set right",
         }
     }
-}
 
-impl World<'_> {
     /// Performs it.
-    pub fn strike_clock(&mut self, fault: ClockFault) {
-        match fault {
-            ClockFault::Jump { server, ms } => self.servers[server].clock.jump(ms),
-            ClockFault::SetRight { server } => self.servers[server].clock.set_right(),
+    pub fn strike(self, world: &mut World<'_>) {
+        match self {
+            ClockFault::Jump { server, ms } => world.cluster.servers[server].clock.jump(ms),
+            ClockFault::SetRight { server } => world.cluster.servers[server].clock.set_right(),
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use oxkeeper_storage::mem_disk::Lie;
 
-use crate::disk::Phase;
 use crate::disk::rot::Rot;
 use crate::disk::trust::CorruptionKind;
+use crate::disk::{Phase, apache, deleted, hang, rot};
 use crate::faults::leader_of;
 use crate::plan::Plan;
 use crate::rng::Rng;
@@ -131,63 +131,75 @@ impl DiskFault {
             DiskFault::Apache { .. } => "other server's directory",
         }
     }
-}
 
-impl World<'_> {
     /// Performs it.
-    pub fn strike_disk(&mut self, fault: DiskFault) {
-        match fault {
-            DiskFault::CrashPoint { server, nth } => self.servers[server].disk.set_crash_point(nth),
-            DiskFault::Aim { phase, nth } => self.aims.add(phase, nth),
-            DiskFault::FailSync { server, nth } => self.servers[server].disk.mem.fail_sync(nth),
-            DiskFault::FailWrite { server, nth } => self.servers[server].disk.mem.fail_write(nth),
-            DiskFault::FailRead { server, nth } => self.servers[server].disk.mem.fail_read(nth),
+    pub fn strike(self, world: &mut World<'_>) {
+        match self {
+            DiskFault::CrashPoint { server, nth } => {
+                world.cluster.servers[server].disk.set_crash_point(nth)
+            }
+            DiskFault::Aim { phase, nth } => world.aims.add(phase, nth),
+            DiskFault::FailSync { server, nth } => {
+                world.cluster.servers[server].disk.mem.fail_sync(nth)
+            }
+            DiskFault::FailWrite { server, nth } => {
+                world.cluster.servers[server].disk.mem.fail_write(nth)
+            }
+            DiskFault::FailRead { server, nth } => {
+                world.cluster.servers[server].disk.mem.fail_read(nth)
+            }
             DiskFault::Full { server, us } => {
-                self.servers[server].disk.mem.set_full(true);
-                self.after(us, Event::DiskHeals { server, from: Ailment::Full });
+                world.cluster.servers[server].disk.mem.set_full(true);
+                world.after(us, Event::DiskHeals { server, from: Ailment::Full });
             }
             DiskFault::Slow { server, factor, us } => {
-                self.servers[server].disk_slow = factor;
-                self.after(us, Event::SlowDiskEnds { server });
+                world.cluster.servers[server].disk_slow = factor;
+                world.after(us, Event::SlowDiskEnds { server });
             }
             DiskFault::Hang { server, us, killed } => {
-                if let Some(server) = server.or_else(|| leader_of(&self.servers)) {
-                    self.hang_disk(server, us, killed);
+                if let Some(server) = server.or_else(|| leader_of(&world.cluster.servers)) {
+                    hang::hang_disk(world, server, us, killed);
                 }
             }
-            DiskFault::Lie { server, lie, us, power } if self.may_corrupt(server) => {
-                self.summary.count_disk("lies");
-                self.servers[server].disk.mem.set_lie(Some(lie));
-                self.mark_corrupt(server, CorruptionKind::Lying, Vec::new());
-                self.after(us, Event::DiskHeals { server, from: Ailment::Lie { power } });
+            DiskFault::Lie { server, lie, us, power }
+                if world.ledger.may_corrupt(&world.cluster, server) =>
+            {
+                world.summary.count_disk("lies");
+                world.cluster.servers[server].disk.mem.set_lie(Some(lie));
+                world.mark_corrupt(server, CorruptionKind::Lying, Vec::new());
+                world.after(us, Event::DiskHeals { server, from: Ailment::Lie { power } });
             }
             // Not while it is down: a loss of power may have set the mark back that would tell of the damage.
             DiskFault::Misdirect { server, nth, sectors, file }
-                if self.may_corrupt(server) && self.servers[server].is_up() =>
+                if world.ledger.may_corrupt(&world.cluster, server)
+                    && world.cluster.servers[server].is_up() =>
             {
-                self.summary.count_disk("misdirected write");
-                self.servers[server].disk.mem.misdirect_write(nth, sectors, file);
-                self.mark_corrupt(server, CorruptionKind::Damaged, Vec::new());
+                world.summary.count_disk("misdirected write");
+                world.cluster.servers[server].disk.mem.misdirect_write(nth, sectors, file);
+                world.mark_corrupt(server, CorruptionKind::Damaged, Vec::new());
             }
-            DiskFault::TearSectors { server, nth } if self.may_corrupt(server) => {
-                self.summary.count_disk("torn sectors");
-                self.servers[server].disk.mem.tear_sectors();
-                self.servers[server].disk.set_crash_point(nth);
-                self.mark_corrupt(server, CorruptionKind::Damaged, Vec::new());
+            DiskFault::TearSectors { server, nth }
+                if world.ledger.may_corrupt(&world.cluster, server) =>
+            {
+                world.summary.count_disk("torn sectors");
+                world.cluster.servers[server].disk.mem.tear_sectors();
+                world.cluster.servers[server].disk.set_crash_point(nth);
+                world.mark_corrupt(server, CorruptionKind::Damaged, Vec::new());
             }
-            DiskFault::LoseLogs { server } => self.lose_log_directory(server),
-            DiskFault::DeleteFiles { server } => self.delete_data_files(server),
-            DiskFault::Rot { server, rot, killed } => self.rot(server, rot, killed),
+            DiskFault::LoseLogs { server } => deleted::lose_log_directory(world, server),
+            DiskFault::DeleteFiles { server } => deleted::delete_data_files(world, server),
+            DiskFault::Rot { server, rot, killed } => rot::rot(world, server, rot, killed),
             DiskFault::Replace { server }
-                if self.may_corrupt(server) && self.may_forget(server) =>
+                if world.ledger.may_corrupt(&world.cluster, server)
+                    && world.ledger.may_forget(&world.cluster, server) =>
             {
-                if self.servers[server].is_up() {
-                    self.crash(server, Death::Kill);
+                if world.cluster.servers[server].is_up() {
+                    world.crash(server, Death::Kill);
                 }
-                self.replace_disk(server);
+                world.replace_disk(server);
             }
-            DiskFault::Apache { server, pick } if self.plan.disk.apache => {
-                self.leave_to_apache(server, pick);
+            DiskFault::Apache { server, pick } if world.cluster.plan.disk.apache => {
+                apache::leave_to_apache(world, server, pick);
             }
             DiskFault::Lie { .. }
             | DiskFault::Apache { .. }
@@ -196,39 +208,42 @@ impl World<'_> {
             | DiskFault::Replace { .. } => {}
         }
     }
+}
 
-    /// What was wrong with a disk ends.
-    pub fn disk_heals(&mut self, server: usize, from: Ailment) {
-        match from {
-            Ailment::Full => self.servers[server].disk.mem.set_full(false),
-            Ailment::Hang { incarnation, killed } => {
-                if killed && self.servers[server].is_running(incarnation) {
-                    self.crash(server, Death::Kill);
-                }
-            }
-            Ailment::Lie { power } if self.servers[server].disk.mem.lie().is_some() => {
-                if power && self.servers[server].is_up() && self.now < self.plan.faults_end {
-                    self.crash(server, Death::Power);
-                } else {
-                    self.servers[server].disk.mem.set_lie(None);
-                    self.servers[server].trust.corruption = None;
-                }
-            }
-            Ailment::Lie { .. } => {}
-        }
-    }
-
-    /// No disk fails, lies or loses power any more; at most one goes on to hang.
-    pub fn end_disk_faults(&mut self) {
-        self.aims.clear();
-        for server in 0..self.servers.len() {
-            self.servers[server].disk.set_crash_point(0);
-            self.disk_heals(server, Ailment::Full);
-            self.disk_heals(server, Ailment::Lie { power: false });
-            if self.servers[server].hangs_until > self.now {
-                self.crash(server, Death::Kill);
+/// What was wrong with a disk ends.
+pub fn disk_heals(world: &mut World<'_>, server: usize, from: Ailment) {
+    match from {
+        Ailment::Full => world.cluster.servers[server].disk.mem.set_full(false),
+        Ailment::Hang { incarnation, killed } => {
+            if killed && world.cluster.servers[server].is_running(incarnation) {
+                world.crash(server, Death::Kill);
             }
         }
-        self.begin_last_hang();
+        Ailment::Lie { power } if world.cluster.servers[server].disk.mem.lie().is_some() => {
+            if power
+                && world.cluster.servers[server].is_up()
+                && world.cluster.now < world.cluster.plan.faults_end
+            {
+                world.crash(server, Death::Power);
+            } else {
+                world.cluster.servers[server].disk.mem.set_lie(None);
+                world.cluster.servers[server].trust.corruption = None;
+            }
+        }
+        Ailment::Lie { .. } => {}
     }
+}
+
+/// No disk fails, lies or loses power any more; at most one goes on to hang.
+pub fn end_disk_faults(world: &mut World<'_>) {
+    world.aims.clear();
+    for server in 0..world.cluster.servers.len() {
+        world.cluster.servers[server].disk.set_crash_point(0);
+        disk_heals(world, server, Ailment::Full);
+        disk_heals(world, server, Ailment::Lie { power: false });
+        if world.cluster.servers[server].hangs_until > world.cluster.now {
+            world.crash(server, Death::Kill);
+        }
+    }
+    hang::begin_last_hang(world);
 }

@@ -1,11 +1,11 @@
 //! What goes wrong. A run's faults are drawn before it begins ([`schedule`]), so that single ones can be
 //! left out when a failing run is made smaller.
 
-mod clock;
-mod disk;
-mod network;
-mod process;
-mod recipes;
+pub mod clock;
+pub mod disk;
+pub mod network;
+pub mod process;
+pub mod recipes;
 pub mod schedule;
 
 pub use clock::ClockFault;
@@ -17,6 +17,7 @@ pub use recipes::RecipeFault;
 use std::collections::BTreeSet;
 
 use crate::backup::BackupAction;
+use crate::disaster;
 use crate::grey::faults::GreyFault;
 use crate::net::ConnId;
 use crate::server::Server;
@@ -90,12 +91,6 @@ pub struct FaultState {
     pub clock_jumped: bool,
     /// The link whose tree is made slowly.
     pub slow_stream: Option<ConnId>,
-    /// When something went wrong, or right, last.
-    pub disturbed: u64,
-    /// When somebody led last, with a quorum behind it.
-    pub led: u64,
-    /// When each server was last seen serving, or was not fit to.
-    pub served: Vec<u64>,
     /// The server whose disk goes on to hang when all other faults are over.
     pub last_hang: Option<usize>,
     /// The server whose line stays narrow after the faults, and the µs that the tree takes on it.
@@ -109,76 +104,74 @@ pub fn leader_of(servers: &[Server]) -> Option<usize> {
     servers.iter().position(leads)
 }
 
-impl World<'_> {
-    /// The strike with this number takes place.
-    pub fn strike(&mut self, number: usize) {
-        self.break_silence();
-        if self.without.contains(&number) {
-            return;
-        }
-        let fault = self.plan.strikes[number].fault;
-        self.note(|| format!("fault {number}: {fault:?}"));
-        self.summary.count_fault(fault.kind());
-        self.perform_fault(fault);
+/// The strike with this number takes place.
+pub fn strike(world: &mut World<'_>, number: usize) {
+    break_silence(world);
+    if world.without.contains(&number) {
+        return;
     }
+    let fault = world.cluster.plan.strikes[number].fault;
+    world.note(|| format!("fault {number}: {fault:?}"));
+    world.summary.count_fault(fault.kind());
+    perform_fault(world, fault);
+}
 
-    /// A fault that goes on.
-    pub fn strike_again(&mut self, fault: Fault) {
-        if self.now < self.plan.faults_end {
-            self.note(|| format!("again: {fault:?}"));
-            self.perform_fault(fault);
-        }
+/// A fault that goes on.
+pub fn strike_again(world: &mut World<'_>, fault: Fault) {
+    if world.cluster.now < world.cluster.plan.faults_end {
+        world.note(|| format!("again: {fault:?}"));
+        perform_fault(world, fault);
     }
+}
 
-    fn perform_fault(&mut self, fault: Fault) {
-        self.faults.disturbed = self.now;
-        self.faults.strikes += 1;
-        self.end_pause();
-        self.excuse_outage();
-        match fault {
-            Fault::Process(fault) => self.strike_process(fault),
-            Fault::Network(fault) => self.strike_network(fault),
-            Fault::Disk(fault) => self.strike_disk(fault),
-            Fault::Clock(fault) => {
-                self.faults.clock_jumped = true;
-                self.strike_clock(fault);
-            }
-            Fault::Upload(fault) => self.strike_upload(fault),
-            Fault::Backup(action) => self.strike_backup(action),
-            Fault::Recipe(fault) => self.strike_recipe(fault),
-            Fault::Grey(fault) => self.strike_grey(fault),
-            Fault::LoseMajority => self.lose_majority(),
+fn perform_fault(world: &mut World<'_>, fault: Fault) {
+    world.ledger.disturbed_at = world.cluster.now;
+    world.cluster.faults.strikes += 1;
+    world.checks.grey.end_pause();
+    world.checks.grey.follow_outage();
+    match fault {
+        Fault::Process(fault) => fault.strike(world),
+        Fault::Network(fault) => fault.strike(world),
+        Fault::Disk(fault) => fault.strike(world),
+        Fault::Clock(fault) => {
+            world.cluster.faults.clock_jumped = true;
+            fault.strike(world);
         }
+        Fault::Upload(fault) => fault.strike(world),
+        Fault::Backup(action) => action.strike(world),
+        Fault::Recipe(fault) => fault.strike(world),
+        Fault::Grey(fault) => fault.strike(world),
+        Fault::LoseMajority => disaster::lose_majority(world),
     }
+}
 
-    /// Machines that died without a word are back, or their addresses are taken back: the peers learn that
-    /// they are gone.
-    fn break_silence(&mut self) {
-        for conn in std::mem::take(&mut self.faults.silent) {
-            self.reset(conn);
-        }
+/// Machines that died without a word are back, or their addresses are taken back: the peers learn
+/// that they are gone.
+fn break_silence(world: &mut World<'_>) {
+    for conn in std::mem::take(&mut world.cluster.faults.silent) {
+        world.reset(conn);
     }
+}
 
-    /// All is well again; what is down starts.
-    pub fn end_faults(&mut self) {
-        self.note(|| "the faults end".to_owned());
-        self.end_pause();
-        self.net.slow = 0;
-        self.heal_all();
-        self.faults.to_damage.clear();
-        self.faults.strand_stream = None;
-        self.faults.slow_stream = None;
-        self.faults.isolate_after_snap = None;
-        self.narrow_at_the_end();
-        self.faults.disturbed = self.now;
-        for server in &mut self.servers {
-            server.disk_slow = 1;
-            server.slow_fsync_us = 0;
-        }
-        self.end_disk_faults();
-        self.break_silence();
-        for server in 0..self.servers.len() {
-            self.after(10_000, Event::Restart { server });
-        }
+/// All is well again; what is down starts.
+pub fn end_faults(world: &mut World<'_>) {
+    world.note(|| "the faults end".to_owned());
+    world.checks.grey.end_pause();
+    world.cluster.net.slow = 0;
+    world.heal_all();
+    world.cluster.faults.to_damage.clear();
+    world.cluster.faults.strand_stream = None;
+    world.cluster.faults.slow_stream = None;
+    world.cluster.faults.isolate_after_snap = None;
+    network::narrow_at_the_end(world);
+    world.ledger.disturbed_at = world.cluster.now;
+    for server in &mut world.cluster.servers {
+        server.disk_slow = 1;
+        server.slow_fsync_us = 0;
+    }
+    disk::end_disk_faults(world);
+    break_silence(world);
+    for server in 0..world.cluster.servers.len() {
+        world.after(10_000, Event::Restart { server });
     }
 }

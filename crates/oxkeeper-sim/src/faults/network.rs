@@ -162,200 +162,200 @@ impl NetworkFault {
             NetworkFault::IsolateAfterSnap { .. } => "isolation after a SNAP",
         }
     }
-}
 
-impl World<'_> {
     /// Performs it.
-    pub fn strike_network(&mut self, fault: NetworkFault) {
+    pub fn strike(self, world: &mut World<'_>) {
         let others = |server: usize, all: usize| (0..all).filter(move |other| *other != server);
-        let (servers, nodes) = (self.servers.len(), self.servers.len() + self.clients.len());
-        match fault {
-            NetworkFault::Partition { a, b, us } => self.partition(a, b, us),
-            NetworkFault::OneWay { from, to, us } => self.cut_for(from, to, None, us),
+        let (servers, nodes) = (
+            world.cluster.servers.len(),
+            world.cluster.servers.len() + world.cluster.clients.len(),
+        );
+        match self {
+            NetworkFault::Partition { a, b, us } => partition(world, a, b, us),
+            NetworkFault::OneWay { from, to, us } => cut_for(world, from, to, None, us),
             NetworkFault::Mute { server, us } => {
-                others(server, servers).for_each(|other| self.cut_for(server, other, None, us));
+                others(server, servers).for_each(|other| cut_for(world, server, other, None, us));
             }
             NetworkFault::Deaf { server, us } => {
-                others(server, servers).for_each(|other| self.cut_for(other, server, None, us));
+                others(server, servers).for_each(|other| cut_for(world, other, server, None, us));
             }
             NetworkFault::Port { server, kind, us } => {
                 for other in others(server, nodes) {
-                    self.cut_for(server, other, Some(kind), us);
-                    self.cut_for(other, server, Some(kind), us);
+                    cut_for(world, server, other, Some(kind), us);
+                    cut_for(world, other, server, Some(kind), us);
                 }
             }
             NetworkFault::Flap { a, b, times, down, up } => {
-                self.partition(a, b, down);
+                partition(world, a, b, down);
                 if times > 1 {
                     let next = NetworkFault::Flap { a, b, times: times - 1, down, up };
-                    self.after(down + up, Event::Again { fault: Fault::Network(next) });
+                    world.after(down + up, Event::Again { fault: Fault::Network(next) });
                 }
             }
             NetworkFault::Isolate { server, us, clients } => {
                 let all = if clients { nodes } else { servers };
-                others(server, all).for_each(|other| self.partition(server, other, us));
+                others(server, all).for_each(|other| partition(world, server, other, us));
             }
             NetworkFault::AbsentLeader { us, cut_off, stands } => {
-                if let Some(server) = leader_of(&self.servers) {
-                    self.strike_process(match stands {
+                if let Some(server) = leader_of(&world.cluster.servers) {
+                    match stands {
                         true => ProcessFault::Freeze { server, us, stands },
                         false => ProcessFault::Pause { server, us },
-                    });
-                    for other in (0..self.servers.len()).filter(|other| *other != server) {
-                        self.partition(server, other, cut_off);
+                    }
+                    .strike(world);
+                    for other in (0..world.cluster.servers.len()).filter(|other| *other != server) {
+                        partition(world, server, other, cut_off);
                     }
                 }
             }
             NetworkFault::StrandLeader { alone, unseen, crash_point } => {
-                let Some(leader) = leader_of(&self.servers) else { return };
-                self.strand(leader, alone, unseen);
+                let Some(leader) = leader_of(&world.cluster.servers) else { return };
+                strand(world, leader, alone, unseen);
                 if let Some(nth) = crash_point {
-                    self.servers[leader].disk.set_crash_point(nth);
+                    world.cluster.servers[leader].disk.set_crash_point(nth);
                 }
             }
-            NetworkFault::Strand { server, alone, unseen } => self.strand(server, alone, unseen),
-            NetworkFault::StrandStream { us } => self.faults.strand_stream = Some(us),
-            NetworkFault::ResetSome { server } => self.reset_some(server, false),
-            NetworkFault::BreakSome { server } => self.reset_some(server, true),
-            NetworkFault::Damage { server } => _ = self.faults.to_damage.insert(server),
+            NetworkFault::Strand { server, alone, unseen } => strand(world, server, alone, unseen),
+            NetworkFault::StrandStream { us } => world.cluster.faults.strand_stream = Some(us),
+            NetworkFault::ResetSome { server } => reset_some(world, server, false),
+            NetworkFault::BreakSome { server } => reset_some(world, server, true),
+            NetworkFault::Damage { server } => _ = world.cluster.faults.to_damage.insert(server),
             NetworkFault::Lag { extra, us } => {
-                let Some(to) = leader_of(&self.servers) else { return };
+                let Some(to) = leader_of(&world.cluster.servers) else { return };
                 for from in others(to, servers) {
-                    self.net.lines.set_far(from, to, extra);
-                    self.after(us, Event::Widened { from, to });
+                    world.cluster.net.lines.set_far(from, to, extra);
+                    world.after(us, Event::Widened { from, to });
                 }
-                self.aim_pipelines(us);
+                world.aim_pipelines(us);
             }
             NetworkFault::IsolateAfterSnap { restarts, us } => {
-                self.faults.isolate_after_snap = Some(us);
-                self.strike_process(ProcessFault::Crash { server: restarts, power: false });
+                world.cluster.faults.isolate_after_snap = Some(us);
+                ProcessFault::Crash { server: restarts, power: false }.strike(world);
             }
-            NetworkFault::Slow { us } => self.net.slow = us,
+            NetworkFault::Slow { us } => world.cluster.net.slow = us,
             NetworkFault::Far { from, to, extra, us } => {
-                self.net.lines.set_far(from, to, extra);
-                self.after(us, Event::Widened { from, to });
+                world.cluster.net.lines.set_far(from, to, extra);
+                world.after(us, Event::Widened { from, to });
             }
             NetworkFault::Narrow { server, rate, us } => {
                 for from in others(server, servers) {
-                    self.net.lines.set_rate(from, server, rate);
-                    self.after(us, Event::Widened { from, to: server });
+                    world.cluster.net.lines.set_rate(from, server, rate);
+                    world.after(us, Event::Widened { from, to: server });
                 }
             }
         }
     }
+}
 
-    /// Where trees are large, one server's line stays narrow to the end, and it needs all of the tree: that
-    /// takes several times initLimit, and must come to an end all the same.
-    pub fn narrow_at_the_end(&mut self) {
-        let shape = &self.plan.shape;
-        if !shape.large_values || !shape.force_snapshot_sync || self.servers.len() < 3 {
-            return;
-        }
-        let leader = leader_of(&self.servers);
-        let Some(leader) = leader.filter(|_| self.servers.iter().all(|server| server.is_up()))
-        else {
-            return;
-        };
-        let Some(process) = &self.servers[leader].process else { return };
-        let tree = process.shared.state.read().approximate_data_size();
-        let server = (leader + 1) % self.servers.len();
-        let limit_us = self.plan.init_limit_us();
-        let times = self.rng.between(2, 5);
-        // A large value is to arrive within half of initLimit.
-        let rate = (tree / times).max(450_000) * 1_000_000 / limit_us;
-        self.summary.count_fault("narrow line to the end");
-        self.note(|| format!("{tree} bytes will go to s{} at {rate} bytes a second", server + 1));
-        for from in (0..self.servers.len()).filter(|from| *from != server) {
-            self.net.lines.set_rate(from, server, rate);
-        }
-        self.faults.last_narrow = Some((server, tree * 1_000_000 / rate));
-        self.plan.give_up += 4 * times * limit_us + 20 * limit_us;
-        self.crash(server, Death::Stop);
+/// Where trees are large, one server's line stays narrow to the end, and it needs all of the tree:
+/// that takes several times initLimit, and must come to an end all the same.
+pub fn narrow_at_the_end(world: &mut World<'_>) {
+    let shape = &world.cluster.plan.shape;
+    if !shape.large_values || !shape.force_snapshot_sync || world.cluster.servers.len() < 3 {
+        return;
     }
-
-    fn cut_for(&mut self, from: usize, to: usize, kind: Option<Kind>, us: u64) {
-        let cut = Cut { from, to, kind };
-        self.cut(cut);
-        self.after(us, Event::Heal { cut });
+    let leader = leader_of(&world.cluster.servers);
+    let Some(leader) = leader.filter(|_| world.cluster.servers.iter().all(|server| server.is_up()))
+    else {
+        return;
+    };
+    let Some(process) = &world.cluster.servers[leader].process else { return };
+    let tree = process.shared.state.read().approximate_data_size();
+    let server = (leader + 1) % world.cluster.servers.len();
+    let limit_us = world.cluster.plan.init_limit_us();
+    let times = world.rng.between(2, 5);
+    // A large value is to arrive within half of initLimit.
+    let rate = (tree / times).max(450_000) * 1_000_000 / limit_us;
+    world.summary.count_fault("narrow line to the end");
+    world.note(|| format!("{tree} bytes will go to s{} at {rate} bytes a second", server + 1));
+    for from in (0..world.cluster.servers.len()).filter(|from| *from != server) {
+        world.cluster.net.lines.set_rate(from, server, rate);
     }
+    world.cluster.faults.last_narrow = Some((server, tree * 1_000_000 / rate));
+    world.cluster.plan.give_up += 4 * times * limit_us + 20 * limit_us;
+    world.crash(server, Death::Stop);
+}
 
-    /// Cuts both directions between two nodes for `us` microseconds.
-    pub(super) fn partition(&mut self, a: usize, b: usize, us: u64) {
-        self.cut_for(a, b, None, us);
-        self.cut_for(b, a, None, us);
+fn cut_for(world: &mut World<'_>, from: usize, to: usize, kind: Option<Kind>, us: u64) {
+    let cut = Cut { from, to, kind };
+    world.cut(cut);
+    world.after(us, Event::Heal { cut });
+}
+
+/// Cuts both directions between two nodes for `us` microseconds.
+pub(super) fn partition(world: &mut World<'_>, a: usize, b: usize, us: u64) {
+    cut_for(world, a, b, None, us);
+    cut_for(world, b, a, None, us);
+}
+
+fn strand(world: &mut World<'_>, leader: usize, alone: u64, unseen: u64) {
+    world.note(|| format!("s{} is a leader on its own", leader + 1));
+    for other in (0..world.cluster.servers.len()).filter(|other| *other != leader) {
+        partition(world, leader, other, alone);
+        drive_clients_away(world, other, unseen);
     }
+}
 
-    fn strand(&mut self, leader: usize, alone: u64, unseen: u64) {
-        self.note(|| format!("s{} is a leader on its own", leader + 1));
-        for other in (0..self.servers.len()).filter(|other| *other != leader) {
-            self.partition(leader, other, alone);
-            self.drive_clients_away(other, unseen);
+/// Clients do not reach this server: those who were there come to others.
+fn drive_clients_away(world: &mut World<'_>, server: usize, us: u64) {
+    for client in 0..world.cluster.clients.len() {
+        let node = world.cluster.servers.len() + client;
+        for conn in world.cluster.conns_between(node, server) {
+            world.reset(conn);
         }
+        partition(world, node, server, us);
     }
+}
 
-    /// Clients do not reach this server: those who were there come to others.
-    fn drive_clients_away(&mut self, server: usize, us: u64) {
-        for client in 0..self.clients.len() {
-            let node = self.servers.len() + client;
-            for conn in self.conns_between(node, server) {
-                self.reset(conn);
-            }
-            self.partition(node, server, us);
-        }
+/// A tree begins to go from a leader to a learner.
+pub fn stream_begins(world: &mut World<'_>, link: ConnId, leader: usize, learner: usize) {
+    if leader_of(&world.cluster.servers) != Some(leader) {
+        return;
     }
-
-    /// A tree begins to go from a leader to a learner.
-    pub fn stream_begins(&mut self, link: ConnId, leader: usize, learner: usize) {
-        if leader_of(&self.servers) != Some(leader) {
-            return;
-        }
-        if self.faults.isolate_after_snap.is_some() {
-            self.faults.slow_stream = Some(link);
-            self.aim_changes(20_000);
-        }
-        let Some(us) = self.faults.strand_stream.take() else { return };
-        self.end_pause();
-        self.note(|| {
-            format!("s{} is on its own with s{}, which gets its tree", leader + 1, learner + 1)
-        });
-        for other in (0..self.servers.len()).filter(|other| *other != leader) {
-            if other != learner {
-                self.partition(leader, other, us);
-            }
-            self.drive_clients_away(other, us);
-        }
-        // Its thread gets little of the machine: the stream lasts longer than the leader stays.
-        self.faults.slow_stream = Some(link);
+    if world.cluster.faults.isolate_after_snap.is_some() {
+        world.cluster.faults.slow_stream = Some(link);
+        world.aim_changes(20_000);
     }
-
-    /// Returns the µs until the next piece of a stream that a fault slows down. This delay does not
-    /// count toward the time within which the learner must serve.
-    pub fn delay_slow_stream(&mut self, link: ConnId) -> u64 {
-        let delay = self.rng.between(50, self.plan.sync_limit_us() / 2);
-        let [learner, _] = self.conns[&link].nodes;
-        if let Some(served) = self.faults.served.get_mut(learner) {
-            *served = (self.faults.disturbed.max(*served) + delay).min(self.now);
+    let Some(us) = world.cluster.faults.strand_stream.take() else { return };
+    world.checks.grey.end_pause();
+    world.note(|| {
+        format!("s{} is on its own with s{}, which gets its tree", leader + 1, learner + 1)
+    });
+    for other in (0..world.cluster.servers.len()).filter(|other| *other != leader) {
+        if other != learner {
+            partition(world, leader, other, us);
         }
-        delay
+        drive_clients_away(world, other, us);
     }
+    // Its thread gets little of the machine: the stream lasts longer than the leader stays.
+    world.cluster.faults.slow_stream = Some(link);
+}
 
-    /// A learner has read the SNAP on `link` to its end.
-    pub fn snapshot_received(&mut self, link: ConnId, server: usize) {
-        let slow = self.faults.slow_stream == Some(link);
-        if let Some(us) = self.faults.isolate_after_snap.take_if(|_| slow) {
-            let fault = Fault::Network(NetworkFault::Isolate { server, us, clients: false });
-            let delay = self.rng.below(3_000);
-            self.after(delay, Event::Again { fault });
-        }
+/// Returns the µs until the next piece of a stream that a fault slows down. This delay does not
+/// count toward the time within which the learner must serve.
+pub fn delay_slow_stream(world: &mut World<'_>, link: ConnId) -> u64 {
+    let delay = world.rng.between(50, world.cluster.plan.sync_limit_us() / 2);
+    let [learner, _] = world.cluster.conns[&link].nodes;
+    world.checks.availability.allow_delay(&world.cluster, &world.ledger, learner, delay);
+    delay
+}
+
+/// A learner has read the SNAP on `link` to its end.
+pub fn snapshot_received(world: &mut World<'_>, link: ConnId, server: usize) {
+    let slow = world.cluster.faults.slow_stream == Some(link);
+    if let Some(us) = world.cluster.faults.isolate_after_snap.take_if(|_| slow) {
+        let fault = Fault::Network(NetworkFault::Isolate { server, us, clients: false });
+        let delay = world.rng.below(3_000);
+        world.after(delay, Event::Again { fault });
     }
+}
 
-    fn reset_some(&mut self, server: usize, midway: bool) {
-        for id in self.conns_of(server) {
-            match self.rng.one_in(2) {
-                true if midway => self.break_midway(id),
-                true => self.reset(id),
-                false => {}
-            }
+fn reset_some(world: &mut World<'_>, server: usize, midway: bool) {
+    for id in world.cluster.conns_of(server) {
+        match world.rng.one_in(2) {
+            true if midway => world.break_midway(id),
+            true => world.reset(id),
+            false => {}
         }
     }
 }

@@ -101,88 +101,86 @@ impl ProcessFault {
             ProcessFault::StopLeader => "stopped leader",
         }
     }
-}
 
-impl World<'_> {
     /// Performs it.
-    pub fn strike_process(&mut self, fault: ProcessFault) {
-        let all = 0..self.servers.len();
-        let left = self.plan.faults_end.saturating_sub(self.now);
-        match fault {
+    pub fn strike(self, world: &mut World<'_>) {
+        let all = 0..world.cluster.servers.len();
+        let left = world.cluster.plan.faults_end.saturating_sub(world.cluster.now);
+        match self {
             ProcessFault::Crash { server, power } => {
-                self.end(server, if power { Death::Power } else { Death::Kill });
+                end(world, server, if power { Death::Power } else { Death::Kill });
             }
-            ProcessFault::Stop { server } => self.stop_gracefully(server),
+            ProcessFault::Stop { server } => world.stop_gracefully(server),
             ProcessFault::Pause { server, us } => {
-                let until = &mut self.servers[server].paused_until;
-                *until = (*until).max(self.now + us.min(left));
+                let until = &mut world.cluster.servers[server].paused_until;
+                *until = (*until).max(world.cluster.now + us.min(left));
             }
             ProcessFault::Freeze { server, us, stands } => {
-                let until = &mut self.servers[server].frozen_until;
-                *until = (*until).max(self.now + us.min(left));
+                let until = &mut world.cluster.servers[server].frozen_until;
+                *until = (*until).max(world.cluster.now + us.min(left));
                 if stands {
-                    self.servers[server].clock.stand(self.now, us.min(left));
+                    world.cluster.servers[server].clock.stand(world.cluster.now, us.min(left));
                 }
             }
-            ProcessFault::AllLosePower => all.for_each(|server| self.end(server, Death::Power)),
-            ProcessFault::AllKilled => all.for_each(|server| self.end(server, Death::Kill)),
+            ProcessFault::AllLosePower => all.for_each(|server| end(world, server, Death::Power)),
+            ProcessFault::AllKilled => all.for_each(|server| end(world, server, Death::Kill)),
             ProcessFault::RestartLoop { server, times, every } => {
-                self.end(server, Death::Kill);
-                self.after(every / 2, Event::Restart { server });
+                end(world, server, Death::Kill);
+                world.after(every / 2, Event::Restart { server });
                 if times > 1 {
                     let next = ProcessFault::RestartLoop { server, times: times - 1, every };
-                    self.again(every, next);
+                    again(world, every, next);
                 }
             }
             ProcessFault::KillLeaders { times, every } => {
-                if let Some(leader) = leader_of(&self.servers) {
-                    self.end(leader, Death::Kill);
+                if let Some(leader) = leader_of(&world.cluster.servers) {
+                    end(world, leader, Death::Kill);
                 }
                 if times > 1 {
-                    self.again(every, ProcessFault::KillLeaders { times: times - 1, every });
+                    again(world, every, ProcessFault::KillLeaders { times: times - 1, every });
                 }
             }
-            ProcessFault::RollingRestart { next, patience } => self.roll(next, patience),
+            ProcessFault::RollingRestart { next, patience } => roll(world, next, patience),
             ProcessFault::Handover { to } => {
                 let to = to.map(|server| server as ServerId + 1);
-                if let Some(leader) = leader_of(&self.servers) {
-                    self.mail(leader, Mail::Input(Input::Handover(to)));
-                    self.aim_pipelines(20_000);
+                if let Some(leader) = leader_of(&world.cluster.servers) {
+                    world.mail(leader, Mail::Input(Input::Handover(to)));
+                    world.aim_pipelines(20_000);
                 }
             }
             ProcessFault::StopLeader => {
-                if let Some(leader) = leader_of(&self.servers) {
-                    self.stop_gracefully(leader);
+                if let Some(leader) = leader_of(&world.cluster.servers) {
+                    world.stop_gracefully(leader);
                 }
             }
         }
     }
+}
 
-    fn end(&mut self, server: usize, death: Death) {
-        if self.servers[server].is_up() {
-            self.crash(server, death);
-        }
+fn end(world: &mut World<'_>, server: usize, death: Death) {
+    if world.cluster.servers[server].is_up() {
+        world.crash(server, death);
     }
+}
 
-    fn again(&mut self, us: u64, fault: ProcessFault) {
-        self.after(us, Event::Again { fault: Fault::Process(fault) });
-    }
+fn again(world: &mut World<'_>, us: u64, fault: ProcessFault) {
+    world.after(us, Event::Again { fault: Fault::Process(fault) });
+}
 
-    fn roll(&mut self, next: usize, patience: u64) {
-        if next == self.servers.len() || patience == 0 {
-            return;
-        }
-        let serves = |server: &crate::server::Server| {
-            server.process.as_ref().is_some_and(|process| {
-                process.replica().is_serving() && !process.shared.is_shutting_down()
-            })
-        };
-        if self.servers.iter().all(serves) {
-            self.note(|| format!("rolling restart: s{}", next + 1));
-            self.stop_gracefully(next);
-            let next = ProcessFault::RollingRestart { next: next + 1, patience: PATIENCE };
-            return self.again(LOOK, next);
-        }
-        self.again(LOOK, ProcessFault::RollingRestart { next, patience: patience - 1 });
+fn roll(world: &mut World<'_>, next: usize, patience: u64) {
+    if next == world.cluster.servers.len() || patience == 0 {
+        return;
     }
+    let serves = |server: &crate::server::Server| {
+        server.process.as_ref().is_some_and(|process| {
+            process.replica().is_serving() && !process.shared.is_shutting_down()
+        })
+    };
+    if world.cluster.servers.iter().all(serves) {
+        world.note(|| format!("rolling restart: s{}", next + 1));
+        world.stop_gracefully(next);
+        let next = ProcessFault::RollingRestart { next: next + 1, patience: PATIENCE };
+        return again(world, LOOK, next);
+    }
+    again(world, LOOK, ProcessFault::RollingRestart { next, patience: patience - 1 });
 }

@@ -1,6 +1,7 @@
 //! Faults that are aimed at an application: at the holder of a lock, or at a write in flight.
 
-use crate::faults::{Fault, NetworkFault, ProcessFault, leader_of};
+use crate::disk::hang;
+use crate::faults::{Fault, NetworkFault, ProcessFault, leader_of, network};
 use crate::net::{ConnId, Kind};
 use crate::plan::Plan;
 use crate::recipes::Step;
@@ -67,86 +68,86 @@ impl RecipeFault {
             HolderFault::KillClient => "holder killed",
         }
     }
+
+    /// Performs a fault that is aimed at an application.
+    pub fn strike(self, world: &mut World<'_>) {
+        match self {
+            RecipeFault::AtHolder(fault, us) => strike_holder(world, fault, us),
+            RecipeFault::InterruptWrite(us) => world.cluster.faults.interrupt_write = Some(us),
+            RecipeFault::Reset(conn) => world.reset(conn),
+        }
+    }
 }
 
-impl World<'_> {
-    /// Performs a fault that is aimed at an application.
-    pub fn strike_recipe(&mut self, fault: RecipeFault) {
-        match fault {
-            RecipeFault::AtHolder(fault, us) => self.strike_holder(fault, us),
-            RecipeFault::InterruptWrite(us) => self.faults.interrupt_write = Some(us),
-            RecipeFault::Reset(conn) => self.reset(conn),
-        }
+fn strike_holder(world: &mut World<'_>, fault: HolderFault, us: u64) {
+    let holder = |client: usize| Some((client, world.cluster.clients[client].holding()?.1.server));
+    let holders: Vec<_> = (0..world.cluster.clients.len()).filter_map(holder).collect();
+    let Some(leader) = leader_of(&world.cluster.servers).filter(|_| !holders.is_empty()) else {
+        let fault = Fault::Recipe(RecipeFault::AtHolder(fault, us));
+        return world.after(RETRY, Event::Again { fault });
+    };
+    let (client, server) = world.rng.pick(&holders);
+    let us = us.min(world.cluster.plan.faults_end.saturating_sub(world.cluster.now));
+    world.note(|| format!("the fault is aimed at client {client} on s{}", server + 1));
+    if let Some(app) = &mut world.cluster.clients[client].application {
+        app.recipe.step = Step::Hold(world.cluster.now + us);
     }
-
-    fn strike_holder(&mut self, fault: HolderFault, us: u64) {
-        let holder = |client: usize| Some((client, self.clients[client].holding()?.1.server));
-        let holders: Vec<_> = (0..self.clients.len()).filter_map(holder).collect();
-        let Some(leader) = leader_of(&self.servers).filter(|_| !holders.is_empty()) else {
-            let fault = Fault::Recipe(RecipeFault::AtHolder(fault, us));
-            return self.after(RETRY, Event::Again { fault });
-        };
-        let (client, server) = self.rng.pick(&holders);
-        let us = us.min(self.plan.faults_end.saturating_sub(self.now));
-        self.note(|| format!("the fault is aimed at client {client} on s{}", server + 1));
-        if let Some(app) = &mut self.clients[client].application {
-            app.recipe.step = Step::Hold(self.now + us);
+    let servers = world.cluster.servers.len();
+    match fault {
+        HolderFault::CutOffMember => {
+            let fault = world.rng.pick(&[
+                NetworkFault::Isolate { server, us, clients: false },
+                NetworkFault::Port { server, kind: Kind::Quorum, us },
+                NetworkFault::Mute { server, us },
+                NetworkFault::Deaf { server, us },
+            ]);
+            fault.strike(world);
         }
-        let servers = self.servers.len();
-        match fault {
-            HolderFault::CutOffMember => {
-                let fault = self.rng.pick(&[
-                    NetworkFault::Isolate { server, us, clients: false },
-                    NetworkFault::Port { server, kind: Kind::Quorum, us },
-                    NetworkFault::Mute { server, us },
-                    NetworkFault::Deaf { server, us },
-                ]);
-                self.strike_network(fault);
-            }
-            HolderFault::SilenceLeader => {
-                self.strike_process(ProcessFault::Freeze { server: leader, us, stands: false });
-                self.strike_network(NetworkFault::Port { server, kind: Kind::Election, us });
-            }
-            HolderFault::CutOffPair => {
-                let link = self.servers[server].process.as_ref().and_then(|it| it.port.leader());
-                let link = link.and_then(|link| self.conns.get(&link));
-                let pair = link.map_or([server, leader], |link| link.nodes);
-                for other in (0..servers).filter(|other| !pair.contains(other)) {
-                    pair.into_iter().for_each(|member| self.partition(member, other, us));
-                }
-            }
-            HolderFault::StallMember => match self.rng.one_in(2) {
-                true => self.hang_disk(server, us, false),
-                false => self.strike_process(ProcessFault::Freeze { server, us, stands: false }),
-            },
-            HolderFault::CutOffClient => {
-                (0..servers).for_each(|other| self.partition(servers + client, other, us));
-            }
-            HolderFault::KillClient => self.forget_session(client),
+        HolderFault::SilenceLeader => {
+            ProcessFault::Freeze { server: leader, us, stands: false }.strike(world);
+            NetworkFault::Port { server, kind: Kind::Election, us }.strike(world);
         }
+        HolderFault::CutOffPair => {
+            let link =
+                world.cluster.servers[server].process.as_ref().and_then(|it| it.port.leader());
+            let link = link.and_then(|link| world.cluster.conns.get(&link));
+            let pair = link.map_or([server, leader], |link| link.nodes);
+            for other in (0..servers).filter(|other| !pair.contains(other)) {
+                pair.into_iter().for_each(|member| network::partition(world, member, other, us));
+            }
+        }
+        HolderFault::StallMember => match world.rng.one_in(2) {
+            true => hang::hang_disk(world, server, us, false),
+            false => ProcessFault::Freeze { server, us, stands: false }.strike(world),
+        },
+        HolderFault::CutOffClient => {
+            (0..servers).for_each(|other| network::partition(world, servers + client, other, us));
+        }
+        HolderFault::KillClient => world.forget_session(client),
     }
+}
 
-    /// Delays the write that an application is about to send on `conn`, if a fault waits for one.
-    pub fn interrupt_write(&mut self, conn: ConnId) {
-        let Some(us) = self.faults.interrupt_write.take() else { return };
-        let Some(server) = self.conns.get(&conn).map(|conn| conn.nodes[1]) else { return };
-        if self.plan.faults_end <= self.now + us {
-            return;
+/// Delays the write that an application is about to send on `conn`, if a fault waits for one.
+pub fn interrupt_write(world: &mut World<'_>, conn: ConnId) {
+    let Some(us) = world.cluster.faults.interrupt_write.take() else { return };
+    let Some(server) = world.cluster.conns.get(&conn).map(|conn| conn.nodes[1]) else { return };
+    if world.cluster.plan.faults_end <= world.cluster.now + us {
+        return;
+    }
+    world.ledger.disturbed_at = world.cluster.now;
+    let leader = leader_of(&world.cluster.servers).unwrap_or(server);
+    let next = (server + 1) % world.cluster.servers.len();
+    match world.rng.below(4) {
+        0 if leader != server => {
+            NetworkFault::OneWay { from: server, to: leader, us }.strike(world);
         }
-        self.faults.disturbed = self.now;
-        let leader = leader_of(&self.servers).unwrap_or(server);
-        let next = (server + 1) % self.servers.len();
-        match self.rng.below(4) {
-            0 if leader != server => {
-                self.strike_network(NetworkFault::OneWay { from: server, to: leader, us });
-            }
-            // The client will resume its session on a member that lags.
-            1 => self.hang_disk(next, us, false),
-            _ => (0..self.servers.len()).for_each(|server| self.hang_disk(server, us, false)),
-        }
-        if !self.rng.one_in(4) {
-            let delay = self.rng.between(500, 6_000);
-            self.after(delay, Event::Again { fault: Fault::Recipe(RecipeFault::Reset(conn)) });
-        }
+        // The client will resume its session on a member that lags.
+        1 => hang::hang_disk(world, next, us, false),
+        _ => (0..world.cluster.servers.len())
+            .for_each(|server| hang::hang_disk(world, server, us, false)),
+    }
+    if !world.rng.one_in(4) {
+        let delay = world.rng.between(500, 6_000);
+        world.after(delay, Event::Again { fault: Fault::Recipe(RecipeFault::Reset(conn)) });
     }
 }

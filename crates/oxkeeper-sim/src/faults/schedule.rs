@@ -16,7 +16,7 @@ const STREAM: u64 = 0x5ba9_e0f3_0000_0002;
 
 /// Draws the faults of a run. In a storm they follow each other closely, so that one meets what another
 /// has left; otherwise there is time to come back. Behind some weather nothing goes wrong for so long that
-/// all must be well again, which is looked at ([`World::check_calm`](crate::world::World::check_calm)).
+/// all must be well again, which [`crate::check::availability`] requires.
 pub fn draw(seed: u64, rng: &mut Rng, plan: &Plan) -> Vec<Strike> {
     let mut weather = Rng::new(seed ^ STREAM);
     if weather.one_in(16) {

@@ -1,5 +1,6 @@
 //! Pauses, packet loss, narrow links with bulk traffic, and clients that stall or die.
 
+use crate::disk::hang;
 use crate::faults::{Fault, NetworkFault, ProcessFault, leader_of};
 use crate::grey::plan::Activity;
 use crate::net::{ConnId, Loss};
@@ -100,128 +101,141 @@ impl GreyFault {
             GreyFault::Reconnect => "reconnect to the same member",
         }
     }
-}
 
-impl World<'_> {
     /// Performs a grey fault, if there is a leader.
-    pub fn strike_grey(&mut self, fault: GreyFault) {
-        let Some(leader) = leader_of(&self.servers) else { return };
-        let servers = self.servers.len();
-        let learner = (leader + 1 + self.rng.below(servers as u64 - 1) as usize) % servers;
-        let left = self.plan.faults_end.saturating_sub(self.now);
-        match fault {
+    pub fn strike(self, world: &mut World<'_>) {
+        let Some(leader) = leader_of(&world.cluster.servers) else { return };
+        let servers = world.cluster.servers.len();
+        let learner = (leader + 1 + world.rng.below(servers as u64 - 1) as usize) % servers;
+        let left = world.cluster.plan.faults_end.saturating_sub(world.cluster.now);
+        match self {
             GreyFault::PauseLeader { us, times, every } => {
-                self.strike_grey(GreyFault::KillClient);
-                self.pause_leader(leader, us, None);
+                GreyFault::KillClient.strike(world);
+                pause_leader(world, leader, us, None);
                 if times > 1 {
-                    self.grey_after(every, GreyFault::PauseLeader { us, times: times - 1, every });
+                    grey_after(
+                        world,
+                        every,
+                        GreyFault::PauseLeader { us, times: times - 1, every },
+                    );
                 }
             }
             GreyFault::PauseOnSlowDisks { us, slow, fsync_us } => {
-                let before = SLOW_BEFORE_PAUSE_TICKS * self.plan.tick_us();
+                let before = SLOW_BEFORE_PAUSE_TICKS * world.cluster.plan.tick_us();
                 let servers = match slow {
                     SlowDisks::Leader => leader..leader + 1,
                     SlowDisks::Learner => learner..learner + 1,
                     SlowDisks::All => 0..servers,
                 };
                 for server in servers {
-                    self.servers[server].slow_fsync_us = fsync_us;
-                    self.after(before + self.plan.sync_limit_us(), Event::SlowFsyncsEnd { server });
+                    world.cluster.servers[server].slow_fsync_us = fsync_us;
+                    world.after(
+                        before + world.cluster.plan.sync_limit_us(),
+                        Event::SlowFsyncsEnd { server },
+                    );
                 }
-                self.grey_after(before, GreyFault::PauseLeader { us, times: 1, every: 0 });
+                grey_after(world, before, GreyFault::PauseLeader { us, times: 1, every: 0 });
             }
             GreyFault::PauseWithHungDisk { us, hang_us } => {
-                let bystanders = self.clients.iter_mut().filter_map(|it| it.bystander.as_mut());
+                let bystanders =
+                    world.cluster.clients.iter_mut().filter_map(|it| it.bystander.as_mut());
                 let mut idle = bystanders.filter(|it| it.activity == Activity::Idle);
                 let hung = idle.find(|it| it.member != leader).map_or(learner, |it| {
-                    it.stays_until = self.now + hang_us;
+                    it.stays_until = world.cluster.now + hang_us;
                     it.member
                 });
-                self.pause_leader(leader, us, Some(hung));
-                self.hang_disk(hung, hang_us, false);
+                pause_leader(world, leader, us, Some(hung));
+                hang::hang_disk(world, hung, hang_us, false);
             }
             GreyFault::StallLearner { us, only_disk } => {
                 let freeze = ProcessFault::Freeze { server: learner, us, stands: false };
                 match only_disk {
-                    true => self.hang_disk(learner, us, false),
-                    false => self.strike_process(freeze),
+                    true => hang::hang_disk(world, learner, us, false),
+                    false => freeze.strike(world),
                 }
-                let bytes = self.draw_bulk_bytes();
-                self.write_in_bulk(leader, 30, bytes);
+                let bytes = draw_bulk_bytes(world);
+                world.write_in_bulk(leader, 30, bytes);
             }
             GreyFault::LosePackets { at_leader, percent, us } => {
                 let server = if at_leader { leader } else { learner };
-                let loss = Loss::new(self.now, us, percent);
-                if loss.recovered_at() < self.plan.faults_end {
-                    self.lose_packets(server, loss);
+                let loss = Loss::new(world.cluster.now, us, percent);
+                if loss.recovered_at() < world.cluster.plan.faults_end {
+                    world.lose_packets(server, loss);
                 }
             }
             GreyFault::FillLink { is_upload, ticks } => {
-                self.fill_link(learner, if is_upload { learner } else { leader }, ticks);
+                fill_link(world, learner, if is_upload { learner } else { leader }, ticks);
             }
             GreyFault::StallJoin { us } => {
-                self.faults.stall_join = Some(us);
-                self.stop_gracefully(learner);
+                world.cluster.faults.stall_join = Some(us);
+                world.stop_gracefully(learner);
             }
-            GreyFault::StallReader { us } => self.stall_reader(us.min(left)),
+            GreyFault::StallReader { us } => world.stall_reader(us.min(left)),
             GreyFault::KillClient => {
-                let client = self.pick_bystander(Activity::Idle);
-                self.forget_session(client);
+                let client = world.pick_bystander(Activity::Idle);
+                world.forget_session(client);
             }
             GreyFault::Reconnect => {
-                let client = self.pick_bystander(Activity::Idle);
-                self.hang_up_all(client);
+                let client = world.pick_bystander(Activity::Idle);
+                world.hang_up_all(client);
             }
         }
     }
+}
 
-    fn pause_leader(&mut self, leader: usize, us: u64, hung: Option<usize>) {
-        self.follow_leader_pause(leader, us, hung);
-        self.strike_process(ProcessFault::Freeze { server: leader, us, stands: false });
-    }
+fn pause_leader(world: &mut World<'_>, leader: usize, us: u64, hung: Option<usize>) {
+    world.checks.grey.follow_leader_pause(
+        &world.cluster,
+        &world.ledger,
+        &mut world.summary,
+        leader,
+        us,
+        hung,
+    );
+    ProcessFault::Freeze { server: leader, us, stands: false }.strike(world);
+}
 
-    fn grey_after(&mut self, us: u64, fault: GreyFault) {
-        self.after(us, Event::Again { fault: Fault::Grey(fault) });
-    }
+fn grey_after(world: &mut World<'_>, us: u64, fault: GreyFault) {
+    world.after(us, Event::Again { fault: Fault::Grey(fault) });
+}
 
-    /// Draws a size for bulk values that fits into the run's transactions and queues.
-    fn draw_bulk_bytes(&mut self) -> usize {
-        let shape = &self.plan.shape;
-        let most = (shape.limits.queued_bytes / 8).min(shape.outbox / 64);
-        self.rng.pick(&[2_000, 17_000]).min(most).min(self.plan.features.max_txn_bytes / 2)
-    }
+/// Draws a size for bulk values that fits into the run's transactions and queues.
+fn draw_bulk_bytes(world: &mut World<'_>) -> usize {
+    let shape = &world.cluster.plan.shape;
+    let most = (shape.limits.queued_bytes / 8).min(shape.outbox / 64);
+    world.rng.pick(&[2_000, 17_000]).min(most).min(world.cluster.plan.features.max_txn_bytes / 2)
+}
 
-    /// Narrows the links of `learner`, sends the idle clients there, and lets a client of `source`
-    /// write as much as these links carry in `ticks`.
-    fn fill_link(&mut self, learner: usize, source: usize, ticks: u64) {
-        let (tick, bytes) = (self.plan.tick_us(), self.draw_bulk_bytes());
-        let rate = (bytes as u64 + 200) * VALUES_PER_TICK * 1_000_000 / tick;
-        let is_symmetric = self.rng.one_in(2);
-        for other in (0..self.servers.len()).filter(|other| *other != learner) {
-            for (from, to) in [(learner, other), (other, learner)] {
-                if is_symmetric || (from == learner) == (source == learner) {
-                    self.net.lines.set_rate(from, to, rate);
-                    self.after((ticks + 3) * tick, Event::Widened { from, to });
-                }
+/// Narrows the links of `learner`, sends the idle clients there, and lets a client of `source`
+/// write as much as these links carry in `ticks`.
+fn fill_link(world: &mut World<'_>, learner: usize, source: usize, ticks: u64) {
+    let (tick, bytes) = (world.cluster.plan.tick_us(), draw_bulk_bytes(world));
+    let rate = (bytes as u64 + 200) * VALUES_PER_TICK * 1_000_000 / tick;
+    let is_symmetric = world.rng.one_in(2);
+    for other in (0..world.cluster.servers.len()).filter(|other| *other != learner) {
+        for (from, to) in [(learner, other), (other, learner)] {
+            if is_symmetric || (from == learner) == (source == learner) {
+                world.cluster.net.lines.set_rate(from, to, rate);
+                world.after((ticks + 3) * tick, Event::Widened { from, to });
             }
         }
-        for client in self.bystanders(Activity::Idle) {
-            self.move_bystander(client, learner);
-        }
-        self.write_in_bulk(source, ticks * VALUES_PER_TICK, bytes);
-        let delay = self.rng.between(tick / 2, 2 * tick);
-        self.grey_after(delay, GreyFault::Reconnect);
     }
+    for client in world.cluster.bystanders(Activity::Idle) {
+        world.move_bystander(client, learner);
+    }
+    world.write_in_bulk(source, ticks * VALUES_PER_TICK, bytes);
+    let delay = world.rng.between(tick / 2, 2 * tick);
+    grey_after(world, delay, GreyFault::Reconnect);
+}
 
-    /// Stalls a link on which a leader is about to send NEWLEADER, if a fault waits for that.
-    pub fn stall_join(&mut self, link: ConnId) {
-        let Some(us) = self.faults.stall_join.take() else { return };
-        let Some([to, from]) = self.conns.get(&link).map(|conn| conn.nodes) else { return };
-        if self.now + us < self.plan.faults_end {
-            self.strike_network(NetworkFault::OneWay { from, to, us });
-            let delay = us + self.plan.tick_us();
-            self.after(delay, Event::Again { fault: Fault::Process(ProcessFault::StopLeader) });
-            self.grey_after(delay + self.plan.tick_us(), GreyFault::KillClient);
-        }
+/// Stalls a link on which a leader is about to send NEWLEADER, if a fault waits for that.
+pub fn stall_join(world: &mut World<'_>, link: ConnId) {
+    let Some(us) = world.cluster.faults.stall_join.take() else { return };
+    let Some([to, from]) = world.cluster.conns.get(&link).map(|conn| conn.nodes) else { return };
+    if world.cluster.now + us < world.cluster.plan.faults_end {
+        NetworkFault::OneWay { from, to, us }.strike(world);
+        let delay = us + world.cluster.plan.tick_us();
+        world.after(delay, Event::Again { fault: Fault::Process(ProcessFault::StopLeader) });
+        grey_after(world, delay + world.cluster.plan.tick_us(), GreyFault::KillClient);
     }
 }

@@ -104,7 +104,7 @@ impl World<'_> {
     /// Cuts a line.
     pub fn cut(&mut self, cut: Cut) {
         for kind in cut.kinds() {
-            *self.net.lines.cuts.entry((cut.from, cut.to, kind)).or_default() += 1;
+            *self.cluster.net.lines.cuts.entry((cut.from, cut.to, kind)).or_default() += 1;
         }
     }
 
@@ -112,10 +112,10 @@ impl World<'_> {
     pub fn heal(&mut self, cut: Cut) {
         for kind in cut.kinds() {
             let line = (cut.from, cut.to, kind);
-            let Some(cuts) = self.net.lines.cuts.get_mut(&line) else { continue };
+            let Some(cuts) = self.cluster.net.lines.cuts.get_mut(&line) else { continue };
             *cuts -= 1;
             if *cuts == 0 {
-                self.net.lines.cuts.remove(&line);
+                self.cluster.net.lines.cuts.remove(&line);
                 self.mended(cut.from, cut.to, kind);
             }
         }
@@ -123,7 +123,7 @@ impl World<'_> {
 
     /// All lines are as they should be.
     pub fn heal_all(&mut self) {
-        let lines = std::mem::take(&mut self.net.lines);
+        let lines = std::mem::take(&mut self.cluster.net.lines);
         for (from, to, kind) in lines.cuts.into_keys() {
             self.mended(from, to, kind);
         }
@@ -131,9 +131,10 @@ impl World<'_> {
 
     fn mended(&mut self, from: usize, to: usize, kind: Kind) {
         self.note(|| format!("network: {from} reaches {to} again, {kind:?}"));
-        for id in self.conns_between(from, to) {
+        for id in self.cluster.conns_between(from, to) {
             let lost = self.rng.one_in(8);
-            let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.kind == kind) else {
+            let Some(conn) = self.cluster.conns.get_mut(&id).filter(|conn| conn.kind == kind)
+            else {
                 continue;
             };
             let end = usize::from(conn.nodes[1] == to);
@@ -154,15 +155,15 @@ impl World<'_> {
     /// Bytes of an election connection stay unacknowledged: its sender gives it up after syncLimit
     /// (TCP_USER_TIMEOUT).
     pub(super) fn await_healing(&mut self, conn: ConnId, end: usize) {
-        let limit = self.plan.sync_limit_us();
-        self.after(limit, Event::Unacknowledged { conn, end, since: self.now });
+        let limit = self.cluster.plan.sync_limit_us();
+        self.after(limit, Event::Unacknowledged { conn, end, since: self.cluster.now });
     }
 
     /// Is it so still? Then the sender's machine gives up.
     pub fn unacknowledged(&mut self, id: ConnId, end: usize, since: u64) {
-        let Some(conn) = self.conns.get(&id) else { return };
+        let Some(conn) = self.cluster.conns.get(&id) else { return };
         let pipe = &conn.pipes[end];
-        let cut = self.net.lines.is_cut(conn.nodes[1 - end], conn.nodes[end], conn.kind);
+        let cut = self.cluster.net.lines.is_cut(conn.nodes[1 - end], conn.nodes[end], conn.kind);
         if cut && pipe.queue.front().is_some_and(|(at, _)| *at <= since) {
             self.give_up(id, 1 - end);
         }

@@ -42,10 +42,10 @@ impl Loss {
 impl World<'_> {
     /// Begins a loss on the lines between `server` and all other servers.
     pub fn lose_packets(&mut self, server: usize, loss: Loss) {
-        for other in (0..self.servers.len()).filter(|other| *other != server) {
-            self.net.lines.add_loss(server, other, loss);
+        for other in (0..self.cluster.servers.len()).filter(|other| *other != server) {
+            self.cluster.net.lines.add_loss(server, other, loss);
         }
-        self.after(loss.recovered_at() - self.now, Event::LossEnds);
+        self.after(loss.recovered_at() - self.cluster.now, Event::LossEnds);
     }
 }
 

@@ -12,14 +12,14 @@ use std::collections::VecDeque;
 use oxkeeper_node::RoleId;
 use oxkeeper_proto::quorum::Notification;
 
-pub use cuts::{Cut, Lines};
-pub use loss::Loss;
-pub use outbox::{Outbox, PROGRESS_INTERVAL};
-
+use crate::cluster::Cluster;
 use crate::quorum_port::Reader;
 use crate::violation::Violation;
 use crate::world::{Event, World};
 
+pub use cuts::{Cut, Lines};
+pub use loss::Loss;
+pub use outbox::{Outbox, PROGRESS_INTERVAL};
 /// The longest time that a message spends in the sockets of a healthy or narrow line, in µs.
 const LONGEST_USUAL_DELAY: u64 = 120_000;
 
@@ -123,18 +123,32 @@ pub fn pair(a: usize, b: usize) -> (usize, usize) {
     (a.min(b), a.max(b))
 }
 
-impl World<'_> {
+impl Cluster {
     /// Can no connection for this be made between `a` and `b`? One direction is enough.
     pub fn is_blocked(&self, a: usize, b: usize, kind: Kind) -> bool {
         self.net.lines.is_cut(a, b, kind) || self.net.lines.is_cut(b, a, kind)
     }
 
+    /// Ids of the connections between two nodes.
+    pub fn conns_between(&self, a: usize, b: usize) -> Vec<ConnId> {
+        let between = |nodes: [usize; 2]| pair(nodes[0], nodes[1]) == pair(a, b);
+        self.conns.iter().filter(|(_, conn)| between(conn.nodes)).map(|(id, _)| *id).collect()
+    }
+
+    /// Ids of a node's connections.
+    pub fn conns_of(&self, node: usize) -> Vec<ConnId> {
+        let theirs = self.conns.iter().filter(|(_, conn)| conn.nodes.contains(&node));
+        theirs.map(|(id, _)| *id).collect()
+    }
+}
+
+impl World<'_> {
     /// One way's delay in µs, on lines that nothing is wrong with.
     pub fn delay(&mut self) -> u64 {
         if self.rng.one_in(200) {
             return self.rng.between(5_000, 60_000);
         }
-        let most = 1_500 + self.net.slow;
+        let most = 1_500 + self.cluster.net.slow;
         self.rng.between(100, most)
     }
 
@@ -146,9 +160,10 @@ impl World<'_> {
         incarnations: [u64; 2],
         roles: [RoleId; 2],
     ) -> ConnId {
-        self.net.next_conn += 1;
-        let id = self.net.next_conn;
-        let pipe = || Pipe { outbox: Outbox::new(self.plan.shape.outbox), ..Pipe::default() };
+        self.cluster.net.next_conn += 1;
+        let id = self.cluster.net.next_conn;
+        let pipe =
+            || Pipe { outbox: Outbox::new(self.cluster.plan.shape.outbox), ..Pipe::default() };
         let conn = Conn {
             kind,
             nodes,
@@ -159,7 +174,7 @@ impl World<'_> {
             pipes: [pipe(), pipe()],
             readers: Default::default(),
         };
-        self.conns.insert(id, conn);
+        self.cluster.conns.insert(id, conn);
         self.send(id, 1, Message::Opened);
         self.send(id, 0, Message::Opened);
         id
@@ -167,7 +182,7 @@ impl World<'_> {
 
     /// Sends towards `end`.
     pub fn send(&mut self, id: ConnId, end: usize, message: Message) {
-        let Some(conn) = self.conns.get_mut(&id) else { return };
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
         if conn.broken {
             return;
         }
@@ -178,20 +193,20 @@ impl World<'_> {
     }
 
     /// Puts a message into the sockets, whatever they hold already.
-    fn put_on_way(&mut self, id: ConnId, end: usize, message: Message) {
+    pub fn put_on_way(&mut self, id: ConnId, end: usize, message: Message) {
         let delay = self.delay();
-        let now = self.now;
-        let Some(conn) = self.conns.get_mut(&id) else { return };
+        let now = self.cluster.now;
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
         let (from, to) = (conn.nodes[1 - end], conn.nodes[end]);
         let pipe = &mut conn.pipes[end];
-        let (extra, us) = self.net.lines.cost(from, to, message.size());
+        let (extra, us) = self.cluster.net.lines.cost(from, to, message.size());
         let mut at = pipe.last_at.max(now + delay + extra) + us;
-        for loss in self.net.lines.losses(from, to) {
+        for loss in self.cluster.net.lines.losses(from, to) {
             at = loss.passes_at(at, &mut self.rng);
         }
         pipe.last_at = at;
         if extra + us > 0 {
-            self.net.delayed_until = self.net.delayed_until.max(at);
+            self.cluster.net.delayed_until = self.cluster.net.delayed_until.max(at);
         }
         pipe.bytes += message.size();
         pipe.queue.push_back((at, message));
@@ -204,7 +219,7 @@ impl World<'_> {
     /// The process at `end` closes: it hears nothing more. What the sockets hold still arrives, what waits
     /// behind that does not.
     pub fn close_end(&mut self, id: ConnId, end: usize) {
-        let Some(conn) = self.conns.get_mut(&id) else { return };
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
         if !conn.open[end] {
             return;
         }
@@ -226,7 +241,7 @@ impl World<'_> {
     fn tear(&mut self, id: ConnId, midway: bool) {
         for end in 0..2 {
             let (messages, bytes) = (self.rng.any(), self.rng.any());
-            let Some(conn) = self.conns.get_mut(&id) else { return };
+            let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
             let pipe = &mut conn.pipes[end];
             pipe.outbox.clear();
             let kept = if midway { messages as usize % (pipe.queue.len() + 1) } else { 0 };
@@ -242,46 +257,36 @@ impl World<'_> {
                 self.put_on_way(id, end, Message::End);
             }
         }
-        if let Some(conn) = self.conns.get_mut(&id) {
+        if let Some(conn) = self.cluster.conns.get_mut(&id) {
             conn.broken = true;
         }
     }
 
     /// The machine at `end` gives the connection up on its own, at once.
     pub fn give_up(&mut self, id: ConnId, end: usize) {
-        let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.open[end]) else { return };
+        let Some(conn) = self.cluster.conns.get_mut(&id).filter(|conn| conn.open[end]) else {
+            return;
+        };
         let pipe = &mut conn.pipes[end];
         pipe.queue.clear();
         pipe.outbox.clear();
         (pipe.bytes, pipe.last_at, pipe.given_up) = (0, 0, true);
         conn.pipes[1 - end].outbox.clear();
         let pipe = &mut conn.pipes[end];
-        pipe.queue.push_back((self.now, Message::End));
+        pipe.queue.push_back((self.cluster.now, Message::End));
         if !pipe.scheduled {
             pipe.scheduled = true;
             self.after(1, Event::Deliver { conn: id, end });
         }
     }
 
-    /// Ids of the connections between two nodes.
-    pub fn conns_between(&self, a: usize, b: usize) -> Vec<ConnId> {
-        let between = |nodes: [usize; 2]| pair(nodes[0], nodes[1]) == pair(a, b);
-        self.conns.iter().filter(|(_, conn)| between(conn.nodes)).map(|(id, _)| *id).collect()
-    }
-
-    /// Ids of a node's connections.
-    pub fn conns_of(&self, node: usize) -> Vec<ConnId> {
-        let theirs = self.conns.iter().filter(|(_, conn)| conn.nodes.contains(&node));
-        theirs.map(|(id, _)| *id).collect()
-    }
-
     /// Something is due at `end`.
     pub fn deliver(&mut self, id: ConnId, end: usize) -> Result<(), Violation> {
-        let Some(conn) = self.conns.get_mut(&id) else { return Ok(()) };
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return Ok(()) };
         let (from, to) = (conn.nodes[1 - end], conn.nodes[end]);
         let pipe = &mut conn.pipes[end];
         pipe.scheduled = false;
-        let cut = self.net.lines.is_cut(from, to, conn.kind) && !pipe.given_up;
+        let cut = self.cluster.net.lines.is_cut(from, to, conn.kind) && !pipe.given_up;
         match pipe.queue.front() {
             None => return Ok(()),
             Some(_) if cut => {
@@ -290,8 +295,8 @@ impl World<'_> {
                 }
                 return Ok(());
             }
-            Some((at, _)) if *at > self.now => {
-                let delay = at - self.now;
+            Some((at, _)) if *at > self.cluster.now => {
+                let delay = at - self.cluster.now;
                 pipe.scheduled = true;
                 self.after(delay, Event::Deliver { conn: id, end });
                 return Ok(());
@@ -302,7 +307,7 @@ impl World<'_> {
         pipe.bytes -= message.size();
         let waiting = !pipe.outbox.is_empty();
         if let Some((at, _)) = pipe.queue.front() {
-            let delay = at.saturating_sub(self.now);
+            let delay = at.saturating_sub(self.cluster.now);
             pipe.scheduled = true;
             self.after(delay, Event::Deliver { conn: id, end });
         }
@@ -313,7 +318,7 @@ impl World<'_> {
     }
 
     fn arrived(&mut self, id: ConnId, end: usize, message: Message) -> Result<(), Violation> {
-        let Some(conn) = self.conns.get_mut(&id) else { return Ok(()) };
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return Ok(()) };
         let (kind, node, incarnation) = (conn.kind, conn.nodes[end], conn.incarnations[end]);
         if !conn.open[end] {
             self.forget_if_closed(id);
@@ -324,8 +329,9 @@ impl World<'_> {
             conn.open[end] = false;
             conn.pipes[1 - end].outbox.clear();
         }
-        self.trace.mix(&[self.now, id, end as u64, message.size() as u64]);
-        let alive = node >= self.servers.len() || self.servers[node].is_running(incarnation);
+        self.trace.mix(&[self.cluster.now, id, end as u64, message.size() as u64]);
+        let alive = node >= self.cluster.servers.len()
+            || self.cluster.servers[node].is_running(incarnation);
         if alive {
             match kind {
                 Kind::Quorum => self.quorum_arrived(id, end, message)?,
@@ -336,7 +342,7 @@ impl World<'_> {
         }
         if ended {
             // The other end is told too, if it does not know yet.
-            if self.conns.get(&id).is_some_and(|conn| conn.open[1 - end]) {
+            if self.cluster.conns.get(&id).is_some_and(|conn| conn.open[1 - end]) {
                 self.send(id, 1 - end, Message::End);
             }
             self.forget_if_closed(id);
@@ -348,8 +354,8 @@ impl World<'_> {
         let closed = |conn: &Conn| {
             !conn.open[0] && !conn.open[1] && conn.pipes.iter().all(|pipe| pipe.queue.is_empty())
         };
-        if self.conns.get(&id).is_some_and(closed) {
-            self.conns.remove(&id);
+        if self.cluster.conns.get(&id).is_some_and(closed) {
+            self.cluster.conns.remove(&id);
         }
     }
 }

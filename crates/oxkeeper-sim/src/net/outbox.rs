@@ -10,6 +10,8 @@ use oxkeeper_proto::jute::put_string;
 use oxkeeper_proto::quorum::PacketKind;
 use oxkeeper_proto::snapshot::SNAP_SIGNATURE;
 
+use crate::cluster::Cluster;
+use crate::faults::network;
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
 use crate::world::{Event, World};
@@ -89,66 +91,7 @@ fn starts_synchronization(packets: &[u8]) -> bool {
     kinds.iter().any(|kind| packets.starts_with(&(*kind as i32).to_be_bytes()))
 }
 
-impl World<'_> {
-    /// Sends a buffer: as much as the sockets take at once, the rest as they do.
-    pub(super) fn send_bounded(&mut self, id: ConnId, end: usize, message: Message) {
-        let Message::Bytes(buffer) = message else { return };
-        let mut buffer = Bytes::from(buffer);
-        let Some(conn) = self.conns.get_mut(&id) else { return };
-        let queue = &mut conn.pipes[end].outbox.queue;
-        if starts_synchronization(&buffer) {
-            queue.allow(buffer.len());
-        }
-        if queue.is_idle() {
-            while let Some(capacity) = self.socket_capacity(id, end).filter(|_| !buffer.is_empty())
-            {
-                let part = buffer.split_to(capacity.min(buffer.len()));
-                self.put_on_way(id, end, Message::Bytes(part.to_vec()));
-            }
-        }
-        let Some(conn) = self.conns.get_mut(&id).filter(|_| !buffer.is_empty()) else { return };
-        match conn.pipes[end].outbox.queue.push(buffer, Default::default) {
-            Ok(()) => self.pump(id, end),
-            Err(overflow) => {
-                self.note(|| format!("link {id} is cut off: {overflow}"));
-                self.summary.count_fault("link cut off: its peer does not read");
-                self.cut_off(id, end);
-            }
-        }
-    }
-
-    /// The sender's side closes a connection on its own: as `Outbox::fail`.
-    fn cut_off(&mut self, id: ConnId, end: usize) {
-        if let Some(conn) = self.conns.get_mut(&id) {
-            conn.pipes[end].outbox.clear();
-        }
-        self.send(id, end, Message::End);
-        self.give_up(id, 1 - end);
-        if let Some(conn) = self.conns.get_mut(&id) {
-            conn.broken = true;
-        }
-    }
-
-    /// Sends a tree; what is sent later waits.
-    pub fn send_tree(&mut self, id: ConnId, source: TreeStream) {
-        let reported_at = self.now;
-        let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.open[1]) else { return };
-        let tree =
-            Tree { source, piece: Vec::new(), last: false, sent: 0, reported_at, making: false };
-        conn.pipes[0].outbox.queue.push_snapshot(Box::new(tree));
-        self.summary.streams += 1;
-        let [learner, leader] = conn.nodes;
-        self.stream_begins(id, leader, learner);
-        self.pump(id, 0);
-    }
-
-    /// Fills the sockets from what waits.
-    pub fn pump(&mut self, id: ConnId, end: usize) {
-        while let Some(bytes) = self.next_to_socket(id, end) {
-            self.put_on_way(id, end, Message::Bytes(bytes));
-        }
-    }
-
+impl Cluster {
     /// Bytes that the socket takes now, or `None` if it is full.
     fn socket_capacity(&self, id: ConnId, end: usize) -> Option<usize> {
         let window = self.plan.shape.window;
@@ -163,12 +106,78 @@ impl World<'_> {
         }
         (room > 0 || pipe.bytes == 0).then_some(room.max(1))
     }
+}
+
+impl World<'_> {
+    /// Sends a buffer: as much as the sockets take at once, the rest as they do.
+    pub(super) fn send_bounded(&mut self, id: ConnId, end: usize, message: Message) {
+        let Message::Bytes(buffer) = message else { return };
+        let mut buffer = Bytes::from(buffer);
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
+        let queue = &mut conn.pipes[end].outbox.queue;
+        if starts_synchronization(&buffer) {
+            queue.allow(buffer.len());
+        }
+        if queue.is_idle() {
+            while let Some(capacity) =
+                self.cluster.socket_capacity(id, end).filter(|_| !buffer.is_empty())
+            {
+                let part = buffer.split_to(capacity.min(buffer.len()));
+                self.put_on_way(id, end, Message::Bytes(part.to_vec()));
+            }
+        }
+        let Some(conn) = self.cluster.conns.get_mut(&id).filter(|_| !buffer.is_empty()) else {
+            return;
+        };
+        match conn.pipes[end].outbox.queue.push(buffer, Default::default) {
+            Ok(()) => self.pump(id, end),
+            Err(overflow) => {
+                self.note(|| format!("link {id} is cut off: {overflow}"));
+                self.summary.count_fault("link cut off: its peer does not read");
+                self.cut_off(id, end);
+            }
+        }
+    }
+
+    /// The sender's side closes a connection on its own: as `Outbox::fail`.
+    fn cut_off(&mut self, id: ConnId, end: usize) {
+        if let Some(conn) = self.cluster.conns.get_mut(&id) {
+            conn.pipes[end].outbox.clear();
+        }
+        self.send(id, end, Message::End);
+        self.give_up(id, 1 - end);
+        if let Some(conn) = self.cluster.conns.get_mut(&id) {
+            conn.broken = true;
+        }
+    }
+
+    /// Sends a tree; what is sent later waits.
+    pub fn send_tree(&mut self, id: ConnId, source: TreeStream) {
+        let reported_at = self.cluster.now;
+        let Some(conn) = self.cluster.conns.get_mut(&id).filter(|conn| conn.open[1]) else {
+            return;
+        };
+        let tree =
+            Tree { source, piece: Vec::new(), last: false, sent: 0, reported_at, making: false };
+        conn.pipes[0].outbox.queue.push_snapshot(Box::new(tree));
+        self.summary.streams += 1;
+        let [learner, leader] = conn.nodes;
+        network::stream_begins(self, id, leader, learner);
+        self.pump(id, 0);
+    }
+
+    /// Fills the sockets from what waits.
+    pub fn pump(&mut self, id: ConnId, end: usize) {
+        while let Some(bytes) = self.next_to_socket(id, end) {
+            self.put_on_way(id, end, Message::Bytes(bytes));
+        }
+    }
 
     /// The next bytes that the socket takes.
     fn next_to_socket(&mut self, id: ConnId, end: usize) -> Option<Vec<u8>> {
-        self.conns.get_mut(&id)?.pipes[end].outbox.work()?;
-        let capacity = self.socket_capacity(id, end)?;
-        let outbox = &mut self.conns.get_mut(&id)?.pipes[end].outbox;
+        self.cluster.conns.get_mut(&id)?.pipes[end].outbox.work()?;
+        let capacity = self.cluster.socket_capacity(id, end)?;
+        let outbox = &mut self.cluster.conns.get_mut(&id)?.pipes[end].outbox;
         match outbox.writing.as_mut()? {
             Writing::Batch(batch, bytes) => {
                 let buffer = batch.front_mut()?;
@@ -193,8 +202,8 @@ impl World<'_> {
             Writing::Tree(tree) => {
                 if !tree.making {
                     tree.making = true;
-                    let delay = match self.faults.slow_stream == Some(id) {
-                        true => self.delay_slow_stream(id),
+                    let delay = match self.cluster.faults.slow_stream == Some(id) {
+                        true => network::delay_slow_stream(self, id),
                         false => self.rng.between(50, 3_000),
                     };
                     self.after(delay, Event::Stream { conn: id });
@@ -206,8 +215,8 @@ impl World<'_> {
 
     /// The socket has taken a piece: tells of it, as often as the server does.
     fn piece_sent(&mut self, id: ConnId, end: usize) {
-        let now = self.now;
-        let Some(conn) = self.conns.get_mut(&id) else { return };
+        let now = self.cluster.now;
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
         let (server, role) = (conn.nodes[1 - end], conn.roles[1 - end]);
         let outbox = &mut conn.pipes[end].outbox;
         let Some(Writing::Tree(tree)) = outbox.writing.as_mut() else { return };
@@ -225,8 +234,8 @@ impl World<'_> {
 
     /// Streams are made by other threads than the one that ends a role: they may go on while it does.
     pub fn streams_go_on(&mut self, server: usize) {
-        let incarnation = self.servers[server].incarnation;
-        let streams: Vec<_> = (self.conns.iter())
+        let incarnation = self.cluster.servers[server].incarnation;
+        let streams: Vec<_> = (self.cluster.conns.iter())
             .filter(|(_, conn)| {
                 (conn.nodes[1], conn.incarnations[1]) == (server, incarnation)
                     && matches!(conn.pipes[0].outbox.writing, Some(Writing::Tree(_)))
@@ -244,7 +253,7 @@ impl World<'_> {
     /// The next piece of a snapshot stream is made.
     pub fn stream_step(&mut self, id: ConnId) {
         let nodes = self.rng.between(1, 24) as u32;
-        let Some(conn) = self.conns.get_mut(&id) else { return };
+        let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
         let outbox = &mut conn.pipes[0].outbox;
         let Some(Writing::Tree(tree)) = outbox.writing.as_mut() else { return };
         if !std::mem::replace(&mut tree.making, false) {
@@ -256,9 +265,9 @@ impl World<'_> {
                 put_string(&mut tree.piece, SNAP_SIGNATURE);
                 tree.last = true;
                 let [learner, leader] = conn.nodes;
-                let process = self.servers[leader].process.as_ref();
+                let process = self.cluster.servers[leader].process.as_ref();
                 let last = process.map(|process| process.shared.state.read().last_zxid());
-                self.servers[learner].fuzzy_until = last.unwrap_or_default();
+                self.cluster.servers[learner].fuzzy_until = last.unwrap_or_default();
             }
             // A stream that is not completed takes the connection with it.
             StreamStep::Outdated => {

@@ -20,6 +20,7 @@ use oxkeeper_storage::{MemDisk, TxnLog};
 use super::Uploads;
 use super::agent::Agent;
 use crate::check::tree;
+use crate::cluster::Cluster;
 use crate::world::World;
 
 /// The first znode that a clone creates. Production never has it.
@@ -90,7 +91,7 @@ impl ClonedServer {
     }
 }
 
-impl World<'_> {
+impl Cluster {
     /// Copies the disk of `server`. Returns `None` unless that server is intact, serves, and knows
     /// of a restorable backup.
     pub(super) fn copy_server(
@@ -140,17 +141,19 @@ impl World<'_> {
             wall_ms: self.wall_without_jumps_ms(server) - (self.now / 1000) as i64,
         })
     }
+}
 
+impl World<'_> {
     /// Lets the clone write, take a snapshot or restart its uploader, now and then.
     pub(super) fn use_clone(&mut self, uploads: &mut Uploads) {
         let interval_us = uploads.interval_us();
         let Some(clone) = &mut uploads.clone else { return };
-        let is_working = self.now < self.plan.faults_end;
-        if clone.starts_at + clone.plan.writes_after * interval_us <= self.now
+        let is_working = self.cluster.now < self.cluster.plan.faults_end;
+        if clone.starts_at + clone.plan.writes_after * interval_us <= self.cluster.now
             && (clone.writes == 0 || is_working && uploads.rng.one_in(10))
         {
             for _ in 0..clone.plan.burst.min(MAX_WRITES - clone.writes) {
-                clone.write(clone.wall_ms + (self.now / 1000) as i64);
+                clone.write(clone.wall_ms + (self.cluster.now / 1000) as i64);
             }
             if uploads.rng.one_in(10) {
                 clone.snapshot();
@@ -163,26 +166,27 @@ impl World<'_> {
 
     /// Runs the uploader of the clone, if that has started.
     pub(super) fn poll_clone(&mut self, uploads: &mut Uploads) {
-        let Some(clone) = uploads.clone.as_mut().filter(|it| it.starts_at <= self.now) else {
+        let Some(clone) = uploads.clone.as_mut().filter(|it| it.starts_at <= self.cluster.now)
+        else {
             return;
         };
         let agent = clone.agent.get_or_insert_with(|| {
             let (name, token) = ("s1".to_owned(), uploads.rng.any());
             let settings = Settings { name, token, ..uploads.settings.clone() };
-            Agent::new(settings, clone.disk.clone(), clone.site.clone(), self.now)
+            Agent::new(settings, clone.disk.clone(), clone.site.clone(), self.cluster.now)
         });
         let position = Position {
             committed: clone.state.last_zxid(),
             history: 0,
             alone: clone.plan.standalone,
-            sync_limit_ms: self.plan.sync_limit_us() / 1000,
+            sync_limit_ms: self.cluster.plan.sync_limit_us() / 1000,
             reconfigured: None,
             digest: clone.state.digests_enabled().then(|| clone.state.digest()),
             znodes: Some(znode_count(&clone.state)),
         };
-        let now_ms = self.now / 1000;
+        let now_ms = self.cluster.now / 1000;
         let clocks = (now_ms, clone.wall_ms + now_ms as i64);
-        if agent.run(&uploads.store, self.now, Some(position), clocks) {
+        if agent.run(&uploads.store, self.cluster.now, Some(position), clocks) {
             clone.snapshot();
         }
     }

@@ -61,6 +61,15 @@ impl UploadFault {
             UploadFault::WriteOnce => "write-once store",
         }
     }
+
+    /// Performs a fault of the backup.
+    pub fn strike(self, world: &mut World<'_>) {
+        let mut uploads = world.uploads.take().expect("only a backup has such faults");
+        if try_upload_fault(world, &mut uploads, self).is_none() {
+            world.after(RETRY, Event::Again { fault: Fault::Upload(self) });
+        }
+        world.uploads = Some(uploads);
+    }
 }
 
 /// Whether the wall clocks agree unless they jump. The rules about times are strictest then.
@@ -128,60 +137,56 @@ pub fn add_strikes(seed: u64, plan: &mut Plan) {
     plan.strikes.sort_by_key(|strike| strike.at);
 }
 
-impl World<'_> {
-    /// Performs a fault of the backup.
-    pub fn strike_upload(&mut self, fault: UploadFault) {
-        let mut uploads = self.uploads.take().expect("only a backup has such faults");
-        if self.try_upload_fault(&mut uploads, fault).is_none() {
-            self.after(RETRY, Event::Again { fault: Fault::Upload(fault) });
+/// Returns `None` if the fault cannot take place now.
+fn try_upload_fault(
+    world: &mut World<'_>,
+    uploads: &mut Uploads,
+    fault: UploadFault,
+) -> Option<()> {
+    match fault {
+        UploadFault::Clone(plan) => {
+            let server = uploads.rng.below(world.cluster.servers.len() as u64) as usize;
+            let clone = world.cluster.copy_server(uploads, server, plan)?;
+            world.note(|| format!("backup: s{} is cloned at {}", server + 1, clone.shared));
+            uploads.clone = Some(clone);
         }
-        self.uploads = Some(uploads);
-    }
-
-    /// Returns `None` if the fault cannot take place now.
-    fn try_upload_fault(&mut self, uploads: &mut Uploads, fault: UploadFault) -> Option<()> {
-        match fault {
-            UploadFault::Clone(plan) => {
-                let server = uploads.rng.below(self.servers.len() as u64) as usize;
-                let clone = self.copy_server(uploads, server, plan)?;
-                self.note(|| format!("backup: s{} is cloned at {}", server + 1, clone.shared));
-                uploads.clone = Some(clone);
-            }
-            UploadFault::Jump(target, ms) => {
-                let servers = match target {
-                    Target::Uploader => vec![uploads.uploaders().next()?.0],
-                    Target::Leader => vec![leader_of(&self.servers)?],
-                    Target::All => (0..self.servers.len()).collect(),
-                };
-                self.faults.clock_jumped = true;
-                servers.into_iter().for_each(|server| self.servers[server].clock.jump(ms));
-                self.record_moment(uploads);
-            }
-            UploadFault::SetClocksRight => {
-                self.servers.iter_mut().for_each(|server| server.clock.set_right());
-            }
-            UploadFault::Empty => {
-                uploads.seen.deleted(self.now, uploads.objects.objects.take().into_keys());
-            }
-            UploadFault::DeleteObject => {
-                let kind = uploads.rng.pick(&["/log.", "/snapshot.", "/index.", "/manifest"]);
-                let mut objects = uploads.objects.objects.borrow_mut();
-                // The newest objects matter most, and their names mostly sort last.
-                let newest = objects.keys().rev().filter(|name| name.contains(kind));
-                let name = newest.take(uploads.rng.between(1, 6) as usize).last()?.clone();
-                objects.remove(&name);
-                self.note(|| format!("backup: {name} is deleted from outside"));
-                uploads.seen.deleted(self.now, [name]);
-            }
-            UploadFault::StaySlow(percent) => {
-                uploads.limits.latency_us = uploads.interval_us() * percent / 100;
-                self.plan.give_up += super::SETTLING_ROUNDS * uploads.round_us();
-            }
-            UploadFault::Fill(free) => {
-                uploads.limits.capacity = Some(super::faulty_store::used(&uploads.objects) + free);
-            }
-            UploadFault::WriteOnce => uploads.limits.is_write_once = true,
+        UploadFault::Jump(target, ms) => {
+            let servers = match target {
+                Target::Uploader => vec![uploads.uploaders().next()?.0],
+                Target::Leader => vec![leader_of(&world.cluster.servers)?],
+                Target::All => (0..world.cluster.servers.len()).collect(),
+            };
+            world.cluster.faults.clock_jumped = true;
+            servers.into_iter().for_each(|server| world.cluster.servers[server].clock.jump(ms));
+            world.checks.backup.record_moment(&world.cluster, &world.ledger, uploads);
         }
-        Some(())
+        UploadFault::SetClocksRight => {
+            world.cluster.servers.iter_mut().for_each(|server| server.clock.set_right());
+        }
+        UploadFault::Empty => {
+            world
+                .checks
+                .backup
+                .deleted(world.cluster.now, uploads.objects.objects.take().into_keys());
+        }
+        UploadFault::DeleteObject => {
+            let kind = uploads.rng.pick(&["/log.", "/snapshot.", "/index.", "/manifest"]);
+            let mut objects = uploads.objects.objects.borrow_mut();
+            // The newest objects matter most, and their names mostly sort last.
+            let newest = objects.keys().rev().filter(|name| name.contains(kind));
+            let name = newest.take(uploads.rng.between(1, 6) as usize).last()?.clone();
+            objects.remove(&name);
+            world.note(|| format!("backup: {name} is deleted from outside"));
+            world.checks.backup.deleted(world.cluster.now, [name]);
+        }
+        UploadFault::StaySlow(percent) => {
+            uploads.limits.latency_us = uploads.interval_us() * percent / 100;
+            world.cluster.plan.give_up += super::SETTLING_ROUNDS * uploads.round_us();
+        }
+        UploadFault::Fill(free) => {
+            uploads.limits.capacity = Some(super::faulty_store::used(&uploads.objects) + free);
+        }
+        UploadFault::WriteOnce => uploads.limits.is_write_once = true,
     }
+    Some(())
 }

@@ -12,6 +12,7 @@ use oxkeeper_storage::{Dir, MemDisk};
 
 use super::Uploads;
 use super::agent::Agent;
+use crate::cluster::Cluster;
 use crate::features::Feature;
 use crate::world::World;
 
@@ -27,7 +28,7 @@ pub struct Member {
     kept_from: Option<Zxid>,
 }
 
-impl World<'_> {
+impl Cluster {
     /// Returns the position that `server` shows its uploader, if it serves from its own files.
     pub(crate) fn upload_position(&self, server: usize) -> Option<Position> {
         let process = self.servers[server].process.as_ref()?;
@@ -35,16 +36,18 @@ impl World<'_> {
             && self.plan.features.has(Feature::InMemoryObservers);
         oxkeeper_node::backup::position(process.replica()).filter(|_| !in_memory)
     }
+}
 
+impl World<'_> {
     /// Runs the uploader of `server`, if its process runs.
     pub(super) fn poll_member(&mut self, uploads: &mut Uploads, server: usize) {
-        let me = &self.servers[server];
+        let me = &self.cluster.servers[server];
         let slot = &mut uploads.members[server];
         slot.take_if(|member| !me.is_running(member.incarnation));
         let Some(process) = &me.process else { return };
-        if self.now < me.paused_until.max(me.frozen_until).max(me.hangs_until) {
+        if self.cluster.now < me.paused_until.max(me.frozen_until).max(me.hangs_until) {
             if let Some(member) = slot {
-                member.agent.hindered_at = self.now;
+                member.agent.hindered_at = self.cluster.now;
             }
             return;
         }
@@ -62,7 +65,7 @@ impl World<'_> {
                 settings.policy.retention_ms = Some(1);
             }
             let site = Site { members: Vec::new(), directory };
-            let agent = Agent::new(settings, disk.clone(), site, self.now);
+            let agent = Agent::new(settings, disk.clone(), site, self.cluster.now);
             Member { agent, incarnation: me.incarnation, config: None, kept_from: None }
         });
         if let Some(zab) = process.replica().zab() {
@@ -76,13 +79,17 @@ impl World<'_> {
                 member.config = Some(config.clone());
             }
         }
-        let position = self.upload_position(server);
+        let position = self.cluster.upload_position(server);
         let is_alone = |it: &EnsembleConfig| it.voters().eq([server as ServerId + 1]);
         uploads.may_shorten |=
             uploads.misconfigured == Some(server) && member.config.as_ref().is_none_or(is_alone);
-        let clocks = self.clocks(server);
-        let wants_snapshot =
-            member.agent.run(&uploads.store, self.now, position, (clocks.mono_ms, clocks.wall_ms));
+        let clocks = self.cluster.clocks(server);
+        let wants_snapshot = member.agent.run(
+            &uploads.store,
+            self.cluster.now,
+            position,
+            (clocks.mono_ms, clocks.wall_ms),
+        );
         let wants_new_log = std::mem::take(&mut member.agent.window.borrow_mut().wants_new_log);
         let keep_from = member.agent.window.borrow().keep_from;
         if let Some(from) = keep_from.filter(|_| member.kept_from != keep_from) {
@@ -95,7 +102,7 @@ impl World<'_> {
             disk.put(Dir::Logs, BACKUP_HOLD, &bytes);
         }
         uploads.has_unproven_source |=
-            member.agent.status.role == Role::Uploading && self.has_unproven_log(server);
+            member.agent.status.role == Role::Uploading && self.cluster.has_unproven_log(server);
         if uploads.uploaders().filter(|(_, agent)| agent.is_busy()).count() > 1 {
             self.summary.count_event("two members upload at once");
         }

@@ -17,7 +17,7 @@ impl World<'_> {
             uploads.ages = Ages::default();
         }
         let (store, timeline, mono_ms) =
-            (uploads.store.clone(), manifest.timeline, self.now / 1000);
+            (uploads.store.clone(), manifest.timeline, self.cluster.now / 1000);
         uploads.ages.observe(&manifest, mono_ms);
         let window = uploads.ages.window(uploads.retention_ms, mono_ms, wall_ms);
         if uploads.is_reliable && uploads.limits.capacity.is_some() {
@@ -33,26 +33,6 @@ impl World<'_> {
         })
     }
 
-    /// Checks that a prune of a full store, which has just ended, has deleted expired data.
-    pub(super) fn check_freed(&mut self, uploads: &mut Uploads) -> Result<(), Violation> {
-        let Some((manifest, chain)) = uploads.must_free.take() else { return Ok(()) };
-        // Damage can make the chain necessary again, and on a slow store the uploader wins races.
-        if uploads.limits.is_write_once
-            || uploads.limits.latency_us > 0
-            || uploads.seen.has_deletions()
-        {
-            return Ok(());
-        }
-        let chain = chains(&manifest)[chain];
-        if chain.check(Reader::new(&uploads.objects, &manifest), Method::Stream).is_ok() {
-            let zxid = chain.snapshot.zxid;
-            return Err(Rule::Retention
-                .broken(format!("a prune of a full store leaves the expired snapshot {zxid}")));
-        }
-        self.summary.count_event("full store pruned");
-        Ok(())
-    }
-
     /// Begins a prune or a verification of some timeline.
     pub(super) fn maintain(&mut self, uploads: &mut Uploads) -> Result<Task<()>, Violation> {
         let broken = |error| Rule::Uploaded.broken(format!("the operator finds that {error}"));
@@ -62,9 +42,14 @@ impl World<'_> {
         }
         let manifest = timelines.swap_remove(uploads.rng.below(timelines.len() as u64) as usize);
         let machine = uploads.uploaders().next().map_or(0, |(server, _)| server);
-        let (store, now_ms) = (uploads.store.clone(), self.clocks(machine).wall_ms);
+        let (store, now_ms) = (uploads.store.clone(), self.cluster.clocks(machine).wall_ms);
         if uploads.rng.one_in(2) {
-            self.check_uploaded(uploads)?;
+            self.checks.backup.check_uploaded(
+                &self.cluster,
+                &self.ledger,
+                &mut self.summary,
+                uploads,
+            )?;
             self.summary.count_event("backup pruned");
             return Ok(self.prune(uploads, manifest, now_ms));
         }
@@ -72,15 +57,15 @@ impl World<'_> {
         for chain in due_chains(&manifest) {
             match chain.check(reader, Method::Stream) {
                 // Real verifications are hours apart, so the uploaders must notice this unaided.
-                Err(error) if uploads.seen.explains(&error) => return Ok(Box::pin(async {})),
+                Err(error) if self.checks.backup.explains(&error) => return Ok(Box::pin(async {})),
                 result => result.map_err(broken)?,
             };
         }
         // Now and then a chain is called damaged, which makes the uploader add a snapshot.
-        let damage = (uploads.rng.one_in(5) && self.now < self.plan.faults_end)
+        let damage = (uploads.rng.one_in(5) && self.cluster.now < self.cluster.plan.faults_end)
             .then_some(Error::Conflict { timeline: 0 });
         if damage.is_some() {
-            uploads.seen.damage_recorded_at = self.now;
+            self.checks.backup.damage_recorded_at = self.cluster.now;
         }
         Ok(Box::pin(async move {
             for chain in due_chains(&manifest) {

@@ -3,8 +3,9 @@
 use oxkeeper_proto::Epoch;
 use oxkeeper_proto::quorum::ServerState;
 
+use crate::check::ledger::Ledger;
+use crate::cluster::Cluster;
 use crate::net::Kind;
-use crate::world::World;
 
 /// How well a member works with the leader, from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,67 +28,67 @@ pub(super) struct View {
     pub members: Vec<Contact>,
 }
 
-impl World<'_> {
-    pub(super) fn view_contact(&self) -> View {
-        let leader = match self.runs_standalone(0) {
-            true => Some((0, Epoch::default())),
-            false => self.checks.leaders.last_key_value().map(|(epoch, (at, _))| (*at, *epoch)),
-        };
-        let leader = leader.filter(|(at, epoch)| self.contact(*at, *at, *epoch) != Contact::None);
-        let contact = |at| leader.map_or(Contact::None, |(to, epoch)| self.contact(at, to, epoch));
-        View { leader, members: (0..self.servers.len()).map(contact).collect() }
-    }
-
-    fn contact(&self, server: usize, leader: usize, epoch: Epoch) -> Contact {
-        let me = &self.servers[server];
-        let runs = me.paused_until.max(me.frozen_until) <= self.now && !me.foreign;
-        let Some(process) = me.process.as_ref().filter(|it| runs && it.seen.serving) else {
-            return Contact::None;
-        };
-        if process.replica().zab().is_some_and(|zab| zab.epoch() != epoch) {
-            return Contact::None;
-        }
-        let own = if self.is_fit(server) { Contact::Healthy } else { Contact::Slow(u64::MAX) };
-        if server == leader {
-            return own;
-        }
-        let link = process.port.leader().and_then(|link| self.conns.get(&link));
-        let Some(link) = link.filter(|link| link.is_flowing(self.now)) else {
-            return Contact::None;
-        };
-        // The other end is the leader or an observer master.
-        let (next, lines) = (link.nodes[1], &self.net.lines);
-        if lines.is_delayed(server, next)
-            || self.is_blocked(server, next, Kind::Quorum)
-            || self.is_blocked(server, leader, Kind::Election)
-        {
-            return Contact::None;
-        }
-        let down = lines.rate(next, server).map(|_| u64::MAX);
-        let rates = lines.rate(server, next).into_iter().chain(down);
-        rates.map(Contact::Slow).fold(own.min(self.contact(next, leader, epoch)), Contact::min)
-    }
-
-    /// Whether the leader is healthy, and is neither giving up its role nor restoring a backup.
-    pub(super) fn has_working_leader(&self, view: &View) -> bool {
-        let leader = view.leader.filter(|(at, _)| view.members[*at] == Contact::Healthy);
-        leader.and_then(|(at, _)| self.servers[at].process.as_ref()).is_some_and(|process| {
-            let replica = process.replica();
-            !replica.is_transferring() && replica.zab().is_none_or(|zab| !zab.is_restoring())
-        })
-    }
-
+impl Ledger {
     /// Whether the servers for which `has` is true can commit without the others.
-    pub(super) fn is_quorum(&self, has: impl Fn(usize) -> bool) -> bool {
+    pub(super) fn is_quorum(&self, cluster: &Cluster, has: impl Fn(usize) -> bool) -> bool {
         // An observer sends no ACKs, even if a pending reconfig needs it as a voter.
         let acknowledges = |server: usize| {
-            let process = self.servers[server].process.as_ref();
+            let process = cluster.servers[server].process.as_ref();
             has(server) && process.is_some_and(|it| it.seen.state != ServerState::Observing)
         };
-        if self.runs_standalone(0) {
+        if cluster.runs_standalone(0) {
             has(0)
         } else {
-            self.can_agree(|id| acknowledges(id as usize - 1))
+            self.can_agree(cluster, |id| acknowledges(id as usize - 1))
         }
     }
+}
+
+pub(super) fn view_contact(cluster: &Cluster, ledger: &Ledger) -> View {
+    let leader = match cluster.runs_standalone(0) {
+        true => Some((0, Epoch::default())),
+        false => ledger.leaders.last_key_value().map(|(epoch, (at, _))| (*at, *epoch)),
+    };
+    let leader = leader.filter(|(at, epoch)| contact(cluster, *at, *at, *epoch) != Contact::None);
+    let contact = |at| leader.map_or(Contact::None, |(to, epoch)| contact(cluster, at, to, epoch));
+    View { leader, members: (0..cluster.servers.len()).map(contact).collect() }
+}
+
+fn contact(cluster: &Cluster, server: usize, leader: usize, epoch: Epoch) -> Contact {
+    let me = &cluster.servers[server];
+    let runs = me.paused_until.max(me.frozen_until) <= cluster.now && !me.foreign;
+    let Some(process) = me.process.as_ref().filter(|it| runs && it.seen.serving) else {
+        return Contact::None;
+    };
+    if process.replica().zab().is_some_and(|zab| zab.epoch() != epoch) {
+        return Contact::None;
+    }
+    let own = if cluster.is_fit(server) { Contact::Healthy } else { Contact::Slow(u64::MAX) };
+    if server == leader {
+        return own;
+    }
+    let link = process.port.leader().and_then(|link| cluster.conns.get(&link));
+    let Some(link) = link.filter(|link| link.is_flowing(cluster.now)) else {
+        return Contact::None;
+    };
+    // The other end is the leader or an observer master.
+    let (next, lines) = (link.nodes[1], &cluster.net.lines);
+    if lines.is_delayed(server, next)
+        || cluster.is_blocked(server, next, Kind::Quorum)
+        || cluster.is_blocked(server, leader, Kind::Election)
+    {
+        return Contact::None;
+    }
+    let down = lines.rate(next, server).map(|_| u64::MAX);
+    let rates = lines.rate(server, next).into_iter().chain(down);
+    rates.map(Contact::Slow).fold(own.min(contact(cluster, next, leader, epoch)), Contact::min)
+}
+
+/// Whether the leader is healthy, and is neither giving up its role nor restoring a backup.
+pub(super) fn has_working_leader(cluster: &Cluster, view: &View) -> bool {
+    let leader = view.leader.filter(|(at, _)| view.members[*at] == Contact::Healthy);
+    leader.and_then(|(at, _)| cluster.servers[at].process.as_ref()).is_some_and(|process| {
+        let replica = process.replica();
+        !replica.is_transferring() && replica.zab().is_none_or(|zab| !zab.is_restoring())
+    })
 }

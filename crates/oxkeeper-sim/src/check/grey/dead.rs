@@ -8,11 +8,15 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::Epoch;
 
+use crate::check::grey::contact;
 use crate::check::grey::contact::{Contact, View};
+use crate::check::grey::minority::HealthyWrites;
 use crate::check::leases::NETWORK_SLACK;
+use crate::check::ledger::Ledger;
 use crate::clients::session::Purpose;
+use crate::cluster::Cluster;
+use crate::run::Summary;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// The observations for this rule. Times are in µs.
 #[derive(Debug, Default)]
@@ -30,78 +34,86 @@ pub(super) struct DeadSessions {
     rejoin_until: u64,
 }
 
-impl World<'_> {
+impl DeadSessions {
     /// Keeps the counts running through a pause of the leader for `us`, if that is short.
-    pub(super) fn count_through_pause(&mut self, us: u64) {
-        let sync_limit = self.plan.sync_limit_us();
+    pub(super) fn count_through_pause(&mut self, cluster: &Cluster, ledger: &Ledger, us: u64) {
+        let sync_limit = cluster.plan.sync_limit_us();
         // A leader that uses up its zxids as it wakes up would lose its role on Apache ZooKeeper too.
-        let is_short = us <= self.plan.short_pause_us()
-            && !self.plan.shape.has_few_zxids()
-            && self.view_contact().members.iter().all(|it| *it == Contact::Healthy)
-            && self.are_servers_in_contact();
-        self.checks.grey.dead.short_pause_until = if is_short { self.now + sync_limit } else { 0 };
-        self.checks.grey.dead.rejoin_until = self.checks.grey.dead.short_pause_until;
+        let is_short = us <= cluster.plan.short_pause_us()
+            && !cluster.plan.shape.has_few_zxids()
+            && contact::view_contact(cluster, ledger)
+                .members
+                .iter()
+                .all(|it| *it == Contact::Healthy)
+            && cluster.are_servers_in_contact();
+        self.short_pause_until = if is_short { cluster.now + sync_limit } else { 0 };
+        self.rejoin_until = self.short_pause_until;
     }
 
     /// Notes an event after which Apache ZooKeeper might hold an election too.
-    pub fn excuse_outage(&mut self) {
-        self.checks.grey.dead.short_pause_until = 0;
+    pub fn follow_outage(&mut self) {
+        self.short_pause_until = 0;
     }
 
     /// Notes that a member has lost its process or its disk. If that follows a pause of the leader,
     /// it may never join the next one, whose restarted timeouts then stand.
-    pub fn excuse_lost_member(&mut self) {
-        if self.now < self.checks.grey.dead.rejoin_until {
-            self.checks.grey.dead.since.clear();
+    pub fn follow_lost_member(&mut self, now: u64) {
+        if now < self.rejoin_until {
+            self.since.clear();
         }
-        self.excuse_outage();
-        self.end_pause();
+        self.follow_outage();
     }
 
-    pub(super) fn check_dead_sessions(&mut self, view: &View) -> Result<(), Violation> {
-        let works = self.has_working_leader(view)
-            && self.is_quorum(|server| view.members[server] == Contact::Healthy);
+    pub(super) fn check_dead_sessions(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        writes: &HealthyWrites,
+        summary: &mut Summary,
+        view: &View,
+    ) -> Result<(), Violation> {
+        let works = contact::has_working_leader(cluster, view)
+            && ledger.is_quorum(cluster, |server| view.members[server] == Contact::Healthy);
         // An expiry is a write, so it waits behind a flood that a slow member paces.
-        let is_paced =
-            self.is_flooded() && view.members.iter().any(|it| matches!(it, Contact::Slow(_)));
-        if self.is_during_faults() {
-            self.summary.armed.count("DeadSession", works && !is_paced);
+        let is_paced = writes.is_flooded(cluster)
+            && view.members.iter().any(|it| matches!(it, Contact::Slow(_)));
+        if cluster.is_during_faults() {
+            summary.armed.count("DeadSession", works && !is_paced);
         }
         let leader = view.leader.filter(|_| works);
-        let dead = &mut self.checks.grey.dead;
-        let elapsed = self.now - std::mem::replace(&mut dead.sampled_at, self.now);
-        let is_outage = leader.is_none_or(|(_, epoch)| epoch != dead.epoch);
-        if is_outage && dead.short_pause_until <= self.now {
-            dead.since.clear();
+        let elapsed = cluster.now - std::mem::replace(&mut self.sampled_at, cluster.now);
+        let is_outage = leader.is_none_or(|(_, epoch)| epoch != self.epoch);
+        if is_outage && self.short_pause_until <= cluster.now {
+            self.since.clear();
         }
         let Some((leader, epoch)) = leader else { return Ok(()) };
-        (dead.epoch, dead.served) = (epoch, dead.served + if is_paced { 0 } else { elapsed });
-        let (served, earlier) = (dead.served, std::mem::take(&mut dead.since));
-        let touched = std::mem::take(&mut self.checks.clients.lives.newly_touched);
-        for (session, timeout_ms) in self.checks.clients.lives.open_sessions(leader) {
-            if touched.contains(&session) || self.has_connection(session) {
+        (self.epoch, self.served) = (epoch, self.served + if is_paced { 0 } else { elapsed });
+        let (served, earlier) = (self.served, std::mem::take(&mut self.since));
+        let touched = std::mem::take(&mut ledger.clients.lives.newly_touched);
+        for (session, timeout_ms) in ledger.clients.lives.open_sessions(leader) {
+            if touched.contains(&session) || has_connection(cluster, session) {
                 continue;
             }
             let (since, first_epoch) = earlier.get(&session).copied().unwrap_or((served, epoch));
-            self.checks.grey.dead.since.insert(session, (since, first_epoch));
-            if served - since > self.plan.expiry_within_us(timeout_ms) + NETWORK_SLACK {
+            self.since.insert(session, (since, first_epoch));
+            if served - since > cluster.plan.expiry_within_us(timeout_ms) + NETWORK_SLACK {
                 return Err(Rule::DeadSession.broken(format!(
                     "{session:#x} has outlived its client by {} ms of service and {} elections; its \
                      timeout is {timeout_ms} ms, tickTime {} and initLimit {}",
                     (served - since) / 1000,
                     epoch - first_epoch,
-                    self.plan.tick_ms,
-                    self.plan.init_limit
+                    cluster.plan.tick_ms,
+                    cluster.plan.init_limit
                 )));
             }
         }
         Ok(())
     }
+}
 
-    /// Whether a client or a server still has a connection for the session.
-    fn has_connection(&self, session: i64) -> bool {
-        let processes = self.servers.iter().filter_map(|server| server.process.as_ref());
-        self.clients.iter().any(|it| it.session.id == session && it.link(Purpose::Work).is_some())
-            || processes.flat_map(|it| it.clients.values()).any(|it| it.client.session() == session)
-    }
+/// Whether a client or a server still has a connection for the session.
+fn has_connection(cluster: &Cluster, session: i64) -> bool {
+    let processes = cluster.servers.iter().filter_map(|server| server.process.as_ref());
+    cluster.clients.iter().any(|it| it.session.id == session && it.link(Purpose::Work).is_some())
+        || processes.flat_map(|it| it.clients.values()).any(|it| it.client.session() == session)
 }

@@ -2,19 +2,22 @@
 
 use std::collections::BTreeSet;
 
+use crate::check::grey::contact;
 use crate::check::grey::contact::{Contact, View};
+use crate::check::ledger::Ledger;
 use crate::clients::session::Purpose;
+use crate::cluster::Cluster;
 use crate::grey::plan::Activity;
 use crate::net::Kind;
+use crate::run::Summary;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// The time that a small write may take among the traffic of the other clients, in µs.
 const WRITE_WITHIN: u64 = 1_500_000;
 
 /// The observations for this rule. Times are in µs.
 #[derive(Debug, Default)]
-pub(super) struct HealthyWrites {
+pub struct HealthyWrites {
     /// For each server, when it was last not a healthy member under a healthy leader.
     unhealthy_at: Vec<u64>,
     /// The members that are slow, or whose link has been full ever since they were.
@@ -25,50 +28,54 @@ pub(super) struct HealthyWrites {
     proposed_bytes: usize,
 }
 
-impl World<'_> {
+impl HealthyWrites {
     /// Counts a proposal. A write may wait behind a flood for as long as that flood advances by half
     /// a queue in the time limit. Only runs with tiny queues reach this rate.
-    pub fn follow_proposed_bytes(&mut self, bytes: usize) {
-        let writes = &mut self.checks.grey.writes;
-        writes.proposed_bytes += bytes;
-        if self.plan.shape.limits.queued_bytes / 2 <= writes.proposed_bytes {
-            (writes.flooded_at, writes.proposed_bytes) = (self.now, 0);
+    pub fn follow_proposed_bytes(&mut self, cluster: &Cluster, bytes: usize) {
+        self.proposed_bytes += bytes;
+        if cluster.plan.shape.limits.queued_bytes / 2 <= self.proposed_bytes {
+            (self.flooded_at, self.proposed_bytes) = (cluster.now, 0);
         }
     }
 
     /// Whether writes may be waiting behind such a flood.
-    pub(super) fn is_flooded(&self) -> bool {
-        self.now <= self.checks.grey.writes.flooded_at + WRITE_WITHIN
+    pub(super) fn is_flooded(&self, cluster: &Cluster) -> bool {
+        cluster.now <= self.flooded_at + WRITE_WITHIN
     }
 
     /// Checks that no small write has waited too long while its member, the leader and a quorum
     /// were healthy.
-    pub(super) fn check_healthy_writes(&mut self, view: &View) -> Result<(), Violation> {
-        for client in self.bystanders(Activity::SmallWrites) {
-            self.follow_health(view, self.clients[client].node);
-            let link = self.clients[client].link(Purpose::Work).filter(|link| link.established);
-            let is_long_ago = |at: u64| at + WRITE_WITHIN < self.now;
-            let was_healthy =
-                |server: usize| is_long_ago(self.checks.grey.writes.unhealthy_at[server]);
+    pub(super) fn check_healthy_writes(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        view: &View,
+    ) -> Result<(), Violation> {
+        for client in cluster.bystanders(Activity::SmallWrites) {
+            self.follow_health(cluster, ledger, view, cluster.clients[client].node);
+            let link = cluster.clients[client].link(Purpose::Work).filter(|link| link.established);
+            let is_long_ago = |at: u64| at + WRITE_WITHIN < cluster.now;
+            let was_healthy = |server: usize| is_long_ago(self.unhealthy_at[server]);
             let is_armed = link.is_some_and(|link| was_healthy(link.server))
-                && !self.is_flooded()
-                && self.is_quorum(was_healthy);
-            if self.is_during_faults() {
-                self.summary.armed.count("Minority", is_armed);
+                && !self.is_flooded(cluster)
+                && ledger.is_quorum(cluster, was_healthy);
+            if cluster.is_during_faults() {
+                summary.armed.count("Minority", is_armed);
             }
             let Some((link, oldest)) = link.and_then(|link| Some((link, link.sent.front()?)))
             else {
                 continue;
             };
             if is_armed
-                && oldest.at + WRITE_WITHIN < self.now
-                && self.conns.get(&link.conn).is_some_and(|conn| conn.open[1])
+                && oldest.at + WRITE_WITHIN < cluster.now
+                && cluster.conns.get(&link.conn).is_some_and(|conn| conn.open[1])
             {
                 return Err(Rule::Minority.broken(format!(
                     "{} of client {client} has waited for {} ms at s{}, although a quorum is \
                      healthy: {:?}",
                     oldest.op.name(),
-                    (self.now - oldest.at) / 1000,
+                    (cluster.now - oldest.at) / 1000,
                     link.server + 1,
                     view.members
                 )));
@@ -78,22 +85,23 @@ impl World<'_> {
     }
 
     /// Notes which servers are not healthy, as the client at `node` sees them.
-    fn follow_health(&mut self, view: &View, node: usize) {
-        self.checks.grey.writes.unhealthy_at.resize(self.servers.len(), self.now);
-        let works = self.net.slow == 0
-            && self.has_working_leader(view)
-            && self.is_quorum(|server| view.members[server] == Contact::Healthy);
+    fn follow_health(&mut self, cluster: &Cluster, ledger: &Ledger, view: &View, node: usize) {
+        self.unhealthy_at.resize(cluster.servers.len(), cluster.now);
+        let works = cluster.net.slow == 0
+            && contact::has_working_leader(cluster, view)
+            && ledger.is_quorum(cluster, |server| view.members[server] == Contact::Healthy);
         for (server, contact) in view.members.iter().enumerate() {
-            let link = self.servers[server].process.as_ref().and_then(|it| it.port.leader());
-            let link = link.and_then(|link| self.conns.get(&link));
-            let lagging = &mut self.checks.grey.writes.lagging;
+            let link = cluster.servers[server].process.as_ref().and_then(|it| it.port.leader());
+            let link = link.and_then(|link| cluster.conns.get(&link));
+            let lagging = &mut self.lagging;
             if *contact != Contact::Healthy {
                 lagging.insert(server);
             } else if link.is_none_or(|link| link.pipes[0].outbox.is_empty()) {
                 lagging.remove(&server);
             }
-            if !works || lagging.contains(&server) || self.is_blocked(node, server, Kind::Client) {
-                self.checks.grey.writes.unhealthy_at[server] = self.now;
+            if !works || lagging.contains(&server) || cluster.is_blocked(node, server, Kind::Client)
+            {
+                self.unhealthy_at[server] = cluster.now;
             }
         }
     }

@@ -7,39 +7,54 @@
 use oxkeeper_proto::{Epoch, ServerId};
 use oxkeeper_zab::Zab;
 
+use crate::check::grey::contact;
 use crate::check::grey::contact::Contact;
+use crate::check::ledger::Ledger;
 use crate::clients::SimClient;
 use crate::clients::session::Purpose;
+use crate::cluster::Cluster;
 use crate::features::Feature;
 use crate::grey::plan::Activity;
 use crate::net::{ConnId, Kind};
 use crate::plan::ELECTION;
+use crate::run::Summary;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// A client is covered if its timeout is at least this many times the pause.
 const TIMEOUT_PER_PAUSE: u64 = 4;
 
-/// The last pause of a leader, as long as no other fault has followed it. Times are in µs.
-#[derive(Debug)]
-pub(super) struct Pause {
-    since: u64,
-    us: u64,
-    /// The clients that must keep their connections.
-    connected: Vec<(usize, ConnId)>,
-    /// The sessions that must not expire, even if their members are slow to join the next leader.
-    pub sessions: Vec<i64>,
-    /// The epoch that must have ended by a certain time.
-    replaced_by: Option<(Epoch, u64)>,
+/// The observations for this rule.
+#[derive(Debug, Default)]
+pub(super) struct Pauses {
+    /// The last pause, as long as no other fault has followed it.
+    last: Option<Pause>,
 }
 
-impl World<'_> {
+impl Pauses {
+    /// Notes a further fault, after which the last pause is not the only cause of what follows.
+    pub fn end(&mut self) {
+        self.last = None;
+    }
+
+    /// Whether this session must survive the last pause.
+    pub fn protects(&self, session: i64) -> bool {
+        self.last.as_ref().is_some_and(|pause| pause.sessions.contains(&session))
+    }
+
     /// Notes that the leader is about to pause for `us`. The disk of the member `hung` hangs too.
-    pub(super) fn begin_pause(&mut self, leader: usize, us: u64, hung: Option<usize>) {
-        let view = self.view_contact();
-        let is_sound = self.is_only_fault() && !view.members.contains(&Contact::None);
+    pub(super) fn begin_pause(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        leader: usize,
+        us: u64,
+        hung: Option<usize>,
+    ) {
+        let view = contact::view_contact(cluster, ledger);
+        let is_sound = is_only_fault(cluster) && !view.members.contains(&Contact::None);
         let mut pause = Pause {
-            since: self.now,
+            since: cluster.now,
             us,
             connected: Vec::new(),
             sessions: Vec::new(),
@@ -47,143 +62,160 @@ impl World<'_> {
         };
         // Apache ZooKeeper's leader also gives up if a proposal waits for syncLimit.
         let is_sat_out = is_sound
-            && us <= self.plan.short_pause_us()
-            && self.commit_delay_us(leader) + us < self.plan.sync_limit_us() * 4 / 5;
-        let slow: Vec<_> = (0..self.servers.len())
-            .filter(|at| self.has_slow_fsyncs(*at) || hung == Some(*at))
+            && us <= cluster.plan.short_pause_us()
+            && commit_delay_us(cluster, ledger, leader) + us < cluster.plan.sync_limit_us() * 4 / 5;
+        let slow: Vec<_> = (0..cluster.servers.len())
+            .filter(|at| cluster.has_slow_fsyncs(*at) || hung == Some(*at))
             .collect();
         let (is_slow, has_slow_disk) = (|at: usize| slow.contains(&at), !slow.is_empty());
-        let are_held = self.holds_all_clients();
-        for (index, client) in self.clients.iter().enumerate() {
-            let Some((conn, member)) = self.bystander_at_rest(client) else { continue };
+        let are_held = holds_all_clients(cluster);
+        for (index, client) in cluster.clients.iter().enumerate() {
+            let Some((conn, member)) = bystander_at_rest(cluster, client) else { continue };
             if is_sat_out && member != leader {
                 pause.sessions.push(client.session.id);
             }
-            let timeout_us = self.logged_timeout_us(client, leader).min(client.timeout_us());
-            if timeout_us < TIMEOUT_PER_PAUSE * us || self.plan.short_pause_us() < us {
+            let timeout_us = logged_timeout_us(cluster, client, leader).min(client.timeout_us());
+            if timeout_us < TIMEOUT_PER_PAUSE * us || cluster.plan.short_pause_us() < us {
                 continue;
             }
             let writes =
                 client.bystander.as_ref().is_some_and(|it| it.activity == Activity::SmallWrites);
             // A slow disk delays a write, and the next leader, if healthy members can elect one.
             let waits_for_disk = has_slow_disk && (writes || hung.is_some())
-                || self.depends_on_slow_member(member, leader, is_slow);
+                || depends_on_slow_member(cluster, ledger, member, leader, is_slow);
             // With `forceSync=no`, a member cannot notice before an election that its fsyncs are slow.
-            let waits_for_disk = waits_for_disk || has_slow_disk && !self.plan.disk.force_sync;
+            let waits_for_disk = waits_for_disk || has_slow_disk && !cluster.plan.disk.force_sync;
             let is_armed = is_sat_out && are_held && !waits_for_disk;
-            self.summary.armed.count("ShortPause", is_armed);
+            summary.armed.count("ShortPause", is_armed);
             pause.connected.extend(is_armed.then_some((index, conn)));
         }
-        if is_sound && !has_slow_disk && self.faults.strikes == 1 {
-            pause.replaced_by = view.leader.map(|(_, epoch)| epoch).zip(self.failover_due(leader));
+        if is_sound && !has_slow_disk && cluster.faults.strikes == 1 {
+            pause.replaced_by =
+                view.leader.map(|(_, epoch)| epoch).zip(failover_due(cluster, ledger, leader));
         }
-        self.checks.grey.pause = Some(pause);
-    }
-
-    /// The client's timeout in the log. A leader without move records logs no raised timeout, so the
-    /// next leader would apply the earlier one, and the lease must end before that.
-    fn logged_timeout_us(&self, client: &SimClient, leader: usize) -> u64 {
-        let process = self.servers[leader].process.as_ref();
-        let logged_ms = process.and_then(|it| it.shared.state.read().session(client.session.id));
-        logged_ms.map_or(u64::MAX, |ms| 1000 * u64::from(ms.unsigned_abs()))
-    }
-
-    /// For how long the oldest uncommitted proposal of `leader` has been waiting.
-    fn commit_delay_us(&self, leader: usize) -> u64 {
-        let zab = self.servers[leader].process.as_ref().and_then(|it| it.replica().zab());
-        let oldest = |zab: &Zab| self.checks.leader_roles.oldest_proposal_ms(leader, zab.applied());
-        zab.and_then(oldest).map_or(0, |ms| 1000 * self.clocks(leader).mono_ms.saturating_sub(ms))
-    }
-
-    /// Whether nothing but slow fsyncs is wrong, no operator changes the ensemble, and no epoch runs
-    /// out of zxids, which costs an election on Apache ZooKeeper too.
-    fn is_only_fault(&self) -> bool {
-        let shape = &self.plan.shape;
-        self.are_servers_in_contact()
-            && self.net.slow == 0
-            && self.faults.stalled_reader.1 <= self.now
-            && self.faults.stall_join.is_none()
-            && self.faults.isolate_after_snap.is_none()
-            && self.disaster.is_none()
-            && shape.joiners.is_none()
-            && shape.growth.is_none()
-            && !shape.has_few_zxids()
-            && (0..self.servers.len()).all(|server| self.has_sound_machine(server))
-    }
-
-    /// Whether the run's settings let every member keep its clients through an election, or rule a
-    /// quick failover out.
-    fn holds_all_clients(&self) -> bool {
-        let (features, shape) = (&self.plan.features, &self.plan.shape);
-        // Only simulated members wait 200 ms for further votes. Two such waits outlast a hold if
-        // the tick is very short.
-        let elects_in_time = shape.fast_election || ELECTION <= self.plan.sync_limit_us();
-        let keeps_clients = features.has(Feature::ElectionHold)
-            && elects_in_time
-            && shape.leader_serves
-            && !shape.force_snapshot_sync
-            && !features.has(Feature::KeeperMixed);
-        // An operator disconnects clients, and a full disk has no room to set a tail aside.
-        let is_undisturbed = !features.has(Feature::Controls) && !features.has(Feature::SmallDisks);
-        is_undisturbed && (keeps_clients || !features.has(Feature::LeaderTimeout))
-    }
-
-    /// The connection and the member of a bystander that is connected, and sends no bulk traffic.
-    fn bystander_at_rest(&self, client: &SimClient) -> Option<(ConnId, usize)> {
-        client.bystander.as_ref().filter(|it| it.activity != Activity::Bulk)?;
-        let link = client.link(Purpose::Work).filter(|link| link.established && !link.read_only)?;
-        let is_open = self.conns.get(&link.conn)?.is_flowing(self.now)
-            && !self.is_blocked(client.node, link.server, Kind::Client);
-        is_open.then_some((link.conn, link.server))
-    }
-
-    /// Whether `member` has a slow disk, or its observer master may have one, and the members with
-    /// fast disks are a quorum without the leader.
-    fn depends_on_slow_member(
-        &self,
-        member: usize,
-        leader: usize,
-        is_slow: impl Fn(usize) -> bool,
-    ) -> bool {
-        let has_master = self.plan.features.has(Feature::ObserverMasters)
-            && !self.checks.members.newest().is_voter(member as ServerId + 1);
-        (is_slow(member) || has_master && (0..self.servers.len()).any(&is_slow))
-            && !is_slow(leader)
-            && self.is_quorum(|server| server != leader && !is_slow(server))
-    }
-
-    /// When the other members must have replaced a `leader` that goes silent now, if they can.
-    fn failover_due(&self, leader: usize) -> Option<u64> {
-        let timeout_ms = |at| self.plan.features.failover(at, self.plan.tick_ms).leader_timeout_ms;
-        let timeout_us = 1000 * u64::from((0..self.servers.len()).map(timeout_ms).min()?);
-        let can_elect = self.is_quorum(|server| server != leader && !self.is_blank(server));
-        (0 < timeout_us && can_elect).then_some(self.now + timeout_us * 3 / 2 + ELECTION)
+        self.last = Some(pause);
     }
 
     /// Checks the clients and the election of the last pause.
-    pub(super) fn check_pause(&mut self) -> Result<(), Violation> {
-        let Some(pause) = &self.checks.grey.pause else { return Ok(()) };
-        let (ago_ms, pause_ms) = ((self.now - pause.since) / 1000, pause.us / 1000);
+    pub(super) fn check_pause(&self, cluster: &Cluster, ledger: &Ledger) -> Result<(), Violation> {
+        let Some(pause) = &self.last else { return Ok(()) };
+        let (ago_ms, pause_ms) = ((cluster.now - pause.since) / 1000, pause.us / 1000);
         if let Some((epoch, due)) = pause.replaced_by
-            && (due..pause.since + pause.us).contains(&self.now)
-            && self.checks.leaders.keys().next_back() == Some(&epoch)
+            && (due..pause.since + pause.us).contains(&cluster.now)
+            && ledger.leaders.keys().next_back() == Some(&epoch)
         {
             return Err(Rule::Liveness.broken(format!(
                 "the leader has been silent for {ago_ms} ms, and the healthy others have not \
                  replaced it: {}",
-                self.describe()
+                cluster.describe()
             )));
         }
         let is_lost = |(client, conn): &&(usize, ConnId)| {
-            self.clients[*client].working() != Some(*conn)
-                && !self.checks.clients.shortages.explain_close(*conn)
+            cluster.clients[*client].working() != Some(*conn)
+                && !ledger.clients.shortages.explain_close(*conn)
         };
         let Some((client, _)) = pause.connected.iter().find(is_lost) else { return Ok(()) };
         Err(Rule::ShortPause.broken(format!(
             "client {client} with a timeout of {} ms has lost its connection {ago_ms} ms after the \
              leader began to pause for {pause_ms} ms: {}",
-            self.clients[*client].timeout_us() / 1000,
-            self.describe()
+            cluster.clients[*client].timeout_us() / 1000,
+            cluster.describe()
         )))
     }
+}
+
+/// A pause of a leader. Times are in µs.
+#[derive(Debug)]
+struct Pause {
+    since: u64,
+    us: u64,
+    /// The clients that must keep their connections.
+    connected: Vec<(usize, ConnId)>,
+    /// The sessions that must not expire, even if their members are slow to join the next leader.
+    sessions: Vec<i64>,
+    /// The epoch that must have ended by a certain time.
+    replaced_by: Option<(Epoch, u64)>,
+}
+
+/// The client's timeout in the log. A leader without move records logs no raised timeout, so the
+/// next leader would apply the earlier one, and the lease must end before that.
+fn logged_timeout_us(cluster: &Cluster, client: &SimClient, leader: usize) -> u64 {
+    let process = cluster.servers[leader].process.as_ref();
+    let logged_ms = process.and_then(|it| it.shared.state.read().session(client.session.id));
+    logged_ms.map_or(u64::MAX, |ms| 1000 * u64::from(ms.unsigned_abs()))
+}
+
+/// For how long the oldest uncommitted proposal of `leader` has been waiting.
+fn commit_delay_us(cluster: &Cluster, ledger: &Ledger, leader: usize) -> u64 {
+    let zab = cluster.servers[leader].process.as_ref().and_then(|it| it.replica().zab());
+    let oldest = |zab: &Zab| ledger.leader_roles.oldest_proposal_ms(leader, zab.applied());
+    zab.and_then(oldest).map_or(0, |ms| 1000 * cluster.clocks(leader).mono_ms.saturating_sub(ms))
+}
+
+/// Whether nothing but slow fsyncs is wrong, no operator changes the ensemble, and no epoch runs
+/// out of zxids, which costs an election on Apache ZooKeeper too.
+fn is_only_fault(cluster: &Cluster) -> bool {
+    let shape = &cluster.plan.shape;
+    cluster.are_servers_in_contact()
+        && cluster.net.slow == 0
+        && cluster.faults.stalled_reader.1 <= cluster.now
+        && cluster.faults.stall_join.is_none()
+        && cluster.faults.isolate_after_snap.is_none()
+        && cluster.disaster.is_none()
+        && shape.joiners.is_none()
+        && shape.growth.is_none()
+        && !shape.has_few_zxids()
+        && (0..cluster.servers.len()).all(|server| cluster.has_sound_machine(server))
+}
+
+/// Whether the run's settings let every member keep its clients through an election, or rule a
+/// quick failover out.
+fn holds_all_clients(cluster: &Cluster) -> bool {
+    let (features, shape) = (&cluster.plan.features, &cluster.plan.shape);
+    // Only simulated members wait 200 ms for further votes. Two such waits outlast a hold if
+    // the tick is very short.
+    let elects_in_time = shape.fast_election || ELECTION <= cluster.plan.sync_limit_us();
+    let keeps_clients = features.has(Feature::ElectionHold)
+        && elects_in_time
+        && shape.leader_serves
+        && !shape.force_snapshot_sync
+        && !features.has(Feature::KeeperMixed);
+    // An operator disconnects clients, and a full disk has no room to set a tail aside.
+    let is_undisturbed = !features.has(Feature::Controls) && !features.has(Feature::SmallDisks);
+    is_undisturbed && (keeps_clients || !features.has(Feature::LeaderTimeout))
+}
+
+/// The connection and the member of a bystander that is connected, and sends no bulk traffic.
+fn bystander_at_rest(cluster: &Cluster, client: &SimClient) -> Option<(ConnId, usize)> {
+    client.bystander.as_ref().filter(|it| it.activity != Activity::Bulk)?;
+    let link = client.link(Purpose::Work).filter(|link| link.established && !link.read_only)?;
+    let is_open = cluster.conns.get(&link.conn)?.is_flowing(cluster.now)
+        && !cluster.is_blocked(client.node, link.server, Kind::Client);
+    is_open.then_some((link.conn, link.server))
+}
+
+/// Whether `member` has a slow disk, or its observer master may have one, and the members with
+/// fast disks are a quorum without the leader.
+fn depends_on_slow_member(
+    cluster: &Cluster,
+    ledger: &Ledger,
+    member: usize,
+    leader: usize,
+    is_slow: impl Fn(usize) -> bool,
+) -> bool {
+    let has_master = cluster.plan.features.has(Feature::ObserverMasters)
+        && !ledger.members.newest().is_voter(member as ServerId + 1);
+    (is_slow(member) || has_master && (0..cluster.servers.len()).any(&is_slow))
+        && !is_slow(leader)
+        && ledger.is_quorum(cluster, |server| server != leader && !is_slow(server))
+}
+
+/// When the other members must have replaced a `leader` that goes silent now, if they can.
+fn failover_due(cluster: &Cluster, ledger: &Ledger, leader: usize) -> Option<u64> {
+    let timeout_ms =
+        |at| cluster.plan.features.failover(at, cluster.plan.tick_ms).leader_timeout_ms;
+    let timeout_us = 1000 * u64::from((0..cluster.servers.len()).map(timeout_ms).min()?);
+    let can_elect =
+        ledger.is_quorum(cluster, |server| server != leader && !cluster.is_blank(server));
+    (0 < timeout_us && can_elect).then_some(cluster.now + timeout_us * 3 / 2 + ELECTION)
 }

@@ -9,11 +9,14 @@ use oxkeeper_storage::LogReader;
 
 use super::Side;
 use super::status::Claim;
-use crate::overheard;
+use crate::check::ledger::Ledger;
+use crate::check::uploaded;
+use crate::check::uploaded::BackupChecks;
+use crate::cluster::Cluster;
+use crate::run::Summary;
 use crate::uploads::agent::Agent;
 use crate::uploads::{Actor, Uploads};
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// The problems that must end by themselves once their cause is gone.
 const TRANSIENT: [Problem; 3] = [Problem::NotRestorable, Problem::Behind, Problem::OldSnapshot];
@@ -33,25 +36,31 @@ fn has_logged(agent: &Agent, end: End) -> Option<bool> {
     Some(has_last && log.next_record().ok().flatten().is_none_or(|next| end.through < next.zxid))
 }
 
-impl World<'_> {
+impl BackupChecks {
     /// Whether the run has a second history, or one that its files cannot connect with the first.
-    fn has_other_history(&self, uploads: &Uploads) -> bool {
+    fn has_other_history(&self, cluster: &Cluster, ledger: &Ledger, uploads: &Uploads) -> bool {
         uploads.clone.is_some()
-            || self.disaster.is_some()
+            || cluster.disaster.is_some()
             || uploads.has_unproven_source
-            || uploads.seen.has_lost_proof
-            || !self.checks.clients.restores.is_empty()
+            || self.has_lost_proof
+            || !ledger.clients.restores.is_empty()
     }
 
     /// Accepts that a member leaves the first timeline if no member that has served for a while can
     /// continue it: snapshots from leaders and purges may have removed its last transaction.
-    fn note_lost_proof(&mut self, uploads: &mut Uploads) {
-        if self.has_other_history(uploads) {
+    fn note_lost_proof(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        uploads: &Uploads,
+    ) {
+        if self.has_other_history(cluster, ledger, uploads) {
             return;
         }
         let catalog = Catalog::read(&uploads.objects).unwrap_or_default();
         let end = catalog.timeline(1).and_then(|it| it.ranges.last()).map(|range| range.end);
-        let is_long_ago = |at: u64| at + CONTINUED_WITHIN_ROUNDS * uploads.round_us() < self.now;
+        let is_long_ago = |at: u64| at + CONTINUED_WITHIN_ROUNDS * uploads.round_us() < cluster.now;
         let has_proof = |agent: &Agent| {
             is_long_ago(agent.hindered_at)
                 && (agent.status.timeline == Some(1) && is_long_ago(agent.searched_at)
@@ -60,23 +69,26 @@ impl World<'_> {
                     }))
         };
         if !uploads.servers().filter_map(|actor| uploads.agent(actor)).any(has_proof) {
-            self.summary.count_event("no member can prove the backup's timeline");
-            uploads.seen.has_lost_proof = true;
+            summary.count_event("no member can prove the backup's timeline");
+            self.has_lost_proof = true;
         }
     }
 
     /// Checks the first manifest of a timeline.
     pub(super) fn check_new_timeline(
         &mut self,
-        uploads: &mut Uploads,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        uploads: &Uploads,
         manifest: &Manifest,
     ) -> Result<(), Violation> {
         if manifest.timeline == 1 {
             return Ok(());
         }
-        self.summary.count_event("further backup timeline");
-        self.note_lost_proof(uploads);
-        match self.has_other_history(uploads) || uploads.seen.has_deletions() {
+        summary.count_event("further backup timeline");
+        self.note_lost_proof(cluster, ledger, summary, uploads);
+        match self.has_other_history(cluster, ledger, uploads) || self.has_deletions() {
             true => Ok(()),
             false => Err(Rule::FalseAlarm
                 .broken(format!("timeline {} begins without a cause", manifest.timeline))),
@@ -86,14 +98,17 @@ impl World<'_> {
     /// Checks the warnings and the problems of an actor that has just run.
     pub(crate) fn check_alarms(
         &mut self,
-        uploads: &mut Uploads,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        uploads: &Uploads,
         actor: Actor,
+        warning: Option<String>,
     ) -> Result<(), Violation> {
-        if let Some(warning) = overheard::take() {
-            self.note(|| format!("backup: {actor} warns: {warning}"));
-            let has_cause = self.has_other_history(uploads)
-                || self.has_wrong_clock(uploads)
-                || uploads.seen.has_deletions()
+        if let Some(warning) = warning {
+            let has_cause = self.has_other_history(cluster, ledger, uploads)
+                || self.has_wrong_clock(cluster)
+                || self.has_deletions()
                 || uploads.limits.is_write_once
                 || uploads.troubled_at > 0;
             if !has_cause {
@@ -101,61 +116,71 @@ impl World<'_> {
             }
         }
         if uploads.agent(actor).is_some_and(|it| it.problems.contains_key(&Problem::OtherHistory)) {
-            self.note_lost_proof(uploads);
+            self.note_lost_proof(cluster, ledger, summary, uploads);
         }
         let Some(agent) = uploads.agent(actor) else { return Ok(()) };
         for (problem, message) in &agent.problems {
-            if !self.has_cause(uploads, *problem, agent.hindered_at) {
+            if !self.has_cause(cluster, ledger, uploads, *problem, agent.hindered_at) {
                 let name = problem.name();
                 return Err(Rule::FalseAlarm.broken(format!("{actor} reports {name}: {message}")));
             }
         }
         if agent.problems.contains_key(&Problem::OtherHistory)
-            && uploads.seen.reported_fork.insert(Side::of(actor))
-            && uploads.seen.reported_fork.len() == 2
+            && self.reported_fork.insert(Side::of(actor))
+            && self.reported_fork.len() == 2
         {
-            self.summary.count_event("fork reported on both sides");
+            summary.count_event("fork reported on both sides");
         }
         Ok(())
     }
 
-    fn has_cause(&self, uploads: &Uploads, problem: Problem, hindered_at: u64) -> bool {
+    fn has_cause(
+        &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        uploads: &Uploads,
+        problem: Problem,
+        hindered_at: u64,
+    ) -> bool {
         match problem {
-            Problem::HistoryLost => uploads.seen.has_deletions(),
-            Problem::OtherHistory => self.has_other_history(uploads),
+            Problem::HistoryLost => self.has_deletions(),
+            Problem::OtherHistory => self.has_other_history(cluster, ledger, uploads),
             Problem::PolicyDiffers => uploads.misconfigured.is_some(),
-            Problem::ClockJump => self.has_wrong_clock(uploads),
+            Problem::ClockJump => self.has_wrong_clock(cluster),
             _ if TRANSIENT.contains(&problem) => {
-                let store_at = uploads.troubled_at.max(uploads.seen.damage_recorded_at);
-                let mut cause_at = store_at.max(hindered_at).max(self.faults.disturbed);
+                let store_at = uploads.troubled_at.max(self.damage_recorded_at);
+                let mut cause_at = store_at.max(hindered_at).max(ledger.disturbed_at);
                 if problem == Problem::NotRestorable {
                     // A large first snapshot or repair takes many intervals, even on a healthy store.
-                    // `unfinished_backup` catches an upload that never ends.
-                    cause_at = cause_at.max(uploads.seen.needed_snapshot_part_at);
+                    // `unfinished` catches an upload that never ends.
+                    cause_at = cause_at.max(self.needed_snapshot_part_at);
                 }
                 if problem == Problem::Behind {
-                    cause_at = cause_at.max(uploads.seen.range_snapshot_part_at);
+                    cause_at = cause_at.max(self.range_snapshot_part_at);
                 }
                 if problem == Problem::OldSnapshot {
-                    let seen = &uploads.seen;
                     cause_at =
-                        cause_at.max(seen.overdue_snapshot_part_at).max(seen.snapshot_skipped_at);
+                        cause_at.max(self.overdue_snapshot_part_at).max(self.snapshot_skipped_at);
                 }
-                self.now < cause_at + CLEARED_WITHIN_INTERVALS * uploads.interval_us()
+                cluster.now < cause_at + CLEARED_WITHIN_INTERVALS * uploads.interval_us()
                     || uploads.limits.latency_us > 0
                     || uploads.clone.is_some()
-                    || self.disaster.is_some()
+                    || cluster.disaster.is_some()
             }
             _ => false,
         }
     }
 
     /// Describes what the backup must still achieve before the run can end, if anything.
-    pub fn unfinished_backup(&self) -> Option<String> {
-        let uploads = self.uploads.as_ref()?;
+    pub fn unfinished(
+        &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        uploads: &Uploads,
+    ) -> Option<String> {
         for actor in uploads.servers() {
             let Some(agent) = uploads.agent(actor).filter(|it| it.serves()) else { continue };
-            if uploads.seen.false_claims.contains_key(&actor)
+            if self.false_claims.contains_key(&actor)
                 || TRANSIENT.iter().any(|problem| agent.problems.contains_key(problem))
             {
                 return Some(format!("the backup of {actor} is {}", agent.describe()));
@@ -163,30 +188,40 @@ impl World<'_> {
         }
         if let Some(clone) = &uploads.clone {
             // A deletion may have removed all traces of the other side.
-            let reported = &uploads.seen.reported_fork;
-            if reported.len() < 2 && !uploads.seen.has_deletions() {
+            let reported = &self.reported_fork;
+            if reported.len() < 2 && !self.has_deletions() {
                 return Some(format!("the backup's fork is reported only by {reported:?}"));
             }
-            if clone.writes == 0 || !self.restores(uploads, Side::Clone, clone.state.last_zxid()) {
+            if clone.writes == 0
+                || !self.restores(cluster, ledger, uploads, Side::Clone, clone.state.last_zxid())
+            {
                 return Some("the backup lacks the last write of the clone".to_owned());
             }
         }
-        let last = self.checks.clients.history.between(0, i64::MAX).last().map_or(0, |it| it.zxid);
-        let is_done = self.restores(uploads, Side::Production, Zxid(last));
+        let last = ledger.clients.history.between(0, i64::MAX).last().map_or(0, |it| it.zxid);
+        let is_done = self.restores(cluster, ledger, uploads, Side::Production, Zxid(last));
         (!is_done).then(|| "the backup lacks the last write".to_owned())
     }
 
     /// Whether an uploader of `side` rightly says that its backup reaches `last`.
-    fn restores(&self, uploads: &Uploads, side: Side, last: Zxid) -> bool {
+    fn restores(
+        &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        uploads: &Uploads,
+        side: Side,
+        last: Zxid,
+    ) -> bool {
         let is_modelled = |timeline| {
-            Catalog::read(&uploads.objects)
-                .is_ok_and(|all| all.timeline(timeline).is_some_and(|it| self.is_modelled(it)))
+            Catalog::read(&uploads.objects).is_ok_and(|all| {
+                all.timeline(timeline).is_some_and(|it| uploaded::is_modelled(cluster, it))
+            })
         };
         let actors = uploads.servers().filter(|actor| Side::of(*actor) == side);
         actors.filter_map(|actor| Claim::of(uploads, actor)).any(|claim| {
             last <= claim.zxid
                 && (side == Side::Clone || is_modelled(claim.timeline))
-                && self.restore_claim(uploads, claim).is_ok()
+                && self.restore_claim(cluster, ledger, uploads, claim).is_ok()
         })
     }
 }

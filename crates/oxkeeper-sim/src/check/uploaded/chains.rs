@@ -11,41 +11,46 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
 
 use super::Side;
+use crate::check::ledger::Ledger;
+use crate::check::uploaded;
+use crate::check::uploaded::BackupChecks;
+use crate::cluster::Cluster;
+use crate::run::Summary;
 use crate::uploads::Uploads;
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// The whole tree is compared after every transaction whose zxid is a multiple of this.
 const COMPARED_EVERY: i64 = 64;
 
-impl World<'_> {
-    /// Checks the backup as it is at this moment, if the run has one.
-    pub fn check_backup(&mut self) -> Result<(), Violation> {
-        let Some(mut uploads) = self.uploads.take() else { return Ok(()) };
-        let result = self.check_uploaded(&mut uploads);
-        self.uploads = Some(uploads);
-        result
-    }
-
+impl BackupChecks {
     /// Checks every timeline.
-    pub fn check_uploaded(&mut self, uploads: &mut Uploads) -> Result<(), Violation> {
+    pub fn check_uploaded(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        uploads: &Uploads,
+    ) -> Result<(), Violation> {
         let broken = |what: String| Rule::Uploaded.broken(what);
         let catalog = Catalog::read(&uploads.objects).map_err(|error| broken(error.to_string()))?;
         if let Some((_, error)) = catalog.unreadable.first()
-            && !uploads.seen.has_deletions()
+            && !self.has_deletions()
         {
             return Err(broken(error.to_string()));
         }
         for manifest in &catalog.timelines {
             let mut differences = Vec::new();
-            let writers = uploads.seen.timelines[&manifest.id].writers.clone();
+            let writers = self.timelines[&manifest.id].writers.clone();
             let side = writers.into_iter().find(|side| {
-                let result = self.check_timeline(uploads, *side, manifest);
+                let result =
+                    self.check_timeline(cluster, ledger, summary, uploads, *side, manifest);
                 result.map_err(|what| differences.push(what)).is_ok()
             });
             match side {
-                Some(Side::Production) => self.check_past_times(uploads, &catalog, manifest)?,
-                Some(Side::Clone) => self.summary.count_event("clone's timeline compared"),
+                Some(Side::Production) => {
+                    self.check_past_times(cluster, ledger, summary, uploads, &catalog, manifest)?
+                }
+                Some(Side::Clone) => summary.count_event("clone's timeline compared"),
                 None => {
                     let what = differences.join(", and ");
                     return Err(broken(format!("timeline {}: {what}", manifest.timeline)));
@@ -58,51 +63,57 @@ impl World<'_> {
     /// Checks that a whole timeline holds the history of `side`.
     fn check_timeline(
         &mut self,
-        uploads: &mut Uploads,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        uploads: &Uploads,
         side: Side,
         manifest: &Manifest,
     ) -> Result<(), String> {
         let key = (manifest.id.clone(), side);
         let end = manifest.restorable().next_back().map_or(Zxid(-1), |it| it.end.through);
-        let checked_end = uploads.seen.checked.get(&key).copied().unwrap_or(Zxid(-1));
-        if end < checked_end && !uploads.seen.has_deletions() {
+        let checked_end = self.checked.get(&key).copied().unwrap_or(Zxid(-1));
+        if end < checked_end && !self.has_deletions() {
             return Err(format!("it has gone back from {checked_end} to {end}"));
         }
         for chain in chains(manifest) {
             let reader = Reader::new(&uploads.objects, manifest);
             let checked = match checked_end < chain.end || checked_end <= chain.snapshot.zxid {
-                true => self.check_chain(uploads, (side, manifest), chain),
+                true => self.check_chain(cluster, ledger, uploads, (side, manifest), chain),
                 // Its objects never change, but a prune may have deleted one.
                 false => chain.check(reader, Method::Stream).map(|_| Ok(())),
             };
             match checked {
-                Err(error) if uploads.seen.explains(&error) => continue,
+                Err(error) if self.explains(&error) => continue,
                 Err(_) | Ok(Err(_)) if uploads.has_unproven_source => {
-                    self.summary.count_event("backup of a damaged log of Apache's");
+                    summary.count_event("backup of a damaged log of Apache's");
                 }
                 checked => checked.map_err(|error| error.to_string())??,
             }
             if checked_end < chain.snapshot.zxid {
                 let restarts = chain.snapshot == chain.range.first() && manifest.gap_ms.is_some();
-                self.summary.count_event(match restarts {
+                summary.count_event(match restarts {
                     true => "backup range after a gap",
                     false => "backup chain compared with the model",
                 });
             }
         }
-        uploads.seen.checked.insert(key, end);
+        self.checked.insert(key, end);
         Ok(())
     }
 
     /// Replays a chain. The inner error is a difference from the history of `side`.
     fn check_chain(
         &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
         uploads: &Uploads,
         (side, manifest): (Side, &Manifest),
         Chain { range, snapshot, end }: Chain<'_>,
     ) -> Result<Result<(), String>, Error> {
-        let compare =
-            |state: &State, zxid| self.compare_restored(uploads, (side, manifest), state, zxid);
+        let compare = |state: &State, zxid| {
+            self.compare_restored(cluster, ledger, uploads, (side, manifest), state, zxid)
+        };
         let clone = uploads.clone.as_ref().filter(|_| side == Side::Clone);
         let mut result = Ok(());
         let mut previous = snapshot.zxid;
@@ -111,11 +122,12 @@ impl World<'_> {
             let zxid = Zxid(payload.header.zxid);
             let previous = std::mem::replace(&mut previous, zxid);
             let is_cloned = clone.is_some_and(|clone| clone.shared < zxid);
-            let is_known =
-                !is_cloned && self.is_modelled(manifest) && !self.is_forgotten(uploads, zxid);
-            let committed = self.checks.clients.history.between(previous.0, zxid.0);
+            let is_known = !is_cloned
+                && uploaded::is_modelled(cluster, manifest)
+                && !uploaded::is_forgotten(ledger, uploads, zxid);
+            let committed = ledger.clients.history.between(previous.0, zxid.0);
             let follows = matches!(committed, [only] if only.zxid == zxid.0)
-                && (previous.counter() == 0 || !self.is_forgotten(uploads, previous));
+                && (previous.counter() == 0 || !uploaded::is_forgotten(ledger, uploads, previous));
             if result.is_err() {
                 return;
             }

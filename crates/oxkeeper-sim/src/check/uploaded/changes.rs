@@ -6,15 +6,17 @@ use oxkeeper_backup::{Catalog, Error, Manifest};
 use oxkeeper_proto::Zxid;
 
 use super::{Side, Timeline};
+use crate::check::ledger::Ledger;
+use crate::check::uploaded;
+use crate::check::uploaded::BackupChecks;
+use crate::cluster::Cluster;
+use crate::run::Summary;
 use crate::uploads::faulty_store::Change;
 use crate::uploads::{Actor, Uploads};
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// After this many intervals of undisturbed uploads, a clone must have seen that production lives.
 const STEADY_INTERVALS: u64 = 14;
-/// A backup that has a backlog must advance within this many rounds.
-const PROGRESS_ROUNDS: u64 = 60;
 
 /// Whether a range of `manifest` includes the state after `zxid`.
 pub(super) fn holds(manifest: &Manifest, zxid: Zxid) -> bool {
@@ -30,63 +32,92 @@ fn extent(manifest: &Manifest) -> Vec<(Zxid, Zxid, i64, usize)> {
         .collect()
 }
 
-impl World<'_> {
+impl BackupChecks {
+    /// Checks that a prune of a full store, which has just ended, has deleted expired data.
+    pub fn check_freed(
+        &self,
+        summary: &mut Summary,
+        uploads: &Uploads,
+        manifest: &Manifest,
+        chain: usize,
+    ) -> Result<(), Violation> {
+        // Damage can make the chain necessary again, and on a slow store the uploader wins races.
+        if uploads.limits.is_write_once || uploads.limits.latency_us > 0 || self.has_deletions() {
+            return Ok(());
+        }
+        let chain = chains(manifest)[chain];
+        if chain.check(Reader::new(&uploads.objects, manifest), Method::Stream).is_ok() {
+            let zxid = chain.snapshot.zxid;
+            return Err(Rule::Retention
+                .broken(format!("a prune of a full store leaves the expired snapshot {zxid}")));
+        }
+        summary.count_event("full store pruned");
+        Ok(())
+    }
+
     /// Notes since when production has uploaded to one timeline over a healthy store.
-    pub(super) fn follow_production(&self, uploads: &mut Uploads) {
-        let is_past = |at: u64| at + uploads.interval_us() < self.now;
+    pub(super) fn follow_production(&mut self, cluster: &Cluster, uploads: &Uploads) {
+        let is_past = |at: u64| at + uploads.interval_us() < cluster.now;
         let is_healthy = is_past(uploads.troubled_at) && uploads.limits.latency_us == 0;
         let timeline = (uploads.uploaders().map(|(_, agent)| agent))
             .find(|it| is_healthy && is_past(it.hindered_at) && it.status.error.is_none())
             .and_then(|agent| agent.status.timeline);
-        let steady = uploads.seen.steady.filter(|(known, _)| Some(*known) == timeline);
-        uploads.seen.steady = steady.or(timeline.map(|timeline| (timeline, self.now)));
+        let steady = self.steady.filter(|(known, _)| Some(*known) == timeline);
+        self.steady = steady.or(timeline.map(|timeline| (timeline, cluster.now)));
     }
 
-    /// Checks a change that `actor` has just made to the store.
+    /// Checks a change that `actor` has just made to the store. Returns whether a timeline has
+    /// got further transactions.
     pub(crate) fn check_store_change(
         &mut self,
-        uploads: &mut Uploads,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        uploads: &Uploads,
         actor: Actor,
         change: &Change,
-    ) -> Result<(), Violation> {
+    ) -> Result<bool, Violation> {
         let name = match change {
             Change::Create(name, _) if name.contains("/manifests/") => name,
             Change::Delete(names) if names.iter().any(|name| name.contains("/objects/")) => {
-                uploads.seen.swept(names);
-                return self.check_deletion(uploads, names);
+                self.swept(names);
+                return self
+                    .check_deletion(cluster, ledger, summary, uploads, names)
+                    .map(|()| false);
             }
             Change::Put(name, _) if name.contains(".part") => {
                 let overdue_us = uploads.settings.overdue_ms() * 1000;
-                uploads.seen.snapshot_part_stored(self.now, name, overdue_us);
-                return Ok(());
+                self.snapshot_part_stored(cluster.now, name, overdue_us);
+                return Ok(false);
             }
-            _ => return Ok(()),
+            _ => return Ok(false),
         };
-        uploads.seen.manifest_created(name, uploads.objects.objects.borrow().keys());
+        self.manifest_created(name, uploads.objects.objects.borrow().keys());
         let manifest = Manifest::decode(name, &uploads.objects.objects.borrow()[name])
             .map_err(|error| Rule::Uploaded.broken(error.to_string()).by(actor))?;
-        let Some(known) = uploads.seen.timelines.get(&manifest.id) else {
-            self.check_new_timeline(uploads, &manifest).map_err(|it| it.by(actor))?;
+        let Some(known) = self.timelines.get(&manifest.id) else {
+            self.check_new_timeline(cluster, ledger, summary, uploads, &manifest)
+                .map_err(|it| it.by(actor))?;
             let (id, writers) = (manifest.id.clone(), [Side::of(actor)].into());
-            uploads.seen.timelines.insert(id, Timeline { manifest, writers, is_pruned: false });
-            return Ok(());
+            self.timelines.insert(id, Timeline { manifest, writers, is_pruned: false });
+            return Ok(false);
         };
         // A late request can write a generation again that was deleted long ago.
         let is_next = known.manifest.generation < manifest.generation;
-        if !is_next && !uploads.seen.has_deletions() {
-            return Ok(());
+        if !is_next && !self.has_deletions() {
+            return Ok(false);
         }
         let retention_ms = |it: &Manifest| it.policy.as_ref()?.retention_ms;
         if retention_ms(&manifest) < retention_ms(&known.manifest)
             && !uploads.may_shorten
-            && !uploads.seen.has_deletions()
+            && !self.has_deletions()
         {
             let text =
                 format!("one member shortens the retention of timeline {}", manifest.timeline);
             return Err(Rule::Uploaded.broken(text).by(actor));
         }
         if manifest.policy.as_ref().is_some_and(|policy| !policy.requests.is_empty()) {
-            self.summary.count_event("member asks for a shorter retention");
+            summary.count_event("member asks for a shorter retention");
         }
         let prunes = actor == Actor::Operator && extent(&manifest) != extent(&known.manifest);
         let uploads_to_it = actor != Actor::Operator
@@ -94,7 +125,7 @@ impl World<'_> {
                 || manifest.ranges != known.manifest.ranges);
         // In an emptied store, two uploaders can write one generation. The operator may then have
         // read the other one, which never had the newest transactions.
-        let follows_other_upload = uploads.seen.has_deletions()
+        let follows_other_upload = self.has_deletions()
             && (&manifest.writer, manifest.written_ms)
                 != (&known.manifest.writer, known.manifest.written_ms);
         if is_next && !known.writers.contains(&Side::Clone) {
@@ -103,29 +134,31 @@ impl World<'_> {
                 let is_removed = |zxid| {
                     holds(&known.manifest, zxid) && !holds(&manifest, zxid) && !was_unknown(zxid)
                 };
-                self.check_retention(uploads, &manifest, is_removed)?;
+                self.check_retention(cluster, ledger, summary, uploads, &manifest, is_removed)?;
             } else if actor == Actor::Clone && uploads_to_it {
-                self.check_takeover(uploads, &manifest)?;
+                self.check_takeover(cluster, summary, uploads, &manifest)?;
             }
         }
-        // A slow store gets as long as it needs for a backlog, provided that the backlog shrinks.
-        if uploads.limits.latency_us > 0 && known.manifest.highest_zxid() < manifest.highest_zxid()
-        {
-            self.plan.give_up =
-                self.plan.give_up.max(self.now + PROGRESS_ROUNDS * uploads.round_us());
-        }
-        let known = uploads.seen.timelines.get_mut(&manifest.id).expect("it was found above");
+        let has_advanced = known.manifest.highest_zxid() < manifest.highest_zxid();
+        let known = self.timelines.get_mut(&manifest.id).expect("it was found above");
         known.writers.extend(uploads_to_it.then_some(Side::of(actor)));
         known.is_pruned |= prunes;
         // A generation that was deleted from outside can be written again with other contents.
         if known.manifest.generation <= manifest.generation {
             known.manifest = manifest;
         }
-        Ok(())
+        Ok(has_advanced)
     }
 
     /// A prune that cannot write the manifest deletes objects first. Checks that they have expired.
-    fn check_deletion(&mut self, uploads: &mut Uploads, names: &[String]) -> Result<(), Violation> {
+    fn check_deletion(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        uploads: &Uploads,
+        names: &[String],
+    ) -> Result<(), Violation> {
         if uploads.troubled_at == 0 {
             return Ok(());
         }
@@ -135,7 +168,7 @@ impl World<'_> {
                 let zxids = chain.snapshot.exact_from..=chain.end;
                 match chain.check(Reader::new(&uploads.objects, &manifest), Method::Stream) {
                     Err(Error::Object { name, .. }) if names.contains(&name) => broken.push(zxids),
-                    Err(error) if uploads.seen.explains(&error) => was_broken = true,
+                    Err(error) if self.explains(&error) => was_broken = true,
                     _ => intact.push(zxids),
                 }
             }
@@ -152,19 +185,25 @@ impl World<'_> {
                     Rule::Retention.broken(format!("a prune deletes the end of timeline {number}"))
                 );
             }
-            if !uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone) {
-                self.check_retention(uploads, &manifest, is_removed)?;
+            if !self.timelines[&manifest.id].writers.contains(&Side::Clone) {
+                self.check_retention(cluster, ledger, summary, uploads, &manifest, is_removed)?;
             }
-            uploads.seen.expired.extend(names.iter().cloned());
+            self.expired.extend(names.iter().cloned());
         }
         Ok(())
     }
 
     /// Checks the first upload of the clone to a timeline of production.
-    fn check_takeover(&mut self, uploads: &Uploads, manifest: &Manifest) -> Result<(), Violation> {
+    fn check_takeover(
+        &self,
+        cluster: &Cluster,
+        summary: &mut Summary,
+        uploads: &Uploads,
+        manifest: &Manifest,
+    ) -> Result<(), Violation> {
         let clone = uploads.clone.as_ref().expect("the clone has written");
-        let long_ago = self.now.saturating_sub(STEADY_INTERVALS * uploads.interval_us());
-        if let Some((timeline, since)) = uploads.seen.steady
+        let long_ago = cluster.now.saturating_sub(STEADY_INTERVALS * uploads.interval_us());
+        if let Some((timeline, since)) = self.steady
             && timeline == manifest.timeline
             && since <= clone.starts_at.max(long_ago)
         {
@@ -175,24 +214,29 @@ impl World<'_> {
                 clone.plan
             )));
         }
-        self.summary.count_event("clone continues an unattended timeline");
+        summary.count_event("clone continues an unattended timeline");
         Ok(())
     }
 
     /// Checks that a prune has kept the transactions that were proposed within the retention.
     fn check_retention(
-        &mut self,
+        &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
         uploads: &Uploads,
         manifest: &Manifest,
         is_removed: impl Fn(Zxid) -> bool,
     ) -> Result<(), Violation> {
         // A clock may run a tenth too fast.
         let kept_ms = uploads.retention_ms as i64 * 9 / 10 - (uploads.tick_us() / 1000) as i64;
-        let from = self.now.saturating_add_signed(-1000 * kept_ms);
-        let moment = uploads.seen.moments.iter().find(|moment| from <= moment.at);
-        let Some(moment) = moment.filter(|_| self.is_modelled(manifest)) else { return Ok(()) };
-        self.summary.count_event("prune compared with true time");
-        let recent = self.checks.clients.history.between(moment.proposed.0, i64::MAX);
+        let from = cluster.now.saturating_add_signed(-1000 * kept_ms);
+        let moment = self.moments.iter().find(|moment| from <= moment.at);
+        let Some(moment) = moment.filter(|_| uploaded::is_modelled(cluster, manifest)) else {
+            return Ok(());
+        };
+        summary.count_event("prune compared with true time");
+        let recent = ledger.clients.history.between(moment.proposed.0, i64::MAX);
         let mut recent = recent.iter().map(|txn| Zxid(txn.zxid));
         match recent.rfind(|zxid| is_removed(*zxid)) {
             None => Ok(()),

@@ -8,10 +8,13 @@ use oxkeeper_proto::Zxid;
 
 use super::Side;
 use super::changes::holds;
+use crate::check::ledger::Ledger;
+use crate::check::uploaded::BackupChecks;
+use crate::cluster::Cluster;
 use crate::features::Feature;
+use crate::run::Summary;
 use crate::uploads::{Actor, Uploads};
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// The rounds within which an uploader that reaches the store must notice a change by others.
 const NOTICED_WITHIN_ROUNDS: u64 = 15;
@@ -38,8 +41,8 @@ impl Claim {
 
     /// Whether the other side has continued the timeline since. A slow commit, or a clock that is
     /// behind, dates its writes before the claimed time. This side sees them only with its next read.
-    fn is_overtaken(self, uploads: &Uploads) -> bool {
-        uploads.seen.timelines.values().any(|it| {
+    fn is_overtaken(self, checks: &BackupChecks) -> bool {
+        checks.timelines.values().any(|it| {
             let is_clones = it.writers.contains(&Side::Clone);
             it.manifest.timeline == self.timeline
                 && is_clones == (self.side == Side::Production)
@@ -49,44 +52,48 @@ impl Claim {
 }
 
 /// A status that has been wrong since others have changed the store. Times are in µs.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct FalseClaim {
     since: u64,
     checked_at: u64,
 }
 
-impl World<'_> {
+impl BackupChecks {
     /// Checks the status of an actor that has just run.
     pub(crate) fn check_status(
         &mut self,
-        uploads: &mut Uploads,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        uploads: &Uploads,
         actor: Actor,
     ) -> Result<(), Violation> {
-        let checks_all = self.plan.features.has(Feature::BackupFaults);
+        let checks_all = cluster.plan.features.has(Feature::BackupFaults);
         let claim = Claim::of(uploads, actor)
             .filter(|claim| checks_all || claim.time_ms % SAMPLED_ONE_IN == 0)
-            .filter(|claim| !uploads.seen.true_claims.contains(claim));
-        let known = uploads.seen.false_claims.remove(&actor);
+            .filter(|claim| !self.true_claims.contains(claim));
+        let known = self.false_claims.remove(&actor);
         let Some(claim) = claim else { return Ok(()) };
-        if let Some(known) = known.filter(|it| self.now < it.checked_at + 2 * uploads.round_us()) {
-            uploads.seen.false_claims.insert(actor, known);
+        if let Some(known) = known.filter(|it| cluster.now < it.checked_at + 2 * uploads.round_us())
+        {
+            self.false_claims.insert(actor, known);
             return Ok(());
         }
-        let violation = match self.restore_claim(uploads, claim) {
+        let violation = match self.restore_claim(cluster, ledger, uploads, claim) {
             Ok(event) => {
-                self.summary.count_event(event);
-                uploads.seen.true_claims.insert(claim);
+                summary.count_event(event);
+                self.true_claims.insert(claim);
                 return Ok(());
             }
             Err(violation) => violation,
         };
         let hindered_at = uploads.agent(actor).map_or(0, |agent| agent.hindered_at);
-        let since = known.map_or(self.now, |known| known.since);
-        let since = since.max(hindered_at).max(uploads.troubled_at).max(uploads.seen.deleted_at);
-        if (uploads.seen.has_deletions() || claim.is_overtaken(uploads))
-            && self.now < since + NOTICED_WITHIN_ROUNDS * uploads.round_us()
+        let since = known.map_or(cluster.now, |known| known.since);
+        let since = since.max(hindered_at).max(uploads.troubled_at).max(self.deleted_at);
+        if (self.has_deletions() || claim.is_overtaken(self))
+            && cluster.now < since + NOTICED_WITHIN_ROUNDS * uploads.round_us()
         {
-            uploads.seen.false_claims.insert(actor, FalseClaim { since, checked_at: self.now });
+            self.false_claims.insert(actor, FalseClaim { since, checked_at: cluster.now });
             return Ok(());
         }
         let Claim { timeline, zxid, time_ms, .. } = claim;
@@ -97,6 +104,8 @@ impl World<'_> {
     /// Restores a claimed point, and returns the name of the outcome for the summary.
     pub(super) fn restore_claim(
         &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
         uploads: &Uploads,
         Claim { side, timeline, zxid, time_ms }: Claim,
     ) -> Result<&'static str, Violation> {
@@ -105,7 +114,7 @@ impl World<'_> {
         let catalog = Catalog::read(store).map_err(|error| broken(error.to_string()))?;
         let manifest = catalog.timeline(timeline).ok_or_else(|| broken("it is gone".to_owned()))?;
         // The simulated retention is shorter than the time between two looks of a standby.
-        let is_pruned = uploads.seen.timelines[&manifest.id].is_pruned;
+        let is_pruned = self.timelines[&manifest.id].is_pruned;
         if is_pruned && !holds(manifest, zxid) && zxid < manifest.highest_zxid() {
             return Ok(PRUNED);
         }
@@ -115,8 +124,8 @@ impl World<'_> {
         let restore = |point: Point<'_>| {
             let tree = tree_at(store, point, ReplayOptions::default())?;
             // An election changes no tree, and a clone's election may have chosen the same epoch.
-            let is_clones = uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone);
-            let history = &self.checks.clients.history;
+            let is_clones = self.timelines[&manifest.id].writers.contains(&Side::Clone);
+            let history = &ledger.clients.history;
             let is_election_of_other_side = match side {
                 Side::Clone => !is_clones && history.between(zxid.0, point.zxid.0).is_empty(),
                 Side::Production => {
@@ -126,29 +135,31 @@ impl World<'_> {
             let is_claimed_state =
                 point.zxid.counter() == 0 && zxid < point.zxid && is_election_of_other_side;
             let at = if is_claimed_state { zxid } else { point.zxid };
-            Ok(self.compare_restored(uploads, (side, manifest), &tree.state, at))
+            Ok(self.compare_restored(cluster, ledger, uploads, (side, manifest), &tree.state, at))
         };
         let point = select(Until::Time(time_ms));
         let warned = match (&point, side) {
-            (Ok(point), Side::Production) => self.check_point_in_time(uploads, time_ms, *point)?,
+            (Ok(point), Side::Production) => {
+                self.check_point_in_time(cluster, ledger, uploads, time_ms, *point)?
+            }
             _ => None,
         };
         let by_zxid = || select(Until::Zxid(zxid)).and_then(restore);
-        let is_doubted = self.faults.clock_jumped
+        let is_doubted = cluster.faults.clock_jumped
             && point.as_ref().is_ok_and(|it| it.range.clock.doubt(time_ms, it.zxid).is_some());
         let (restored, outcome) = match point.and_then(restore) {
             Ok(Err(_)) if side == Side::Clone && is_doubted => {
                 (by_zxid(), "other state selected with a warning")
             }
             Err(Refusal::Outside { .. }) if has_expired => (by_zxid(), PRUNED),
-            Err(refusal) if self.may_refuse_time(uploads, &refusal) => {
+            Err(refusal) if self.may_refuse_time(cluster, &refusal) => {
                 (by_zxid(), "ambiguous time restored by zxid")
             }
             restored => (restored, warned.unwrap_or("restorable time restored")),
         };
         match restored {
             Ok(Ok(())) => Ok(outcome),
-            Err(Refusal::Failed(error)) if uploads.seen.has_expired(&error) => Ok(PRUNED),
+            Err(Refusal::Failed(error)) if self.has_expired(&error) => Ok(PRUNED),
             _ if uploads.has_unproven_source => Ok("backup of a damaged log of Apache's"),
             Ok(Err(difference)) => Err(broken(difference)),
             Err(refusal) => Err(broken(format!("the restore is refused: {refusal:?}"))),

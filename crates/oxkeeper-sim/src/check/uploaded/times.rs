@@ -8,9 +8,13 @@ use oxkeeper_backup::{Catalog, Manifest, Point, Until};
 use oxkeeper_proto::Zxid;
 
 use super::Side;
+use crate::check::ledger::Ledger;
+use crate::check::uploaded;
+use crate::check::uploaded::BackupChecks;
+use crate::cluster::Cluster;
+use crate::run::Summary;
 use crate::uploads::{Actor, Uploads};
 use crate::violation::{Rule, Violation};
-use crate::world::World;
 
 /// The number of past times that each check of a timeline selects.
 const PROBES: usize = 4;
@@ -18,6 +22,7 @@ const PROBES: usize = 4;
 const WATCHED_MOMENTS: usize = 15;
 
 /// The clocks and the history at one true time.
+#[derive(Debug)]
 pub(super) struct Moment {
     /// The true time in µs.
     pub at: u64,
@@ -44,66 +49,62 @@ fn shows(moments: &[Moment], nth: usize, time_ms: i64, slack_ms: i64) -> bool {
             && !around(WATCHED_MOMENTS).iter().all(|moment| moment.is_watched)
 }
 
-impl World<'_> {
+impl BackupChecks {
     /// Records the clocks and the history, and whether production uploads undisturbed.
-    pub(crate) fn record_moment(&self, uploads: &mut Uploads) {
-        let all = 0..self.servers.len();
-        let usual = all.clone().map(|server| self.wall_without_jumps_ms(server));
+    pub(crate) fn record_moment(&mut self, cluster: &Cluster, ledger: &Ledger, uploads: &Uploads) {
+        let all = 0..cluster.servers.len();
+        let usual = all.clone().map(|server| cluster.wall_without_jumps_ms(server));
         let skew_ms = usual.clone().max().unwrap_or(0) - usual.clone().min().unwrap_or(0);
-        let walls_ms = all.clone().map(|it| self.clocks(it).wall_ms).chain(usual.take(1)).collect();
-        let error_ms = |server| self.clocks(server).wall_ms - self.wall_without_jumps_ms(server);
-        uploads.seen.clock_errors_ms.extend(all.clone().map(error_ms));
-        let own = all.filter(|server| !self.servers[*server].foreign);
-        let applied = own.filter_map(|server| self.served_zxid(uploads, server)).min();
-        let last = uploads.seen.moments.last();
+        let walls_ms =
+            all.clone().map(|it| cluster.clocks(it).wall_ms).chain(usual.take(1)).collect();
+        let error_ms =
+            |server| cluster.clocks(server).wall_ms - cluster.wall_without_jumps_ms(server);
+        self.clock_errors_ms.extend(all.clone().map(error_ms));
+        let own = all.filter(|server| !cluster.servers[*server].foreign);
+        let applied = own.filter_map(|server| served_zxid(cluster, uploads, server)).min();
+        let last = self.moments.last();
         let applied = applied.or(last.map(|it| it.applied)).unwrap_or_default();
-        let proposed = self.checks.clients.history.last_logged();
-        self.follow_production(uploads);
-        let is_watched = uploads.seen.steady.is_some();
-        uploads.seen.moments.push(Moment { at: self.now, walls_ms, applied, proposed, is_watched });
-        uploads.seen.skew_ms = uploads.seen.skew_ms.max(skew_ms);
-    }
-
-    /// Returns the zxid that the uploader of `server` takes for the newest, if that server serves.
-    fn served_zxid(&self, uploads: &Uploads, server: usize) -> Option<Zxid> {
-        let seen = uploads.agent(Actor::Member(server))?.window.borrow().position;
-        // A process can be paused just after it began to serve, before its uploader has seen that.
-        Some(seen.or_else(|| self.upload_position(server))?.committed)
+        let proposed = ledger.clients.history.last_logged();
+        self.follow_production(cluster, uploads);
+        let is_watched = self.steady.is_some();
+        self.moments.push(Moment { at: cluster.now, walls_ms, applied, proposed, is_watched });
+        self.skew_ms = self.skew_ms.max(skew_ms);
     }
 
     /// The precision that the rules demand of times, in ms.
-    pub(super) fn time_slack_ms(&self, uploads: &Uploads) -> i64 {
-        let tolerance_ms = if self.faults.clock_jumped { TOLERANCE_MS } else { 0 };
-        uploads.seen.skew_ms
-            + (uploads.interval_us().max(uploads.tick_us()) / 1000) as i64
-            + tolerance_ms
+    pub(super) fn time_slack_ms(&self, cluster: &Cluster, uploads: &Uploads) -> i64 {
+        let tolerance_ms = if cluster.faults.clock_jumped { TOLERANCE_MS } else { 0 };
+        self.skew_ms + (uploads.interval_us().max(uploads.tick_us()) / 1000) as i64 + tolerance_ms
     }
 
     /// Whether a clock has jumped, or a change of the leader or the uploader can look like a jump.
-    pub(super) fn has_wrong_clock(&self, uploads: &Uploads) -> bool {
-        self.faults.clock_jumped || uploads.seen.skew_ms >= TOLERANCE_MS
+    pub(super) fn has_wrong_clock(&self, cluster: &Cluster) -> bool {
+        cluster.faults.clock_jumped || self.skew_ms >= TOLERANCE_MS
     }
 
     /// Whether `refusal` is right for a time that a status calls restorable.
-    pub(super) fn may_refuse_time(&self, uploads: &Uploads, refusal: &Refusal) -> bool {
-        self.has_wrong_clock(uploads)
-            && !matches!(refusal, Refusal::Failed(error) if !uploads.seen.explains(error))
+    pub(super) fn may_refuse_time(&self, cluster: &Cluster, refusal: &Refusal) -> bool {
+        self.has_wrong_clock(cluster)
+            && !matches!(refusal, Refusal::Failed(error) if !self.explains(error))
     }
 
     /// Selects some times that the clocks have shown, and checks those that are not refused.
     pub(super) fn check_past_times(
-        &mut self,
+        &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
         uploads: &Uploads,
         catalog: &Catalog,
         manifest: &Manifest,
     ) -> Result<(), Violation> {
-        let moments = &uploads.seen.moments;
+        let moments = &self.moments;
         for (nth, moment) in moments.iter().enumerate().rev().step_by(moments.len() / PROBES + 1) {
             let time_ms = moment.walls_ms[nth % moment.walls_ms.len()];
             let until = Until::Time(time_ms);
             if let Ok(point) = catalog.select(&uploads.objects, Some(manifest.timeline), until) {
-                let warned = self.check_point_in_time(uploads, time_ms, point)?;
-                self.summary.count_event(warned.unwrap_or("past time selected"));
+                let warned = self.check_point_in_time(cluster, ledger, uploads, time_ms, point)?;
+                summary.count_event(warned.unwrap_or("past time selected"));
             }
         }
         Ok(())
@@ -113,21 +114,22 @@ impl World<'_> {
     /// allowed if the commands warn of it. The result is then the name of an event for the summary.
     pub(super) fn check_point_in_time(
         &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
         uploads: &Uploads,
         time_ms: i64,
         Point { manifest, zxid, range }: Point<'_>,
     ) -> Result<Option<&'static str>, Violation> {
-        if !self.is_modelled(manifest)
-            || self.is_forgotten(uploads, zxid)
-            || uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone)
+        if !uploaded::is_modelled(cluster, manifest)
+            || uploaded::is_forgotten(ledger, uploads, zxid)
+            || self.timelines[&manifest.id].writers.contains(&Side::Clone)
         {
             return Ok(None);
         }
-        let (history, moments) = (&self.checks.clients.history, &uploads.seen.moments);
-        let slack_ms = self.time_slack_ms(uploads);
+        let (history, moments) = (&ledger.clients.history, &self.moments);
+        let slack_ms = self.time_slack_ms(cluster, uploads);
         // An uploader whose clock is set back restates the end of its range on the new clock.
-        let errors_ms =
-            uploads.seen.clock_errors_ms.iter().filter(|_| time_ms == range.complete_ms);
+        let errors_ms = self.clock_errors_ms.iter().filter(|_| time_ms == range.complete_ms);
         let times_ms: Vec<_> =
             errors_ms.map(|error_ms| time_ms - error_ms).chain([time_ms]).collect();
         let mut shown = (0..moments.len())
@@ -142,7 +144,7 @@ impl World<'_> {
         if is_right {
             return Ok(None);
         }
-        if self.faults.clock_jumped && range.clock.doubt(time_ms, zxid).is_some() {
+        if cluster.faults.clock_jumped && range.clock.doubt(time_ms, zxid).is_some() {
             return Ok(Some("other state selected with a warning"));
         }
         Err(Rule::PointInTime.broken(format!(
@@ -157,4 +159,11 @@ impl World<'_> {
             range.clock
         )))
     }
+}
+
+/// Returns the zxid that the uploader of `server` takes for the newest, if that server serves.
+fn served_zxid(cluster: &Cluster, uploads: &Uploads, server: usize) -> Option<Zxid> {
+    let seen = uploads.agent(Actor::Member(server))?.window.borrow().position;
+    // A process can be paused just after it began to serve, before its uploader has seen that.
+    Some(seen.or_else(|| cluster.upload_position(server))?.committed)
 }

@@ -1,0 +1,121 @@
+//! While nothing is wrong, a leader is elected soon, and every running server serves.
+
+use oxkeeper_proto::quorum::ServerState;
+
+use crate::check::ledger::Ledger;
+use crate::cluster::Cluster;
+use crate::faults::leader_of;
+use crate::features::Feature;
+use crate::net::{ConnId, Kind};
+use crate::plan::Plan;
+use crate::run::Summary;
+use crate::violation::{Rule, Violation};
+
+/// The observations for these rules. Times are in µs.
+#[derive(Debug, Default)]
+pub struct Availability {
+    /// When a server last led with a quorum.
+    led: u64,
+    /// When each server last served, or was not expected to.
+    served: Vec<u64>,
+}
+
+impl Availability {
+    /// Gives `learner` this many more µs, because a fault has delayed its snapshot by as much.
+    pub fn allow_delay(&mut self, cluster: &Cluster, ledger: &Ledger, learner: usize, delay: u64) {
+        if let Some(served) = self.served.get_mut(learner) {
+            *served = (ledger.disturbed_at.max(*served) + delay).min(cluster.now);
+        }
+    }
+
+    /// Checks for how long no server has led, and each has not served.
+    pub fn check_service(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+    ) -> Result<(), Violation> {
+        let now = cluster.now;
+        self.served.resize(cluster.servers.len(), now);
+        if leader_of(&cluster.servers).is_some() {
+            self.led = now;
+        }
+        for (index, server) in cluster.servers.iter().enumerate() {
+            let serves = |process: &crate::server::Process| process.replica().is_serving();
+            if server.process.as_ref().is_none_or(serves) || cluster.is_turned_away(index) {
+                self.served[index] = now;
+            }
+        }
+        let away = now - self.led.max(ledger.disturbed_at);
+        let ticks = |us: u64, plan: &Plan| us / (plan.tick_ms * 1000);
+        let longest = &mut summary.longest_without_leader;
+        *longest = (*longest).max(ticks(away, &cluster.plan));
+        if away > cluster.plan.leader_within_us() {
+            return Err(Rule::Liveness.broken(format!(
+                "nothing was wrong for {} ms, and nobody leads: {}",
+                away / 1000,
+                cluster.describe()
+            )));
+        }
+        for server in 0..cluster.servers.len() {
+            let away = now - self.served[server].max(ledger.disturbed_at);
+            let longest = &mut summary.longest_without_service;
+            *longest = (*longest).max(ticks(away, &cluster.plan));
+            if away > cluster.plan.service_within_us() {
+                return Err(Rule::Liveness.broken(format!(
+                    "nothing was wrong for {} ms, and s{} does not serve: {}",
+                    away / 1000,
+                    server + 1,
+                    cluster.describe()
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the running servers form a quorum, and their machines, disks and links are healthy.
+fn is_undisturbed(cluster: &Cluster, ledger: &Ledger) -> bool {
+    cluster.net.slow == 0
+        && cluster.faults.stalled_reader.1 <= cluster.now
+        && !cluster.awaits_operator()
+        && !cluster.awaits_survivor()
+        && !waits_for_vanished_peer(cluster, ledger)
+        && ledger.can_agree(cluster, |id| {
+            let server = (id - 1) as usize;
+            cluster.servers[server].is_up() && !cluster.is_blank(server)
+        })
+        && (0..cluster.servers.len()).all(|a| {
+            let sound = |b: usize| !cluster.servers[b].is_up() || cluster.net.lines.is_sound(a, b);
+            !cluster.servers[a].is_up() || cluster.is_fit(a) && (0..a).all(sound)
+        })
+}
+
+/// Whether a member has a link to a peer that has died during a synchronization, and no close has
+/// reached it. It may then wait for `initLimit`, as Apache ZooKeeper does.
+fn waits_for_vanished_peer(cluster: &Cluster, ledger: &Ledger) -> bool {
+    let waits = |server: usize, link| {
+        cluster.servers[server].process.as_ref().is_some_and(|it| match it.seen.state {
+            ServerState::Leading => !ledger.leader_roles.is_up_to_date(server, link),
+            _ => !it.seen.serving,
+        })
+    };
+    let is_waited_on = |id: &ConnId| {
+        let link = cluster.conns.get(id).filter(|link| link.kind == Kind::Quorum);
+        link.is_some_and(|link| (0..2).any(|end| link.open[end] && waits(link.nodes[end], *id)))
+    };
+    cluster.plan.features.has(Feature::LongInitLimit)
+        && cluster.faults.silent.iter().any(is_waited_on)
+}
+
+/// Notes whether a fault is in force, and so whether the time limits of the rules are armed.
+pub fn follow_disturbance(cluster: &Cluster, ledger: &mut Ledger, summary: &mut Summary) {
+    if !is_undisturbed(cluster, ledger) {
+        ledger.disturbed_at = cluster.now;
+    }
+    if cluster.is_during_faults() {
+        let healthy_us = cluster.now - ledger.disturbed_at;
+        summary.armed.count("Liveness", cluster.plan.leader_within_us() < healthy_us);
+        summary.armed.count("Answered", cluster.plan.answer_within_us() < healthy_us);
+    }
+}

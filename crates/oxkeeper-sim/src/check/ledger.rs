@@ -1,0 +1,72 @@
+//! The history of a run, which the checks write and share.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use oxkeeper_proto::{Epoch, Zxid};
+
+use crate::check::clients::ClientChecks;
+use crate::check::delivery::Deliveries;
+use crate::check::leaders::Leaders;
+use crate::check::members::Members;
+use crate::net::ConnId;
+use crate::plan::Plan;
+use crate::violation::Violation;
+
+/// What has happened so far. Faults and clients also read it, to stay within the guarantees.
+#[derive(Debug, Default)]
+pub struct Ledger {
+    /// The committed transactions, the model of the tree, and what clients may see.
+    pub clients: ClientChecks,
+    /// The configurations of the ensemble.
+    pub members: Members,
+    /// What servers log and deliver.
+    pub deliveries: Deliveries,
+    /// The packets and proposals of each leader.
+    pub leader_roles: Leaders,
+    /// The digest of the tree by zxid.
+    pub(super) digests: BTreeMap<i64, Digest>,
+    /// The server and incarnation that has led each epoch.
+    pub(super) leaders: BTreeMap<Epoch, (usize, u64)>,
+    /// The bytes of the longest request that a client has sent.
+    pub longest_request: usize,
+    /// The largest zxid that a serving leader has applied.
+    pub committed: Zxid,
+    /// When a fault last began, ended or was in force, in µs.
+    pub disturbed_at: u64,
+    /// The sessions that an operator has begun to close.
+    pub banned: BTreeSet<i64>,
+    /// The connections that were open when their server was asked to shed clients.
+    pub sheddable: BTreeSet<ConnId>,
+}
+
+/// The first digest that was seen at a zxid, and the server that had it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Digest {
+    pub value: u64,
+    pub server: usize,
+}
+
+impl Ledger {
+    /// Creates the ledger of a run that has not begun.
+    pub fn new(plan: &Plan) -> Ledger {
+        let members = Members::new(plan.ensemble.clone());
+        let mut ledger = Ledger { members, ..Ledger::default() };
+        ledger.clients.rules = plan.work.rules;
+        ledger.clients.new_sessions = plan.features.new_sessions;
+        ledger.clients.history.begins_with(plan.shape.last_zxid.unwrap_or_default());
+        ledger
+    }
+
+    /// The digest of the tree after this zxid.
+    pub fn digest_at(&self, zxid: Zxid) -> Option<u64> {
+        self.digests.get(&zxid.0).map(|digest| digest.value)
+    }
+
+    /// Forgets that anything after `last` was committed, because a recovered ensemble goes on
+    /// without it in `epoch`.
+    pub fn roll_back(&mut self, last: Zxid, epoch: Epoch) -> Result<(), Violation> {
+        self.committed = self.committed.min(last);
+        self.deliveries.roll_back(last, epoch);
+        self.clients.roll_back(last, &self.members)
+    }
+}
