@@ -185,6 +185,7 @@ impl Node {
                 Output::Election(request) => perform_election(request, driver),
                 Output::ReadLog(read) => driver.read_log(read),
                 Output::Members(members) => driver.members(&members),
+                Output::Refused(_) => {}
             }
         }
         outputs.shrink_to(MAX_IDLE_OUTPUTS);

@@ -145,6 +145,8 @@ struct Inner {
     long_request: Option<Box<LongRequest>>,
     /// See [`Client::is_closed_by_ending_session`].
     closed_by_ending_session: bool,
+    /// See [`Client::is_closed_by_guard`].
+    closed_by_guard: bool,
     /// Units of [`work`] that the connection's task has done since it was last asked to yield.
     worked: usize,
     /// The position in the admission queue, while the next request waits for capacity.
@@ -229,6 +231,7 @@ impl Client {
                 unfinished: None,
                 long_request: None,
                 closed_by_ending_session: false,
+                closed_by_guard: false,
                 worked: 0,
                 ticket: None,
                 abandoned: None,

@@ -59,7 +59,9 @@ pub use crate::time::Now;
 use connections::Connections;
 use deadlines::FormerLeading;
 use in_flight::RequestQueues;
-pub use interface::{EnsembleRules, Input, LearnerCounts, NewSessions, Output, ReplicaConfig};
+pub use interface::{
+    EnsembleRules, Input, LearnerCounts, NewSessions, Output, RefusedWrite, ReplicaConfig,
+};
 use leading::Leading;
 use leases::Leases;
 pub use restore::Restored;

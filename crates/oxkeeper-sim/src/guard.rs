@@ -1,75 +1,30 @@
 //! Shortages of memory and disk space, and the rules for what the guard may refuse.
 //!
-//! A server says in its trace which writes it refuses. The other checkers then require that such a
+//! A server reports the writes that it refuses. The other checkers then require that such a
 //! write is never committed, and that its error keeps its place among the replies. A refused read
 //! must leave no watch, a lock is never refused, and a run does not end before the guard has lifted
-//! everywhere. The trace also names the connections that the guard closes.
+//! everywhere.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use oxkeeper_proto::client::MultiHeader;
 use oxkeeper_proto::{Encode, ErrorCode};
 use oxkeeper_replica::Input;
 use oxkeeper_replica::guard::{Level, MemorySample};
-use oxkeeper_state::State;
 use oxkeeper_state::memory::rules::CONNECTION_LOSS;
-use tracing::field::{Field, Visit};
 
 use crate::clients::keeper::{KeeperWrite, List};
 use crate::clients::ops::Op;
 use crate::cluster::Cluster;
 use crate::features::Feature;
-use crate::net::ConnId;
 use crate::server::Mail;
-use crate::violation::{Rule, Violation};
 use crate::world::{Event, World};
 
-/// The target of the trace events about refused writes.
-pub const TARGET: &str = "guard";
 const PLENTY: MemorySample = MemorySample::with_limit(256 << 20);
 /// With this limit, a session's allowance is 4 KiB, so that some become culprits.
 const SMALL_LIMIT: i64 = 2 << 20;
 /// After this many µs without a shortage, a server has disconnected all clients that it refused.
 const PLENTY_US: u64 = 16_000_000;
-
-thread_local! {
-    static REFUSALS: RefCell<Vec<Refusal>> = const { RefCell::new(Vec::new()) };
-    static CLOSED: RefCell<BTreeSet<ConnId>> = const { RefCell::new(BTreeSet::new()) };
-}
-
-/// A refusal of a client's write, or of a forwarded write that fails as the transaction `zxid`.
-#[derive(Default)]
-struct Refusal {
-    /// A connection that was closed instead.
-    closed: Option<ConnId>,
-    connection: Option<ConnId>,
-    xid: i32,
-    zxid: Option<i64>,
-}
-
-impl Visit for Refusal {
-    fn record_u64(&mut self, field: &Field, id: u64) {
-        if field.name() == "closed" { self.closed = Some(id) } else { self.connection = Some(id) }
-    }
-
-    fn record_i64(&mut self, field: &Field, value: i64) {
-        if field.name() == "zxid" { self.zxid = Some(value) } else { self.xid = value as i32 }
-    }
-
-    fn record_debug(&mut self, _: &Field, _: &dyn Debug) {}
-}
-
-/// Records a trace event with the target [`TARGET`].
-pub fn overhear(event: &tracing::Event<'_>) {
-    let mut refusal = Refusal::default();
-    event.record(&mut refusal);
-    match refusal.closed {
-        Some(conn) => CLOSED.with_borrow_mut(|all| _ = all.insert(conn)),
-        None => REFUSALS.with_borrow_mut(|all| all.push(refusal)),
-    }
-}
 
 /// The worst levels that any server has had so far, and the present period without a shortage.
 #[derive(Clone, Copy, Debug, Default)]
@@ -84,14 +39,19 @@ pub struct Shortages {
 }
 
 impl Shortages {
-    /// Whether the guard has closed this connection, and there has been a shortage.
-    pub fn explain_close(self, conn: ConnId) -> bool {
-        Level::Short <= self.memory.max(self.disk) && CLOSED.with_borrow(|all| all.contains(&conn))
+    /// Whether there has been a shortage.
+    pub fn has_occurred(self) -> bool {
+        Level::Short <= self.memory.max(self.disk)
+    }
+
+    /// Notes the level that a server has found on its disk by itself.
+    pub fn follow_disk(&mut self, level: Level) {
+        self.disk = self.disk.max(level);
     }
 
     /// Whether the guard may refuse this write.
     pub fn may_refuse(self, op: &Op) -> bool {
-        let is_short = Level::Short <= self.memory.max(self.disk);
+        let is_short = self.has_occurred();
         match op {
             // The sessions of the recipes are no culprits.
             Op::Create(it) if it.path.starts_with("/lock") || it.path.starts_with("/latch") => {
@@ -134,12 +94,6 @@ fn stores(op: &Op) -> bool {
             | Op::SetAcl { .. }
             | Op::KeeperWrite(KeeperWrite::CreateIfNotExists(_))
     )
-}
-
-/// The version and the number of children of a znode.
-fn version_and_children(state: &State, path: &str) -> Option<(i32, i32)> {
-    let stat = state.tree.stat(state.tree.lookup(path)?);
-    Some((stat.version, stat.num_children))
 }
 
 fn only_checks(op: &Op) -> bool {
@@ -189,9 +143,6 @@ impl Cluster {
 impl World<'_> {
     /// Schedules the first shortage, if the run has any.
     pub fn start_shortages(&mut self) {
-        // Refusals are left over if the last run of this thread has panicked.
-        REFUSALS.take();
-        CLOSED.take();
         if self.cluster.plan.features.has(Feature::Guard) {
             self.ledger.clients.shortages.has_small_limit = self.rng.one_in(2);
             self.after(2_000_000, Event::Shortage);
@@ -245,36 +196,5 @@ impl World<'_> {
             let delay = self.rng.between(100_000, 2_500_000) * self.cluster.plan.time_scale;
             self.after(delay.min(left), Event::Shortage);
         }
-    }
-
-    /// Checks the writes that `server` has refused in its last step, and tells the other checkers.
-    pub fn follow_refusals(&mut self, server: usize) -> Result<(), Violation> {
-        let checks = &mut self.ledger.clients;
-        if let Some(process) = &self.cluster.servers[server].process {
-            // A server also finds the level of its disk by itself.
-            let level = process.shared.guard.status().disk.own_level;
-            checks.shortages.disk = checks.shortages.disk.max(level);
-        }
-        for Refusal { connection, xid, zxid, .. } in REFUSALS.take() {
-            let Some(connection) = connection else {
-                self.summary.count_event("forwarded write refused by the guard");
-                // An ensemble of emptied servers uses the same zxids for other writes.
-                checks.refused_at.extend(zxid.filter(|_| !self.cluster.servers[server].foreign));
-                continue;
-            };
-            self.summary.count_event("write refused by the guard");
-            let op = checks.writes.refuse(connection, xid);
-            let process = self.cluster.servers[server].process.as_ref();
-            let may_refuse = |op: &Op| match process {
-                Some(process) => checks.shortages.may_refuse_in(op, |path| {
-                    version_and_children(&process.shared.state.read(), path)
-                }),
-                None => checks.shortages.may_refuse(op),
-            };
-            if !op.is_some_and(may_refuse) {
-                return Err(Rule::Guard.broken(format!("s{} refuses {xid}: {op:?}", server + 1)));
-            }
-        }
-        Ok(())
     }
 }

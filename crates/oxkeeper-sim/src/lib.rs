@@ -71,6 +71,7 @@ mod uploads;
 mod violation;
 mod world;
 
+pub use check::excuses::Excuse;
 pub use plan::Wishes;
 pub use run::{Failure, Summary, run_seed};
 pub use violation::{Rule, Violation};

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_sim::features::Feature;
 use oxkeeper_sim::run::run_unrecorded;
-use oxkeeper_sim::{Failure, Summary, Wishes, run_seed, shrink};
+use oxkeeper_sim::{Excuse, Failure, Summary, Wishes, run_seed, shrink};
 
 const USAGE: &str = "\
-oxkeeper-sim [--seeds A..B] [--minutes N] [--servers 3|5] [--changes] [--with F,F,..] [--jobs N] [--without N,N,..] [--verbose] [--shrink] [--all]
+oxkeeper-sim [--seeds A..B] [--minutes N] [--servers 3|5] [--changes] [--with F,F,..] [--refuse E,E,..] [--jobs N] [--without N,N,..] [--verbose] [--shrink] [--all]
 
 Runs an ensemble of the production cores from each seed and checks it. The same seed gives the same run.
   --seeds A..B    these (default 0..100); with --minutes, from A on until the time is over
@@ -20,6 +20,7 @@ Runs an ensemble of the production cores from each seed and checks it. The same 
   --servers N     so many voters; without it, what each seed says
   --changes       the members change in every run, not in some
   --with F,..     every run uses these features if its ensemble can; a wrong name lists them
+  --refuse E,..   these excuses are not accepted; a wrong name lists them
   --without N,..  these faults of the plan do not take place
   --verbose       every event
   --shrink        a failing seed is made smaller: faults that it does not need are left out
@@ -72,6 +73,10 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
                 let features: Result<_, _> = value()?.split(',').map(Feature::named).collect();
                 args.wishes.features = features?;
             }
+            "--refuse" => {
+                let excuses: Result<_, _> = value()?.split(',').map(Excuse::named).collect();
+                args.wishes.refused = excuses?;
+            }
             "--without" => {
                 let numbers: Result<BTreeSet<_>, _> = value()?.split(',').map(number).collect();
                 args.wishes.without = numbers?;
@@ -108,8 +113,13 @@ fn replay(seed: u64, wishes: &Wishes) -> String {
         true => String::new(),
         false => format!(" --with {}", features.join(",")),
     };
-    let end = seed + 1;
-    format!("cargo xtask sim --seeds {seed}..{end}{servers}{changes}{with}{without} --verbose")
+    let refused: Vec<_> = wishes.refused.iter().map(|excuse| excuse.row().name).collect();
+    let refuse = match refused.is_empty() {
+        true => String::new(),
+        false => format!(" --refuse {}", refused.join(",")),
+    };
+    let options = [servers.as_str(), changes, &with, &refuse, &without].concat();
+    format!("cargo xtask sim --seeds {seed}..{}{options} --verbose", seed + 1)
 }
 
 fn report(failure: &Failure) {

@@ -73,6 +73,7 @@ impl Cluster {
         };
         let line = match output {
             Output::Wake(_) | Output::Notify(_) => None,
+            Output::Refused(write) => Some(plain(format!("{me} refuses a write: {write:?}"))),
             Output::Members(members) => {
                 let ids: Vec<_> = members.last_seen().servers.keys().collect();
                 Some(plain(format!("{me} goes by members {ids:?}")))

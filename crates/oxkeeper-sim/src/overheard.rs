@@ -1,9 +1,10 @@
-//! What the cores say to their operators. In a run all servers keep the protocol, so a core that warns
-//! of something has found a bug, although it goes on. What a disk has lost it must tell, and may.
+//! Collects the warnings of the cores, except those that are marked as [`EXPECTED_WARNING`].
+//! [`crate::check::warnings`] decides whether a fault explains them.
 
 use std::cell::RefCell;
 use std::fmt::Debug;
 
+use oxkeeper_state::EXPECTED_WARNING;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -16,17 +17,6 @@ const OF_DISKS: [&str; 6] = [
     "oxkeeper_node::old_proposals",
     "oxkeeper_storage::purge",
     "oxkeeper_backup::upload::round",
-];
-
-/// Parts of the warnings that correct servers give: read-only mode, oversized requests, exceeded
-/// quotas, the guard, and a leader without ClickHouse Keeper's writes.
-const EXPECTED: [&str; 6] = [
-    "serves only read-only clients",
-    "jute.maxbuffer",
-    "Quota exceeded",
-    "the new leader cannot serve them",
-    "for the cause and the next step",
-    "(oxkeeper.guard)",
 ];
 
 thread_local! {
@@ -52,8 +42,9 @@ impl Visit for Text {
 
 impl Subscriber for Listener {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() <= Level::WARN && !OF_DISKS.contains(&metadata.target())
-            || metadata.target() == crate::guard::TARGET
+        *metadata.level() <= Level::WARN
+            && metadata.name() != EXPECTED_WARNING
+            && !OF_DISKS.contains(&metadata.target())
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {
@@ -65,14 +56,9 @@ impl Subscriber for Listener {
     fn record_follows_from(&self, _: &Id, _: &Id) {}
 
     fn event(&self, event: &Event<'_>) {
-        if event.metadata().target() == crate::guard::TARGET {
-            return crate::guard::overhear(event);
-        }
         let mut text = Text(String::new());
         event.record(&mut text);
-        if !EXPECTED.iter().any(|expected| text.0.contains(expected)) {
-            WARNED.with_borrow_mut(|warned| _ = warned.get_or_insert(text.0));
-        }
+        WARNED.with_borrow_mut(|warned| _ = warned.get_or_insert(text.0));
     }
 
     fn enter(&self, _: &Id) {}

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
+use crate::check::excuses::Excuse;
 use crate::clients::workload::WorkPlan;
 use crate::disk::DiskPlan;
 use crate::disk::heritage::Heritage;
 use crate::faults::{Strike, schedule};
 use crate::features::{Feature, Features};
-use crate::grey;
 use crate::grey::plan::{BystanderPlan, TimeoutChange};
 use crate::recipes::plan::{ApplicationPlan, add_applications};
 use crate::rng::Rng;
 use crate::server::{MAX_TIMEOUT_MS, MIN_TIMEOUT_MS};
 use crate::shape::Shape;
-use crate::uploads;
+use crate::{grey, uploads};
 
 /// What an election takes, in µs.
 pub const ELECTION: u64 = 1_000_000;
@@ -39,6 +39,8 @@ pub struct Wishes {
     pub last_hang: bool,
     /// The seed draws no grey faults, which would replace most of its other faults.
     pub no_grey_faults: bool,
+    /// The excuses that the checks do not accept.
+    pub refused: BTreeSet<Excuse>,
 }
 
 /// Settings of a run that the seed chose.

@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use oxkeeper_zab::SyncCounts;
 
 use crate::check::armed::Armed;
+use crate::check::excuses::Excuse;
 use crate::overheard::Listener;
 use crate::plan::Wishes;
 use crate::trace::Trace;
@@ -32,6 +33,8 @@ pub struct Summary {
     pub events: BTreeMap<&'static str, u64>,
     /// For how much of the time with faults each liveness rule was armed.
     pub armed: Armed,
+    /// The number of runs that have needed each excuse.
+    pub excuses: BTreeMap<&'static str, u64>,
     pub longest_without_leader: u64,
     pub longest_without_service: u64,
     /// What disks did, and what came of it.
@@ -120,6 +123,9 @@ impl AddAssign<&Summary> for Summary {
         for (what, count) in &other.events {
             *self.events.entry(what).or_default() += count;
         }
+        for (excuse, count) in &other.excuses {
+            *self.excuses.entry(excuse).or_default() += count;
+        }
         self.armed += &other.armed;
         self.purged += other.purged;
         self.elections += other.elections;
@@ -202,6 +208,7 @@ impl std::fmt::Display for Summary {
             self.longest_without_leader, self.longest_without_service
         )?;
         writeln!(f, "armed during the faults: {}", self.armed)?;
+        writeln!(f, "excuses, in runs: {}", Counts(&self.excuses))?;
         writeln!(f, "requests: {}", Counts(&self.requests))?;
         writeln!(f, "transactions: {}", Counts(&self.transactions))?;
         write!(f, "traces {:016x}", self.traces)
@@ -283,6 +290,8 @@ fn attempt(seed: u64, wishes: &Wishes, trace: &mut Trace) -> Result<Summary, Vio
             }
         }
         world.summary.seeds = 1;
+        let uses = |it: &Excuse| (it.row().name, u64::from(world.ledger.excuses.has_used(*it)));
+        world.summary.excuses = Excuse::ALL.iter().map(uses).collect();
         world.summary.transactions = std::mem::take(&mut world.ledger.clients.counts);
         world.summary.ensembles.insert(world.cluster.plan.kind(), 1);
         world.summary.features =

@@ -7,6 +7,7 @@ use oxkeeper_node::{LoadedState, Node, NodeSettings, Op, RoleId, Started, TreeSt
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{Epochs, ServerId, Zxid};
+use oxkeeper_replica::replica::RefusedWrite;
 use oxkeeper_replica::{Client, ClientPortSettings, Input, Output, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::prepare::PrepareSettings;
@@ -14,7 +15,7 @@ use oxkeeper_storage::StorageError;
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership, Zab};
 
 use crate::check::diagnostics::Diagnostics;
-use crate::check::{kept, replication, storage, warnings};
+use crate::check::{kept, refusals, replication, storage, warnings};
 use crate::clients::ops::OPERATOR;
 use crate::clients::port::Accepted;
 use crate::clock::Clock;
@@ -277,8 +278,7 @@ impl World<'_> {
         if let Ok(loaded) = &loaded
             && !self.cluster.servers[server].disk.has_lost_power()
         {
-            if let Some(what) = storage::mixture(&self.cluster, &self.ledger, server, loaded) {
-                self.summary.count_disk(what);
+            if storage::is_mixture(&self.cluster, &self.ledger, server, loaded) {
                 self.cluster.servers[server].trust.given_up = true;
                 overheard::take();
                 self.after(300_000, Event::Restart { server });
@@ -294,7 +294,12 @@ impl World<'_> {
         self.follow_new_snapshots(server, snapshots);
         warnings::check_overheard(&self.cluster, &self.ledger, server)?;
         if started.is_ok() {
-            storage::check_epochs(&self.cluster, server, Epochs { accepted, current })?;
+            storage::check_epochs(
+                &self.cluster,
+                &self.ledger,
+                server,
+                Epochs { accepted, current },
+            )?;
         }
         if self.survives(server, started, "start")? && self.cluster.runs_standalone(server) {
             let last = self.cluster.servers[server].durable;
@@ -512,14 +517,15 @@ impl World<'_> {
             self.checks.rates.follow_control(&self.cluster, &mut self.ledger, server, &mail);
             node.handle(clocks, mail);
         }
-        let mut surroundings = Surroundings { world: self, server, violation: None };
+        let mut surroundings =
+            Surroundings { world: self, server, refused: Vec::new(), violation: None };
         node.finish(clocks, &mut surroundings);
-        let violation = surroundings.violation;
+        let Surroundings { refused, violation, .. } = surroundings;
         if let Some(process) = &mut self.cluster.servers[server].process {
             process.node = Some(node);
         }
         warnings::check_overheard(&self.cluster, &self.ledger, server)?;
-        self.follow_refusals(server)?;
+        refusals::check(&self.cluster, &mut self.ledger, &mut self.summary, server, &refused)?;
         violation.map_or(Ok(()), Err)?;
         self.observe_step(server)?;
         self.schedule_wake(server);
@@ -535,12 +541,17 @@ impl World<'_> {
 struct Surroundings<'w, 't> {
     world: &'w mut World<'t>,
     server: usize,
-    /// The first.
+    /// The writes that the guard has refused in this step.
+    refused: Vec<RefusedWrite>,
+    /// The first rule that this step has broken.
     violation: Option<Violation>,
 }
 
 impl oxkeeper_node::Driver for Surroundings<'_, '_> {
     fn performing(&mut self, output: &Output) {
+        if let Output::Refused(write) = output {
+            self.refused.push(*write);
+        }
         if let Err(violation) = self.world.observe_output(self.server, output) {
             self.violation.get_or_insert(violation);
         }

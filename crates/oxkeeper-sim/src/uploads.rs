@@ -315,6 +315,7 @@ impl World<'_> {
                 if uploads.operator.take_if(|task| poll(task).is_ready()).is_some() {
                     if let Some((manifest, chain)) = uploads.must_free.take() {
                         self.checks.backup.check_freed(
+                            &self.ledger,
                             &mut self.summary,
                             uploads,
                             &manifest,

@@ -7,6 +7,7 @@ use oxkeeper_node::RoleId;
 use oxkeeper_zab::LogRead;
 
 use crate::backup::Backups;
+use crate::check::excuses::Excuses;
 use crate::check::ledger::Ledger;
 use crate::check::{Checks, end, kept, recipes};
 use crate::clients::aimed::Aimed;
@@ -235,7 +236,7 @@ impl<'t> World<'t> {
             // Another stream than the plan's.
             rng: Rng::new(!seed),
             trace,
-            ledger: Ledger::new(&plan),
+            ledger: Ledger::new(&plan, Excuses::except(wishes.refused.clone())),
             checks: Checks::new(&plan),
             uploads: plan.features.has(Feature::Uploads).then(|| Uploads::new(seed, &plan)),
             cluster: Cluster::new(plan, &aims),

@@ -76,3 +76,7 @@ pub use state::{Options, State};
 pub use tree::{NewNode, NodeId, Tree};
 pub use ttl_formats::OwnerReader;
 pub use walk::{Walk, WalkEnd};
+
+/// The name of a log event that warns of something that clients or a shortage can cause on a
+/// correct server. The name is not printed. The simulator fails on most other warnings.
+pub const EXPECTED_WARNING: &str = "expected";

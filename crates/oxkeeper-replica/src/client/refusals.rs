@@ -68,11 +68,23 @@ impl Client {
     }
 }
 
+impl Client {
+    /// Whether the guard has closed the connection.
+    pub fn is_closed_by_guard(&self) -> bool {
+        self.inner.lock().closed_by_guard
+    }
+
+    /// Records that the guard is the reason for the close that follows.
+    pub(crate) fn note_closed_by_guard(&self) {
+        self.inner.lock().closed_by_guard = true;
+    }
+}
+
 impl Inner {
     /// Closes the connection, because there is no memory for its watch and it is no culprit.
     #[cold]
-    fn close_for_guard(&mut self, client: &Client) {
-        tracing::trace!(target: "guard", closed = client.id, "Closed a connection");
+    fn close_for_guard(&mut self) {
+        self.closed_by_guard = true;
         self.phase = ConnectionPhase::Closing;
     }
 
@@ -95,7 +107,7 @@ impl Inner {
     #[cold]
     pub(super) fn note_refused_watch(&mut self, request: ReadRequest<'_>, refusal: Refusal) {
         if refusal == Refusal::NoRoom {
-            return self.close_for_guard(request.client);
+            return self.close_for_guard();
         }
         self.meter.note_refusal(request.shared);
         let restores = [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code);
@@ -109,11 +121,12 @@ impl Inner {
         let is_refused = std::mem::take(&mut self.meter.lacks_watches);
         if is_refused {
             tracing::warn!(
+                name: oxkeeper_state::EXPECTED_WARNING,
                 "Closing {:?}: the memory is too short for the watches that it restores \
                  (oxkeeper.guard)",
                 request.client
             );
-            self.close_for_guard(request.client);
+            self.close_for_guard();
             // The reply's zxid would make the client skip the missed events of its other watches.
             self.cut_off();
         }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::net::{IpAddr, SocketAddr};
 
 use oxkeeper_proto::{OpCode, SessionId};
+use oxkeeper_state::EXPECTED_WARNING;
 use oxkeeper_state::memory::rules::{self, Resource, Verdict};
 use oxkeeper_state::memory::{Ledger, NEW_SUBTREES};
 use oxkeeper_state::prepare::Growth;
@@ -33,7 +34,7 @@ pub struct Line {
 impl Line {
     pub fn log(&self) {
         match self.is_warning {
-            true => tracing::warn!("{} {ADVICE}", self.text),
+            true => tracing::warn!(name: EXPECTED_WARNING, "{} {ADVICE}", self.text),
             false => tracing::info!("{}", self.text),
         }
     }

@@ -282,7 +282,7 @@ impl Replica {
 
     /// Closes a session's connection, so that its client tries again. The session lives on.
     pub(super) fn close_for_guard(&mut self, client: &Client) {
-        tracing::trace!(target: "guard", closed = client.id, "Closed a connection");
+        client.note_closed_by_guard();
         self.disconnect_session(client.session());
     }
 

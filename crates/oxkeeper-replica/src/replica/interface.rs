@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use oxkeeper_proto::client::Id;
 use oxkeeper_proto::{ServerId, SessionId};
+use oxkeeper_proto::{Zxid, client::Id};
 use oxkeeper_state::State;
 use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_zab::{DiskRequest, ElectionRequest, History, LogRead, Membership, PortRequest};
@@ -87,6 +87,22 @@ pub enum Output {
     /// Wakes a connection that has watch notifications. The connections woken by [`Output::Wake`]
     /// run first.
     Notify(Arc<Client>),
+    /// Reports a write that the guard has refused. The driver need not act on it.
+    Refused(RefusedWrite),
+}
+
+/// A write that the guard has refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RefusedWrite {
+    /// A client of this server has sent it, and gets an error without a transaction.
+    Local {
+        /// The id of the client's connection.
+        connection: u64,
+        /// The xid of the request.
+        xid: i32,
+    },
+    /// A learner has forwarded it, and it is proposed as an error transaction with this zxid.
+    Forwarded(Zxid),
 }
 
 /// The settings of a replica, in addition to [`crate::ClientPortSettings`].

@@ -10,7 +10,7 @@ use oxkeeper_zab::{DiskRequest, Forwarded, LinkId, Proposal};
 
 use super::in_flight::{Awaits, InFlight, InFlightKind, Write};
 use super::work::{Answer, ClientRequest};
-use super::{Now, Output, Replica, Sequencer};
+use super::{Now, Output, RefusedWrite, Replica, Sequencer};
 use crate::client::Client;
 use crate::session::Owner;
 
@@ -130,8 +130,8 @@ impl Replica {
         if check.any.is_ok()
             && self.guard_verdict(now, from, None, request.op, request.body()).is_some()
         {
-            let zxid = self.sequencer.next_zxid().map(|zxid| zxid.0);
-            tracing::trace!(target: "guard", zxid, "Refused a forwarded write");
+            let refused = self.sequencer.next_zxid().map(RefusedWrite::Forwarded);
+            out.extend(refused.map(Output::Refused));
             from.check = SessionCheck::failed(ErrorCode::BadArguments);
         }
         if let Err(code) = self.propose(now, from, request.op, request.body(), out) {

@@ -32,7 +32,10 @@ impl QuotaWarnings {
         if self.reported.len() < MAX_REPORTS && self.reported.insert((path.clone(), limit_name)) {
             // Alerts match this line of Apache ZooKeeper.
             let path = path.escape_debug();
-            tracing::warn!("Quota exceeded: {path} [current {unit}={usage}, {limit_name}={limit}]");
+            tracing::warn!(
+                name: oxkeeper_state::EXPECTED_WARNING,
+                "Quota exceeded: {path} [current {unit}={usage}, {limit_name}={limit}]"
+            );
             let message = format!("A write exceeded a quota with {limit_name}={limit}.");
             let usage = usage.unsigned_abs();
             events.record(now, Event::about(Kind::QuotaExceeded, message, usage, subject));

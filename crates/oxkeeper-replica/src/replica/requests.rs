@@ -14,7 +14,7 @@ use super::in_flight::{Awaits, InFlight, InFlightKind, PendingSync, Write};
 use super::proposals::Requester;
 use super::protocol::request_packet;
 use super::work::{Answer, ClientRequest, refused_outcome};
-use super::{Now, Output, Replica, Sequencer, Serving};
+use super::{Now, Output, RefusedWrite, Replica, Sequencer, Serving};
 use crate::client::Client;
 
 impl Replica {
@@ -56,7 +56,7 @@ impl Replica {
             if let Verdict::Close(_) = verdict {
                 return self.close_for_guard(&client);
             }
-            tracing::trace!(target: "guard", connection = client.id, xid, "Refused a write");
+            out.push(Output::Refused(RefusedWrite::Local { connection: client.id, xid }));
             self.audit_write(session, &client, request, refused_outcome(operations));
             return self.decide(now, client, xid, Answer::Refused { operations });
         }

@@ -157,6 +157,7 @@ impl Replica {
             clients.filter(|client| client.keeper_features() == Features::ALL).cloned().collect();
         if !promised.is_empty() {
             tracing::warn!(
+                name: oxkeeper_state::EXPECTED_WARNING,
                 "Closing {} connections that were offered ClickHouse Keeper's write operations, \
                  because the new leader cannot serve them. It is Apache ZooKeeper or an older \
                  Oxkeeper, or has oxkeeper.keeperExtensions=false. The clients will reconnect \
@@ -319,6 +320,7 @@ impl Replica {
         }
         if self.read_only_from_ms().is_some_and(|at_ms| at_ms <= now.mono_ms) {
             tracing::warn!(
+                name: oxkeeper_state::EXPECTED_WARNING,
                 "This server has no quorum. Until it has one, it serves only read-only clients, \
                  and its data may be out of date"
             );

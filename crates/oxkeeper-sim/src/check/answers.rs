@@ -30,8 +30,8 @@ impl Answers {
                 }
                 let blocked_at = self.blocked_at.get(&link.conn).copied();
                 let since = link.waits_since.max(oldest.at).max(blocked_at.unwrap_or(0));
-                let waited = cluster.now - since.max(ledger.disturbed_at);
-                if waited > cluster.plan.answer_within_us() {
+                if ledger.is_overdue(cluster.now, since, cluster.plan.answer_within_us()) {
+                    let waited = cluster.now - since.max(ledger.disturbed_at);
                     return Err(Rule::Answered.broken(format!(
                         "nothing was wrong for {} ms, and s{} has neither answered {} {} of client \
                          {index} nor closed its connection",

@@ -2,6 +2,7 @@
 
 use oxkeeper_proto::quorum::ServerState;
 
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::cluster::Cluster;
 use crate::faults::leader_of;
@@ -24,7 +25,7 @@ impl Availability {
     /// Gives `learner` this many more µs, because a fault has delayed its snapshot by as much.
     pub fn allow_delay(&mut self, cluster: &Cluster, ledger: &Ledger, learner: usize, delay: u64) {
         if let Some(served) = self.served.get_mut(learner) {
-            *served = (ledger.disturbed_at.max(*served) + delay).min(cluster.now);
+            *served = (ledger.healthy_since().max(*served) + delay).min(cluster.now);
         }
     }
 
@@ -46,11 +47,11 @@ impl Availability {
                 self.served[index] = now;
             }
         }
-        let away = now - self.led.max(ledger.disturbed_at);
+        let away = now - self.led.max(ledger.healthy_since());
         let ticks = |us: u64, plan: &Plan| us / (plan.tick_ms * 1000);
         let longest = &mut summary.longest_without_leader;
         *longest = (*longest).max(ticks(away, &cluster.plan));
-        if away > cluster.plan.leader_within_us() {
+        if ledger.is_overdue(now, self.led, cluster.plan.leader_within_us()) {
             return Err(Rule::Liveness.broken(format!(
                 "nothing was wrong for {} ms, and nobody leads: {}",
                 away / 1000,
@@ -58,10 +59,10 @@ impl Availability {
             )));
         }
         for server in 0..cluster.servers.len() {
-            let away = now - self.served[server].max(ledger.disturbed_at);
+            let away = now - self.served[server].max(ledger.healthy_since());
             let longest = &mut summary.longest_without_service;
             *longest = (*longest).max(ticks(away, &cluster.plan));
-            if away > cluster.plan.service_within_us() {
+            if ledger.is_overdue(now, self.served[server], cluster.plan.service_within_us()) {
                 return Err(Rule::Liveness.broken(format!(
                     "nothing was wrong for {} ms, and s{} does not serve: {}",
                     away / 1000,
@@ -80,7 +81,6 @@ fn is_undisturbed(cluster: &Cluster, ledger: &Ledger) -> bool {
         && cluster.faults.stalled_reader.1 <= cluster.now
         && !cluster.awaits_operator()
         && !cluster.awaits_survivor()
-        && !waits_for_vanished_peer(cluster, ledger)
         && ledger.can_agree(cluster, |id| {
             let server = (id - 1) as usize;
             cluster.servers[server].is_up() && !cluster.is_blank(server)
@@ -112,9 +112,11 @@ fn waits_for_vanished_peer(cluster: &Cluster, ledger: &Ledger) -> bool {
 pub fn follow_disturbance(cluster: &Cluster, ledger: &mut Ledger, summary: &mut Summary) {
     if !is_undisturbed(cluster, ledger) {
         ledger.disturbed_at = cluster.now;
+    } else if waits_for_vanished_peer(cluster, ledger) {
+        ledger.hindered.note(Excuse::VanishedPeer, cluster.now);
     }
     if cluster.is_during_faults() {
-        let healthy_us = cluster.now - ledger.disturbed_at;
+        let healthy_us = cluster.now - ledger.healthy_since();
         summary.armed.count("Liveness", cluster.plan.leader_within_us() < healthy_us);
         summary.armed.count("Answered", cluster.plan.answer_within_us() < healthy_us);
     }

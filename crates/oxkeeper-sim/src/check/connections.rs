@@ -5,6 +5,7 @@ use oxkeeper_replica::replica::slow_readers;
 use oxkeeper_replica::{Client, Service};
 use oxkeeper_state::serve::work;
 
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::clients::ops::Op;
 use crate::clients::port::Accepted;
@@ -73,7 +74,6 @@ pub fn check_admitted(cluster: &Cluster, ledger: &Ledger, server: usize) -> Resu
 pub fn check_close(
     cluster: &Cluster,
     ledger: &Ledger,
-    summary: &mut Summary,
     server: usize,
     id: ConnId,
 ) -> Result<(), Violation> {
@@ -82,14 +82,6 @@ pub fn check_close(
     else {
         return Ok(());
     };
-    if client.is_closed_by_ending_session() {
-        summary.count_event("pipelined read closed by an ending session");
-        return Ok(());
-    }
-    if ledger.clients.shortages.explain_close(id) {
-        summary.count_event("connection closed by the guard");
-        return Ok(());
-    }
     let (session, checks) = (client.session(), &ledger.clients);
     let silent_ms = cluster.clocks(server).mono_ms.saturating_sub(client.heard_ms());
     let has_reason = session == 0
@@ -103,7 +95,8 @@ pub fn check_close(
         || checks.lives.ending.contains(&session)
         || checks.presented.get(&session).is_some_and(|times| *times > 1)
         || checks.writes.any(session, |asked| matches!(*asked.op, Op::Close));
-    match has_reason {
+    let excuse = client.is_closed_by_ending_session().then_some(Excuse::EndingSession);
+    match has_reason || ledger.excuses.accept(excuse.or(ledger.guard_excuse(id))) {
         true => Ok(()),
         false => Err(Rule::Overload.broken(format!(
             "s{} closes the connection of {session:#x} for no reason",

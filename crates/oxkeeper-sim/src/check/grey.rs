@@ -41,7 +41,7 @@ impl GreyChecks {
         self.live.follow_live_sessions(cluster, ledger, &view);
         self.reach.follow_reach(cluster, ledger);
         self.count_armed_sessions(cluster, summary, &view);
-        self.reach.check_reach(leases)?;
+        self.reach.check_reach(ledger, leases)?;
         self.pauses.check_pause(cluster, ledger)?;
         self.dead.check_dead_sessions(cluster, ledger, &self.writes, summary, &view)?;
         self.writes.check_healthy_writes(cluster, ledger, summary, &view)
@@ -103,8 +103,8 @@ impl GreyChecks {
             {
                 continue;
             }
-            let (is_live, is_in_reach) =
-                (self.live.covers(index), self.reach.is_in_reach(cluster, &self.pauses, index));
+            let is_live = self.live.covers(index);
+            let is_in_reach = self.reach.cover(cluster, &self.pauses, index) == reach::Cover::Full;
             let armed = &mut summary.armed;
             armed.count("LiveSession", is_live);
             armed.count("LiveSession or ReachableQuorum", is_live || is_in_reach);

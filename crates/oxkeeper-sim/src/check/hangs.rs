@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::Zxid;
 
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::cluster::Cluster;
 use crate::plan::{INIT_LIMIT, SYNC_LIMIT};
@@ -66,7 +67,10 @@ pub fn check_outage(
     restores: bool,
 ) -> Result<(), Violation> {
     // A reconfiguration that was on its way when the hang began may need this server's weight.
-    if !ledger.others_suffice(cluster, hung) || restores && INIT_LIMIT < cluster.plan.init_limit {
+    let waits_for_restore = restores && INIT_LIMIT < cluster.plan.init_limit;
+    if !ledger.others_suffice(cluster, hung)
+        || waits_for_restore && ledger.excuses.accept(Excuse::RestoreWaitsForDisk)
+    {
         return Ok(());
     }
     Err(Rule::Liveness.broken(format!(

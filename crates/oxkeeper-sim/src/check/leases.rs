@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::cluster::Cluster;
 use crate::features::Feature;
@@ -129,14 +130,12 @@ impl Leases {
             return Ok(());
         };
         let timeout = timeout_ms as u64 * 1000;
+        let is_unpunctual =
+            expired_at < punctual_since + timeout && cluster.now <= expired_at + timeout;
+        let excuse = self.excuse_for_expiry(cluster, expired_at.saturating_sub(timeout));
         if generation != ledger.clients.generation
-            || has_clock_stood(cluster, expired_at.saturating_sub(timeout))
-            || expired_at.saturating_sub(timeout) < self.replaced_leader_at
+            || ledger.excuses.accept(excuse.or(is_unpunctual.then_some(Excuse::UnpunctualClient)))
         {
-            return Ok(());
-        }
-        let is_punctual = punctual_since + timeout <= expired_at;
-        if !is_punctual && cluster.now <= expired_at + timeout {
             return Ok(());
         }
         Err(Rule::Lease.broken(format!(
@@ -174,17 +173,21 @@ impl Leases {
         session: i64,
         timeout: u64,
         conn: ConnId,
-    ) -> Option<&'static str> {
+    ) -> Option<Excuse> {
         let (expired_at, _) = self.expired.get(&session)?;
-        if has_clock_stood(cluster, expired_at.saturating_sub(timeout)) {
-            return Some("lock overlap after a clock stood still");
+        self.excuse_for_expiry(cluster, expired_at.saturating_sub(timeout)).or_else(|| {
+            let blocked = self.blocked.get(&conn)?;
+            (blocked.is_second_fault && cluster.now <= blocked.at + NETWORK_SLACK)
+                .then_some(Excuse::BlockedDisconnect)
+        })
+    }
+
+    /// The reason for which no lease could cover a session whose timeout began at `since`.
+    fn excuse_for_expiry(&self, cluster: &Cluster, since: u64) -> Option<Excuse> {
+        if cluster.servers.iter().any(|server| since < server.clock.stood_until()) {
+            return Some(Excuse::ClockStood);
         }
-        if expired_at.saturating_sub(timeout) < self.replaced_leader_at {
-            return Some("lock overlap under a replaced leader with leaderTimeout=0");
-        }
-        let blocked = self.blocked.get(&conn)?;
-        (blocked.is_second_fault && cluster.now <= blocked.at + NETWORK_SLACK)
-            .then_some("lock overlap after a second fault kept the disconnect from the client")
+        (since < self.replaced_leader_at).then_some(Excuse::NoQuickFailover)
     }
 
     /// Checks that no lease has ended while all servers were healthy and in contact.
@@ -202,7 +205,11 @@ impl Leases {
                 continue;
             }
             summary.count_event("lease ended");
-            if healthy > cluster.plan.tick_ms * 1000 + NETWORK_SLACK {
+            if ledger.is_overdue(
+                cluster.now,
+                self.divided_at,
+                cluster.plan.tick_us() + NETWORK_SLACK,
+            ) {
                 return Err(Rule::Overload.broken(format!(
                     "nothing was wrong for {} ms, and the lease of s{} has ended",
                     healthy / 1000,
@@ -255,11 +262,6 @@ impl Process {
 pub fn is_probe(packet: &Packet) -> bool {
     packet.known_kind() == Some(PacketKind::Revalidate)
         && packet.data.as_ref().is_some_and(|data| data.starts_with(&i64::MIN.to_be_bytes()))
-}
-
-/// Whether any monotonic clock has stood still after `since`. No lease can allow for that.
-fn has_clock_stood(cluster: &Cluster, since: u64) -> bool {
-    cluster.servers.iter().any(|server| since < server.clock.stood_until())
 }
 
 /// Whether a leader that trusts its connections until `syncLimit` serves after a later one began.

@@ -6,6 +6,7 @@ use oxkeeper_proto::{Epoch, Zxid};
 
 use crate::check::clients::ClientChecks;
 use crate::check::delivery::Deliveries;
+use crate::check::excuses::{Excuse, Excuses, LastExcuse};
 use crate::check::leaders::Leaders;
 use crate::check::members::Members;
 use crate::net::ConnId;
@@ -33,6 +34,12 @@ pub struct Ledger {
     pub committed: Zxid,
     /// When a fault last began, ended or was in force, in µs.
     pub disturbed_at: u64,
+    /// The limit of the product that has last delayed the service although nothing was wrong.
+    pub hindered: LastExcuse,
+    /// The excuses of the run.
+    pub excuses: Excuses,
+    /// The connections that the guard has closed.
+    pub closed_by_guard: BTreeSet<ConnId>,
     /// The sessions that an operator has begun to close.
     pub banned: BTreeSet<i64>,
     /// The connections that were open when their server was asked to shed clients.
@@ -48,13 +55,36 @@ pub(super) struct Digest {
 
 impl Ledger {
     /// Creates the ledger of a run that has not begun.
-    pub fn new(plan: &Plan) -> Ledger {
+    pub fn new(plan: &Plan, excuses: Excuses) -> Ledger {
         let members = Members::new(plan.ensemble.clone());
-        let mut ledger = Ledger { members, ..Ledger::default() };
+        let mut ledger = Ledger { members, excuses, ..Ledger::default() };
         ledger.clients.rules = plan.work.rules;
         ledger.clients.new_sessions = plan.features.new_sessions;
         ledger.clients.history.begins_with(plan.shape.last_zxid.unwrap_or_default());
         ledger
+    }
+
+    /// Since when neither a fault nor a documented limit has hindered the service, in µs.
+    pub fn healthy_since(&self) -> u64 {
+        self.disturbed_at.max(self.hindered.at())
+    }
+
+    /// Whether a wait that began at `since` has lasted more than `limit` µs without a fault, and
+    /// has no excuse.
+    pub fn is_overdue(&self, now: u64, since: u64, limit: u64) -> bool {
+        since.max(self.disturbed_at) + limit < now
+            && !self.excuses.accept(self.hindered.since(now - limit))
+    }
+
+    /// The excuse for the end of a connection that the guard has closed in a shortage.
+    pub fn guard_excuse(&self, conn: ConnId) -> Option<Excuse> {
+        let applies = self.closed_by_guard.contains(&conn) && self.clients.shortages.has_occurred();
+        applies.then_some(Excuse::GuardCloses)
+    }
+
+    /// The server that has led the newest epoch.
+    pub fn newest_leader(&self) -> Option<usize> {
+        self.leaders.values().next_back().map(|(server, _)| *server)
     }
 
     /// The digest of the tree after this zxid.

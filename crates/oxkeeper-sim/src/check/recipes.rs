@@ -120,28 +120,24 @@ impl Recipes {
 /// Checks that no other application believes that it holds the lock that `client` holds.
 pub fn check_exclusion(
     cluster: &Cluster,
+    ledger: &Ledger,
     leases: &Leases,
-    summary: &mut Summary,
     client: usize,
 ) -> Result<(), Violation> {
     let Some((own, _)) = cluster.clients[client].holding() else { return Ok(()) };
-    let (mut holders, mut exempt) = (Vec::new(), Vec::new());
-    for (index, other) in cluster.clients.iter().enumerate() {
-        if let Some((_, link)) = other.holding().filter(|(it, _)| it.parent == own.parent) {
-            match leases.broken_assumption(cluster, other.session.id, other.timeout_us(), link.conn)
-            {
-                Some(assumption) => exempt.push(assumption),
-                None => holders.push(index),
-            }
-        }
-    }
-    if holders.len() == 1 {
-        exempt.into_iter().for_each(|assumption| summary.count_event(assumption));
+    let holding = cluster.clients.iter().enumerate().filter_map(|(index, other)| {
+        let (_, link) = other.holding().filter(|(it, _)| it.parent == own.parent)?;
+        let timeout = other.timeout_us();
+        Some((index, leases.broken_assumption(cluster, other.session.id, timeout, link.conn)))
+    });
+    let mut holders: Vec<_> = holding.collect();
+    if holders.len() > 1 {
+        holders.retain(|(_, excuse)| !ledger.excuses.accept(*excuse));
     }
     if holders.len() < 2 {
         return Ok(());
     }
-    let holders: Vec<_> = holders.iter().filter_map(|it| describe_holder(cluster, *it)).collect();
+    let holders: Vec<_> = holders.iter().filter_map(|it| describe_holder(cluster, it.0)).collect();
     Err(Rule::MutualExclusion.broken(holders.join(", and ")))
 }
 

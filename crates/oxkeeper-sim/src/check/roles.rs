@@ -5,6 +5,7 @@ use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_replica::guard::Pressure;
 use oxkeeper_zab::{Lost, Misbehaved, Zab};
 
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::cluster::Cluster;
 use crate::features::Feature;
@@ -91,13 +92,16 @@ fn check_overload(
     server: usize,
     why: &str,
 ) -> Result<(), Violation> {
-    let healthy_us = cluster.now - ledger.disturbed_at;
     // A shortage has given this server a sample that shrinks its queues to a quarter.
     let process = cluster.servers[server].process.as_ref();
     let is_scarce = process.is_some_and(|it| it.replica().memory_pressure() == Pressure::Scarce);
-    if !FULL_QUEUES.contains(&why) || healthy_us < cluster.plan.sync_limit_us() || is_scarce {
+    if !FULL_QUEUES.contains(&why)
+        || !ledger.is_overdue(cluster.now, 0, cluster.plan.sync_limit_us())
+        || is_scarce && ledger.excuses.accept(Excuse::ScarceMemory)
+    {
         return Ok(());
     }
+    let healthy_us = cluster.now - ledger.disturbed_at;
     Err(Rule::Overload.broken(format!(
         "nothing was wrong for {} ms, and s{} leaves its role: {why}",
         healthy_us / 1000,
@@ -125,8 +129,11 @@ pub fn check_role(
     if step.before.serving && ledger.members.newest().is_voter(server as ServerId + 1) {
         check_overload(cluster, ledger, server, cause)?;
     }
-    if [ZXIDS_USED_UP, TOO_MUCH_QUEUED].contains(&cause) {
-        ledger.disturbed_at = cluster.now;
+    match cause {
+        // An epoch with few zxids is a fault that the plan has set up.
+        ZXIDS_USED_UP => ledger.disturbed_at = cluster.now,
+        TOO_MUCH_QUEUED => ledger.hindered.note(Excuse::FullQueue, cluster.now),
+        _ => {}
     }
     Ok(())
 }

@@ -15,6 +15,7 @@ use oxkeeper_state::State;
 use oxkeeper_storage::{Dir, Disk, DiskError, StorageError};
 use oxkeeper_zab::Proposal;
 
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::check::tree;
 use crate::cluster::Cluster;
@@ -124,7 +125,12 @@ pub fn check_loaded(
 /// A start has read these epochs; the disk had called `reported` durable. A server that forgets one
 /// could follow an old leader, and one that is in an epoch without having been could outrank those
 /// who were.
-pub fn check_epochs(cluster: &Cluster, server: usize, reported: Epochs) -> Result<(), Violation> {
+pub fn check_epochs(
+    cluster: &Cluster,
+    ledger: &Ledger,
+    server: usize,
+    reported: Epochs,
+) -> Result<(), Violation> {
     let trust = &cluster.servers[server].trust;
     let forgot = trust
         .corruption
@@ -134,9 +140,12 @@ pub fn check_epochs(cluster: &Cluster, server: usize, reported: Epochs) -> Resul
     // A start resets currentEpoch if damage has taken the only file of an empty history.
     let may_reset =
         trust.corruption.as_ref().is_some_and(|corruption| corruption.reported <= Zxid::ZERO);
-    let keeps_current = reported.current <= current || may_reset && current == 0;
-    let kept = reported.accepted <= accepted && keeps_current && current <= reported.accepted;
-    if kept || forgot || cluster.servers[server].incarnation == 1 {
+    let keeps_current = || {
+        reported.current <= current
+            || may_reset && current == 0 && ledger.excuses.accept(Excuse::ResetEpoch)
+    };
+    let keeps_accepted = reported.accepted <= accepted && current <= reported.accepted;
+    if forgot || cluster.servers[server].incarnation == 1 || keeps_accepted && keeps_current() {
         return Ok(());
     }
     Err(Rule::Storage.broken(format!(
@@ -145,23 +154,18 @@ pub fn check_epochs(cluster: &Cluster, server: usize, reported: Epochs) -> Resul
     )))
 }
 
-/// Whether the operator must replace a disk that has loaded, and if so, why.
+/// Whether a start has loaded a wrong tree with an excuse. The operator then replaces the disk.
 ///
 /// Names are durable in any order on a disk that lies about everything, so it may keep files of
 /// two histories. A start then counts that their digests do not fit (`digest_mismatches_count`).
-pub fn mixture(
-    cluster: &Cluster,
-    ledger: &Ledger,
-    server: usize,
-    loaded: &LoadedState,
-) -> Option<&'static str> {
+pub fn is_mixture(cluster: &Cluster, ledger: &Ledger, server: usize, loaded: &LoadedState) -> bool {
     if cluster.has_unproven_log(server) && differs_in_sessions(ledger, loaded) {
-        return Some("session lost from a log of Apache's");
+        return ledger.excuses.accept(Excuse::UnprovenApacheLog);
     }
     let is_mixed = loaded.state.last_digest_mismatch().is_some() || hides_gap(ledger, loaded);
     let corruption = cluster.servers[server].trust.corruption.as_ref();
     let forgot = corruption.is_some_and(|corruption| corruption.kind == CorruptionKind::Forgot);
-    (forgot && is_mixed).then_some("files of two histories told")
+    forgot && is_mixed && ledger.excuses.accept(Excuse::LyingDisk)
 }
 
 /// Whether the tree is wrong, and its last epoch has only failed transactions. These carry no
@@ -211,6 +215,7 @@ fn check_history(
     if last < cluster.servers[server].fuzzy_until
         && loaded.state.digest() == State::new(0).digest()
         && differs_in_sessions(ledger, loaded)
+        && ledger.excuses.accept(Excuse::FuzzySessions)
     {
         return Ok(());
     }

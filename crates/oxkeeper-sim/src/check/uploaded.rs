@@ -22,6 +22,7 @@ use oxkeeper_state::State;
 
 use self::status::{Claim, FalseClaim};
 use self::times::Moment;
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::check::tree;
 use crate::cluster::Cluster;
@@ -189,7 +190,10 @@ impl BackupChecks {
             _ => tree::difference_at(state, &ledger.clients.model, zxid.0).filter(|it| {
                 let is_clones = self.timelines[&manifest.id].writers.contains(&Side::Clone);
                 let is_after_fork = uploads.clone.as_ref().is_some_and(|it| it.shared < zxid);
-                !(it == tree::SESSIONS_DIFFER && is_clones && is_after_fork)
+                !(it == tree::SESSIONS_DIFFER
+                    && is_clones
+                    && is_after_fork
+                    && ledger.excuses.accept(Excuse::CloneDiffersInSessions))
             }),
         };
         difference.map_or(Ok(()), |difference| Err(format!("at {zxid}, {difference}")))

@@ -166,7 +166,7 @@ impl World<'_> {
             app.wake_at = next;
             self.after(next - self.cluster.now, Event::Client { client });
         }
-        recipes::check_exclusion(&self.cluster, &self.checks.leases, &mut self.summary, client)
+        recipes::check_exclusion(&self.cluster, &self.ledger, &self.checks.leases, client)
     }
 
     /// A restore or a recovery takes back committed writes, which no recipe survives. The operator

@@ -174,6 +174,9 @@ impl World<'_> {
             on_input(&client, &process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
         accepted.needs_full_turn = progress.needs_full_turn;
         let mut taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
+        if client.is_closed_by_guard() {
+            self.ledger.closed_by_guard.insert(id);
+        }
         if client.awaits_pinned_read() {
             self.summary.count_event("read pinned before a write");
         }
@@ -283,7 +286,7 @@ impl World<'_> {
             exact::check_read_tree(&self.cluster, &self.ledger, server)?;
         }
         if (closing || progress.close.is_some()) && !foreign {
-            connections::check_close(&self.cluster, &self.ledger, &mut self.summary, server, id)?;
+            connections::check_close(&self.cluster, &self.ledger, server, id)?;
         }
         for input in inputs {
             self.mail(server, Mail::Input(input));

@@ -118,6 +118,7 @@ impl Size {
             ),
         };
         tracing::warn!(
+            name: crate::EXPECTED_WARNING,
             session = format_args!("{:#x}", request.session),
             cxid = request.cxid,
             op = request.op,

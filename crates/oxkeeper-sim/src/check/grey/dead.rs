@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::Epoch;
 
+use crate::check::excuses::Excuse;
 use crate::check::grey::contact;
 use crate::check::grey::contact::{Contact, View};
 use crate::check::grey::minority::HealthyWrites;
@@ -21,10 +22,8 @@ use crate::violation::{Rule, Violation};
 /// The observations for this rule. Times are in µs.
 #[derive(Debug, Default)]
 pub(super) struct DeadSessions {
-    /// For each session without a client, the value of `served` and the epoch when its count began.
-    since: BTreeMap<i64, (u64, Epoch)>,
-    /// The time for which the ensemble has had a healthy leader and quorum.
-    served: u64,
+    /// The count of each session that has no client.
+    counts: BTreeMap<i64, Count>,
     sampled_at: u64,
     /// The epoch of the last such leader.
     epoch: Epoch,
@@ -34,7 +33,40 @@ pub(super) struct DeadSessions {
     rejoin_until: u64,
 }
 
+/// For how long a session has outlived its client, in µs with a healthy leader and quorum.
+#[derive(Clone, Copy, Debug, Default)]
+struct Count {
+    /// The epoch in which the count began.
+    epoch: Epoch,
+    served: u64,
+    /// The part of `served` that has an excuse, and the last such excuse.
+    excused: u64,
+    excuse: Option<Excuse>,
+    /// Whether the time until the next sample has that excuse too.
+    restarts: bool,
+}
+
+impl Count {
+    fn add(&mut self, elapsed: u64, is_paced: bool) {
+        self.served += elapsed;
+        if std::mem::take(&mut self.restarts) {
+            self.excused = self.served;
+        } else if is_paced {
+            self.excused += elapsed;
+            self.excuse = Some(Excuse::PacedFlood);
+        }
+    }
+}
+
 impl DeadSessions {
+    /// Notes that the product restarts the timeouts of all sessions, for a documented reason.
+    pub fn restart_counts(&mut self, excuse: Excuse) {
+        for count in self.counts.values_mut() {
+            count.excuse = Some(excuse);
+            count.restarts = true;
+        }
+    }
+
     /// Keeps the counts running through a pause of the leader for `us`, if that is short.
     pub(super) fn count_through_pause(&mut self, cluster: &Cluster, ledger: &Ledger, us: u64) {
         let sync_limit = cluster.plan.sync_limit_us();
@@ -59,7 +91,7 @@ impl DeadSessions {
     /// it may never join the next one, whose restarted timeouts then stand.
     pub fn follow_lost_member(&mut self, now: u64) {
         if now < self.rejoin_until {
-            self.since.clear();
+            self.restart_counts(Excuse::MemberLostAfterPause);
         }
         self.follow_outage();
     }
@@ -84,24 +116,31 @@ impl DeadSessions {
         let elapsed = cluster.now - std::mem::replace(&mut self.sampled_at, cluster.now);
         let is_outage = leader.is_none_or(|(_, epoch)| epoch != self.epoch);
         if is_outage && self.short_pause_until <= cluster.now {
-            self.since.clear();
+            self.counts.clear();
         }
         let Some((leader, epoch)) = leader else { return Ok(()) };
-        (self.epoch, self.served) = (epoch, self.served + if is_paced { 0 } else { elapsed });
-        let (served, earlier) = (self.served, std::mem::take(&mut self.since));
+        self.epoch = epoch;
+        let mut earlier = std::mem::take(&mut self.counts);
         let touched = std::mem::take(&mut ledger.clients.lives.newly_touched);
         for (session, timeout_ms) in ledger.clients.lives.open_sessions(leader) {
             if touched.contains(&session) || has_connection(cluster, session) {
                 continue;
             }
-            let (since, first_epoch) = earlier.get(&session).copied().unwrap_or((served, epoch));
-            self.since.insert(session, (since, first_epoch));
-            if served - since > cluster.plan.expiry_within_us(timeout_ms) + NETWORK_SLACK {
+            let count =
+                earlier.get_mut(&session).map_or(Count { epoch, ..Count::default() }, |it| {
+                    it.add(elapsed, is_paced);
+                    *it
+                });
+            self.counts.insert(session, count);
+            let limit = cluster.plan.expiry_within_us(timeout_ms) + NETWORK_SLACK;
+            let is_excused =
+                || count.served - count.excused <= limit && ledger.excuses.accept(count.excuse);
+            if limit < count.served && !is_excused() {
                 return Err(Rule::DeadSession.broken(format!(
                     "{session:#x} has outlived its client by {} ms of service and {} elections; its \
                      timeout is {timeout_ms} ms, tickTime {} and initLimit {}",
-                    (served - since) / 1000,
-                    epoch - first_epoch,
+                    count.served / 1000,
+                    epoch - count.epoch,
                     cluster.plan.tick_ms,
                     cluster.plan.init_limit
                 )));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::check::excuses::Excuse;
 use crate::check::grey::contact;
 use crate::check::grey::contact::{Contact, View};
 use crate::check::ledger::Ledger;
@@ -58,10 +59,9 @@ impl HealthyWrites {
             let is_long_ago = |at: u64| at + WRITE_WITHIN < cluster.now;
             let was_healthy = |server: usize| is_long_ago(self.unhealthy_at[server]);
             let is_armed = link.is_some_and(|link| was_healthy(link.server))
-                && !self.is_flooded(cluster)
                 && ledger.is_quorum(cluster, was_healthy);
             if cluster.is_during_faults() {
-                summary.armed.count("Minority", is_armed);
+                summary.armed.count("Minority", is_armed && !self.is_flooded(cluster));
             }
             let Some((link, oldest)) = link.and_then(|link| Some((link, link.sent.front()?)))
             else {
@@ -70,6 +70,7 @@ impl HealthyWrites {
             if is_armed
                 && oldest.at + WRITE_WITHIN < cluster.now
                 && cluster.conns.get(&link.conn).is_some_and(|conn| conn.open[1])
+                && !(self.is_flooded(cluster) && ledger.excuses.accept(Excuse::PacedFlood))
             {
                 return Err(Rule::Minority.broken(format!(
                     "{} of client {client} has waited for {} ms at s{}, although a quorum is \

@@ -7,6 +7,7 @@
 use oxkeeper_proto::{Epoch, ServerId};
 use oxkeeper_zab::Zab;
 
+use crate::check::excuses::Excuse;
 use crate::check::grey::contact;
 use crate::check::grey::contact::Contact;
 use crate::check::ledger::Ledger;
@@ -68,7 +69,6 @@ impl Pauses {
             .filter(|at| cluster.has_slow_fsyncs(*at) || hung == Some(*at))
             .collect();
         let (is_slow, has_slow_disk) = (|at: usize| slow.contains(&at), !slow.is_empty());
-        let are_held = holds_all_clients(cluster);
         for (index, client) in cluster.clients.iter().enumerate() {
             let Some((conn, member)) = bystander_at_rest(cluster, client) else { continue };
             if is_sat_out && member != leader {
@@ -83,11 +83,13 @@ impl Pauses {
             // A slow disk delays a write, and the next leader, if healthy members can elect one.
             let waits_for_disk = has_slow_disk && (writes || hung.is_some())
                 || depends_on_slow_member(cluster, ledger, member, leader, is_slow);
-            // With `forceSync=no`, a member cannot notice before an election that its fsyncs are slow.
-            let waits_for_disk = waits_for_disk || has_slow_disk && !cluster.plan.disk.force_sync;
-            let is_armed = is_sat_out && are_held && !waits_for_disk;
-            summary.armed.count("ShortPause", is_armed);
-            pause.connected.extend(is_armed.then_some((index, conn)));
+            let excuse = excuse_of_settings(cluster)
+                .or(waits_for_disk.then_some(Excuse::SlowDisk))
+                .or((has_slow_disk && !cluster.plan.disk.force_sync)
+                    .then_some(Excuse::ForceSyncOff));
+            let applies = is_sat_out && can_judge(cluster);
+            summary.armed.count("ShortPause", applies && excuse.is_none());
+            pause.connected.extend(applies.then_some((index, conn, excuse)));
         }
         if is_sound && !has_slow_disk && cluster.faults.strikes == 1 {
             pause.replaced_by =
@@ -110,11 +112,11 @@ impl Pauses {
                 cluster.describe()
             )));
         }
-        let is_lost = |(client, conn): &&(usize, ConnId)| {
+        let is_lost = |(client, conn, excuse): &&(usize, ConnId, Option<Excuse>)| {
             cluster.clients[*client].working() != Some(*conn)
-                && !ledger.clients.shortages.explain_close(*conn)
+                && !ledger.excuses.accept(excuse.or(ledger.guard_excuse(*conn)))
         };
-        let Some((client, _)) = pause.connected.iter().find(is_lost) else { return Ok(()) };
+        let Some((client, ..)) = pause.connected.iter().find(is_lost) else { return Ok(()) };
         Err(Rule::ShortPause.broken(format!(
             "client {client} with a timeout of {} ms has lost its connection {ago_ms} ms after the \
              leader began to pause for {pause_ms} ms: {}",
@@ -130,7 +132,7 @@ struct Pause {
     since: u64,
     us: u64,
     /// The clients that must keep their connections.
-    connected: Vec<(usize, ConnId)>,
+    connected: Vec<(usize, ConnId, Option<Excuse>)>,
     /// The sessions that must not expire, even if their members are slow to join the next leader.
     sessions: Vec<i64>,
     /// The epoch that must have ended by a certain time.
@@ -168,21 +170,21 @@ fn is_only_fault(cluster: &Cluster) -> bool {
         && (0..cluster.servers.len()).all(|server| cluster.has_sound_machine(server))
 }
 
-/// Whether the run's settings let every member keep its clients through an election, or rule a
-/// quick failover out.
-fn holds_all_clients(cluster: &Cluster) -> bool {
+fn can_judge(cluster: &Cluster) -> bool {
     let (features, shape) = (&cluster.plan.features, &cluster.plan.shape);
-    // Only simulated members wait 200 ms for further votes. Two such waits outlast a hold if
-    // the tick is very short.
     let elects_in_time = shape.fast_election || ELECTION <= cluster.plan.sync_limit_us();
-    let keeps_clients = features.has(Feature::ElectionHold)
-        && elects_in_time
-        && shape.leader_serves
-        && !shape.force_snapshot_sync
-        && !features.has(Feature::KeeperMixed);
-    // An operator disconnects clients, and a full disk has no room to set a tail aside.
-    let is_undisturbed = !features.has(Feature::Controls) && !features.has(Feature::SmallDisks);
-    is_undisturbed && (keeps_clients || !features.has(Feature::LeaderTimeout))
+    !features.has(Feature::Controls) && (elects_in_time || !features.has(Feature::LeaderTimeout))
+}
+
+fn excuse_of_settings(cluster: &Cluster) -> Option<Excuse> {
+    let (features, shape) = (&cluster.plan.features, &cluster.plan.shape);
+    match () {
+        () if !features.has(Feature::LeaderTimeout) => None,
+        () if !features.has(Feature::ElectionHold) => Some(Excuse::HoldOff),
+        () if !shape.leader_serves => Some(Excuse::LeaderServesOff),
+        () if shape.force_snapshot_sync => Some(Excuse::SnapshotEndsHold),
+        () => features.has(Feature::KeeperMixed).then_some(Excuse::KeeperWritesLost),
+    }
 }
 
 /// The connection and the member of a bystander that is connected, and sends no bulk traffic.

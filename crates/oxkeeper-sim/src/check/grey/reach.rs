@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::ServerId;
 
+use crate::check::excuses::{Excuse, LastExcuse};
 use crate::check::grey::pause::Pauses;
 use crate::check::leases::{Leases, NETWORK_SLACK};
 use crate::check::ledger::Ledger;
@@ -27,11 +28,30 @@ const LOST_PART: u64 = 8;
 /// The observations for this rule. Times are in µs.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
-    /// For each client, its session and since when it could reach a working quorum.
-    since: BTreeMap<usize, (i64, u64)>,
+    /// The period in which each client could reach a working quorum.
+    spans: BTreeMap<usize, Span>,
     /// The sessions whose expiry a leader has proposed in spite of the rule. A leader that is cut off
     /// may do that, as long as the proposal is never committed.
-    wronged: BTreeMap<i64, Violation>,
+    wronged: BTreeMap<i64, (Violation, Option<Excuse>)>,
+}
+
+/// The time since when a client with this session could reach a working quorum.
+#[derive(Debug)]
+struct Span {
+    session: i64,
+    since: u64,
+    excuse: LastExcuse,
+}
+
+/// Whether the rule covers a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cover {
+    /// The client could not reach a working quorum throughout.
+    None,
+    /// The rule applies, but a limit of the product may end the session.
+    Excused(Excuse),
+    /// The session must not expire.
+    Full,
 }
 
 impl Reach {
@@ -45,24 +65,36 @@ impl Reach {
         for index in clients {
             let client = &cluster.clients[index];
             let session = client.session.id;
-            let can_reach = session != 0 && can_reach(cluster, ledger, client, &working);
-            let since = self.since.entry(index).or_insert((session, cluster.now));
-            if since.0 != session || !can_reach {
-                *since = (session, cluster.now);
+            let is_reached = |at: usize| {
+                working.contains(&at) && !cluster.is_blocked(client.node, at, Kind::Client)
+            };
+            let new = || Span { session, since: cluster.now, excuse: LastExcuse::default() };
+            let span = self.spans.entry(index).or_insert_with(new);
+            if span.session != session
+                || session == 0
+                || !can_reach(cluster, ledger, client, is_reached)
+            {
+                *span = new();
+            } else if let Some(excuse) = excuse(cluster, ledger, client, is_reached) {
+                span.excuse.note(excuse, cluster.now);
             }
         }
     }
 
     /// Whether the rule covers the session of this client now.
-    pub(super) fn is_in_reach(&self, cluster: &Cluster, pauses: &Pauses, client: usize) -> bool {
-        let (session, timeout) =
-            (cluster.clients[client].session.id, cluster.clients[client].timeout_us());
-        let is_after_pause = pauses.protects(session);
+    pub(super) fn cover(&self, cluster: &Cluster, pauses: &Pauses, client: usize) -> Cover {
+        let session = cluster.clients[client].session.id;
+        if pauses.protects(session) {
+            return Cover::Full;
+        }
         // A fast clock makes the timeout shorter, and a slow one longer.
-        let window = timeout * 10 / 9 + cluster.plan.tick_us();
-        let since = self.since.get(&client);
-        is_after_pause
-            || since.is_some_and(|(id, since)| *id == session && since + window < cluster.now)
+        let window = cluster.clients[client].timeout_us() * 10 / 9 + cluster.plan.tick_us();
+        match self.spans.get(&client) {
+            Some(span) if span.session == session && span.since + window < cluster.now => {
+                span.excuse.since(cluster.now - window).map_or(Cover::Full, Cover::Excused)
+            }
+            _ => Cover::None,
+        }
     }
 
     /// Notes that `leader` has proposed the expiry of a session.
@@ -77,23 +109,27 @@ impl Reach {
         let Some(index) = cluster.clients.iter().position(|it| it.session.id == session) else {
             return;
         };
-        if self.is_in_reach(cluster, pauses, index) {
-            let violation = Rule::ReachableQuorum.broken(format!(
-                "s{} lets {session:#x} expire at {} ms, although client {index} could reach a \
+        let excuse = match self.cover(cluster, pauses, index) {
+            Cover::None => return,
+            Cover::Excused(excuse) => Some(excuse),
+            Cover::Full => None,
+        };
+        let violation = Rule::ReachableQuorum.broken(format!(
+            "s{} lets {session:#x} expire at {} ms, although client {index} could reach a \
                  working quorum throughout; its timeout is {} ms",
-                leader + 1,
-                cluster.now / 1000,
-                cluster.clients[index].timeout_us() / 1000
-            ));
-            self.wronged.insert(session, violation);
-        }
+            leader + 1,
+            cluster.now / 1000,
+            cluster.clients[index].timeout_us() / 1000
+        ));
+        self.wronged.insert(session, (violation, excuse));
     }
 
     /// Checks that no such expiry was committed.
-    pub(super) fn check_reach(&self, leases: &Leases) -> Result<(), Violation> {
-        let mut wronged = self.wronged.iter();
-        let committed = wronged.find(|(session, _)| leases.has_expired(**session));
-        committed.map_or(Ok(()), |(_, violation)| Err(violation.clone()))
+    pub(super) fn check_reach(&self, ledger: &Ledger, leases: &Leases) -> Result<(), Violation> {
+        let committed = self.wronged.iter().find(|(session, (_, excuse))| {
+            leases.has_expired(**session) && !ledger.excuses.accept(*excuse)
+        });
+        committed.map_or(Ok(()), |(_, (violation, _))| Err(violation.clone()))
     }
 }
 
@@ -114,44 +150,61 @@ fn working_members(cluster: &Cluster) -> Vec<usize> {
     }
 }
 
-fn can_reach(cluster: &Cluster, ledger: &Ledger, client: &SimClient, working: &[usize]) -> bool {
-    let is_reached =
-        |at: usize| working.contains(&at) && !cluster.is_blocked(client.node, at, Kind::Client);
-    // The last third of the timeout must cover a ping interval and a reconnect.
-    let has_time = cluster.plan.tick_us() / 2 + NETWORK_SLACK <= client.timeout_us() / 3;
-    // Without the quick failover, a leader that wakes up may expire sessions before it reads
-    // their pings, as in Apache ZooKeeper.
-    let leader = ledger.leaders.values().next_back().map(|(leader, _)| *leader);
-    let waits_for_leader = leader.is_some_and(|at| {
-        let server = &cluster.servers[at];
-        cluster.plan.features.failover(at, cluster.plan.tick_ms).leader_timeout_ms == 0
-            && cluster.now < server.paused_until.max(server.frozen_until)
-    });
-    has_time
-        && !waits_for_leader
-        && cluster.now < cluster.plan.work_end
-        && cluster.net.slow == 0
-        && cluster.disaster.is_none()
-        && ledger.is_quorum(cluster, is_reached)
-        && !loses_time(cluster, ledger, client, is_reached)
-}
-
-/// Whether the client uses a member at which it may lose its session on any server.
-fn loses_time(
+/// Whether the client can reach a working quorum in time. `is_reached` selects its members.
+fn can_reach(
     cluster: &Cluster,
     ledger: &Ledger,
     client: &SimClient,
     is_reached: impl Fn(usize) -> bool,
 ) -> bool {
-    let Some(link) = client.link(Purpose::Work) else { return false };
-    let leader = ledger.leaders.values().next_back().map(|(leader, _)| *leader);
-    let is_faulty = !is_reached(link.server)
-        || leader.is_some_and(|leader| !cluster.net.lines.is_sound(link.server, leader));
-    // The leader cannot notice that an observer behind an observer master has gone silent.
-    let has_master = cluster.plan.features.has(Feature::ObserverMasters)
-        && !ledger.members.newest().is_voter(link.server as ServerId + 1);
-    if has_master && (is_faulty || !(0..cluster.servers.len()).all(is_reached)) {
-        return true;
+    // The last third of the timeout must cover a ping interval and a reconnect.
+    let has_time = cluster.plan.tick_us() / 2 + NETWORK_SLACK <= client.timeout_us() / 3;
+    // Such a client would lose its session on any server.
+    let waits_in_vain = client.link(Purpose::Work).is_some_and(|link| {
+        !link.established
+            && link.heard + client.timeout_us() / LOST_PART < cluster.now
+            && is_faulty(cluster, ledger, link.server, &is_reached)
+    });
+    has_time
+        && !waits_in_vain
+        && cluster.now < cluster.plan.work_end
+        && cluster.net.slow == 0
+        && cluster.disaster.is_none()
+        && ledger.is_quorum(cluster, is_reached)
+}
+
+/// The limit of the product that may cost the client its session now, if there is one.
+fn excuse(
+    cluster: &Cluster,
+    ledger: &Ledger,
+    client: &SimClient,
+    is_reached: impl Fn(usize) -> bool,
+) -> Option<Excuse> {
+    // Without the quick failover, a leader that wakes up may expire sessions before it reads their
+    // pings, as in Apache ZooKeeper.
+    let waits_for_leader = ledger.newest_leader().is_some_and(|at| {
+        let server = &cluster.servers[at];
+        cluster.plan.features.failover(at, cluster.plan.tick_ms).leader_timeout_ms == 0
+            && cluster.now < server.paused_until.max(server.frozen_until)
+    });
+    if waits_for_leader {
+        return Some(Excuse::NoQuickFailover);
     }
-    is_faulty && !link.established && link.heard + client.timeout_us() / LOST_PART < cluster.now
+    let member = client.link(Purpose::Work)?.server;
+    let has_master = cluster.plan.features.has(Feature::ObserverMasters)
+        && !ledger.members.newest().is_voter(member as ServerId + 1);
+    let has_fault = is_faulty(cluster, ledger, member, &is_reached)
+        || !(0..cluster.servers.len()).all(is_reached);
+    (has_master && has_fault).then_some(Excuse::ObserverMaster)
+}
+
+/// Whether `member` is outside the working quorum, or has a faulty line to the leader.
+fn is_faulty(
+    cluster: &Cluster,
+    ledger: &Ledger,
+    member: usize,
+    is_reached: impl Fn(usize) -> bool,
+) -> bool {
+    !is_reached(member)
+        || ledger.newest_leader().is_some_and(|leader| !cluster.net.lines.is_sound(member, leader))
 }

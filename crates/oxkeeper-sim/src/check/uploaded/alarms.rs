@@ -9,6 +9,7 @@ use oxkeeper_storage::LogReader;
 
 use super::Side;
 use super::status::Claim;
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::check::uploaded;
 use crate::check::uploaded::BackupChecks;
@@ -41,20 +42,14 @@ impl BackupChecks {
     fn has_other_history(&self, cluster: &Cluster, ledger: &Ledger, uploads: &Uploads) -> bool {
         uploads.clone.is_some()
             || cluster.disaster.is_some()
-            || uploads.has_unproven_source
-            || self.has_lost_proof
             || !ledger.clients.restores.is_empty()
+            || uploads.has_unproven_source && ledger.excuses.accept(Excuse::UnprovenApacheLog)
+            || self.has_lost_proof && ledger.excuses.accept(Excuse::LostProof)
     }
 
     /// Accepts that a member leaves the first timeline if no member that has served for a while can
     /// continue it: snapshots from leaders and purges may have removed its last transaction.
-    fn note_lost_proof(
-        &mut self,
-        cluster: &Cluster,
-        ledger: &Ledger,
-        summary: &mut Summary,
-        uploads: &Uploads,
-    ) {
+    fn note_lost_proof(&mut self, cluster: &Cluster, ledger: &Ledger, uploads: &Uploads) {
         if self.has_other_history(cluster, ledger, uploads) {
             return;
         }
@@ -69,7 +64,6 @@ impl BackupChecks {
                     }))
         };
         if !uploads.servers().filter_map(|actor| uploads.agent(actor)).any(has_proof) {
-            summary.count_event("no member can prove the backup's timeline");
             self.has_lost_proof = true;
         }
     }
@@ -87,8 +81,8 @@ impl BackupChecks {
             return Ok(());
         }
         summary.count_event("further backup timeline");
-        self.note_lost_proof(cluster, ledger, summary, uploads);
-        match self.has_other_history(cluster, ledger, uploads) || self.has_deletions() {
+        self.note_lost_proof(cluster, ledger, uploads);
+        match self.has_deletions() || self.has_other_history(cluster, ledger, uploads) {
             true => Ok(()),
             false => Err(Rule::FalseAlarm
                 .broken(format!("timeline {} begins without a cause", manifest.timeline))),
@@ -106,17 +100,17 @@ impl BackupChecks {
         warning: Option<String>,
     ) -> Result<(), Violation> {
         if let Some(warning) = warning {
-            let has_cause = self.has_other_history(cluster, ledger, uploads)
-                || self.has_wrong_clock(cluster)
+            let has_cause = self.has_wrong_clock(cluster)
                 || self.has_deletions()
                 || uploads.limits.is_write_once
-                || uploads.troubled_at > 0;
+                || uploads.troubled_at > 0
+                || self.has_other_history(cluster, ledger, uploads);
             if !has_cause {
                 return Err(Rule::FalseAlarm.broken(format!("{actor} warns: {warning}")));
             }
         }
         if uploads.agent(actor).is_some_and(|it| it.problems.contains_key(&Problem::OtherHistory)) {
-            self.note_lost_proof(cluster, ledger, summary, uploads);
+            self.note_lost_proof(cluster, ledger, uploads);
         }
         let Some(agent) = uploads.agent(actor) else { return Ok(()) };
         for (problem, message) in &agent.problems {
@@ -149,7 +143,7 @@ impl BackupChecks {
             Problem::ClockJump => self.has_wrong_clock(cluster),
             _ if TRANSIENT.contains(&problem) => {
                 let store_at = uploads.troubled_at.max(self.damage_recorded_at);
-                let mut cause_at = store_at.max(hindered_at).max(ledger.disturbed_at);
+                let mut cause_at = store_at.max(hindered_at).max(ledger.healthy_since());
                 if problem == Problem::NotRestorable {
                     // A large first snapshot or repair takes many intervals, even on a healthy store.
                     // `unfinished` catches an upload that never ends.

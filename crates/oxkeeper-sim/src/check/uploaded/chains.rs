@@ -11,6 +11,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
 
 use super::Side;
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::check::uploaded;
 use crate::check::uploaded::BackupChecks;
@@ -85,9 +86,9 @@ impl BackupChecks {
             };
             match checked {
                 Err(error) if self.explains(&error) => continue,
-                Err(_) | Ok(Err(_)) if uploads.has_unproven_source => {
-                    summary.count_event("backup of a damaged log of Apache's");
-                }
+                Err(_) | Ok(Err(_))
+                    if uploads.has_unproven_source
+                        && ledger.excuses.accept(Excuse::UnprovenApacheLog) => {}
                 checked => checked.map_err(|error| error.to_string())??,
             }
             if checked_end < chain.snapshot.zxid {

@@ -6,6 +6,7 @@ use oxkeeper_backup::{Catalog, Error, Manifest};
 use oxkeeper_proto::Zxid;
 
 use super::{Side, Timeline};
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::check::uploaded;
 use crate::check::uploaded::BackupChecks;
@@ -36,23 +37,32 @@ impl BackupChecks {
     /// Checks that a prune of a full store, which has just ended, has deleted expired data.
     pub fn check_freed(
         &self,
+        ledger: &Ledger,
         summary: &mut Summary,
         uploads: &Uploads,
         manifest: &Manifest,
         chain: usize,
     ) -> Result<(), Violation> {
-        // Damage can make the chain necessary again, and on a slow store the uploader wins races.
-        if uploads.limits.is_write_once || uploads.limits.latency_us > 0 || self.has_deletions() {
+        // Damage can make the chain necessary again.
+        if self.has_deletions() {
             return Ok(());
         }
         let chain = chains(manifest)[chain];
-        if chain.check(Reader::new(&uploads.objects, manifest), Method::Stream).is_ok() {
-            let zxid = chain.snapshot.zxid;
-            return Err(Rule::Retention
-                .broken(format!("a prune of a full store leaves the expired snapshot {zxid}")));
+        if chain.check(Reader::new(&uploads.objects, manifest), Method::Stream).is_err() {
+            summary.count_event("full store pruned");
+            return Ok(());
         }
-        summary.count_event("full store pruned");
-        Ok(())
+        let excuse = match uploads.limits.is_write_once {
+            true => Some(Excuse::LockedStore),
+            // On a slow store, the uploader wins the race for the manifest.
+            false => (uploads.limits.latency_us > 0).then_some(Excuse::UnfinishedPrune),
+        };
+        if ledger.excuses.accept(excuse) {
+            return Ok(());
+        }
+        let zxid = chain.snapshot.zxid;
+        Err(Rule::Retention
+            .broken(format!("a prune of a full store leaves the expired snapshot {zxid}")))
     }
 
     /// Notes since when production has uploaded to one timeline over a healthy store.
@@ -130,7 +140,11 @@ impl BackupChecks {
                 != (&known.manifest.writer, known.manifest.written_ms);
         if is_next && !known.writers.contains(&Side::Clone) {
             if prunes {
-                let was_unknown = |zxid| follows_other_upload && manifest.highest_zxid() < zxid;
+                let was_unknown = |zxid| {
+                    follows_other_upload
+                        && manifest.highest_zxid() < zxid
+                        && ledger.excuses.accept(Excuse::RepeatedGeneration)
+                };
                 let is_removed = |zxid| {
                     holds(&known.manifest, zxid) && !holds(&manifest, zxid) && !was_unknown(zxid)
                 };

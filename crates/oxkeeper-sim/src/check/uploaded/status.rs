@@ -8,6 +8,7 @@ use oxkeeper_proto::Zxid;
 
 use super::Side;
 use super::changes::holds;
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::check::uploaded::BackupChecks;
 use crate::cluster::Cluster;
@@ -22,6 +23,8 @@ const NOTICED_WITHIN_ROUNDS: u64 = 15;
 const SAMPLED_ONE_IN: i64 = 7;
 /// The outcome for a claim that a prune has overtaken. Another rule judges that prune.
 const PRUNED: &str = "restorable time pruned since";
+/// The outcome for a claim whose time is ambiguous.
+const BY_ZXID: &str = "ambiguous time restored by zxid";
 
 /// The last restorable point according to a status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -90,8 +93,12 @@ impl BackupChecks {
         let hindered_at = uploads.agent(actor).map_or(0, |agent| agent.hindered_at);
         let since = known.map_or(cluster.now, |known| known.since);
         let since = since.max(hindered_at).max(uploads.troubled_at).max(self.deleted_at);
-        if (self.has_deletions() || claim.is_overtaken(self))
-            && cluster.now < since + NOTICED_WITHIN_ROUNDS * uploads.round_us()
+        let excuse = match self.has_deletions() {
+            true => Some(Excuse::UnnoticedDeletion),
+            false => claim.is_overtaken(self).then_some(Excuse::CloneTookTimeline),
+        };
+        if cluster.now < since + NOTICED_WITHIN_ROUNDS * uploads.round_us()
+            && ledger.excuses.accept(excuse)
         {
             self.false_claims.insert(actor, FalseClaim { since, checked_at: cluster.now });
             return Ok(());
@@ -138,29 +145,29 @@ impl BackupChecks {
             Ok(self.compare_restored(cluster, ledger, uploads, (side, manifest), &tree.state, at))
         };
         let point = select(Until::Time(time_ms));
-        let warned = match (&point, side) {
-            (Ok(point), Side::Production) => {
-                self.check_point_in_time(cluster, ledger, uploads, time_ms, *point)?
-            }
-            _ => None,
-        };
+        if let (Ok(point), Side::Production) = (&point, side) {
+            self.check_point_in_time(cluster, ledger, uploads, time_ms, *point)?;
+        }
         let by_zxid = || select(Until::Zxid(zxid)).and_then(restore);
         let is_doubted = cluster.faults.clock_jumped
             && point.as_ref().is_ok_and(|it| it.range.clock.doubt(time_ms, it.zxid).is_some());
+        let has_jumped = || ledger.excuses.accept(Excuse::ClockJump);
         let (restored, outcome) = match point.and_then(restore) {
-            Ok(Err(_)) if side == Side::Clone && is_doubted => {
-                (by_zxid(), "other state selected with a warning")
-            }
+            Ok(Err(_)) if side == Side::Clone && is_doubted && has_jumped() => (by_zxid(), BY_ZXID),
             Err(Refusal::Outside { .. }) if has_expired => (by_zxid(), PRUNED),
-            Err(refusal) if self.may_refuse_time(cluster, &refusal) => {
-                (by_zxid(), "ambiguous time restored by zxid")
+            Err(refusal) if self.may_refuse_time(cluster, &refusal) && has_jumped() => {
+                (by_zxid(), BY_ZXID)
             }
-            restored => (restored, warned.unwrap_or("restorable time restored")),
+            restored => (restored, "restorable time restored"),
         };
         match restored {
             Ok(Ok(())) => Ok(outcome),
             Err(Refusal::Failed(error)) if self.has_expired(&error) => Ok(PRUNED),
-            _ if uploads.has_unproven_source => Ok("backup of a damaged log of Apache's"),
+            _ if uploads.has_unproven_source
+                && ledger.excuses.accept(Excuse::UnprovenApacheLog) =>
+            {
+                Ok("backup of a damaged log of Apache's")
+            }
             Ok(Err(difference)) => Err(broken(difference)),
             Err(refusal) => Err(broken(format!("the restore is refused: {refusal:?}"))),
         }

@@ -8,6 +8,7 @@ use oxkeeper_backup::{Catalog, Manifest, Point, Until};
 use oxkeeper_proto::Zxid;
 
 use super::Side;
+use crate::check::excuses::Excuse;
 use crate::check::ledger::Ledger;
 use crate::check::uploaded;
 use crate::check::uploaded::BackupChecks;
@@ -37,16 +38,18 @@ pub(super) struct Moment {
 }
 
 /// Whether a clock showed `time_ms` at moment number `nth`.
-///
-/// Unless an uploader watches it, a forward jump looks exactly like a pause without writes. So does
-/// a new leader whose clock is ahead. The times in between then count as shown.
 fn shows(moments: &[Moment], nth: usize, time_ms: i64, slack_ms: i64) -> bool {
+    moments[nth].walls_ms.iter().any(|wall_ms| (wall_ms - time_ms).abs() <= slack_ms)
+}
+
+/// Whether the clocks have jumped over `time_ms` at moment number `nth`, and no uploader watched.
+/// That looks exactly like a pause without writes. So does a new leader whose clock is ahead.
+fn skips_unwatched(moments: &[Moment], nth: usize, time_ms: i64) -> bool {
     let around = |count| &moments[nth.saturating_sub(count)..moments.len().min(nth + count + 1)];
     let walls_ms = || around(1).iter().flat_map(|moment| &moment.walls_ms);
-    moments[nth].walls_ms.iter().any(|wall_ms| (wall_ms - time_ms).abs() <= slack_ms)
-        || walls_ms().any(|it| *it < time_ms)
-            && walls_ms().any(|it| time_ms < *it)
-            && !around(WATCHED_MOMENTS).iter().all(|moment| moment.is_watched)
+    walls_ms().any(|it| *it < time_ms)
+        && walls_ms().any(|it| time_ms < *it)
+        && !around(WATCHED_MOMENTS).iter().all(|moment| moment.is_watched)
 }
 
 impl BackupChecks {
@@ -103,15 +106,15 @@ impl BackupChecks {
             let time_ms = moment.walls_ms[nth % moment.walls_ms.len()];
             let until = Until::Time(time_ms);
             if let Ok(point) = catalog.select(&uploads.objects, Some(manifest.timeline), until) {
-                let warned = self.check_point_in_time(cluster, ledger, uploads, time_ms, point)?;
-                summary.count_event(warned.unwrap_or("past time selected"));
+                self.check_point_in_time(cluster, ledger, uploads, time_ms, point)?;
+                summary.count_event("past time selected");
             }
         }
         Ok(())
     }
 
     /// Checks that production had the state `point` at `time_ms`. After a jump, another state is
-    /// allowed if the commands warn of it. The result is then the name of an event for the summary.
+    /// allowed if the commands warn of it.
     pub(super) fn check_point_in_time(
         &self,
         cluster: &Cluster,
@@ -119,12 +122,12 @@ impl BackupChecks {
         uploads: &Uploads,
         time_ms: i64,
         Point { manifest, zxid, range }: Point<'_>,
-    ) -> Result<Option<&'static str>, Violation> {
+    ) -> Result<(), Violation> {
         if !uploaded::is_modelled(cluster, manifest)
             || uploaded::is_forgotten(ledger, uploads, zxid)
             || self.timelines[&manifest.id].writers.contains(&Side::Clone)
         {
-            return Ok(None);
+            return Ok(());
         }
         let (history, moments) = (&ledger.clients.history, &self.moments);
         let slack_ms = self.time_slack_ms(cluster, uploads);
@@ -132,21 +135,28 @@ impl BackupChecks {
         let errors_ms = self.clock_errors_ms.iter().filter(|_| time_ms == range.complete_ms);
         let times_ms: Vec<_> =
             errors_ms.map(|error_ms| time_ms - error_ms).chain([time_ms]).collect();
-        let mut shown = (0..moments.len())
-            .rev()
-            .filter(|nth| times_ms.iter().any(|it| shows(moments, *nth, *it, slack_ms)));
-        let last_shown = shown.clone().next().map(|nth| moments[nth].applied.to_string());
-        let is_right = shown.any(|nth| {
+        let had_state = |nth: usize| {
             let proposed = moments.get(nth + 1).map_or(zxid, |next| next.proposed);
             history.between(zxid.0, moments[nth].applied.0).is_empty()
                 && history.between(proposed.0, zxid.0).is_empty()
-        });
-        if is_right {
-            return Ok(None);
+        };
+        let all = || (0..moments.len()).rev();
+        let shown =
+            || all().filter(|nth| times_ms.iter().any(|it| shows(moments, *nth, *it, slack_ms)));
+        if shown().any(had_state) {
+            return Ok(());
         }
-        if cluster.faults.clock_jumped && range.clock.doubt(time_ms, zxid).is_some() {
-            return Ok(Some("other state selected with a warning"));
+        let is_skipped =
+            |nth: &usize| times_ms.iter().any(|it| skips_unwatched(moments, *nth, *it));
+        let is_doubted = cluster.faults.clock_jumped && range.clock.doubt(time_ms, zxid).is_some();
+        let excuse = match all().filter(is_skipped).any(had_state) {
+            true => Some(Excuse::UnwatchedJump),
+            false => is_doubted.then_some(Excuse::ClockJump),
+        };
+        if ledger.excuses.accept(excuse) {
+            return Ok(());
         }
+        let last_shown = shown().next().map(|nth| moments[nth].applied.to_string());
         Err(Rule::PointInTime.broken(format!(
             "the time {time_ms} selects {zxid} of timeline {}, but clocks showed it at {}. The \
              range has {} to {}, and the times {} to {}: {:?}",
