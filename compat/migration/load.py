@@ -6,6 +6,7 @@ from compat.migration.judge import REFUSED, WATCHES, Lock, Register
 from compat.support import rawclient
 from compat.support.rawclient import ops
 from compat.support.resuming import Resuming, stop_all
+from compat.support.servers import is_apache
 from compat.support.sessions import connect
 from compat.support.writers import Writers
 
@@ -42,8 +43,8 @@ class Client(Resuming):
 class Reader(Client):
     """Reads a register, every other time after a sync. What it has seen it must see again, or something newer.
 
-    On a busy machine, a leader of Apache ZooKeeper can itself fail the check after a sync
-    (docs/spec/quorum-protocol.md, section 13.2). The finding names the server.
+    After a sync it must also see what others have seen, except on a leader of Apache ZooKeeper, which can be
+    stale then (docs/spec/quorum-protocol.md, section 13.2).
     """
 
     def __init__(self, name, servers, judge, register):
@@ -62,9 +63,17 @@ class Reader(Client):
             least = max(least, self.register.newest)
             self.ask(ops.sync(self.register.path))
         value, stat = self.ask(ops.get_data(self.register.path, watch)).ok()
+        if stat.version < least and synced and self.is_on_apache_leader():
+            least = self.version
         how = f" by {self.name} on {self.servers[0]}" + (" with a sync" if synced else "")
         self.register.shows(value, stat.version, least, how)
         self.version = stat.version
+
+    def is_on_apache_leader(self):
+        """Whether the last reply came from a leader of Apache ZooKeeper. A change of role ends the connection."""
+        server = self.servers[0]
+        leads = is_apache(server.kind) and server.mode() == "leader"
+        return leads and self.ask(ops.ping()) is not None
 
 
 class Setter(Reader):

@@ -23,6 +23,7 @@ mod metrics;
 #[cfg(test)]
 mod outlook_tests;
 mod resources;
+mod transfer;
 mod waits;
 
 pub use identity::ensembles;
@@ -47,6 +48,7 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
                 format!("is {lag} transactions behind the leader. Check its disk and network");
             found.push(Problem::of(server, Kind::Lagging, text));
         }
+        found.extend(identity::dropped_recovery(server));
         found.extend(metrics::problems(server));
         found.extend(resources::slow_disk(server));
     }
@@ -176,6 +178,13 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
         _ if refuses_leader(server, servers) => Kind::RefusedLeader,
         true => Kind::MemberNotServing,
         false => Kind::NoQuorum,
+    };
+    let transfer = server.report.as_ref().and_then(|report| report.transfer.as_ref());
+    let why = match transfer.filter(|_| kind != Kind::RefusedLeader) {
+        Some(it) => {
+            format!("{why}. {}", transfer::progress(it, servers.iter().find(|it| it.leads())))
+        }
+        None => why.to_owned(),
     };
     Some(Problem::of(server, kind, why))
 }

@@ -3,7 +3,7 @@
 use oxkeeper_config::report as wire;
 pub use oxkeeper_config::report::{
     BackupReport, COMMAND, DigestMismatches, Evidence, ForeignMember, Guard, GuardLevel,
-    GuardMemory, GuardUser, HexZxid, Recent, SetAside, UnreachableVoter, Usage, Wait,
+    GuardMemory, GuardUser, HexZxid, Recent, SetAside, Transfer, UnreachableVoter, Usage, Wait,
 };
 use oxkeeper_proto::ServerId;
 
@@ -39,6 +39,8 @@ pub struct Report {
     pub memory_bytes: Option<u64>,
     pub evidence: Option<Evidence>,
     pub backup_problems: Option<Vec<String>>,
+    pub transfer: Option<Transfer>,
+    pub recovery_dropped: bool,
     /// By how many ms the server's clock was ahead of this machine's when the answer was read.
     pub clock_ahead_ms: Option<i64>,
 }
@@ -75,6 +77,8 @@ impl Report {
             memory_bytes: details.memory_bytes,
             evidence: details.evidence,
             backup_problems: details.backup_problems,
+            transfer: details.transfer,
+            recovery_dropped: details.recovery_dropped,
         })
     }
 

@@ -85,6 +85,27 @@ pub struct Details {
     /// The server's resources and recent troubles. Release 0.3.0 does not send the key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evidence: Option<Evidence>,
+    /// What this member has received from its leader. The key is absent unless it synchronizes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transfer: Option<Transfer>,
+    /// Whether a request of `oxkeeper recover` has ended without a recovery since the start.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub recovery_dropped: bool,
+}
+
+/// How far a member has come with its synchronization.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Transfer {
+    /// Whether it began with a snapshot.
+    pub snapshot: bool,
+    /// The bytes received so far.
+    pub bytes: u64,
+    /// The last transaction received, not counting those in a snapshot.
+    pub zxid: Option<HexZxid>,
+    /// The time since the last data arrived. Pings and heartbeats are no data.
+    pub idle_ms: u64,
 }
 
 impl Details {

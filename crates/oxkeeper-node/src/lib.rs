@@ -8,6 +8,7 @@
 //! | [`node`] | runs the replica, and passes its outputs to the driver in the right order |
 //! | [`port`] | drops quorum port events of ended roles, and buffers the packets of each link |
 //! | [`outbox`] | bounds the data that waits to be written to a peer |
+//! | [`transfer`] | measures the progress of a learner's synchronization |
 //! | [`store`] | orders appends, epoch files, truncations, reloads and snapshots on the disk |
 //! | [`snapshot`] | writes a snapshot in steps while the tree changes |
 //! | `space` | watches the free disk space, reclaims it, and reports a shortage |
@@ -40,6 +41,7 @@ mod space;
 pub mod start;
 pub mod store;
 pub mod stream;
+pub mod transfer;
 
 pub use loading::{LoadSettings, LoadedState, Milestone, load_at_start, load_state};
 pub use node::{Driver, Event, Node};

@@ -82,6 +82,9 @@ pub trait Driver {
     }
     /// Sends a snapshot stream and then its signature to a learner. Later packets wait for both.
     fn stream(&mut self, link: LinkId, tree: TreeStream);
+    /// Reports with [`PortEvent::SnapshotStreamed`] how the bytes leave that were sent to a learner
+    /// so far. Without the reports, a synchronization must end within `initLimit`.
+    fn watch_transfer(&mut self, _link: LinkId) {}
     /// Closes a learner's link.
     fn close_learner(&mut self, link: LinkId, reason: &CloseReason);
 

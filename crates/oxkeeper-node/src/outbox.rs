@@ -16,7 +16,7 @@ use oxkeeper_replica::guard::Pressure;
 /// Maximum number of buffers in a batch, which the server writes with one system call.
 const MAX_BATCH_BUFFERS: usize = 64;
 
-/// Minimum time between two reports of a snapshot's progress. The reports count as heartbeats.
+/// The time between two looks at the progress of a [transfer](crate::transfer).
 pub const PROGRESS_INTERVAL_MS: u64 = 100;
 
 /// The queue has exceeded its limit. The caller must close the connection.

@@ -36,13 +36,13 @@ pub enum PortEvent {
     LearnerConnected(LinkId),
     /// Packets of a learner, in order.
     FromLearner(LinkId, Vec<Packet>),
-    /// The socket has taken more of a snapshot stream.
+    /// More of a snapshot, a DIFF or a backlog has left; see [`crate::transfer`].
     SnapshotStreamed {
         /// The learner's link.
         link: LinkId,
-        /// The bytes of the stream that were sent so far.
+        /// The bytes that have left so far.
         bytes: u64,
-        /// Whether the stream is complete.
+        /// Whether the transfer is complete.
         ended: bool,
     },
     /// A learner's link ended. The last event of that link.
@@ -61,7 +61,7 @@ impl std::fmt::Debug for PortEvent {
             PortEvent::LearnerConnected(link) => write!(f, "learner {link} connected"),
             PortEvent::FromLearner(link, packets) => write!(f, "from learner {link} {packets:?}"),
             PortEvent::SnapshotStreamed { link, bytes, ended } => {
-                write!(f, "snapshot to learner {link}: {bytes} bytes, ended {ended}")
+                write!(f, "transfer to learner {link}: {bytes} bytes, ended {ended}")
             }
             PortEvent::LearnerClosed(link) => write!(f, "learner {link} closed"),
         }
@@ -101,6 +101,8 @@ pub(crate) struct Port {
     ended: bool,
     to_leader: Vec<u8>,
     to_learners: BTreeMap<LinkId, Vec<u8>>,
+    /// The links whose buffers hold the end of a transfer.
+    transfers: Vec<LinkId>,
     /// The size of recent writes to a learner. A buffer for proposals reserves this capacity.
     typical_bytes: usize,
     informs: Informs,
@@ -134,6 +136,9 @@ impl Port {
     /// Buffers a packet for a learner.
     pub fn send_to_learner(&mut self, link: LinkId, packet: &Packet, driver: &mut impl Driver) {
         packet.encode(self.buffer_of(link, driver));
+        if matches!(packet.known_kind(), Some(PacketKind::NewLeader | PacketKind::UpToDate)) {
+            self.transfers.push(link);
+        }
     }
 
     /// Buffers a proposal for a learner.
@@ -198,6 +203,7 @@ impl Port {
                 .clamp(self.typical_bytes - self.typical_bytes / 8, MAX_RESERVED_BYTES);
             driver.send_to_learner(link, packets);
         }
+        self.transfers.drain(..).for_each(|link| driver.watch_transfer(link));
     }
 
     /// Converts an event to inputs for the replica and passes them to `take`, which returns whether

@@ -95,6 +95,9 @@ impl World<'_> {
         match message {
             Message::Opened => self.zab_input(node, Z::ElectionLink { peer, up: true }),
             Message::Vote(vote) => {
+                if let Some(process) = &mut self.cluster.servers[node].process {
+                    process.has_mail_of_data |= 0 < vote.peer_epoch || 0 < vote.zxid.0;
+                }
                 self.zab_input(node, Z::Notified { from: peer, notification: *vote });
             }
             Message::End => {

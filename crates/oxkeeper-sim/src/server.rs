@@ -61,6 +61,10 @@ pub struct Process {
     pub changed_at: u64,
     /// Whether it held its clients through an election after its last step.
     pub holds_clients: bool,
+    /// Whether a vote for a server that has data has arrived.
+    pub has_mail_of_data: bool,
+    /// Whether it had handled such a vote before its current step.
+    pub has_heard_of_data: bool,
     /// The diagnostic commands that an operator runs.
     pub diagnostics: Diagnostics,
 }
@@ -93,6 +97,11 @@ impl Seen {
 }
 
 impl Process {
+    /// Whether inputs wait for its next step.
+    pub fn has_mail(&self) -> bool {
+        !self.mailbox.is_empty()
+    }
+
     /// Whether it has no client connection, and nothing waits for its replica.
     pub fn has_no_clients(&self) -> bool {
         self.clients.is_empty() && self.mailbox.is_empty()
@@ -357,6 +366,8 @@ impl World<'_> {
             stopping: false,
             changed_at: self.cluster.now,
             holds_clients: false,
+            has_mail_of_data: false,
+            has_heard_of_data: false,
             diagnostics: Diagnostics::new(self.cluster.now),
             queue,
             port: QuorumPort::default(),
@@ -599,6 +610,10 @@ impl oxkeeper_node::Driver for Surroundings<'_, '_> {
 
     fn send_to_learner(&mut self, link: LinkId, packets: Vec<u8>) {
         self.world.send_to_learner(link, packets);
+    }
+
+    fn watch_transfer(&mut self, link: LinkId) {
+        self.world.watch_transfer(link);
     }
 
     fn stream(&mut self, link: LinkId, mut tree: TreeStream) {

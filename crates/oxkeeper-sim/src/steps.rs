@@ -111,6 +111,7 @@ impl World<'_> {
         recovery::check_identity(&self.cluster, server)?;
         self.classify(server);
         let Some(step) = self.record_step(server) else { return Ok(()) };
+        recovery::check_founder(&self.cluster, server, step)?;
         if let Some(cause) = step.election_cause() {
             self.summary.count_loss(cause);
             self.note(|| format!("s{} has left its role: {cause}", server + 1));
@@ -132,6 +133,7 @@ impl World<'_> {
         self.checks.check_step(&self.cluster, &mut self.ledger, &mut self.summary, server, step)?;
         let now_ms = self.cluster.clocks(server).mono_ms;
         if let Some(process) = &mut self.cluster.servers[server].process {
+            process.has_heard_of_data |= process.has_mail_of_data && !process.has_mail();
             let checked = process.diagnostics.step(&process.shared, now_ms, &mut self.summary);
             checked.map_err(|broken| broken.by(format_args!("s{}", server + 1)))?;
         }

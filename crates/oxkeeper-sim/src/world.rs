@@ -52,6 +52,10 @@ pub enum Event {
     Stream {
         conn: ConnId,
     },
+    /// A leader looks at the progress of a transfer.
+    Transfer {
+        conn: ConnId,
+    },
     ClientTask {
         conn: ConnId,
     },
@@ -220,7 +224,9 @@ impl Cluster {
         match event {
             Event::Process { server, .. } | Event::Restart { server } => Some(*server),
             Event::Deliver { conn, end } => of(conn, *end),
-            Event::Stream { conn } | Event::ClientTask { conn } => of(conn, 1),
+            Event::Stream { conn } | Event::Transfer { conn } | Event::ClientTask { conn } => {
+                of(conn, 1)
+            }
             _ => None,
         }
     }
@@ -370,6 +376,7 @@ impl<'t> World<'t> {
             Event::Restart { server } => return self.restart(server),
             Event::ElectionDial { from, to } => self.election_dial(from, to),
             Event::Stream { conn } => self.stream_step(conn),
+            Event::Transfer { conn } => self.report_transfer(conn),
             Event::ClientTask { conn } => return self.client_task(conn),
             Event::Aimed { client, action } => self.act_aimed(client, action),
             Event::Strike { number } => {

@@ -12,6 +12,7 @@ use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{NO_VOTE, NOTIFICATION_VERSION, Notification, ServerState};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
+use crate::founding::Founding;
 use crate::{ElectionRequest, Membership, Output};
 
 /// The initial interval for resending a vote, and the time that a quorum's agreement must last
@@ -126,6 +127,10 @@ pub struct Election {
     askers: BTreeSet<ServerId>,
     /// The members without data that the last warning named. Used to avoid repeating the warning.
     logged_empty: Vec<ServerId>,
+    /// Stays at its default while this server has data.
+    founding: Founding,
+    /// The voters that the last warning of an empty server named.
+    logged_awaited: Vec<ServerId>,
     /// This server's identity, which every notification carries.
     identity: Option<Identity>,
     /// When this server last answered each member of another ensemble, in ms. Old entries expire.
@@ -158,13 +163,15 @@ impl Election {
             silent,
             early,
             askers,
+            founding,
             me: _,
             fast: _,
             logged_empty: _,
+            logged_awaited: _,
             identity: _,
             foreign_answers: _,
         } = self;
-        (abstains, clock, rejoins, links, unheard, early, askers, silent).hash(hasher);
+        (abstains, clock, rejoins, links, unheard, early, askers, silent, founding).hash(hasher);
         let timers = (wait_ms, resend_at_ms, settled_at_ms, broadcast_at_ms);
         looking.then_some((initial, proposal, received, outside, timers)).hash(hasher);
     }
@@ -179,6 +186,7 @@ impl Election {
         } else {
             self.links.remove(&peer);
             self.unheard.remove(&peer);
+            self.founding.forget(peer);
         }
     }
 
@@ -206,6 +214,18 @@ impl Election {
     /// during a role. It may then be the replay of a message of any age.
     pub fn note_heard(&mut self, from: ServerId) -> bool {
         self.unheard.remove(&from)
+    }
+
+    /// Notes whether a member's notification shows data, which this server may lack.
+    pub fn note_data(&mut self, members: &Membership, from: ServerId, n: &Notification) {
+        if self.initial.is_for_empty_server() && members.contains(from) {
+            self.founding.note(from, n);
+        }
+    }
+
+    /// Whether this server may help to elect an empty leader.
+    fn may_found(&self, members: &Membership) -> bool {
+        members.may_found && self.founding.awaited(self.me, members).is_empty()
     }
 
     /// Whether `peer` has an election connection.
@@ -327,6 +347,9 @@ impl Election {
             round: self.clock,
             peer_epoch: i64::from(current),
         };
+        if !self.initial.is_for_empty_server() {
+            self.founding = Founding::default();
+        }
         self.proposal = self.initial;
         self.received.clear();
         self.outside.clear();
@@ -377,6 +400,10 @@ impl Election {
     /// Ends the election if a quorum has agreed for long enough, or sends the vote again.
     pub fn on_timeout(&mut self, at: At<'_>, out: &mut Vec<Output>) -> Option<Vote> {
         let At { members, now_ms } = at;
+        if self.proposal.is_for_empty_server() && !self.may_found(members) {
+            // This server has heard of data since the quorum agreed.
+            self.settled_at_ms = None;
+        }
         if self.settled_at_ms.is_some_and(|at| at <= now_ms) {
             return Some(self.own_vote());
         }
@@ -505,7 +532,7 @@ impl Election {
         // An empty server must not found an ensemble without permission. It would do that by
         // joining an empty leader, or by accepting a vote for itself from before it lost its disk.
         let would_found = if vote.is_for_empty_server() { !looks } else { n.leader == self.me };
-        if would_found && !members.may_found && self.initial.is_for_empty_server() {
+        if would_found && self.initial.is_for_empty_server() && !self.may_found(members) {
             return None;
         }
         if n.leader == self.me && !self.is_candidate(members) {
@@ -617,8 +644,10 @@ impl Election {
     /// arrive, returns `None` and waits [`QUIET_MS`] for such a vote.
     pub fn decide(&mut self, at: At<'_>) -> Option<Vote> {
         let At { members, now_ms } = at;
-        if !members.may_found && self.proposal.is_for_empty_server() {
+        let founds = self.proposal.is_for_empty_server();
+        if founds && !self.may_found(members) {
             self.settled_at_ms = None;
+            self.log_awaited_voters(members);
             return None;
         }
         let nobody = self.proposal.leader == NO_VOTE;
@@ -637,7 +666,8 @@ impl Election {
             return None;
         }
         let mut others = members.voters().filter(|id| *id != self.me);
-        let is_absent = |id| !self.links.contains(&id) || self.silent == Some(id);
+        // A voter with data may be about to connect, so an empty candidate waits for it.
+        let is_absent = |id| !founds && (!self.links.contains(&id) || self.silent == Some(id));
         if self.fast && others.all(|id| agrees(id) || is_absent(id)) {
             // No reachable voter is left that could send a better vote.
             return Some(self.own_vote());
@@ -650,6 +680,21 @@ impl Election {
     /// server. Every candidate makes this check only for its own votes.
     fn counts(&self, members: &Membership, id: ServerId, vote: Vote) -> bool {
         vote.leader != self.me || !members.voted.has_lost_data(id)
+    }
+
+    /// Logs why the empty servers elect no leader although they are a quorum.
+    fn log_awaited_voters(&mut self, members: &Membership) {
+        let awaited = self.founding.awaited(self.me, members);
+        let is_absent = |id: &ServerId| !self.links.contains(id);
+        let waits = awaited.iter().any(is_absent) && members.is_quorum(|id| !awaited.contains(&id));
+        if waits && self.logged_awaited != awaited {
+            tracing::warn!(
+                "Not founding a new ensemble: this server is empty, but has heard that a member \
+                 has data. Start the servers that are missing: {awaited:?}. If they have lost their \
+                 data too, start them empty. See \"A majority has lost its data\" in the manual"
+            );
+            self.logged_awaited = awaited;
+        }
     }
 
     /// Logs why no leader can be elected, and which servers the operator should start.

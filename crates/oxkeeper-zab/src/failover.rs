@@ -19,6 +19,10 @@ const CHECKS: u32 = 6;
 /// A replaced leader needs about this many fsyncs in a row before it serves its clients again.
 const FSYNCS_OF_AN_ELECTION: u64 = 10;
 
+/// The silence after which a leader is replaced although fsyncs are slow, in ms. Members disconnect
+/// their clients meanwhile, and a longer wait would make Curator give up a session of 4 s.
+const SLOW_FSYNCS_WAIT_MS: u32 = 3_000;
+
 /// How a member behaves when its leader fails. The default is Apache ZooKeeper's behavior.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Failover {
@@ -98,10 +102,14 @@ impl Silence {
 }
 
 impl Core {
-    /// Whether the fsyncs of an election would take this server longer than the leader timeout.
-    /// Waiting for a silent leader then costs its clients less than replacing it.
-    pub fn has_slow_fsyncs(&self) -> bool {
-        u64::from(self.config.failover.leader_timeout_ms) <= FSYNCS_OF_AN_ELECTION * self.fsync_ms
+    /// How long this server wants a silent leader to be waited for because its own fsyncs are slow,
+    /// in ms, or 0. They are slow if those of an election would take longer than the leader
+    /// timeout. Sitting out a short pause then costs the clients less than the election.
+    pub fn slow_fsyncs_wait_ms(&self) -> u32 {
+        let timeout_ms = self.config.failover.leader_timeout_ms;
+        let is_slow = u64::from(timeout_ms) <= FSYNCS_OF_AN_ELECTION * self.fsync_ms;
+        let sync_limit_ms = self.ticks_ms(self.config.sync_limit).try_into().unwrap_or(u32::MAX);
+        if is_slow { SLOW_FSYNCS_WAIT_MS.min(sync_limit_ms).max(timeout_ms) } else { 0 }
     }
 
     /// When Apache ZooKeeper would replace a leader that has been silent since `heard_ms`. Such a

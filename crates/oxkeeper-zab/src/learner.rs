@@ -237,12 +237,16 @@ impl Learner {
         self.silence.end(core.now_ms);
     }
 
-    /// Whether this learner wants its silent leader replaced. With a slow or busy disk it waits for
-    /// `syncLimit`, because it could win the election, and all clients would then wait for that disk.
+    /// Whether this learner wants its silent leader replaced. It waits longer with a slow disk, and
+    /// until `syncLimit` with a busy one. It could win the election, and all clients would then
+    /// wait for that disk.
     pub fn suspects_leader(&self, core: &Core) -> bool {
-        let silent_since_ms = self.heard_ms.max(self.silence.ended_ms);
-        let is_overdue = silent_since_ms + core.ticks_ms(core.config.sync_limit) <= core.now_ms;
-        self.silence.is_too_long() && (is_overdue || core.disk_idle() && !core.has_slow_fsyncs())
+        let wait_ms = match core.disk_idle() {
+            true => core.slow_fsyncs_wait_ms().into(),
+            false => core.ticks_ms(core.config.sync_limit),
+        };
+        self.silence.is_too_long()
+            && self.heard_ms.max(self.silence.ended_ms) + wait_ms <= core.now_ms
     }
 
     /// Handles another voter's report that the leader is silent. A joining learner may not know the

@@ -24,6 +24,7 @@ mod election;
 mod error;
 mod failover;
 mod forwarded;
+mod founding;
 mod history;
 mod identity;
 mod leader;
@@ -190,13 +191,14 @@ pub enum Input {
     FromLearner(LinkId, Packet),
     /// The same as [`Input::FromLearner`], for a REQUEST packet that the caller has decoded.
     Request(Forwarded),
-    /// Reports the progress of [`PortRequest::SnapshotToLearner`] periodically. Progress extends
-    /// the learner's deadline, and the last report adds time to load and save the snapshot. Without
-    /// reports, `initLimit` covers everything (`docs/spec/quorum-protocol.md` 12).
+    /// Reports periodically how the bytes up to NEWLEADER or UPTODATE leave: a snapshot, a DIFF or
+    /// a backlog. Progress extends the learner's deadline, and the last report adds time to save
+    /// the history. Without reports, `initLimit` covers everything (`docs/spec/quorum-protocol.md`
+    /// 12).
     SnapshotStreamed {
         /// The learner's link.
         link: LinkId,
-        /// Bytes taken by the socket since the stream began.
+        /// The bytes that have left so far.
         bytes: u64,
         /// Whether the stream is complete.
         ended: bool,

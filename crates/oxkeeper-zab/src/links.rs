@@ -197,7 +197,7 @@ impl Links {
         timed.filter_map(|(id, link)| Some((*id, link.check_deadline(now_ms).err()?))).collect()
     }
 
-    /// Records the progress of the snapshot stream to a learner.
+    /// Records the progress of the transfer to a learner.
     pub fn streamed(&mut self, core: &Core, id: LinkId, bytes: u64, ended: bool) {
         if let Some(link) = self.links.get_mut(&id) {
             link.streamed(core.now_ms, bytes, ended);

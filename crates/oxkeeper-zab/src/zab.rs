@@ -64,6 +64,7 @@ pub struct Zab {
     election_at_ms: u64,
     /// When this server last stopped serving, or when it started.
     idle_since_ms: u64,
+    recovery_request: identity::RecoveryRequest,
 }
 
 /// `oxkeeper-explore` merges states with equal hashes, so this covers the fields that decide
@@ -89,6 +90,7 @@ impl Hash for Zab {
             previous_leader: _,
             election_at_ms: _,
             idle_since_ms: _,
+            recovery_request: _,
         } = self;
         (core, role, vote, next_vote, masters_tried, abstain_until_ms.is_some()).hash(hasher);
         matches!(role, Role::Learning(_)).then_some(core.leader).hash(hasher);
@@ -144,6 +146,7 @@ impl Zab {
             previous_leader: None,
             election_at_ms: now_ms,
             idle_since_ms: now_ms,
+            recovery_request: Default::default(),
         };
         zab.on_recovery(recover, out);
         if !zab.is_recovering() {
@@ -307,6 +310,7 @@ impl Zab {
             return;
         }
         self.core.note_history(from, &n);
+        self.election.note_data(&self.core.members, from, &n);
         self.learn_members(&n, out);
         if n.state == SUSPECTING {
             self.answer_suspicion(from, &n, out);
@@ -377,7 +381,7 @@ impl Zab {
             (self.failures, self.expired_waits) = (0, 0);
             self.abstain_until_ms = None;
             if self.core.identities.is_recovery() {
-                self.end_recovery(out);
+                self.complete_recovery(out);
             }
         }
     }

@@ -24,8 +24,10 @@ mod report;
 
 const AFTER_HELP: &str = "\
 Use this when a majority of the members has permanently lost its data. Run it on a member that \
-still has its data, as the user that runs the server. That server may be running or stopped. The \
-other members may be started, with only myid in their data directories, before or afterwards.
+still has its data, as the user that runs the server. That server may be running or stopped. \
+Afterwards, start this server first if it is stopped, and then the other stopped members one at a \
+time. If members that have data elect a leader without this server, the request is dropped. A \
+member that has lost its data needs only myid in its data directory.
 
 The command shows the data of each member, asks for confirmation, makes a safety copy in \
 DATADIR/recover-copy-ZXID, and requests the recovery. All members then continue from this \
@@ -45,7 +47,8 @@ twice. --connect is needed only if the configuration does not give the client ad
 other members. See \"A majority has lost its data\" in the manual.
 
 Exit codes: 0 recovered, requested, or not needed; 1 refused or not confirmed; 2 wrong arguments \
-or configuration; 3 requested, but the running server has not picked up the request.
+or configuration; 3 requested, but the running server has not picked up the request, or has \
+dropped it.
 
 Examples:
   sudo -u oxkeeper oxkeeper recover /etc/oxkeeper/zoo.cfg
@@ -155,7 +158,8 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
         Format::Text => output::print(&recovery.conclusion(outcome)),
         Format::Json => output::print(&recovery.json(outcome)),
     };
-    Ok(if outcome == Outcome::NotTakenUp { 3.into() } else { ExitCode::SUCCESS })
+    let has_failed = matches!(outcome, Outcome::NotTakenUp | Outcome::Dropped);
+    Ok(if has_failed { 3.into() } else { ExitCode::SUCCESS })
 }
 
 /// Returns the absolute path of the configuration file, and the configuration.

@@ -68,6 +68,15 @@ pub fn why_not_serving(server: &Server) -> Option<Problem> {
     })
 }
 
+/// Reports a member on which `oxkeeper recover` was run in vain.
+pub fn dropped_recovery(server: &Server) -> Option<Problem> {
+    let text = "has dropped the request of `oxkeeper recover`, so no recovery took place and no \
+                epochs were skipped. If the ensemble needed it, see \"A recovery was dropped\" in \
+                the manual. Otherwise restart this server to clear the finding";
+    let is_dropped = server.report.as_ref().is_some_and(|report| report.recovery_dropped);
+    is_dropped.then(|| Problem::of(server, Kind::RecoveryDropped, text))
+}
+
 /// Names the members whose tree differs from that of the others.
 ///
 /// A learner compares its tree with the leader's, so a leader with a wrong tree reports nothing

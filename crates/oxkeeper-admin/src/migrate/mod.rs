@@ -19,6 +19,7 @@ pub mod readiness;
 pub mod steps;
 pub mod survey;
 pub mod systemd;
+pub mod timeouts;
 pub mod tools;
 pub mod verify;
 mod versions;

@@ -51,6 +51,7 @@ kinds! {
     LostMajority        "lost-majority"         BLOCKS "A majority has lost its data";
     EmptyMembers        "empty-members"         BLOCKS "A majority has lost its data";
     RecoveryPending     "recovery-pending"      BLOCKS "A majority has lost its data";
+    RecoveryDropped     "recovery-dropped"      ALLOWS "A recovery was dropped";
     LostTail            "lost-tail"             BLOCKS "A member does not come back";
     DataFilesMissing    "data-files-missing"    BLOCKS "Data files are missing";
     DigestMismatch      "digest-mismatch"       BLOCKS "Digests do not match";

@@ -41,6 +41,7 @@ impl Kind {
             Kind::EmptyMembers => (Situation, "Members are empty", CHECK),
             Kind::NameOnLoopback => (Situation, "A host name resolves to loopback", CHECK),
             Kind::RecoveryPending => (Situation, "A recovery is pending", EVENTS),
+            Kind::RecoveryDropped => (Cause, "A recovery was dropped", EVENTS),
             Kind::DataFilesMissing => (Cause, "Data files are missing", CHECK),
             Kind::LostTail => (Cause, "The end of a log is missing", CHECK),
             Kind::DigestMismatch => (Cause, "The data differs", EVENTS),

@@ -176,6 +176,9 @@ impl Asker {
             let is_recovering = members.own_report().is_some_and(|report| report.recovering);
             let is_late = limit <= start.elapsed();
             if members.own_is_in_quorum() && !is_recovering {
+                if members.own_report().is_some_and(|report| report.recovery_dropped) {
+                    return (Outcome::Dropped, members);
+                }
                 let own = members.own_report().and_then(|report| report.ensemble_id.as_deref());
                 let has_joined = |server: &Server| {
                     is_in_quorum(server)

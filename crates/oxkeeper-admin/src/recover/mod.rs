@@ -41,6 +41,8 @@ pub enum Outcome {
     Requested,
     /// The request is in place, but the running server has ignored it so far.
     NotTakenUp,
+    /// The other members had a leader, so the server has dropped the request.
+    Dropped,
     /// The member serves again.
     Recovered,
 }

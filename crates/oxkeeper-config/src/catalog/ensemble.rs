@@ -50,7 +50,7 @@ section! {
     "initLimit" File Number "" "ticks" Used
         "Sets how many ticks a follower or observer may take to connect to the leader and \
          synchronize with it. An ensemble requires this setting, and 10 is usual. An Oxkeeper \
-         leader extends it while the transfer of a snapshot makes progress. Under an Apache \
+         leader extends it while the transfer of the data makes progress. Under an Apache \
          ZooKeeper leader, it must cover the whole transfer.";
     "syncLimit" File Number "" "ticks" Used
         "Sets after how many ticks of silence the leader and a follower or observer disconnect. \

@@ -425,6 +425,12 @@ impl oxkeeper_node::Driver for IoHandles {
         }
     }
 
+    fn watch_transfer(&mut self, link: LinkId) {
+        if let Some(listener) = self.peers.as_ref().and_then(Peers::listener) {
+            listener.watch_transfer(link);
+        }
+    }
+
     fn send_to_learners(&mut self, links: &[LinkId], packets: Bytes) {
         if let Some(listener) = self.peers.as_ref().and_then(Peers::listener) {
             listener.send_to_all(links, &packets);

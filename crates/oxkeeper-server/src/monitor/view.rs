@@ -136,6 +136,7 @@ struct Role {
     /// When a quorum last answered this leader, in ms of the monotonic clock.
     followed_ms: Option<u64>,
     phase: &'static str,
+    transfer: Option<oxkeeper_config::report::Transfer>,
     /// Observers that learn from this server.
     observers: Vec<Observer>,
     /// Buffers that wait for each learner.
@@ -477,6 +478,7 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         contacts: zab.map(Zab::quorum_contacts).unwrap_or_default(),
         followed_ms: zab.filter(|zab| zab.serving()).and_then(|zab| zab.quorum_followed_ms(None)),
         phase: zab.map_or("", |zab| phase_name(zab.phase())),
+        transfer: io.peers.as_ref().and_then(Peers::leader).and_then(|link| link.transfer()),
         observers,
         queues,
         proposal_queue: zab.map_or((0, 0), |zab| (zab.queued_bytes(), zab.queue_limit())),

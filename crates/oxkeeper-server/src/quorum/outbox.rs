@@ -12,10 +12,11 @@ use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use oxkeeper_node::outbox::{OutboxQueue, PROGRESS_INTERVAL_MS, Work};
+use oxkeeper_node::transfer::{Progress, Transfer};
 use oxkeeper_node::{StreamStep, TreeStream};
 use oxkeeper_proto::jute::put_string;
 use oxkeeper_proto::snapshot::SNAP_SIGNATURE;
@@ -40,16 +41,9 @@ impl SnapshotSource for TreeStream {
     }
 }
 
-/// Receives the number of snapshot bytes that the socket has taken so far, and whether that is all.
-pub(crate) type Progress = Box<dyn Fn(u64, bool) + Send + Sync>;
-
-struct Tree {
-    source: Box<dyn SnapshotSource>,
-    progress: Progress,
-}
-
 struct Sending {
-    queue: OutboxQueue<Tree>,
+    queue: OutboxQueue<Box<dyn SnapshotSource>>,
+    transfer: Transfer,
     /// Whether the last buffer may end with a SNAP packet, which its stream must follow directly.
     expects_snapshot: bool,
     closed: bool,
@@ -76,6 +70,8 @@ pub struct Traffic {
 pub(crate) struct Outbox {
     received: AtomicU64,
     sent: AtomicU64,
+    /// The bytes that the socket has taken.
+    written: AtomicU64,
     half: WriteHalf,
     sending: Mutex<Sending>,
     wake: Notify,
@@ -89,9 +85,11 @@ impl Outbox {
         let outbox = Arc::new(Outbox {
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
+            written: AtomicU64::new(0),
             half,
             sending: Mutex::new(Sending {
                 queue,
+                transfer: Transfer::default(),
                 expects_snapshot: false,
                 closed: false,
                 failure: None,
@@ -146,6 +144,7 @@ impl Outbox {
             return;
         }
         self.sent.fetch_add(1, Ordering::Relaxed);
+        sending.transfer.offer(buffer.len());
         match self.write_directly(sending, buffer) {
             Ok(written) if written == buffer.len() => {}
             Ok(written) => {
@@ -168,12 +167,42 @@ impl Outbox {
     }
 
     /// Sends a snapshot: what the source produces, then the signature.
-    pub(crate) fn send_snapshot(&self, source: Box<dyn SnapshotSource>, progress: Progress) {
+    pub(crate) fn send_snapshot(&self, source: Box<dyn SnapshotSource>) {
         let mut sending = self.sending.lock();
         if !sending.closed {
-            sending.queue.push_snapshot(Tree { source, progress });
+            sending.transfer.begin_snapshot();
+            sending.queue.push_snapshot(source);
             self.wake.notify_one();
         }
+    }
+
+    /// Returns a task that reports how everything that was sent so far leaves this server.
+    pub(crate) fn watch_transfer(
+        self: Arc<Outbox>,
+        report: impl Fn(Progress),
+    ) -> impl Future<Output = ()> {
+        self.sending.lock().transfer.extend();
+        async move {
+            loop {
+                tokio::time::sleep(Duration::from_millis(PROGRESS_INTERVAL_MS)).await;
+                // The kernel's buffer holds megabytes, which take a narrow link many seconds.
+                let left = self.written.load(Ordering::Relaxed).saturating_sub(self.unsent_bytes());
+                let progress = match &mut *self.sending.lock() {
+                    sending if sending.closed || sending.transfer.has_ended() => return,
+                    sending => sending.transfer.advance(left),
+                };
+                progress.into_iter().for_each(&report);
+            }
+        }
+    }
+
+    /// The bytes that the socket has taken and not sent yet, as far as the kernel tells.
+    fn unsent_bytes(&self) -> u64 {
+        #[cfg(target_os = "linux")]
+        if let Ok(bytes) = oxkeeper_host::tcp::unsent_bytes(self.half.socket()) {
+            return bytes as u64;
+        }
+        0
     }
 
     fn write_directly(&self, sending: &Sending, buffer: &[u8]) -> io::Result<usize> {
@@ -182,8 +211,12 @@ impl Outbox {
         }
         match self.half.try_write(buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(0),
-            result => result,
+            result => result.inspect(|written| self.count_written(*written)),
         }
+    }
+
+    fn count_written(&self, bytes: usize) {
+        self.written.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Closes the connection; the reader sees its end at once. `failure`: why, if the owner did not
@@ -237,7 +270,7 @@ impl Outbox {
     }
 
     /// Waits for something to write; `None` after the close.
-    async fn next_work(&self) -> Option<Work<Tree>> {
+    async fn next_work(&self) -> Option<Work<Box<dyn SnapshotSource>>> {
         loop {
             {
                 let mut sending = self.sending.lock();
@@ -258,7 +291,10 @@ impl Outbox {
             let slices: Vec<_> = batch.iter().map(|buffer| IoSlice::new(buffer)).collect();
             match self.half.try_write_vectored(&slices) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(written) => advance(batch, written),
+                Ok(written) => {
+                    self.count_written(written);
+                    advance(batch, written);
+                }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     self.half.writable().await?;
                 }
@@ -269,28 +305,22 @@ impl Outbox {
     }
 
     /// Writes one piece while the next is being produced.
-    async fn write_tree(&self, tree: Tree) -> io::Result<()> {
-        let Tree { source, progress } = tree;
-        let (mut sent, mut told) = (0, Instant::now());
-        let mut next = spawn_blocking(move || produce(source));
-        loop {
-            let (source, mut piece) = next.await.map_err(io::Error::other)??;
-            let Some(source) = source else {
+    async fn write_tree(&self, source: Box<dyn SnapshotSource>) -> io::Result<()> {
+        let mut next = Some(spawn_blocking(move || produce(source)));
+        while let Some(producing) = next {
+            let (source, mut piece) = producing.await.map_err(io::Error::other)??;
+            next = source.map(|source| spawn_blocking(move || produce(source)));
+            if next.is_none() {
                 put_string(&mut piece, SNAP_SIGNATURE);
-                sent += piece.len();
-                self.write_all(&mut VecDeque::from([Bytes::from(piece)])).await?;
-                progress(sent as u64, true);
-                return Ok(());
-            };
-            next = spawn_blocking(move || produce(source));
-            sent += piece.len();
-            self.sending.lock().queue.allow(piece.len());
-            self.write_all(&mut VecDeque::from([Bytes::from(piece)])).await?;
-            if told.elapsed() > Duration::from_millis(PROGRESS_INTERVAL_MS) {
-                told = Instant::now();
-                progress(sent as u64, false);
             }
+            {
+                let mut sending = self.sending.lock();
+                sending.queue.allow(piece.len());
+                sending.transfer.produce(piece.len(), next.is_none());
+            }
+            self.write_all(&mut VecDeque::from([Bytes::from(piece)])).await?;
         }
+        Ok(())
     }
 }
 

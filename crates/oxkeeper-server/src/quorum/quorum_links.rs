@@ -18,6 +18,7 @@ use std::time::Duration;
 mod leader_link;
 mod learner_listener;
 mod packets;
+mod received;
 #[cfg(test)]
 mod tests;
 

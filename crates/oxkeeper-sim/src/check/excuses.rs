@@ -60,7 +60,7 @@ excuses! {
          connection, can wait for `initLimit`";
     RestoreWaitsForDisk("restore-waits-for-disk") for Liveness in "spec/operations.md":
         "If the leader's disk takes longer than five times `initLimit` to write the tree";
-    SlowDisk("slow-disk") for ShortPause in "limits.md":
+    SlowDisk("slow-disk") for ShortPause, ReachableQuorum in "limits.md":
         "both the election and the old leader's return wait for the disks";
     ForceSyncOff("force-sync-off") for ShortPause in "spec/failover.md":
         "With `forceSync=no`, appends do not reveal slow fsyncs.";
@@ -78,9 +78,13 @@ excuses! {
         "They shrink to a quarter";
     EndingSession("ending-session") for Overload in "limits.md":
         "their clients may have to reconnect";
-    NoQuickFailover("no-quick-failover") for ReachableQuorum, Lease, MutualExclusion
+    NoQuickFailover("no-quick-failover") for Lease, MutualExclusion
         in "guarantees.md":
         "With 0, a leader trusts its followers until `syncLimit`, as in Apache ZooKeeper.";
+    WaitsForSyncLimit("waits-for-sync-limit") for ReachableQuorum in "limits.md":
+        "The followers wait for `syncLimit`, and Curator gives up";
+    VeryShortSession("very-short-session") for ReachableQuorum in "limits.md":
+        "Curator can give up sessions with a timeout below 4 s.";
     ObserverMaster("observer-master") for ReachableQuorum in "limits.md":
         "The leader cannot notice that an observer behind an observer master has gone silent.";
     MemberLostAfterPause("member-lost-after-pause") for DeadSession in "spec/failover.md":

@@ -36,6 +36,10 @@ pub struct Ledger {
     pub disturbed_at: u64,
     /// The limit of the product that has last delayed the service although nothing was wrong.
     pub hindered: LastExcuse,
+    /// When a role or a link last ended because a queue was full, in µs.
+    pub full_queue_at: Option<u64>,
+    /// When each server last began to send or to receive a snapshot, in µs.
+    pub snapshot_at: BTreeMap<usize, u64>,
     /// The excuses of the run.
     pub excuses: Excuses,
     /// The connections that the guard has closed.
@@ -80,6 +84,16 @@ impl Ledger {
     pub fn guard_excuse(&self, conn: ConnId) -> Option<Excuse> {
         let applies = self.closed_by_guard.contains(&conn) && self.clients.shortages.has_occurred();
         applies.then_some(Excuse::GuardCloses)
+    }
+
+    /// Whether a role or a link has ended for a full queue at the time `since` or later.
+    pub fn has_had_full_queue(&self, since: u64) -> bool {
+        Some(since) <= self.full_queue_at
+    }
+
+    /// Whether an operator has closed this session, or has let its server shed this connection.
+    pub fn is_closed_by_operator(&self, session: i64, conn: ConnId) -> bool {
+        self.banned.contains(&session) || self.sheddable.contains(&conn)
     }
 
     /// The server that has led the newest epoch.

@@ -1,11 +1,13 @@
 //! The rules about ensemble ids, scaling and `oxkeeper recover`.
 
+use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{Epoch, Zxid};
-use oxkeeper_zab::DiskRequest;
+use oxkeeper_zab::{DiskRequest, RECOVERY_EPOCH_GAP, Vote, Zab};
 
 use crate::check::ledger::Ledger;
 use crate::cluster::Cluster;
 use crate::disaster::Disaster;
+use crate::steps::Step;
 use crate::violation::{Rule, Violation};
 
 /// Checks the first leader after `oxkeeper recover`.
@@ -20,6 +22,13 @@ pub fn check_first_leader(
             "s{} leads the recovered ensemble in epoch {epoch}, but the backup has seen {}",
             server + 1,
             disaster.backup_epoch
+        )));
+    }
+    if epoch <= disaster.survived.epoch() + RECOVERY_EPOCH_GAP {
+        return Err(Rule::Recovery.broken(format!(
+            "s{} leads the recovered ensemble in epoch {epoch}, which skips too few epochs after {}",
+            server + 1,
+            disaster.survived
         )));
     }
     let last = ledger.deliveries.last_committed_in(server, Zxid(i64::MAX));
@@ -59,6 +68,22 @@ pub fn check_identity(cluster: &Cluster, server: usize) -> Result<(), Violation>
         return Err(
             Rule::Identity.broken(format!("s{} has given up the id of its ensemble", server + 1))
         );
+    }
+    Ok(())
+}
+
+/// Checks that a server that has heard of the survivor's data does not elect an empty leader.
+pub fn check_founder(cluster: &Cluster, server: usize, step: Step) -> Result<(), Violation> {
+    let me = &cluster.servers[server];
+    let has_elected =
+        step.before.state == ServerState::Looking && step.seen.state != ServerState::Looking;
+    let is_for_empty = |vote: Vote| vote.peer_epoch == 0 && vote.zxid <= Zxid::ZERO;
+    let founds = has_elected && me.zab().and_then(Zab::vote).is_some_and(is_for_empty);
+    let has_heard = me.process.as_ref().is_some_and(|it| it.has_heard_of_data);
+    let has_data = |it: &Disaster| Zxid::ZERO < cluster.servers[it.survivor].durable;
+    if founds && has_heard && cluster.disaster.as_ref().is_some_and(has_data) {
+        let what = format!("s{} elects an empty leader, although it has heard of data", server + 1);
+        return Err(Rule::Identity.broken(what));
     }
     Ok(())
 }

@@ -129,6 +129,9 @@ pub fn check_role(
     if step.before.serving && ledger.members.newest().is_voter(server as ServerId + 1) {
         check_overload(cluster, ledger, server, cause)?;
     }
+    if FULL_QUEUES.contains(&cause) {
+        ledger.full_queue_at = Some(cluster.now);
+    }
     match cause {
         // An epoch with few zxids is a fault that the plan has set up.
         ZXIDS_USED_UP => ledger.disturbed_at = cluster.now,

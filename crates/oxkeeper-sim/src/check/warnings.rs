@@ -41,6 +41,7 @@ pub fn may_warn_of_loss(cluster: &Cluster, ledger: &Ledger, server: usize, warni
         || cluster.faults.clock_jumped
         || corrupt;
     warning.contains("have voted before")
+        || warning.contains("has heard that a member has data")
         || may_lose_history && warning.contains("is set aside as entry")
         || corrupt && warning.contains("is damaged")
         || corrupt && warning.contains("were deleted while it was running")

@@ -3,7 +3,8 @@
 //! A bystander pings after a third of its negotiated timeout, gives up a silent connection after
 //! two thirds. Most behave like kazoo with one server in its connect string: they wait for a
 //! handshake for their whole timeout, and stay with their member for as long as it accepts clients.
-//! A roaming one behaves like the Java client, which tries all members within one timeout.
+//! A roaming one behaves like the Java client with Curator: it tries all members within one
+//! timeout, and gives up its session when it has been disconnected for that long.
 
 use oxkeeper_replica::Service;
 
@@ -32,6 +33,10 @@ pub struct Bystander {
     pub member: usize,
     /// Until this time, in µs, it tries no other member, even if its own accepts no clients.
     pub stays_until: u64,
+    /// When it last had a working connection, in µs.
+    connected_at: u64,
+    /// See [`SimClient::given_up`].
+    given_up: i64,
     /// The last session in which it has asked for an ephemeral znode.
     registered: i64,
     /// The requests that it sends as soon as it is connected.
@@ -48,10 +53,22 @@ impl SimClient {
             activity: it.activity,
             member,
             stays_until: 0,
+            connected_at: 0,
+            given_up: 0,
             registered: 0,
             queued: Vec::new(),
         });
         client
+    }
+
+    /// Whether this is a bystander with that activity.
+    pub fn does(&self, activity: Activity) -> bool {
+        self.bystander.as_ref().is_some_and(|it| it.activity == activity)
+    }
+
+    /// The last session that this bystander has given up for lack of a connection, or 0.
+    pub fn given_up(&self) -> i64 {
+        self.bystander.as_ref().map_or(0, |it| it.given_up)
     }
 
     fn as_bystander(&mut self) -> &mut Bystander {
@@ -75,9 +92,7 @@ impl Cluster {
 
     /// The indexes of the bystanders with this activity.
     pub fn bystanders(&self, activity: Activity) -> Vec<usize> {
-        let fits =
-            |me: &&SimClient| me.bystander.as_ref().is_some_and(|it| it.activity == activity);
-        self.clients.iter().filter(fits).map(|client| client.index).collect()
+        self.clients.iter().filter(|it| it.does(activity)).map(|it| it.index).collect()
     }
 }
 
@@ -87,6 +102,15 @@ impl World<'_> {
         let roams = self.cluster.clients[client].as_bystander().activity == Activity::Roaming;
         let is_searching = roams && self.cluster.clients[client].working().is_none();
         self.after(if is_searching { ROAMING_STEP } else { STEP }, Event::Client { client });
+        let (now, me) = (self.cluster.now, &mut self.cluster.clients[client]);
+        if !is_searching {
+            me.as_bystander().connected_at = now;
+        } else if me.session.id != 0 && me.as_bystander().connected_at + me.timeout_us() < now {
+            me.as_bystander().given_up = me.session.id;
+            self.summary.count_event("session given up after a timeout without a connection");
+            self.note(|| format!("client {client} gives up its session"));
+            self.forget_session(client);
+        }
         let me = &self.cluster.clients[client];
         let Some(link) = me.link(Purpose::Work) else { return self.connect_bystander(client) };
         let patience = match (link.established, roams) {

@@ -247,11 +247,15 @@ impl NetworkFault {
     }
 }
 
-/// Where trees are large, one server's line stays narrow to the end, and it needs all of the tree:
-/// that takes several times initLimit, and must come to an end all the same.
+/// Where values are large, one server's line stays narrow to the end. It needs the whole tree, or
+/// a DIFF of the last writes. That takes several times initLimit, and must end all the same.
 pub fn narrow_at_the_end(world: &mut World<'_>) {
+    /// The writes that the server misses take at most this many times initLimit on its line.
+    const LONGEST_DIFF: u64 = 100;
     let shape = &world.cluster.plan.shape;
-    if !shape.large_values || !shape.force_snapshot_sync || world.cluster.servers.len() < 3 {
+    let needs_tree = shape.force_snapshot_sync;
+    if !shape.large_values || world.cluster.servers.len() < 3 || !needs_tree && world.rng.one_in(2)
+    {
         return;
     }
     let leader = leader_of(&world.cluster.servers);
@@ -265,15 +269,19 @@ pub fn narrow_at_the_end(world: &mut World<'_>) {
     let limit_us = world.cluster.plan.init_limit_us();
     let times = world.rng.between(2, 5);
     // A large value is to arrive within half of initLimit.
-    let rate = (tree / times).max(450_000) * 1_000_000 / limit_us;
+    let rate = (if needs_tree { tree / times } else { 0 }).max(450_000) * 1_000_000 / limit_us;
     world.summary.count_fault("narrow line to the end");
     world.note(|| format!("{tree} bytes will go to s{} at {rate} bytes a second", server + 1));
     for from in (0..world.cluster.servers.len()).filter(|from| *from != server) {
         world.cluster.net.lines.set_rate(from, server, rate);
     }
-    world.cluster.faults.last_narrow = Some((server, tree * 1_000_000 / rate));
-    world.cluster.plan.give_up += 4 * times * limit_us + 20 * limit_us;
+    let diff_us = if needs_tree { 0 } else { LONGEST_DIFF * limit_us };
+    world.cluster.faults.last_narrow = Some((server, tree * 1_000_000 / rate + diff_us));
+    world.cluster.plan.give_up += 4 * times * limit_us + 20 * limit_us + diff_us;
     world.crash(server, Death::Stop);
+    if !needs_tree {
+        world.cluster.servers[server].down_until = world.cluster.plan.work_end - 1_000_000;
+    }
 }
 
 fn cut_for(world: &mut World<'_>, from: usize, to: usize, kind: Option<Kind>, us: u64) {

@@ -31,6 +31,8 @@ pub enum GreyFault {
     PauseLeader { us: u64, times: u64, every: u64 },
     /// Fsyncs become slow, and some ticks later the leader pauses.
     PauseOnSlowDisks { us: u64, slow: SlowDisks, fsync_us: u64 },
+    /// Fsyncs are slow for some ticks. When they are fast again, the leader freezes.
+    FreezeAfterSlowFsyncs { us: u64, slow: SlowDisks, fsync_us: u64 },
     /// The leader pauses, and the disk of an idle client's member hangs, so that it joins late.
     /// The client waits for that member, as if it knew no other.
     PauseWithHungDisk { us: u64, hang_us: u64 },
@@ -58,7 +60,7 @@ impl GreyFault {
         let us = rng.between(tick / 4, sync_limit * 6 / 5);
         let short_us = rng.between(1_100_000, 2_500_000).min(plan.short_pause_us());
         // With up to three servers, a hung disk only prevents the election.
-        match rng.below(if plan.servers() > 3 { 20 } else { 17 }) {
+        match rng.below(if plan.servers() > 3 { 21 } else { 18 }) {
             0 => GreyFault::PauseLeader { us, times: 1, every: 0 },
             1 | 2 => GreyFault::PauseLeader {
                 us: short_us,
@@ -80,6 +82,11 @@ impl GreyFault {
                 fsync_us: rng.pick(&[10_000, 60_000, 400_000, 1_000_000]).min(tick / 2),
             },
             15 => GreyFault::KillClient,
+            16 => GreyFault::FreezeAfterSlowFsyncs {
+                us: sync_limit * 6 / 5,
+                slow: rng.pick(&[SlowDisks::Leader, SlowDisks::Learner, SlowDisks::All]),
+                fsync_us: rng.pick(&[0, 400_000, 600_000, 600_000]).min(tick / 2),
+            },
             _ => GreyFault::PauseWithHungDisk { us: short_us, hang_us: sync_limit * 4 / 5 },
         }
     }
@@ -90,6 +97,7 @@ impl GreyFault {
             GreyFault::PauseLeader { times: 1, .. } => "paused leader",
             GreyFault::PauseLeader { .. } => "repeatedly paused leaders",
             GreyFault::PauseOnSlowDisks { .. } => "paused leader with slow fsyncs",
+            GreyFault::FreezeAfterSlowFsyncs { .. } => "frozen leader after slow fsyncs",
             GreyFault::PauseWithHungDisk { .. } => "paused leader and a member that joins late",
             GreyFault::StallLearner { .. } => "stalled learner under bulk writes",
             GreyFault::LosePackets { .. } => "packet loss",
@@ -120,8 +128,15 @@ impl GreyFault {
                     );
                 }
             }
-            GreyFault::PauseOnSlowDisks { us, slow, fsync_us } => {
+            GreyFault::PauseOnSlowDisks { us, slow, fsync_us }
+            | GreyFault::FreezeAfterSlowFsyncs { us, slow, fsync_us } => {
                 let before = SLOW_BEFORE_PAUSE_TICKS * world.cluster.plan.tick_us();
+                let slow_for = match self {
+                    GreyFault::PauseOnSlowDisks { .. } => {
+                        before + world.cluster.plan.sync_limit_us()
+                    }
+                    _ => before - 1,
+                };
                 let servers = match slow {
                     SlowDisks::Leader => leader..leader + 1,
                     SlowDisks::Learner => learner..learner + 1,
@@ -129,10 +144,7 @@ impl GreyFault {
                 };
                 for server in servers {
                     world.cluster.servers[server].slow_fsync_us = fsync_us;
-                    world.after(
-                        before + world.cluster.plan.sync_limit_us(),
-                        Event::SlowFsyncsEnd { server },
-                    );
+                    world.after(slow_for, Event::SlowFsyncsEnd { server });
                 }
                 grey_after(world, before, GreyFault::PauseLeader { us, times: 1, every: 0 });
             }

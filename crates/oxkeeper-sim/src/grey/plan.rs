@@ -69,6 +69,10 @@ pub fn adjust_plan(seed: u64, plan: &mut Plan) {
     ] {
         plan.bystanders.push(BystanderPlan { activity, timeout_ms: ticks * tick_ms });
     }
+    if tick_ms == 2_000 {
+        // The shortest timeout of a usual configuration is far below `syncLimit`.
+        plan.bystanders.push(BystanderPlan { activity: Activity::Roaming, timeout_ms: 4_000 });
+    }
     if plan.features.has(Feature::LongInitLimit) {
         plan.init_limit = LONG_INIT_LIMIT;
     }
@@ -95,20 +99,22 @@ pub fn add_strikes(seed: u64, plan: &mut Plan) {
     let mut at = rng.between(2_000_000, 4_000_000);
     while at < end {
         let fault = GreyFault::draw(&mut rng, plan);
-        if let GreyFault::PauseWithHungDisk { hang_us, .. } = fault {
-            // A further fault would excuse the expiry that this one may cause.
-            plan.strikes.retain(|strike| {
-                !(at..at + hang_us).contains(&strike.at)
-                    || matches!(strike.fault, Fault::LoseMajority)
-            });
-        }
+        let undisturbed_us = match fault {
+            GreyFault::PauseWithHungDisk { hang_us, .. } => hang_us,
+            GreyFault::FreezeAfterSlowFsyncs { us, .. } => SLOW_BEFORE_PAUSE_TICKS * tick + us,
+            _ => 0,
+        };
+        // A further fault would excuse the loss of a session that this one may cause.
+        plan.strikes.retain(|strike| {
+            !(at..at + undisturbed_us).contains(&strike.at)
+                || matches!(strike.fault, Fault::LoseMajority)
+        });
         plan.strikes.push(Strike { at, fault: Fault::Grey(fault) });
         at += rng.between(tick, 12 * tick);
         at += match fault {
             GreyFault::PauseLeader { times, every, .. } => (times - 1) * every,
             GreyFault::PauseOnSlowDisks { .. } => (SLOW_BEFORE_PAUSE_TICKS + SYNC_LIMIT) * tick,
-            GreyFault::PauseWithHungDisk { hang_us, .. } => hang_us,
-            _ => 0,
+            _ => undisturbed_us,
         };
     }
     if let Some(TimeoutChange { at, .. }) = plan.timeout_change {

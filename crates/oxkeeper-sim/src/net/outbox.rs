@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use oxkeeper_node::outbox::{OutboxQueue, PROGRESS_INTERVAL_MS, Work};
+use oxkeeper_node::transfer::{Progress, Transfer};
 use oxkeeper_node::{PortEvent, StreamStep, TreeStream};
 use oxkeeper_proto::jute::put_string;
 use oxkeeper_proto::quorum::PacketKind;
@@ -16,7 +17,7 @@ use crate::net::{ConnId, Message};
 use crate::server::Mail;
 use crate::world::{Event, World};
 
-/// How often the progress of a snapshot is told at most, in µs.
+/// The time between two looks at the progress of a transfer, in µs.
 pub const PROGRESS_INTERVAL: u64 = PROGRESS_INTERVAL_MS * 1_000;
 
 #[derive(Debug)]
@@ -26,9 +27,6 @@ struct Tree {
     piece: Vec<u8>,
     /// The signature is in it.
     last: bool,
-    /// Bytes that the socket has taken.
-    sent: u64,
-    reported_at: u64,
     /// The next piece is being made.
     making: bool,
 }
@@ -46,6 +44,9 @@ enum Writing {
 pub struct Outbox {
     queue: OutboxQueue<Box<Tree>>,
     writing: Option<Writing>,
+    transfer: Transfer,
+    /// The bytes that the socket has taken.
+    written: u64,
 }
 
 impl Default for Outbox {
@@ -57,7 +58,12 @@ impl Default for Outbox {
 impl Outbox {
     /// An outbox in which at most `limit` bytes may wait.
     pub fn new(limit: usize) -> Outbox {
-        Outbox { queue: OutboxQueue::new(limit), writing: None }
+        Outbox {
+            queue: OutboxQueue::new(limit),
+            writing: None,
+            transfer: Transfer::default(),
+            written: 0,
+        }
     }
 
     /// Does nothing wait?
@@ -114,7 +120,8 @@ impl World<'_> {
         let Message::Bytes(buffer) = message else { return };
         let mut buffer = Bytes::from(buffer);
         let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
-        let queue = &mut conn.pipes[end].outbox.queue;
+        let Outbox { queue, transfer, .. } = &mut conn.pipes[end].outbox;
+        transfer.offer(buffer.len());
         if starts_synchronization(&buffer) {
             queue.allow(buffer.len());
         }
@@ -123,7 +130,7 @@ impl World<'_> {
                 self.cluster.socket_capacity(id, end).filter(|_| !buffer.is_empty())
             {
                 let part = buffer.split_to(capacity.min(buffer.len()));
-                self.put_on_way(id, end, Message::Bytes(part.to_vec()));
+                self.write_to_socket(id, end, part.to_vec());
             }
         }
         let Some(conn) = self.cluster.conns.get_mut(&id).filter(|_| !buffer.is_empty()) else {
@@ -134,6 +141,7 @@ impl World<'_> {
             Err(overflow) => {
                 self.note(|| format!("link {id} is cut off: {overflow}"));
                 self.summary.count_fault("link cut off: its peer does not read");
+                self.ledger.full_queue_at = Some(self.cluster.now);
                 self.cut_off(id, end);
             }
         }
@@ -153,15 +161,16 @@ impl World<'_> {
 
     /// Sends a tree; what is sent later waits.
     pub fn send_tree(&mut self, id: ConnId, source: TreeStream) {
-        let reported_at = self.cluster.now;
+        let now = self.cluster.now;
         let Some(conn) = self.cluster.conns.get_mut(&id).filter(|conn| conn.open[1]) else {
             return;
         };
-        let tree =
-            Tree { source, piece: Vec::new(), last: false, sent: 0, reported_at, making: false };
+        let tree = Tree { source, piece: Vec::new(), last: false, making: false };
+        conn.pipes[0].outbox.transfer.begin_snapshot();
         conn.pipes[0].outbox.queue.push_snapshot(Box::new(tree));
         self.summary.streams += 1;
         let [learner, leader] = conn.nodes;
+        self.ledger.snapshot_at.extend([(learner, now), (leader, now)]);
         network::stream_begins(self, id, leader, learner);
         self.pump(id, 0);
     }
@@ -169,8 +178,15 @@ impl World<'_> {
     /// Fills the sockets from what waits.
     pub fn pump(&mut self, id: ConnId, end: usize) {
         while let Some(bytes) = self.next_to_socket(id, end) {
-            self.put_on_way(id, end, Message::Bytes(bytes));
+            self.write_to_socket(id, end, bytes);
         }
+    }
+
+    fn write_to_socket(&mut self, id: ConnId, end: usize, bytes: Vec<u8>) {
+        if let Some(conn) = self.cluster.conns.get_mut(&id) {
+            conn.pipes[end].outbox.written += bytes.len() as u64;
+        }
+        self.put_on_way(id, end, Message::Bytes(bytes));
     }
 
     /// The next bytes that the socket takes.
@@ -193,9 +209,8 @@ impl World<'_> {
             }
             Writing::Tree(tree) if !tree.piece.is_empty() => {
                 let part = take(&mut tree.piece, capacity);
-                tree.sent += part.len() as u64;
-                if tree.piece.is_empty() {
-                    self.piece_sent(id, end);
+                if tree.piece.is_empty() && tree.last {
+                    outbox.writing = None;
                 }
                 Some(part)
             }
@@ -213,23 +228,28 @@ impl World<'_> {
         }
     }
 
-    /// The socket has taken a piece: tells of it, as often as the server does.
-    fn piece_sent(&mut self, id: ConnId, end: usize) {
-        let now = self.cluster.now;
+    /// Begins to report how everything leaves that was sent to a learner so far.
+    pub fn watch_transfer(&mut self, id: ConnId) {
+        if let Some(conn) = self.cluster.conns.get_mut(&id) {
+            conn.pipes[0].outbox.transfer.extend();
+            self.after(PROGRESS_INTERVAL, Event::Transfer { conn: id });
+        }
+    }
+
+    /// Reports the progress of a transfer, if there is any.
+    pub fn report_transfer(&mut self, id: ConnId) {
         let Some(conn) = self.cluster.conns.get_mut(&id) else { return };
-        let (server, role) = (conn.nodes[1 - end], conn.roles[1 - end]);
-        let outbox = &mut conn.pipes[end].outbox;
-        let Some(Writing::Tree(tree)) = outbox.writing.as_mut() else { return };
-        let (bytes, ended) = (tree.sent, tree.last);
-        if !ended && now < tree.reported_at + PROGRESS_INTERVAL {
+        let (server, role) = (conn.nodes[1], conn.roles[1]);
+        let Outbox { transfer, written, .. } = &mut conn.pipes[0].outbox;
+        let is_open = conn.open[1] && self.cluster.servers[server].is_running(conn.incarnations[1]);
+        if !is_open || transfer.has_ended() {
             return;
         }
-        tree.reported_at = now;
-        if ended {
-            outbox.writing = None;
+        if let Some(Progress { bytes, ended }) = transfer.advance(*written) {
+            let event = PortEvent::SnapshotStreamed { link: id, bytes, ended };
+            self.mail(server, Mail::Port { role, event });
         }
-        let event = PortEvent::SnapshotStreamed { link: id, bytes, ended };
-        self.mail(server, Mail::Port { role, event });
+        self.after(PROGRESS_INTERVAL, Event::Transfer { conn: id });
     }
 
     /// Streams are made by other threads than the one that ends a role: they may go on while it does.
@@ -276,6 +296,7 @@ impl World<'_> {
             }
         }
         outbox.queue.allow(tree.piece.len());
+        outbox.transfer.produce(tree.piece.len(), tree.last);
         self.pump(id, 0);
     }
 }

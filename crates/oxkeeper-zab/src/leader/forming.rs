@@ -67,11 +67,11 @@ impl Leader {
         }
     }
 
-    /// When the wait for a quorum ends. It is extended while a voter receives a snapshot, because
-    /// the next attempt would only start the same stream again.
+    /// When the wait for a quorum ends. It is extended while a voter receives the history, because
+    /// the next attempt would only start the same transfer again.
     pub(super) fn wait_deadline_ms(&self, core: &Core) -> u64 {
         let voter = |id| core.members.is_voter(id);
-        let waited_for = |link: &&Link| link.gets_snapshot() && link.server.is_some_and(voter);
+        let waited_for = |link: &&Link| link.gets_transfer() && link.server.is_some_and(voter);
         let latest = self.links.values().filter(waited_for).map(Link::deadline_ms).max();
         let stage_ms = self.waits.stage_ms.max(latest.unwrap_or(0));
         let disk_ms = self.saves_epoch(core).then_some(self.waits.disk_ms);

@@ -47,15 +47,13 @@ impl Leader {
         let all_have = !self.heartbeats.members_without.iter().any(|id| core.members.contains(*id));
         let timeout_ms = match self.heartbeats.raised {
             _ if !all_have => 0,
-            // After a short pause, this server could not rejoin before it had lost its clients.
-            _ if interval_ms(core) > 0 && core.has_slow_fsyncs() => {
-                let sync_limit_ms = core.ticks_ms(core.config.sync_limit);
-                let sync_limit_ms = u32::try_from(sync_limit_ms).unwrap_or(u32::MAX);
-                sync_limit_ms.max(core.config.failover.leader_timeout_ms)
-            }
             Some((timeout_ms, until_ms)) if core.now_ms < until_ms => timeout_ms,
             _ => core.config.failover.leader_timeout_ms,
         };
+        // With slow fsyncs, this server could not rejoin after a short pause before it had lost its
+        // clients.
+        let timeout_ms =
+            if timeout_ms == 0 { 0 } else { timeout_ms.max(core.slow_fsyncs_wait_ms()) };
         Heartbeat { timeout_ms, logs_moves: core.leader.move_records }
     }
 
@@ -91,7 +89,8 @@ impl Leader {
         let followed_ms = self.heartbeats.followed_ms.filter(|_| self.has_quick_failover(core))?;
         // Grants on the election port prove that a learner follows, but do not end its silence.
         let heard_ms = followed_ms.min(self.heartbeats.closed_read_ms.unwrap_or(u64::MAX));
-        let timeout_ms = u64::from(core.config.failover.leader_timeout_ms);
+        // The clocks of the followers may run faster than this one.
+        let timeout_ms = u64::from(core.config.failover.leader_timeout_ms) * 4 / 5;
         (heard_ms + timeout_ms <= core.now_ms).then_some(followed_ms)
     }
 

@@ -11,7 +11,7 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use crate::error::Misbehaved;
 use crate::{Effect, LearnerCapabilities, LearnerStatus, LinkId, Output, SyncKind};
 
-/// The lowest rate at which a learner is assumed to load and save a snapshot: 16 MB/s.
+/// The lowest rate at which a learner is assumed to load and save its history: 16 MB/s.
 const SNAPSHOT_BYTES_PER_MS: u64 = 16_000;
 
 /// A learner with more unanswered pings than this is disconnected, even if it sends other packets.
@@ -92,7 +92,7 @@ pub fn commit_and_activate(zxid: Zxid, leader: ServerId) -> Packet {
     Packet::with(PacketKind::CommitAndActivate, zxid, data)
 }
 
-/// A snapshot on its way to a learner, as the driver reports it.
+/// The history or the backlog on its way to a learner, as the driver reports it.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Streamed {
     bytes: u64,
@@ -179,7 +179,8 @@ pub struct Link {
     pub sync: Option<SyncKind>,
     /// The learner's last logged zxid, from ACKEPOCH.
     pub last_zxid: Zxid,
-    /// The progress of the snapshot, from the driver's first report until the ACK of NEWLEADER.
+    /// The progress of the transfer that ends with NEWLEADER or UPTODATE, from the driver's first
+    /// report until the ACK of that packet.
     streamed: Option<Streamed>,
     proof: Proof,
     /// The time from which the learner's silence is measured.
@@ -285,6 +286,10 @@ impl Link {
     pub fn acknowledged_up_to_date(&mut self) {
         if self.stage == Stage::UpToDate {
             self.proof.begin();
+            if self.streamed.take().is_some() {
+                // The proposals since UPTODATE have waited behind the backlog.
+                self.unacked_since_ms = self.unacked_since_ms.map(|_| self.heard_ms);
+            }
         }
     }
 
@@ -306,9 +311,11 @@ impl Link {
         self.proof.followed_ms = Some(self.heard_ms);
     }
 
-    /// Records the progress of the snapshot stream.
+    /// Records the progress of a transfer. What follows it is no progress, because a learner whose
+    /// disk hangs goes on reading.
     pub fn streamed(&mut self, now_ms: u64, bytes: u64, ended: bool) {
-        if self.stage != Stage::NewLeaderSent || self.sync != Some(SyncKind::Snap) {
+        let gets_backlog = self.stage == Stage::UpToDate && self.proof.sync.is_none();
+        if self.stage != Stage::NewLeaderSent && !gets_backlog {
             return;
         }
         let before = self.streamed;
@@ -318,8 +325,8 @@ impl Link {
         }
     }
 
-    /// Whether the learner is receiving, loading or saving a snapshot.
-    pub fn gets_snapshot(&self) -> bool {
+    /// Whether the learner is receiving, loading or saving a transfer.
+    pub fn gets_transfer(&self) -> bool {
         self.streamed.is_some()
     }
 
@@ -328,7 +335,7 @@ impl Link {
         matches!(self.stage, Stage::NewLeaderSent | Stage::Acknowledged | Stage::UpToDate)
     }
 
-    /// Whether the learner counts for the leader's quorum. During a SNAP the learner must have sent
+    /// Whether the learner counts for the leader's quorum. During a transfer it must have sent
     /// a packet recently, because its socket may accept data even if its process hangs.
     pub fn alive(&self, now_ms: u64) -> bool {
         self.forwards() && (self.streamed.is_none() || now_ms < self.silent_ms())
@@ -349,7 +356,8 @@ impl Link {
     pub fn deadline_ms(&self) -> u64 {
         let silent = self.silent_ms();
         if let Some(Streamed { bytes, ended, at_ms }) = self.streamed {
-            let allowance_ms = if ended { bytes / SNAPSHOT_BYTES_PER_MS } else { 0 };
+            let is_saving = ended && self.stage == Stage::NewLeaderSent;
+            let allowance_ms = if is_saving { bytes / SNAPSHOT_BYTES_PER_MS } else { 0 };
             return silent.max(at_ms + self.init_limit_ms + allowance_ms);
         }
         self.unacked_since_ms.map_or(silent, |since| silent.min(since + self.limit_ms))

@@ -99,9 +99,17 @@ impl Zab {
         }
         let suspects = learner.suspects_leader(&self.core);
         if !was_silent {
-            let outlook = match suspects {
-                true => "It will be replaced if a majority of the members confirms that",
-                false => "While this server's disk is slow or busy, it waits until syncLimit",
+            let outlook = match (suspects, self.core.disk_idle()) {
+                (true, _) => {
+                    "It will be replaced if a majority of the members confirms that".into()
+                }
+                (false, true) => format!(
+                    "This server's recent fsyncs were slow, so it waits for a silence of {} ms",
+                    self.core.slow_fsyncs_wait_ms()
+                ),
+                (false, false) => {
+                    "While this server's disk is busy, it waits until syncLimit".into()
+                }
             };
             tracing::info!(
                 "Leader {} has been silent for {} ms (oxkeeper.leaderTimeout). {outlook}",

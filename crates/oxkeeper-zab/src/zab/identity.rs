@@ -16,6 +16,16 @@ use crate::{DiskRequest, Output};
 /// Maximum number of servers of other ensembles to remember. Configured members are always added.
 const MAX_FOREIGN: usize = 16;
 
+/// What has become of the last request for recovery on this server.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RecoveryRequest {
+    /// The currentEpoch when the server took it up.
+    began_in: Epoch,
+    /// The epoch in which it has ended. The request's file may be read once more after that.
+    ended_in: Option<Epoch>,
+    is_dropped: bool,
+}
+
 impl Zab {
     /// The id of this server's ensemble, once a quorum has stored it.
     pub fn ensemble_id(&self) -> Option<EnsembleId> {
@@ -35,6 +45,11 @@ impl Zab {
     /// Whether an operator has run `oxkeeper recover` on this server, and it does not serve yet.
     pub fn is_recovering(&self) -> bool {
         self.core.identities.own.recovering
+    }
+
+    /// Whether the last request for recovery on this server has ended without skipping epochs.
+    pub fn has_dropped_recovery(&self) -> bool {
+        self.recovery_request.is_dropped
     }
 
     /// Whether `oxkeeper recover` on another member has made this server give up its history.
@@ -201,7 +216,9 @@ impl Zab {
             return self.end_recovery(out);
         };
         if let Err(reason) = self.check_recovery() {
-            tracing::info!("Ignoring the request for recovery: {reason}");
+            if self.recovery_request.ended_in != Some(self.core.current) {
+                self.report_dropped_recovery(reason);
+            }
             return out.push(Output::Disk(DiskRequest::EndRecovery));
         }
         let identity = self.core.identities.confirmed_alone();
@@ -215,6 +232,8 @@ impl Zab {
         self.core.save_identity(identity, out);
         self.core.identities.own.recovering = true;
         self.core.identities.used_epoch = used_epoch;
+        self.recovery_request =
+            RecoveryRequest { began_in: self.core.current, ..Default::default() };
         self.next_vote = None;
         self.end_role(Lost::Recovering, out);
     }
@@ -231,8 +250,33 @@ impl Zab {
         }
     }
 
+    fn report_dropped_recovery(&mut self, reason: &str) {
+        tracing::error!(
+            "The request of `oxkeeper recover` was dropped, because {reason}. No epochs were \
+             skipped, so zxids of lost members may be used again. If the ensemble needed the \
+             recovery, see \"A recovery was dropped\" in the manual"
+        );
+        self.recovery_request.is_dropped = true;
+        self.recovery_request.ended_in = Some(self.core.current);
+    }
+
+    /// Ends the recovery, now that this server serves.
+    pub(super) fn complete_recovery(&mut self, out: &mut Vec<Output>) {
+        if self.is_recovering() {
+            self.recovery_request.ended_in = Some(self.core.current);
+            if self.core.current < self.recovery_request.began_in.saturating_add(RECOVERY_EPOCH_GAP)
+            {
+                self.report_dropped_recovery(
+                    "the other members had elected a leader without it. This server now has that \
+                     leader's data, and its own later writes are only in the safety copy",
+                );
+            }
+        }
+        self.end_recovery(out);
+    }
+
     /// Ends the recovery, if there is one.
-    pub(super) fn end_recovery(&mut self, out: &mut Vec<Output>) {
+    fn end_recovery(&mut self, out: &mut Vec<Output>) {
         let identities = &mut self.core.identities;
         identities.recovering_peers.clear();
         identities.refused_leader = None;

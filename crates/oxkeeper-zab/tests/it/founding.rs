@@ -1,9 +1,11 @@
-//! Empty servers that may not found an ensemble. Source: `docs/spec/kubernetes.md` 8.6.
+//! Empty servers that may not found an ensemble.
+//! Source: `docs/spec/kubernetes.md` 8.6 and `docs/spec/quorum-protocol.md` 4.2.
 
-use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::ServerState;
-use oxkeeper_zab::Input;
+use oxkeeper_proto::{ServerId, Zxid};
+use oxkeeper_zab::{Config, Input};
 
+use crate::common::alone::{Alone, config, vote};
 use crate::common::{Settings, World};
 
 const LONG_MS: u64 = 60_000;
@@ -46,4 +48,50 @@ fn a_waiting_server_joins_an_ensemble_that_it_has_led() {
     start_waiting(&mut world, leader);
     assert!(world.settle(LONG_MS, |world| world.all_serve() && world.all_equal()));
     assert!(!world.server(leader).tree.is_empty());
+}
+
+/// Servers 2 and 3 have lost their disks and have heard from server 1, which has then stopped.
+fn after_the_survivor_has_stopped() -> World {
+    let mut world = World::new(&Settings::default());
+    (1..=3).for_each(|id| world.start(id));
+    assert!(world.settle(LONG_MS, World::all_serve));
+    world.propose(world.leader().unwrap());
+    world.pass(100);
+    world.check.split = true;
+    world.crash(1);
+    (2..=3).for_each(|id| drop(world.lose_disk(id)));
+    for id in 1..=3 {
+        world.start(id);
+        world.pass(1_000);
+    }
+    world.crash(1);
+    world
+}
+
+#[test]
+fn empty_servers_that_have_heard_of_data_found_no_ensemble_until_their_next_start() {
+    let mut world = after_the_survivor_has_stopped();
+    assert!(!world.settle(LONG_MS, |world| world.leader().is_some()));
+    (2..=3).for_each(|id| world.crash(id));
+    (2..=3).for_each(|id| world.start(id));
+    assert!(world.settle(LONG_MS, World::all_serve));
+}
+
+#[test]
+fn they_found_one_when_every_voter_answers_and_is_empty() {
+    let mut world = after_the_survivor_has_stopped();
+    world.pass(LONG_MS);
+    world.lose_disk(1);
+    world.start(1);
+    assert!(world.settle(2_000, World::all_serve));
+}
+
+#[test]
+fn an_empty_candidate_waits_for_a_voter_that_is_not_connected_yet() {
+    let mut server = Alone::new(Config { fast_election: true, ..config(3, 3, 0) }, 0, 0, &[]);
+    server.input(Input::ElectionLink { peer: 2, up: true });
+    server.notify(2, vote(ServerState::Looking, 3, Zxid::ZERO, 1, 0));
+    assert_eq!(server.zab.state(), ServerState::Looking);
+    server.timeout();
+    assert_eq!(server.zab.state(), ServerState::Leading);
 }

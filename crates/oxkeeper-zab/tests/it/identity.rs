@@ -699,3 +699,25 @@ fn members_that_were_restored_together_agree_on_one_id() {
         the_id(&world);
     }
 }
+
+#[test]
+fn a_request_for_recovery_that_meets_a_leader_of_the_same_ensemble_is_reported_as_dropped() {
+    for is_first in [true, false] {
+        let mut world = serving(&Settings::default(), &[1, 2, 3]);
+        world.crash(1);
+        if is_first {
+            (2..=3).for_each(|id| world.crash(id));
+        }
+        world.pass(5_000);
+        world.start(1);
+        world.input(1, Input::Recovery(Some(0)));
+        if is_first {
+            world.start(2);
+        }
+        assert!(world.settle(LONG_MS, World::all_serve));
+        // The server may read the request once more before its disk has removed it.
+        world.input(1, Input::Recovery(Some(0)));
+        assert_eq!(RECOVERY_EPOCH_GAP < world.zab(1).epoch(), is_first);
+        assert_eq!(world.zab(1).has_dropped_recovery(), !is_first);
+    }
+}

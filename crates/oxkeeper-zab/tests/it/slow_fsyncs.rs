@@ -1,4 +1,4 @@
-//! A member with slow fsyncs waits for a silent leader until `syncLimit`.
+//! A member with slow fsyncs waits for a silent leader for 3 s, or until a shorter `syncLimit`.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::failover::Heartbeat;
@@ -12,15 +12,19 @@ const SYNC_LIMIT_MS: u64 = 1_000;
 
 /// Server 1 follows server 3, and has just received a heartbeat.
 fn follower(fsync_ms: u64) -> Alone {
-    let failover = Failover { hold_ms: 0, leader_timeout_ms: TIMEOUT_MS };
-    let config = Config { failover, ..config(1, 3, 0) };
+    follower_with(config(1, 3, 0), TIMEOUT_MS, fsync_ms)
+}
+
+fn follower_with(config: Config, timeout_ms: u32, fsync_ms: u64) -> Alone {
+    let failover = Failover { hold_ms: 0, leader_timeout_ms: timeout_ms };
+    let config = Config { failover, ..config };
     let mut server = Alone::new(config, 1, 1, &[(1, 9)]).follow().begin_diff(2);
     server.leader_says(PacketKind::NewLeader, Zxid::new(2, 0));
     server.input(Input::CurrentEpochSaved(2));
     server.leader_says(PacketKind::UpToDate, Zxid(-1));
     assert!(server.zab.serving());
     server.input(Input::RecentFsyncs(fsync_ms));
-    let heartbeat = Heartbeat { timeout_ms: TIMEOUT_MS, logs_moves: true };
+    let heartbeat = Heartbeat { timeout_ms, logs_moves: true };
     server.input(Input::FromLeader(heartbeat.packet()));
     server
 }
@@ -57,4 +61,13 @@ fn a_follower_whose_fsync_hangs_does_not_confirm_a_suspicion() {
     let mut server = follower(0);
     server.proposes(2, 1);
     assert!(patience_ms(server) >= SYNC_LIMIT_MS);
+}
+
+#[test]
+fn a_slow_follower_waits_three_seconds_or_a_longer_leader_timeout() {
+    for (timeout_ms, wait_ms) in [(1_000, 3_000), (5_000, 5_000)] {
+        let config = Config { tick_ms: 2_000, ..config(1, 3, 0) };
+        let waited_ms = patience_ms(follower_with(config, timeout_ms, 600));
+        assert!((wait_ms..wait_ms + 200).contains(&waited_ms), "{waited_ms} ms");
+    }
 }

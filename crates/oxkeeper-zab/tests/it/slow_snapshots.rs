@@ -1,4 +1,4 @@
-//! A snapshot is delivered even if sending, loading and saving it takes longer than `initLimit`.
+//! A snapshot, a DIFF or a backlog is delivered even if that takes longer than `initLimit`.
 
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
@@ -87,17 +87,35 @@ fn a_driver_that_reports_nothing_gets_init_limit() {
     assert!(pass(&mut server, 200, 1, 2));
 }
 
-/// Progress reports do not extend the deadline of a learner that gets no snapshot.
 #[test]
-fn only_a_snapshot_under_way_makes_progress() {
+fn a_diff_and_the_backlog_before_uptodate_make_progress_too() {
     let mut server = Alone::serving();
     server.ack(1, Zxid::new(2, 0));
     server.info(2, 1, 1);
-    server.ack_epoch(2, Zxid::new(1, 1), Some(1));
-    pass(&mut server, INIT_MS - 100, 1, 2);
+    let out = server.ack_epoch(2, Zxid::new(1, 1), Some(1));
+    assert_eq!(to_learner(&out, 2)[0].0, PacketKind::Diff);
+    for stage in 0..2 {
+        for step in 1..10 {
+            assert!(!pass(&mut server, INIT_MS - 100, 1, 2), "stage {stage}, step {step}");
+            streamed(&mut server, 2, (10 * stage + step) * 1000, false);
+        }
+        server.ack(2, Zxid::new(2, 0));
+    }
+    // The learner has acknowledged UPTODATE, so only its own packets count.
     streamed(&mut server, 2, GIB, false);
     streamed(&mut server, 77, GIB, false);
-    assert!(pass(&mut server, 200, 1, 2));
+    assert!(pass(&mut server, 5 * 200 + 100, 1, 2));
+}
+
+#[test]
+fn a_learner_that_has_received_everything_and_sends_only_heartbeats_is_dropped() {
+    let mut server = serving();
+    streamed(&mut server, 2, 1000, true);
+    let closed = (0..3).any(|_| {
+        server.learner_says(2, Packet::bare(PacketKind::Heartbeat, Zxid::ZERO));
+        pass(&mut server, INIT_MS / 2, 1, 2)
+    });
+    assert!(closed);
 }
 
 /// The socket of a dead learner may still accept data. So progress reports do not prolong the role

@@ -9,7 +9,7 @@ use oxkeeper_admin::check::{data, disk, settings};
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::migrate::plan::Plan;
 use oxkeeper_admin::migrate::readiness::{self, connect_string, examine_live, features};
-use oxkeeper_admin::migrate::{steps, tools};
+use oxkeeper_admin::migrate::{steps, timeouts, tools};
 use oxkeeper_admin::{Finding, recover};
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
 use oxkeeper_config::ServerConfig;
@@ -73,13 +73,18 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
         _ => Some(args.ask.inspector()?),
     };
     let mut document = json!({"steps": [], "notes": []});
+    let sync_limit_ms = config.as_ref().and_then(timeouts::sync_limit_ms);
+    let configured_risk =
+        || sync_limit_ms.map(|ms| timeouts::at_risk(Some(ms), std::iter::empty()));
     if let Some(inspector) = inspector {
         let activity = Activity::start("Querying the members");
         let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
-        let found = match config.is_some() && !ensemble.serves() {
+        let mut found = match config.is_some() && !ensemble.serves() {
             true => vec![unreached(&ensemble)],
             false => block_on(examine_live(&inspector, &ensemble))?,
         };
+        let risk = block_on(timeouts::examine(&inspector, &ensemble, sync_limit_ms))?;
+        found.extend(risk.or_else(configured_risk));
         drop(activity);
         findings.add(found);
         if ensemble.serves() {
@@ -95,6 +100,8 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
             }
             document = json!({"steps": plan.steps, "notes": plan.notes});
         }
+    } else {
+        findings.add(configured_risk());
     }
     Ok(findings.conclude("No problems found.", "migrate", document))
 }

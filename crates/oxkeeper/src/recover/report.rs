@@ -156,6 +156,10 @@ impl Recovery {
                 "The recovery is requested, but the running server has not picked up the \
                  request.\n"
             }
+            Outcome::Dropped => {
+                "NOT RECOVERED: the other members had elected a leader, so the server has dropped \
+                 the request, and no epochs were skipped.\n"
+            }
             Outcome::Recovered => "Recovered: the ensemble serves this member's data.\n",
         }
         .to_owned();
@@ -171,11 +175,24 @@ impl Recovery {
 
     fn next_steps(&self, outcome: Outcome) -> Vec<String> {
         let mut steps = Vec::new();
-        if self.is_stopped {
-            steps.push("Start this server as usual.".to_owned());
-        }
-        if outcome == Outcome::NotNeeded {
-            return steps;
+        match outcome {
+            Outcome::NotNeeded if self.is_stopped => {
+                return vec![
+                    "Start this server as usual. If you are promoting a standby site, the others \
+                     were started too early: see \"A recovery was dropped\" in the manual instead."
+                        .to_owned(),
+                ];
+            }
+            Outcome::NotNeeded => return steps,
+            Outcome::Dropped => {
+                return vec!["See \"A recovery was dropped\" in the manual.".to_owned()];
+            }
+            _ if self.is_stopped => steps.push(
+                "Start this server first, and wait until it runs. If the others elect a leader \
+                 without it, the request is dropped."
+                    .to_owned(),
+            ),
+            _ => {}
         }
         if outcome == Outcome::NotTakenUp {
             steps.push(
@@ -184,9 +201,10 @@ impl Recovery {
         }
         if !self.missing.is_empty() {
             steps.push(format!(
-                "Start {}, in any order, unless already running. A member that has lost its data \
-                 needs its zoo.cfg, and only `myid` in its dataDir.",
-                server_list(&self.missing)
+                "Start {}{}. A member that has lost its data needs its zoo.cfg, and only `myid` in \
+                 its dataDir.",
+                server_list(&self.missing),
+                if self.missing.len() > 1 { ", one at a time" } else { "" }
             ));
         }
         steps.push("Check with `oxkeeper status` that all members are serving.".to_owned());

@@ -22,6 +22,7 @@ pub(super) struct Identity {
     pub recovering: bool,
     refused_without_id: Vec<ServerId>,
     overruled: bool,
+    recovery_dropped: bool,
 }
 
 impl Identity {
@@ -35,6 +36,7 @@ impl Identity {
             recovering: zab.is_recovering(),
             refused_without_id: zab.refused_without_id(),
             overruled: zab.is_overruled(),
+            recovery_dropped: zab.has_dropped_recovery(),
         }
     }
 
@@ -126,6 +128,8 @@ impl View<'_> {
         }
         details.backup_problems = (inspector.backup.as_ref())
             .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
+        details.transfer.clone_from(&role.transfer);
+        details.recovery_dropped = role.identity.recovery_dropped;
         details.evidence = Some(self.gather_evidence());
         details
     }

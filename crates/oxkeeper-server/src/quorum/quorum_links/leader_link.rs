@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use oxkeeper_config::report::Transfer;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
@@ -18,6 +19,7 @@ use tracing::{info, warn};
 
 use super::LinkLimits;
 use super::packets::PacketReader;
+use super::received::Received;
 use crate::auth::peer_access::PeerAccess;
 use crate::base::memory::MemoryMeter;
 use crate::net::stream::Stream;
@@ -87,7 +89,7 @@ pub struct LeaderLink {
     task: AbortHandle,
 }
 
-/// The sending side of the current attempt.
+/// The sending side and the progress of the current attempt.
 #[derive(Default)]
 struct Slot {
     outbox: Option<Arc<Outbox>>,
@@ -95,6 +97,7 @@ struct Slot {
     /// before the leader has answered.
     introduction: Option<Bytes>,
     closed_by_owner: bool,
+    received: Received,
 }
 
 impl Slot {
@@ -138,6 +141,11 @@ impl LeaderLink {
             introduction.get_or_insert_with(|| packets.clone());
             outbox.send(packets);
         }
+    }
+
+    /// How far the synchronization has come, if one is in progress.
+    pub fn transfer(&self) -> Option<Transfer> {
+        self.slot.lock().received.transfer()
     }
 
     /// Closes the connection, or gives up connecting. No event follows, except one that is being
@@ -235,7 +243,7 @@ async fn serve<S: SnapshotSink + Send + 'static>(
     }
     let mut synced = false;
     let reason =
-        read(&mut reader, &outbox, &config.heartbeats, &mut synced, new_sink, events).await;
+        read(&mut reader, &outbox, &config.heartbeats, slot, &mut synced, new_sink, events).await;
     warn!(
         "Disconnected from leader (with address: {address}). Was connected for {}ms. Sync state: \
          {synced}",
@@ -283,6 +291,7 @@ async fn read<S: SnapshotSink + Send + 'static>(
     reader: &mut PacketReader,
     outbox: &Arc<Outbox>,
     heartbeats: &Heartbeats,
+    slot: &Mutex<Slot>,
     synced: &mut bool,
     new_sink: &(impl Fn() -> S + Send + Sync),
     events: &(impl Fn(LeaderEvent<S>) + Send + Sync),
@@ -298,14 +307,17 @@ async fn read<S: SnapshotSink + Send + 'static>(
         }
         if !*synced {
             *synced = tell_of_sync(&packets);
+            let received = &mut slot.lock().received;
+            received.note_packets(&packets, reader.total);
+            if reader.is_receiving_transaction() {
+                received.note_data(reader.total, None);
+            }
         }
         let snapshot = packets.last().is_some_and(|last| last.kind == PacketKind::Snap as i32);
         is_watched = is_watched || heartbeats.watch_if_supported(outbox, &packets);
         if !packets.is_empty() {
             events(LeaderEvent::Packets(packets));
-        } else if reader.is_receiving(PacketKind::Proposal)
-            || reader.is_receiving(PacketKind::Inform)
-        {
+        } else if reader.is_receiving_transaction() {
             // As in Apache ZooKeeper, each part of a transaction restarts `syncLimit`.
             events(LeaderEvent::SnapshotProgress);
         } else if is_watched {
@@ -314,9 +326,13 @@ async fn read<S: SnapshotSink + Send + 'static>(
             events(LeaderEvent::Packets(vec![Packet::bare(PacketKind::Heartbeat, Zxid::ZERO)]));
         }
         let next = if snapshot {
-            let progress = || events(LeaderEvent::SnapshotProgress);
+            let progress = |bytes| {
+                slot.lock().received.note_data(bytes, None);
+                events(LeaderEvent::SnapshotProgress);
+            };
             match reader.snapshot(new_sink(), progress).await {
                 Ok(sink) => {
+                    slot.lock().received.note_data(reader.total, None);
                     events(LeaderEvent::SnapshotReceived(sink));
                     Ok(())
                 }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use oxkeeper_node::transfer::Progress;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
 use oxkeeper_proto::quorum::{Packet, PacketKind};
@@ -86,13 +87,13 @@ pub enum LearnerEvent {
         /// All packets that one read has completed.
         packets: Vec<Packet>,
     },
-    /// The socket has taken more of a snapshot.
+    /// More of a snapshot, a DIFF or a backlog has left this server.
     Streamed {
         /// To which learner.
         link: LinkId,
         /// Bytes so far.
         bytes: u64,
-        /// Whether the snapshot has been sent completely.
+        /// Whether that is all.
         ended: bool,
     },
     /// The link ended. The last event of a link; none follows [`LearnerListener::close`].
@@ -143,6 +144,7 @@ struct Links {
 /// A port for learners. Closed by [`LearnerListener::shutdown`] or when dropped.
 pub struct LearnerListener {
     listening: Arc<Listening>,
+    runtime: Handle,
     task: AbortHandle,
 }
 
@@ -163,7 +165,7 @@ impl LearnerListener {
         let listening =
             Arc::new(Listening { config, events: Box::new(events), links: Mutex::new(links) });
         let task = runtime.spawn(listen(listening.clone())).abort_handle();
-        LearnerListener { listening, task }
+        LearnerListener { listening, runtime: runtime.clone(), task }
     }
 
     /// Authenticates new connections against `members`. A removed member keeps its existing link.
@@ -203,12 +205,18 @@ impl LearnerListener {
 
     /// Streams a snapshot to a learner, followed by the signature. Later packets wait for its end.
     pub fn send_snapshot(&self, link: LinkId, source: Box<dyn SnapshotSource>) {
+        if let Some(outbox) = self.outbox(link) {
+            outbox.send_snapshot(source);
+        }
+    }
+
+    /// Reports with [`LearnerEvent::Streamed`] how everything that was sent so far leaves.
+    pub fn watch_transfer(&self, link: LinkId) {
         let Some(outbox) = self.outbox(link) else { return };
         let listening = self.listening.clone();
-        let progress = move |bytes, ended| {
+        self.runtime.spawn(outbox.watch_transfer(move |Progress { bytes, ended }| {
             (listening.events)(LearnerEvent::Streamed { link, bytes, ended });
-        };
-        outbox.send_snapshot(source, Box::new(progress));
+        }));
     }
 
     /// Closes a link. No event of it follows, except one that is being delivered right now.

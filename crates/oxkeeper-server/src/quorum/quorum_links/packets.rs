@@ -29,11 +29,13 @@ pub(super) struct PacketReader {
     max_len: usize,
     /// Nothing has been decoded yet.
     fresh: bool,
+    /// The bytes that were read so far.
+    pub(super) total: u64,
 }
 
 impl PacketReader {
     pub(super) fn new(half: ReadHalf, max_len: usize) -> PacketReader {
-        PacketReader { half, buf: BytesMut::new(), max_len, fresh: true }
+        PacketReader { half, buf: BytesMut::new(), max_len, fresh: true, total: 0 }
     }
 
     /// Waits for more bytes; the error says why there are none.
@@ -53,7 +55,10 @@ impl PacketReader {
         self.buf.reserve(room);
         match self.half.read_buf(&mut self.buf).await {
             Ok(0) => Err("the other side closed the connection".to_owned()),
-            Ok(_) => Ok(()),
+            Ok(bytes) => {
+                self.total += bytes as u64;
+                Ok(())
+            }
             Err(error) => Err(error.to_string()),
         }
     }
@@ -73,6 +78,11 @@ impl PacketReader {
         self.buf.starts_with(&(kind as i32).to_be_bytes())
     }
 
+    /// Whether that packet is a PROPOSAL or an INFORM.
+    pub(super) fn is_receiving_transaction(&self) -> bool {
+        self.is_receiving(PacketKind::Proposal) || self.is_receiving(PacketKind::Inform)
+    }
+
     /// Names the two protocols that a peer with other settings would begin with.
     fn check_protocol(&self) -> Result<(), String> {
         let other = match &self.buf[..] {
@@ -89,11 +99,12 @@ impl PacketReader {
         }
     }
 
-    /// Reads the stream after a SNAP packet into `sink`. `progress` is called now and then.
+    /// Reads the stream after a SNAP packet into `sink`. Now and then, `progress` gets the
+    /// bytes that the connection has brought.
     pub(super) async fn snapshot<S: SnapshotSink + Send + 'static>(
         &mut self,
         sink: S,
-        mut progress: impl FnMut(),
+        mut progress: impl FnMut(u64),
     ) -> Result<S, String> {
         let mut body = BodyDecoder::new(self.max_len);
         let mut sink = Discarded(Some(sink));
@@ -105,7 +116,7 @@ impl PacketReader {
             }
             if told.elapsed() >= PROGRESS_EVERY {
                 told = Instant::now();
-                progress();
+                progress(self.total);
             }
             self.fill_by(SNAPSHOT_READ).await?;
         }

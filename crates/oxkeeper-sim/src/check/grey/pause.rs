@@ -1,8 +1,8 @@
 //! A pause of the leader that Apache ZooKeeper would sit out costs no client its connection.
 //!
 //! The rule covers each client whose timeout is at least four times the pause, until another fault
-//! strikes. The opposite holds too: a first, long pause of the leader is not sat out.
-//! Source: `docs/spec/failover.md` 2 and 3.
+//! strikes. A long pause is not sat out: the others elect a leader, and do so before their clients
+//! give up their sessions. Source: `docs/spec/failover.md` 2 and 3.
 
 use oxkeeper_proto::{Epoch, ServerId};
 use oxkeeper_zab::Zab;
@@ -23,6 +23,8 @@ use crate::violation::{Rule, Violation};
 
 /// A client is covered if its timeout is at least this many times the pause.
 const TIMEOUT_PER_PAUSE: u64 = 4;
+/// A client with at least this session timeout outlasts the wait for a frozen leader, in µs.
+const SAFE_TIMEOUT: u64 = 4_000_000;
 
 /// The observations for this rule.
 #[derive(Debug, Default)]
@@ -54,46 +56,36 @@ impl Pauses {
     ) {
         let view = contact::view_contact(cluster, ledger);
         let is_sound = is_only_fault(cluster) && !view.members.contains(&Contact::None);
-        let mut pause = Pause {
-            since: cluster.now,
-            us,
-            connected: Vec::new(),
-            sessions: Vec::new(),
-            replaced_by: None,
-        };
+        let slow: Vec<_> = (0..cluster.servers.len())
+            .filter(|at| cluster.has_slow_fsyncs(*at) || hung == Some(*at))
+            .collect();
+        let mut pause = Pause { since: cluster.now, us, leader, slow, hung, ..Pause::default() };
+        pause.stays_slow = hung.is_some() || cluster.servers.iter().any(|it| it.slow_fsync_us > 0);
         // Apache ZooKeeper's leader also gives up if a proposal waits for syncLimit.
         let is_sat_out = is_sound
             && us <= cluster.plan.short_pause_us()
             && commit_delay_us(cluster, ledger, leader) + us < cluster.plan.sync_limit_us() * 4 / 5;
-        let slow: Vec<_> = (0..cluster.servers.len())
-            .filter(|at| cluster.has_slow_fsyncs(*at) || hung == Some(*at))
-            .collect();
-        let (is_slow, has_slow_disk) = (|at: usize| slow.contains(&at), !slow.is_empty());
+        let can_elect = is_sound
+            && ledger.is_quorum(cluster, |server| server != leader && !cluster.is_blank(server));
         for (index, client) in cluster.clients.iter().enumerate() {
             let Some((conn, member)) = bystander_at_rest(cluster, client) else { continue };
+            let covered = Covered { client: index, session: client.session.id, conn, member };
             if is_sat_out && member != leader {
-                pause.sessions.push(client.session.id);
+                pause.sessions.push(covered.session);
+            }
+            if can_elect && member != leader && client.does(Activity::Roaming) {
+                pause.roaming.push(covered);
             }
             let timeout_us = logged_timeout_us(cluster, client, leader).min(client.timeout_us());
-            if timeout_us < TIMEOUT_PER_PAUSE * us || cluster.plan.short_pause_us() < us {
-                continue;
+            if TIMEOUT_PER_PAUSE * us <= timeout_us && us <= cluster.plan.short_pause_us() {
+                let applies = is_sat_out && elects_in_time(cluster);
+                let is_armed = applies && pause.excuse(cluster, ledger, covered).is_none();
+                summary.armed.count("ShortPause", is_armed);
+                pause.connected.extend(applies.then_some(covered));
             }
-            let writes =
-                client.bystander.as_ref().is_some_and(|it| it.activity == Activity::SmallWrites);
-            // A slow disk delays a write, and the next leader, if healthy members can elect one.
-            let waits_for_disk = has_slow_disk && (writes || hung.is_some())
-                || depends_on_slow_member(cluster, ledger, member, leader, is_slow);
-            let excuse = excuse_of_settings(cluster)
-                .or(waits_for_disk.then_some(Excuse::SlowDisk))
-                .or((has_slow_disk && !cluster.plan.disk.force_sync)
-                    .then_some(Excuse::ForceSyncOff));
-            let applies = is_sat_out && can_judge(cluster);
-            summary.armed.count("ShortPause", applies && excuse.is_none());
-            pause.connected.extend(applies.then_some((index, conn, excuse)));
         }
-        if is_sound && !has_slow_disk && cluster.faults.strikes == 1 {
-            pause.replaced_by =
-                view.leader.map(|(_, epoch)| epoch).zip(failover_due(cluster, ledger, leader));
+        if can_elect && pause.slow.is_empty() && cluster.faults.strikes == 1 {
+            pause.replaced_by = view.leader.map(|(_, epoch)| epoch).zip(failover_due(cluster));
         }
         self.last = Some(pause);
     }
@@ -112,31 +104,112 @@ impl Pauses {
                 cluster.describe()
             )));
         }
-        let is_lost = |(client, conn, excuse): &&(usize, ConnId, Option<Excuse>)| {
-            cluster.clients[*client].working() != Some(*conn)
-                && !ledger.excuses.accept(excuse.or(ledger.guard_excuse(*conn)))
+        let describe = |it: &Covered, loss: &str| {
+            format!(
+                "client {} with a timeout of {} ms has {loss} {ago_ms} ms after the leader began \
+                 to pause for {pause_ms} ms: {}",
+                it.client,
+                cluster.clients[it.client].timeout_us() / 1000,
+                cluster.describe()
+            )
         };
-        let Some((client, ..)) = pause.connected.iter().find(is_lost) else { return Ok(()) };
-        Err(Rule::ShortPause.broken(format!(
-            "client {client} with a timeout of {} ms has lost its connection {ago_ms} ms after the \
-             leader began to pause for {pause_ms} ms: {}",
-            cluster.clients[*client].timeout_us() / 1000,
-            cluster.describe()
-        )))
+        let has_given_up = |it: &&Covered| {
+            cluster.clients[it.client].given_up() == it.session
+                && !ledger.excuses.accept(pause.excuse_for_giving_up(cluster, ledger, **it))
+        };
+        if let Some(it) = pause.roaming.iter().find(has_given_up) {
+            return Err(Rule::ReachableQuorum.broken(describe(it, "given up its session")));
+        }
+        let is_lost = |it: &&Covered| {
+            cluster.clients[it.client].working() != Some(it.conn)
+                && !ledger.is_closed_by_operator(it.session, it.conn)
+                && !ledger.excuses.accept(pause.excuse(cluster, ledger, **it))
+        };
+        let lost = pause.connected.iter().find(is_lost);
+        lost.map_or(Ok(()), |it| Err(Rule::ShortPause.broken(describe(it, "lost its connection"))))
     }
 }
 
+/// A client as it was when a pause began.
+#[derive(Clone, Copy, Debug)]
+struct Covered {
+    client: usize,
+    session: i64,
+    conn: ConnId,
+    member: usize,
+}
+
 /// A pause of a leader. Times are in µs.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Pause {
     since: u64,
     us: u64,
+    leader: usize,
+    /// The members whose disks are slow or hang.
+    slow: Vec<usize>,
+    hung: Option<usize>,
+    /// Whether more than the operation in progress is slow.
+    stays_slow: bool,
     /// The clients that must keep their connections.
-    connected: Vec<(usize, ConnId, Option<Excuse>)>,
+    connected: Vec<Covered>,
+    /// The clients that must have a connection again before they give up their sessions.
+    roaming: Vec<Covered>,
     /// The sessions that must not expire, even if their members are slow to join the next leader.
     sessions: Vec<i64>,
     /// The epoch that must have ended by a certain time.
     replaced_by: Option<(Epoch, u64)>,
+}
+
+impl Pause {
+    /// The limit of the product that may have cost this client its connection, if there is one.
+    fn excuse(&self, cluster: &Cluster, ledger: &Ledger, it: Covered) -> Option<Excuse> {
+        let (features, shape) = (&cluster.plan.features, &cluster.plan.shape);
+        let has_elected = features.has(Feature::LeaderTimeout);
+        let writes = cluster.clients[it.client].does(Activity::SmallWrites);
+        // A slow disk delays a write, and the next leader, if healthy members can elect one.
+        let waits_for_disk = !self.slow.is_empty() && (writes || self.hung.is_some())
+            || self.depends_on_slow_member(cluster, ledger, it.member);
+        let snapshot_at = ledger.snapshot_at.get(&it.member);
+        let has_led = ledger.leaders.values().next_back().is_some_and(|(at, _)| *at == it.member);
+        let excuses = [
+            (Excuse::HoldOff, has_elected && !features.has(Feature::ElectionHold)),
+            (Excuse::LeaderServesOff, !shape.leader_serves && has_led),
+            (Excuse::SnapshotEndsHold, snapshot_at.is_some_and(|at| self.since <= *at)),
+            (Excuse::KeeperWritesLost, has_elected && features.has(Feature::KeeperMixed)),
+            (Excuse::FullQueue, ledger.has_had_full_queue(self.since)),
+            (Excuse::SlowDisk, waits_for_disk),
+            (Excuse::ForceSyncOff, !self.slow.is_empty() && !cluster.plan.disk.force_sync),
+        ];
+        let excuse = excuses.into_iter().find_map(|(excuse, applies)| applies.then_some(excuse));
+        excuse.or(ledger.guard_excuse(it.conn))
+    }
+
+    /// The limit of the product for which this client may have found no server for its timeout.
+    fn excuse_for_giving_up(
+        &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        it: Covered,
+    ) -> Option<Excuse> {
+        let is_short = cluster.clients[it.client].timeout_us() < SAFE_TIMEOUT;
+        match () {
+            () if leader_timeout_us(cluster) == 0 => Some(Excuse::WaitsForSyncLimit),
+            () if ledger.has_had_full_queue(self.since) => Some(Excuse::FullQueue),
+            () if self.stays_slow => Some(Excuse::SlowDisk),
+            () => is_short.then_some(Excuse::VeryShortSession),
+        }
+    }
+
+    /// Whether `member` has a slow disk, or its observer master may have one, and the members with
+    /// fast disks are a quorum without the leader.
+    fn depends_on_slow_member(&self, cluster: &Cluster, ledger: &Ledger, member: usize) -> bool {
+        let is_slow = |server| self.slow.contains(&server);
+        let has_master = cluster.plan.features.has(Feature::ObserverMasters)
+            && !ledger.members.newest().is_voter(member as ServerId + 1);
+        (is_slow(member) || has_master && !self.slow.is_empty())
+            && !is_slow(self.leader)
+            && ledger.is_quorum(cluster, |server| server != self.leader && !is_slow(server))
+    }
 }
 
 /// The client's timeout in the log. A leader without move records logs no raised timeout, so the
@@ -170,21 +243,13 @@ fn is_only_fault(cluster: &Cluster) -> bool {
         && (0..cluster.servers.len()).all(|server| cluster.has_sound_machine(server))
 }
 
-fn can_judge(cluster: &Cluster) -> bool {
-    let (features, shape) = (&cluster.plan.features, &cluster.plan.shape);
-    let elects_in_time = shape.fast_election || ELECTION <= cluster.plan.sync_limit_us();
-    !features.has(Feature::Controls) && (elects_in_time || !features.has(Feature::LeaderTimeout))
-}
-
-fn excuse_of_settings(cluster: &Cluster) -> Option<Excuse> {
-    let (features, shape) = (&cluster.plan.features, &cluster.plan.shape);
-    match () {
-        () if !features.has(Feature::LeaderTimeout) => None,
-        () if !features.has(Feature::ElectionHold) => Some(Excuse::HoldOff),
-        () if !shape.leader_serves => Some(Excuse::LeaderServesOff),
-        () if shape.force_snapshot_sync => Some(Excuse::SnapshotEndsHold),
-        () => features.has(Feature::KeeperMixed).then_some(Excuse::KeeperWritesLost),
-    }
+/// Whether an election of the simulator fits into `syncLimit`, or a pause causes none. It does not
+/// with a tick that is far shorter than any in use.
+fn elects_in_time(cluster: &Cluster) -> bool {
+    let plan = &cluster.plan;
+    plan.shape.fast_election
+        || ELECTION <= plan.sync_limit_us()
+        || !plan.features.has(Feature::LeaderTimeout)
 }
 
 /// The connection and the member of a bystander that is connected, and sends no bulk traffic.
@@ -196,28 +261,15 @@ fn bystander_at_rest(cluster: &Cluster, client: &SimClient) -> Option<(ConnId, u
     is_open.then_some((link.conn, link.server))
 }
 
-/// Whether `member` has a slow disk, or its observer master may have one, and the members with
-/// fast disks are a quorum without the leader.
-fn depends_on_slow_member(
-    cluster: &Cluster,
-    ledger: &Ledger,
-    member: usize,
-    leader: usize,
-    is_slow: impl Fn(usize) -> bool,
-) -> bool {
-    let has_master = cluster.plan.features.has(Feature::ObserverMasters)
-        && !ledger.members.newest().is_voter(member as ServerId + 1);
-    (is_slow(member) || has_master && (0..cluster.servers.len()).any(&is_slow))
-        && !is_slow(leader)
-        && ledger.is_quorum(cluster, |server| server != leader && !is_slow(server))
-}
-
-/// When the other members must have replaced a `leader` that goes silent now, if they can.
-fn failover_due(cluster: &Cluster, ledger: &Ledger, leader: usize) -> Option<u64> {
+/// The shortest `oxkeeper.leaderTimeout` of all servers.
+fn leader_timeout_us(cluster: &Cluster) -> u64 {
     let timeout_ms =
         |at| cluster.plan.features.failover(at, cluster.plan.tick_ms).leader_timeout_ms;
-    let timeout_us = 1000 * u64::from((0..cluster.servers.len()).map(timeout_ms).min()?);
-    let can_elect =
-        ledger.is_quorum(cluster, |server| server != leader && !cluster.is_blank(server));
-    (0 < timeout_us && can_elect).then_some(cluster.now + timeout_us * 3 / 2 + ELECTION)
+    1000 * u64::from((0..cluster.servers.len()).map(timeout_ms).min().unwrap_or(0))
+}
+
+/// When the other members must have replaced a leader that goes silent now.
+fn failover_due(cluster: &Cluster) -> Option<u64> {
+    let timeout_us = leader_timeout_us(cluster);
+    (0 < timeout_us).then_some(cluster.now + timeout_us * 3 / 2 + ELECTION)
 }

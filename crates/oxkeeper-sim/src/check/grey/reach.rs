@@ -188,7 +188,7 @@ fn excuse(
             && cluster.now < server.paused_until.max(server.frozen_until)
     });
     if waits_for_leader {
-        return Some(Excuse::NoQuickFailover);
+        return Some(Excuse::WaitsForSyncLimit);
     }
     let member = client.link(Purpose::Work)?.server;
     let has_master = cluster.plan.features.has(Feature::ObserverMasters)
