@@ -87,3 +87,30 @@ def test_an_old_voter_with_the_old_list_neither_serves_nor_disturbs_the_new_site
     assert not old.serving()
     assert all({"/new", "/later"} <= paths(server) for server in standby)
     assert has_in_files(old.data, "/unseen")
+
+
+def test_a_recovery_that_is_dropped_is_reported_and_can_be_repeated(tmp_path):
+    with Site(tmp_path) as site:
+        site.start()
+        write(site[0], "/shared")
+        until(lambda: all(has_in_files(server.data, "/shared") for server in site), LIMIT_S, "all have it")
+        site.kill_all()
+        steps = site.recover(site[0])["next_steps"]
+        assert steps[0].startswith("Start this server first")
+        assert "one at a time" in steps[1]
+
+        site.form(site[1:])
+        site.form(site[:1])
+        until(lambda: report(site[0]).get("recovery_dropped"), LIMIT_S, "the request is dropped")
+        assert "recovery-dropped" in [problem["kind"] for problem in site.status()["problems"]]
+        assert re.search(r"ERROR.*`oxkeeper recover` was dropped", site[0].log_tail(200))
+
+        site.kill_all()
+        site.recover(site[0])
+        site[0].start()
+        until(lambda: report(site[0]), LIMIT_S, "the recovered server runs")
+        site.form(site[1:2])
+        site.form(site[2:])
+        site.wait_for_data(["/shared"])
+        assert report(site[0])["epoch"] > 1000
+        assert "recovery_dropped" not in report(site[0])

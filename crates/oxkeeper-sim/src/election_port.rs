@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_node::RoleId;
+use oxkeeper_proto::extensions::GRANTING;
 use oxkeeper_proto::quorum::Notification;
 use oxkeeper_zab::Input as Z;
 
@@ -96,7 +97,8 @@ impl World<'_> {
             Message::Opened => self.zab_input(node, Z::ElectionLink { peer, up: true }),
             Message::Vote(vote) => {
                 if let Some(process) = &mut self.cluster.servers[node].process {
-                    process.has_mail_of_data |= 0 < vote.peer_epoch || 0 < vote.zxid.0;
+                    process.has_mail_of_data |=
+                        vote.state != GRANTING && (0 < vote.peer_epoch || 0 < vote.zxid.0);
                 }
                 self.zab_input(node, Z::Notified { from: peer, notification: *vote });
             }

@@ -205,7 +205,7 @@ impl Features {
                 }
                 _ => rng.below(100),
             };
-            let drawn = number < if favored { 80 } else { *percent };
+            let drawn = !wishes.no_other_features && number < if favored { 80 } else { *percent };
             if (drawn || wishes.features.contains(feature)) && feature.is_possible(shape) {
                 used.insert(*feature);
             }
@@ -270,7 +270,8 @@ impl Features {
             hold_ms: failover_rng.pick(&[100, 400, 2_000, 2_000]),
             leader_timeout_ticks: failover_rng.between(1, 3),
             has_default_leader_timeout: false,
-            without_failover: failover_rng.one_in(8).then(|| failover_rng.below(3) as usize),
+            without_failover: (failover_rng.one_in(8).then(|| failover_rng.below(3) as usize))
+                .filter(|_| !wishes.no_other_features),
             // Exactly one of the first two servers has them off, so that both kinds can lead.
             without_extensions: keeper_rng.any() << 2 | keeper_rng.between(1, 2),
         }

@@ -8,6 +8,8 @@
 //! | module | what it holds |
 //! |---|---|
 //! | `world` | the event queue and the run |
+//! | `cluster` | the servers, disks, clients and network, which the checks only read |
+//! | `steps` | shows each step of a server to the checks |
 //! | `server` | one server process: mailbox, replica, outputs |
 //! | `store` | its disk queue, periodic snapshots |
 //! | `disk` | disks that fail, lie and rot; what a start must find |
@@ -28,7 +30,8 @@
 //! | `disaster` | the loss of a majority of disks, and `oxkeeper recover` |
 //! | `clients` | what they send, what they may see |
 //! | `recipes` | applications that use locks, leader latches and queues |
-//! | `check`, `violation` | what must hold, by name |
+//! | `check`, `violation` | what must hold, by name, and the table of excuses |
+//! | `scripts` | scripted runs, which are tests of the checks |
 //! | `overheard` | servers that accuse each other |
 //! | `trace`, `narration`, `rng` | record, its words, and randomness |
 //! | `run`, `shrink` | one seed; a failing one made smaller |
@@ -61,6 +64,8 @@ mod recipes;
 mod rng;
 pub mod run;
 mod scaling;
+#[cfg(test)]
+mod scripts;
 mod server;
 mod shape;
 pub mod shrink;

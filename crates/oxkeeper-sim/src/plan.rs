@@ -39,6 +39,8 @@ pub struct Wishes {
     pub last_hang: bool,
     /// The seed draws no grey faults, which would replace most of its other faults.
     pub no_grey_faults: bool,
+    /// The seed draws no features at all.
+    pub no_other_features: bool,
     /// The excuses that the checks do not accept.
     pub refused: BTreeSet<Excuse>,
 }

@@ -9,7 +9,7 @@ use oxkeeper_zab::SyncCounts;
 use crate::check::armed::Armed;
 use crate::check::excuses::Excuse;
 use crate::overheard::Listener;
-use crate::plan::Wishes;
+use crate::plan::{Plan, Wishes};
 use crate::trace::Trace;
 use crate::violation::{Rule, Violation};
 use crate::world::World;
@@ -278,11 +278,23 @@ pub fn run_seed(seed: u64, wishes: &Wishes, echo: bool) -> Result<Summary, Box<F
 }
 
 fn attempt(seed: u64, wishes: &Wishes, trace: &mut Trace) -> Result<Summary, Violation> {
+    run_plan(seed, Plan::of(seed, wishes), wishes, trace, |_| Ok(()))
+}
+
+/// Runs a plan to its end. `script` may drive the first part of the run.
+pub(crate) fn run_plan(
+    seed: u64,
+    plan: Plan,
+    wishes: &Wishes,
+    trace: &mut Trace,
+    script: impl FnOnce(&mut World<'_>) -> Result<(), Violation>,
+) -> Result<Summary, Violation> {
     let run = || {
-        let mut world = World::new(seed, wishes, trace);
+        let mut world = World::new(seed, plan, wishes, trace);
         // Left over if the last run of this thread panicked.
         crate::overheard::take();
-        let result = world.prepare().and_then(|()| world.finish());
+        let result =
+            world.prepare().and_then(|()| script(&mut world)).and_then(|()| world.finish());
         for server in &world.cluster.servers {
             if let Some(zab) = server.process.as_ref().and_then(|process| process.replica().zab()) {
                 world.summary.add_syncs(zab.sync_counts());

@@ -11,6 +11,8 @@ pub mod faults;
 pub(crate) mod faulty_store;
 mod member;
 mod operator;
+#[cfg(test)]
+mod scripts;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -234,8 +234,7 @@ impl Cluster {
 
 impl<'t> World<'t> {
     /// A world in which nothing has happened.
-    pub fn new(seed: u64, wishes: &Wishes, trace: &'t mut Trace) -> World<'t> {
-        let plan = Plan::of(seed, wishes);
+    pub fn new(seed: u64, plan: Plan, wishes: &Wishes, trace: &'t mut Trace) -> World<'t> {
         let aims = Aims::default();
         World {
             agenda: Agenda::default(),

@@ -128,7 +128,8 @@ fn installations_that_grow_and_lose_volumes_keep_one_history() {
 
 #[test]
 fn the_same_seed_gives_the_same_run_and_another_seed_another() {
-    let hash = |seed| run_seed(seed, &Wishes::default(), false).map(|run| run.traces).unwrap_or(0);
+    let hash =
+        |seed| run_seed(seed, &Wishes::default(), false).map_err(|it| it.violation).unwrap().traces;
     assert_eq!(hash(3), hash(3));
     assert_ne!(hash(3), hash(4));
 }
@@ -206,4 +207,26 @@ fn an_outage_of_the_store_does_not_make_the_uploader_look_like_a_clone() {
 fn an_observer_master_reports_a_session_whose_creation_is_not_committed_yet() {
     let failure = run_seed(91_013_767, &Wishes::default(), false).err();
     assert_eq!(failure.map(|it| it.violation.to_string()), None);
+}
+
+/// A rule that is never armed passes every run. Each floor is about half of the usual share.
+#[test]
+fn every_liveness_rule_is_armed_for_a_share_of_the_time_with_faults() {
+    let mut all = oxkeeper_sim::Summary::default();
+    for seed in 0..60 {
+        all +=
+            &run_seed(seed, &Wishes::default(), false).map_err(|it| (seed, it.violation)).unwrap();
+    }
+    for (rule, floor) in [
+        ("Answered", 0.5),
+        ("DeadSession", 30.0),
+        ("LiveSession", 20.0),
+        ("Liveness", 0.2),
+        ("Minority", 20.0),
+        ("ReachableQuorum", 7.0),
+        ("ShortPause", 6.0),
+    ] {
+        let percent = all.armed.percent(rule).unwrap_or_default();
+        assert!(floor <= percent, "{rule} is armed for {percent:.1} % of the time");
+    }
 }

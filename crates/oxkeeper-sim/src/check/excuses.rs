@@ -89,6 +89,8 @@ excuses! {
         "The leader cannot notice that an observer behind an observer master has gone silent.";
     MemberLostAfterPause("member-lost-after-pause") for DeadSession in "spec/failover.md":
         "it or another member does not join the very next leader within `syncLimit`";
+    RestoreRestartsTimeouts("restore-restarts-timeouts") for DeadSession in "failover.md":
+        "The restore, which restarts all timeouts.";
     ClockStood("clock-stood") for Lease, MutualExclusion in "guarantees.md":
         "A suspended virtual machine whose clock stands still can answer pings briefly";
     BlockedDisconnect("blocked-disconnect") for MutualExclusion in "guarantees.md":
@@ -108,7 +110,7 @@ excuses! {
         in "spec/backup-format.md":
         "If the two differ only in their sessions, a timeline can pass from one to the other";
     CloneTookTimeline("clone-took-timeline") for Restorable in "spec/backup-format.md":
-        "Its `status` may then name that timeline for a few more intervals.";
+        "Its `status` may then name that timeline for a few more intervals";
     LostProof("lost-proof") for FalseAlarm in "backup.md":
         "no member's log reaches back to the last upload";
     UnnoticedDeletion("unnoticed-deletion") for Restorable in "spec/backup-format.md":

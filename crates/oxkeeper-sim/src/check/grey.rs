@@ -11,6 +11,7 @@ mod pause;
 mod reach;
 
 use self::contact::{Contact, View};
+use crate::check::excuses::Excuse;
 use crate::check::leases::Leases;
 use crate::check::ledger::Ledger;
 use crate::cluster::Cluster;
@@ -40,7 +41,7 @@ impl GreyChecks {
         let view = contact::view_contact(cluster, ledger);
         self.live.follow_live_sessions(cluster, ledger, &view);
         self.reach.follow_reach(cluster, ledger);
-        self.count_armed_sessions(cluster, summary, &view);
+        self.count_armed_sessions(cluster, ledger, summary, &view);
         self.reach.check_reach(ledger, leases)?;
         self.pauses.check_pause(cluster, ledger)?;
         self.dead.check_dead_sessions(cluster, ledger, &self.writes, summary, &view)?;
@@ -73,6 +74,11 @@ impl GreyChecks {
         self.dead.follow_outage();
     }
 
+    /// Notes that a server has installed a backup.
+    pub fn follow_restore(&mut self) {
+        self.dead.restart_counts(Excuse::RestoreRestartsTimeouts);
+    }
+
     /// Notes that a member has lost its process or its disk.
     pub fn follow_lost_member(&mut self, cluster: &Cluster) {
         self.dead.follow_lost_member(cluster.now);
@@ -87,12 +93,18 @@ impl GreyChecks {
         leader: usize,
         session: i64,
     ) -> Result<(), Violation> {
-        self.reach.follow_expiry_in_reach(cluster, &self.pauses, leader, session);
+        self.reach.follow_expiry_in_reach(cluster, ledger, &self.pauses, leader, session);
         self.live.check_not_live(cluster, ledger, leader, session)
     }
 
     /// Counts which rules protect the well-behaved clients while a member is unhealthy.
-    fn count_armed_sessions(&self, cluster: &Cluster, summary: &mut Summary, view: &View) {
+    fn count_armed_sessions(
+        &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        summary: &mut Summary,
+        view: &View,
+    ) {
         if !cluster.is_during_faults() || view.members.iter().all(|it| *it == Contact::Healthy) {
             return;
         }
@@ -104,7 +116,8 @@ impl GreyChecks {
                 continue;
             }
             let is_live = self.live.covers(index);
-            let is_in_reach = self.reach.cover(cluster, &self.pauses, index) == reach::Cover::Full;
+            let is_in_reach =
+                self.reach.cover(cluster, ledger, &self.pauses, index) == reach::Cover::Full;
             let armed = &mut summary.armed;
             armed.count("LiveSession", is_live);
             armed.count("LiveSession or ReachableQuorum", is_live || is_in_reach);

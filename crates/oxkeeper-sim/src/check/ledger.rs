@@ -9,6 +9,7 @@ use crate::check::delivery::Deliveries;
 use crate::check::excuses::{Excuse, Excuses, LastExcuse};
 use crate::check::leaders::Leaders;
 use crate::check::members::Members;
+use crate::cluster::Cluster;
 use crate::net::ConnId;
 use crate::plan::Plan;
 use crate::violation::Violation;
@@ -99,6 +100,17 @@ impl Ledger {
     /// The server that has led the newest epoch.
     pub fn newest_leader(&self) -> Option<usize> {
         self.leaders.values().next_back().map(|(server, _)| *server)
+    }
+
+    /// Whether a member cannot learn what is committed, although it may still serve: it is in an
+    /// old epoch, or has no sound line to the newest leader.
+    pub fn is_cut_off(&self, cluster: &Cluster, server: usize) -> bool {
+        let newest = self.leaders.last_key_value().zip(cluster.servers[server].zab());
+        newest.is_some_and(|((epoch, (leader, _)), zab)| {
+            let is_reached = server == *leader
+                || cluster.servers[*leader].is_up() && cluster.net.lines.is_sound(server, *leader);
+            zab.epoch() < *epoch || !is_reached
+        })
     }
 
     /// The digest of the tree after this zxid.

@@ -237,7 +237,9 @@ impl Checks {
         step: Step,
     ) -> Result<(), Violation> {
         recovery::check_one_history(cluster, server)?;
-        self.restores.follow_restore(cluster, ledger, server)?;
+        if self.restores.follow_restore(cluster, ledger, server)? {
+            self.grey.follow_restore();
+        }
         replication::check_own_digest(cluster, server)?;
         match cluster.servers[server].zab() {
             Some(zab) => self.check_member(cluster, ledger, summary, server, zab, step)?,

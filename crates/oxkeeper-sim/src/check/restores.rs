@@ -50,16 +50,17 @@ impl Restores {
     }
 
     /// After each step of a server, tells the checkers of a backup that it has just installed.
+    /// Returns whether there is one.
     pub fn follow_restore(
         &mut self,
         cluster: &Cluster,
         ledger: &mut Ledger,
         server: usize,
-    ) -> Result<(), Violation> {
-        let Some(process) = &cluster.servers[server].process else { return Ok(()) };
+    ) -> Result<bool, Violation> {
+        let Some(process) = &cluster.servers[server].process else { return Ok(false) };
         let installs = self.installing.remove(&server);
         if !installs || process.replica().restored() != Restored::Saving {
-            return Ok(());
+            return Ok(false);
         }
         let state = process.shared.state.read();
         let (zxid, digest) = (state.last_zxid(), tree::digest(&state));
@@ -71,7 +72,7 @@ impl Restores {
         };
         ledger.deliveries.restores(server, zxid)?;
         ledger.clients.restore_proposed(zxid, image.clone());
-        Ok(())
+        Ok(true)
     }
 }
 

@@ -79,6 +79,9 @@ impl World<'_> {
                 member.config = Some(config.clone());
             }
         }
+        if self.ledger.is_cut_off(&self.cluster, server) {
+            member.agent.hindered_at = self.cluster.now;
+        }
         let position = self.cluster.upload_position(server);
         let is_alone = |it: &EnsembleConfig| it.voters().eq([server as ServerId + 1]);
         uploads.may_shorten |=

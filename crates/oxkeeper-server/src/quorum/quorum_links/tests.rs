@@ -482,3 +482,33 @@ async fn part_of_a_large_packet_restarts_the_timeouts_on_both_sides() {
     listener.send(id, half(PacketKind::Inform));
     assert!(matches!(next(&mut events).await, LeaderEvent::SnapshotProgress));
 }
+
+#[tokio::test]
+async fn a_transfer_makes_progress_only_while_the_learner_reads_it() {
+    const DIFF_BYTES: usize = 16 << 20;
+    let mut config = listener_config(21314);
+    config.limits.queue = 2 * DIFF_BYTES;
+    let (listener, mut leader) = listen(config).await;
+    let mut learner = TcpStream::connect(("127.0.0.1", 21314)).await.unwrap();
+    learner.write_all(&introduction()).await.unwrap();
+    let id = connected(&mut leader).await;
+    listener.send(id, vec![0; DIFF_BYTES]);
+    listener.watch_transfer(id);
+    let mut last_report = async || {
+        let mut last = None;
+        while let Ok(Some(event)) = timeout(Duration::from_millis(500), leader.recv()).await {
+            if let LearnerEvent::Streamed { bytes, ended, .. } = event {
+                last = Some((bytes as usize, ended));
+            }
+        }
+        last
+    };
+    let (stalled_at, ended) = last_report().await.unwrap();
+    assert!(stalled_at < DIFF_BYTES && !ended);
+    listener.send(id, ping(1));
+    assert_eq!(last_report().await, None, "a ping behind a stalled transfer is no progress");
+    learner.read_exact(&mut vec![0; DIFF_BYTES]).await.unwrap();
+    assert_eq!(last_report().await, Some((DIFF_BYTES, true)));
+    listener.send(id, ping(2));
+    assert_eq!(last_report().await, None, "neither is a ping after its end");
+}

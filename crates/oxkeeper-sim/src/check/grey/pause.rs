@@ -39,9 +39,9 @@ impl Pauses {
         self.last = None;
     }
 
-    /// Whether this session must survive the last pause.
-    pub fn protects(&self, session: i64) -> bool {
-        self.last.as_ref().is_some_and(|pause| pause.sessions.contains(&session))
+    /// When the last pause began, if this session must survive it.
+    pub fn protects_since(&self, session: i64) -> Option<u64> {
+        self.last.as_ref().filter(|pause| pause.sessions.contains(&session)).map(|it| it.since)
     }
 
     /// Notes that the leader is about to pause for `us`. The disk of the member `hung` hangs too.
@@ -61,6 +61,8 @@ impl Pauses {
             .collect();
         let mut pause = Pause { since: cluster.now, us, leader, slow, hung, ..Pause::default() };
         pause.stays_slow = hung.is_some() || cluster.servers.iter().any(|it| it.slow_fsync_us > 0);
+        pause.returns_slowly =
+            (1..leader_timeout_us(cluster) / 10).contains(&cluster.servers[leader].slow_fsync_us);
         // Apache ZooKeeper's leader also gives up if a proposal waits for syncLimit.
         let is_sat_out = is_sound
             && us <= cluster.plan.short_pause_us()
@@ -150,6 +152,8 @@ struct Pause {
     hung: Option<usize>,
     /// Whether more than the operation in progress is slow.
     stays_slow: bool,
+    /// Whether the leader's fsyncs are slow, but not slow enough for it to ask for a longer wait.
+    returns_slowly: bool,
     /// The clients that must keep their connections.
     connected: Vec<Covered>,
     /// The clients that must have a connection again before they give up their sessions.
@@ -168,7 +172,8 @@ impl Pause {
         let writes = cluster.clients[it.client].does(Activity::SmallWrites);
         // A slow disk delays a write, and the next leader, if healthy members can elect one.
         let waits_for_disk = !self.slow.is_empty() && (writes || self.hung.is_some())
-            || self.depends_on_slow_member(cluster, ledger, it.member);
+            || self.depends_on_slow_member(cluster, ledger, it.member)
+            || it.member == self.leader && self.returns_slowly;
         let snapshot_at = ledger.snapshot_at.get(&it.member);
         let has_led = ledger.leaders.values().next_back().is_some_and(|(at, _)| *at == it.member);
         let excuses = [

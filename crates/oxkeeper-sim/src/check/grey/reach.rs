@@ -82,10 +82,20 @@ impl Reach {
     }
 
     /// Whether the rule covers the session of this client now.
-    pub(super) fn cover(&self, cluster: &Cluster, pauses: &Pauses, client: usize) -> Cover {
+    pub(super) fn cover(
+        &self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        pauses: &Pauses,
+        client: usize,
+    ) -> Cover {
         let session = cluster.clients[client].session.id;
-        if pauses.protects(session) {
-            return Cover::Full;
+        match pauses.protects_since(session) {
+            Some(since) if ledger.has_had_full_queue(since) => {
+                return Cover::Excused(Excuse::FullQueue);
+            }
+            Some(_) => return Cover::Full,
+            None => {}
         }
         // A fast clock makes the timeout shorter, and a slow one longer.
         let window = cluster.clients[client].timeout_us() * 10 / 9 + cluster.plan.tick_us();
@@ -101,6 +111,7 @@ impl Reach {
     pub(super) fn follow_expiry_in_reach(
         &mut self,
         cluster: &Cluster,
+        ledger: &Ledger,
         pauses: &Pauses,
         leader: usize,
         session: i64,
@@ -109,7 +120,7 @@ impl Reach {
         let Some(index) = cluster.clients.iter().position(|it| it.session.id == session) else {
             return;
         };
-        let excuse = match self.cover(cluster, pauses, index) {
+        let excuse = match self.cover(cluster, ledger, pauses, index) {
             Cover::None => return,
             Cover::Excused(excuse) => Some(excuse),
             Cover::Full => None,

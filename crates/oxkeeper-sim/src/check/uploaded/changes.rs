@@ -193,6 +193,11 @@ impl BackupChecks {
                 broken.iter().any(|it| it.contains(&zxid))
                     && !intact.iter().any(|it| it.contains(&zxid))
             };
+            let is_unprotected = names.iter().any(|name| self.unprotected.contains(name));
+            let is_removed = |zxid| {
+                is_removed(zxid)
+                    && !(is_unprotected && ledger.excuses.accept(Excuse::RepeatedGeneration))
+            };
             if is_removed(manifest.highest_zxid()) {
                 let number = manifest.timeline;
                 return Err(

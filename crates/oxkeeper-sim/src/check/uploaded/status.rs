@@ -47,9 +47,13 @@ impl Claim {
     fn is_overtaken(self, checks: &BackupChecks) -> bool {
         checks.timelines.values().any(|it| {
             let is_clones = it.writers.contains(&Side::Clone);
+            let has_written = it.manifest.ranges.last().is_some_and(|it| self.zxid < it.end.last);
             it.manifest.timeline == self.timeline
-                && is_clones == (self.side == Side::Production)
-                && it.manifest.ranges.last().is_some_and(|range| self.zxid < range.end.last)
+                && match self.side {
+                    // An idle clone moves the restorable time on, past writes of production.
+                    Side::Production => is_clones,
+                    Side::Clone => !is_clones && has_written,
+                }
         })
     }
 }

@@ -1,0 +1,128 @@
+//! [Scripted runs](crate::scripts) for the limits of the continuous backup.
+
+use oxkeeper_backup::Catalog;
+
+use super::clone::ClonePlan;
+use super::faults::UploadFault;
+use super::faulty_store::Condition;
+use super::{Actor, UploadEvent, Uploads};
+use crate::check::excuses::Excuse;
+use crate::faults::{Fault, NetworkFault};
+use crate::features::Feature;
+use crate::plan::Plan;
+use crate::scripts::{SECOND, Script};
+use crate::server::Death;
+use crate::violation::{Rule, Violation};
+use crate::world::{Event, World};
+
+impl World<'_> {
+    fn backup(&mut self) -> &mut Uploads {
+        self.uploads.as_mut().expect("the script has a backup")
+    }
+
+    /// Lets time pass with a healthy store until `is_due` holds, but at most five seconds.
+    fn pass_until(&mut self, is_due: impl Fn(&Uploads) -> bool) -> Result<(), Violation> {
+        let end = self.cluster.now + 5 * SECOND;
+        while self.cluster.now < end && !is_due(self.backup()) {
+            self.pass_with_store(Condition::Healthy, 1)?;
+        }
+        Ok(())
+    }
+
+    /// Lets `us` pass in which the store has this condition.
+    fn pass_with_store(&mut self, condition: Condition, us: u64) -> Result<(), Violation> {
+        let end = self.cluster.now + us;
+        while self.cluster.now < end {
+            self.backup().condition = condition;
+            self.step()?;
+        }
+        Ok(())
+    }
+}
+
+fn isolate(server: usize) -> Fault {
+    Fault::Network(NetworkFault::Isolate { server, us: 20 * SECOND, clients: true })
+}
+
+#[test]
+fn the_proof_of_a_replaced_leader_does_not_prevent_a_second_timeline() {
+    let play = |world: &mut World<'_>| {
+        world.backup().hold_limit = 0;
+        world.pass_with_store(Condition::Healthy, 2 * SECOND)?;
+        let replaced = world.leader();
+        world.suffer(isolate(replaced), 0)?;
+        world.pass_with_store(Condition::Healthy, 6 * SECOND)?;
+        // The others purge the last upload from their logs, and forget it in a restart.
+        world.pass_with_store(Condition::Gone, 5 * SECOND)?;
+        (0..3).filter(|it| *it != replaced).for_each(|server| world.crash(server, Death::Stop));
+        world.pass_with_store(Condition::Healthy, 8 * SECOND)
+    };
+    let adjust = |plan: &mut Plan| {
+        (plan.snap_count, plan.faults_end, plan.work_end) = (20, 26 * SECOND, 27 * SECOND);
+        plan.features.use_default_failover();
+    };
+    let features = &[Feature::Uploads, Feature::LeaderTimeout];
+    Script { voters: 3, features, tick_ms: 5_000, adjust, play }
+        .needs(Excuse::LostProof, Rule::FalseAlarm);
+}
+
+#[test]
+fn a_member_that_is_cut_off_names_the_timeline_that_an_idle_clone_has_continued() {
+    let play = |world: &mut World<'_>| {
+        world.pass_with_store(Condition::Healthy, 2 * SECOND)?;
+        let leader = world.leader();
+        let uploader = world.backup().uploaders().next().map(|it| it.0);
+        let Some(cut_off) = (0..3).find(|it| *it != leader && Some(*it) != uploader) else {
+            return Ok(());
+        };
+        // The backup and this member end at the same write, and the others go on.
+        world.suffer(isolate(cut_off), 0)?;
+        let plan = ClonePlan {
+            same_addresses: true,
+            standalone: false,
+            starts_after: 0,
+            writes_after: 20,
+            burst: 1,
+        };
+        let uploads = world.uploads.as_ref().expect("the script has a backup");
+        let clone = world.cluster.copy_server(uploads, cut_off, plan);
+        world.pass_with_store(Condition::Gone, SECOND)?;
+        for server in (0..3).filter(|it| *it != cut_off) {
+            world.cluster.servers[server].down_until = world.cluster.now + 10 * SECOND;
+            world.crash(server, Death::Kill);
+        }
+        world.backup().clone = clone;
+        world.pass_with_store(Condition::Healthy, 10 * SECOND)
+    };
+    let adjust = |plan: &mut Plan| (plan.faults_end, plan.work_end) = (26 * SECOND, 27 * SECOND);
+    Script { voters: 3, features: &[Feature::BackupFaults], tick_ms: 2_000, adjust, play }
+        .needs(Excuse::CloneTookTimeline, Rule::Restorable);
+}
+
+#[test]
+fn a_prune_that_overlaps_with_the_emptying_of_the_store_deletes_new_objects() {
+    let play = |world: &mut World<'_>| {
+        let generation = |it: &Uploads| {
+            Catalog::read(&it.objects).ok()?.timelines.first().map(|manifest| manifest.generation)
+        };
+        world.pass_with_store(Condition::Healthy, 3 * SECOND)?;
+        // The uploader stands still while a prune writes the next generation, and then the prune.
+        world.pass_until(|it| it.uploaders().any(|(_, agent)| agent.is_busy()))?;
+        world.cluster.servers[0].paused_until = world.cluster.now + SECOND / 10;
+        let before = generation(world.backup());
+        world.after(0, Event::Backup(UploadEvent::Maintain));
+        world.pass_until(|it| generation(it) != before)?;
+        let prune = world.backup().operator.take();
+        world.suffer(Fault::Upload(UploadFault::Empty), 0)?;
+        world.backup().troubled_at = world.cluster.now;
+        world.pass_until(|it| generation(it).is_some())?;
+        let mut uploads = world.uploads.take().expect("the script has a backup");
+        uploads.operator = prune;
+        let result = world.poll_actor(&mut uploads, Actor::Operator);
+        world.uploads = Some(uploads);
+        result
+    };
+    let adjust = |plan: &mut Plan| (plan.faults_end, plan.work_end) = (30 * SECOND, 31 * SECOND);
+    Script { voters: 1, features: &[Feature::BackupFaults], tick_ms: 200, adjust, play }
+        .needs(Excuse::RepeatedGeneration, Rule::Retention);
+}
