@@ -174,12 +174,14 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
              has leaderServes=no"
         }
     };
+    let transfer = server.report.as_ref().and_then(|report| report.transfer.as_ref());
     let kind = match others_serve {
         _ if refuses_leader(server, servers) => Kind::RefusedLeader,
+        // The quorum may be waiting for this transfer, so it must not be shown as a mere effect.
+        _ if transfer.is_some() => Kind::MemberNotServing,
         true => Kind::MemberNotServing,
         false => Kind::NoQuorum,
     };
-    let transfer = server.report.as_ref().and_then(|report| report.transfer.as_ref());
     let why = match transfer.filter(|_| kind != Kind::RefusedLeader) {
         Some(it) => {
             format!("{why}. {}", transfer::progress(it, servers.iter().find(|it| it.leads())))

@@ -183,9 +183,10 @@ fn read_identity<D: Disk>(
     };
     let request = identity::read_request(disk, now.wall_ms)?;
     if request == RecoveryRequest::Expired {
-        tracing::warn!(
+        tracing::error!(
             "Ignoring the request of `oxkeeper recover`, because it is damaged or older than 24 \
-             hours. Run the command again if the ensemble still needs to be recovered"
+             hours. Run the command again if the ensemble still needs to be recovered. If it \
+             serves meanwhile, see \"A recovery was dropped\" in the manual"
         );
         identity::remove_request(disk)?;
     }

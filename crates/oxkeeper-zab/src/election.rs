@@ -690,8 +690,9 @@ impl Election {
         if waits && self.logged_awaited != awaited {
             tracing::warn!(
                 "Not founding a new ensemble: this server is empty, but has heard that a member \
-                 has data. Start the servers that are missing: {awaited:?}. If they have lost their \
-                 data too, start them empty. See \"A majority has lost its data\" in the manual"
+                 has data. Start the servers that are missing: {awaited:?}. Start them empty only \
+                 if no member or observer has data any more. See \"A majority has lost its data\" \
+                 in the manual"
             );
             self.logged_awaited = awaited;
         }

@@ -109,6 +109,8 @@ pub struct Learner {
     buffered_bytes: usize,
     heard_ms: u64,
     limit_ms: u64,
+    /// When this learner may next tell its leader that the history is still arriving.
+    next_report_ms: u64,
     /// Measures the leader's silence against the timeout that the leader has announced.
     pub silence: Silence,
     /// Voters that report having lost contact with this leader, and when each report expires.
@@ -288,6 +290,9 @@ impl Learner {
         if kind == Some(PacketKind::Heartbeat) {
             self.on_heartbeat(core, &packet, out);
             return Ok(());
+        }
+        if matches!(kind, Some(PacketKind::Proposal | PacketKind::Inform)) {
+            self.report_progress(core, out);
         }
         self.on_packet(core, packet, out).map_err(|error| self.lost(error))?;
         self.check_queues(core)

@@ -245,7 +245,10 @@ impl Zab {
                 result = Err(Lost::LeaderClosed(learner.serving_server()));
             }
             (Input::FromLeader(it), Learning(learner)) => result = learner.receive(core, it, out),
-            (Input::SnapshotProgress, Learning(learner)) => learner.heard(core),
+            (Input::SnapshotProgress, Learning(learner)) => {
+                learner.heard(core);
+                learner.report_progress(core, out);
+            }
             (Input::SnapshotReceived, Learning(learner)) => learner.on_snapshot_received(core, out),
             (Input::SnapshotUnrelated, Learning(learner)) => {
                 result = learner.keep_unrelated_history(core, out).map_err(|it| learner.lost(it));

@@ -40,14 +40,22 @@ pub async fn examine(
         });
         known = limits.max();
     }
-    let connections = inspector.ask_all(servers, &CONNECTIONS).await.into_iter().flatten();
-    let timeouts = connections.flatten().filter_map(|it| u64::try_from(it.timeout_ms?).ok());
-    Some(at_risk(known, timeouts))
+    let answers = inspector.ask_all(servers, &CONNECTIONS).await;
+    let lists: Vec<_> = answers.into_iter().flatten().collect();
+    let timeouts = lists.iter().flatten().filter_map(|it| u64::try_from(it.timeout_ms?).ok());
+    Some(at_risk(known, timeouts, lists.len() == servers.len()))
 }
 
-/// Names the timeouts that are at risk, and counts those among `timeouts_ms`. The finding is only a
-/// note, because even a warning changes the exit code on which a migration script waits.
-pub fn at_risk(sync_limit_ms: Option<u64>, timeouts_ms: impl Iterator<Item = u64>) -> Finding {
+/// Names the timeouts that are at risk, and counts those among `timeouts_ms`. `is_complete` says
+/// that these are the timeouts of all clients.
+///
+/// The finding is only a note, because even a warning changes the exit code on which a migration
+/// script waits.
+pub fn at_risk(
+    sync_limit_ms: Option<u64>,
+    timeouts_ms: impl Iterator<Item = u64>,
+    is_complete: bool,
+) -> Finding {
     let wait_ms = sync_limit_ms.unwrap_or(USUAL_SYNC_LIMIT_MS);
     let safe_ms = (wait_ms.saturating_add(RECONNECT_MS) / 3 * 2).div_ceil(1000) * 1000;
     let mut counts = BTreeMap::new();
@@ -57,10 +65,14 @@ pub fn at_risk(sync_limit_ms: Option<u64>, timeouts_ms: impl Iterator<Item = u64
     let clients: Vec<_> = (counts.into_iter())
         .map(|(ms, count)| format!("{} with {}", plain_count(count, "client"), exact_duration(ms)))
         .collect();
-    let connected = match clients.is_empty() {
+    let mut connected = match clients.is_empty() {
+        true if is_complete => " No connected client has such a timeout.".to_owned(),
         true => String::new(),
         false => format!(" Connected now: {}.", clients.join(", ")),
     };
+    if !is_complete {
+        connected += " Not all members could list their clients (cons).";
+    }
     let what = format!(
         "session timeouts below {} are at risk while the ensemble is mixed: if the leader freezes, \
          Curator gives up such a session before syncLimit ({}{}) has passed.{connected} Raise such \
@@ -78,12 +90,17 @@ mod tests {
 
     #[test]
     fn the_timeouts_at_risk_follow_sync_limit() {
-        let text =
-            |limit| format!("{:?}", at_risk(limit, [4_000, 6_000, 6_000, 8_000, 0].into_iter()));
+        let text = |limit| {
+            format!("{:?}", at_risk(limit, [4_000, 6_000, 6_000, 8_000, 0].into_iter(), true))
+        };
         let usual = text(Some(10_000));
         assert!(usual.contains("below 8s are at risk"), "{usual}");
         assert!(usual.contains("now: 1 client with 4s, 2 clients with 6s."), "{usual}");
-        assert!(!text(Some(2_500)).contains("Connected now"));
+        assert!(text(Some(2_500)).contains("No connected client has"));
+        let unknown = format!("{:?}", at_risk(None, std::iter::empty(), false));
+        assert!(
+            unknown.contains("Not all members could list") && !unknown.contains("No connected")
+        );
         assert!(text(None).contains("(assumed to be 10s)"));
     }
 }

@@ -84,7 +84,7 @@ excuses! {
     WaitsForSyncLimit("waits-for-sync-limit") for ReachableQuorum in "limits.md":
         "The followers wait for `syncLimit`, and Curator gives up";
     VeryShortSession("very-short-session") for ReachableQuorum in "limits.md":
-        "Curator can give up sessions with a timeout below 4 s.";
+        "Curator can give up sessions with a timeout of 4 s or less.";
     ObserverMaster("observer-master") for ReachableQuorum in "limits.md":
         "The leader cannot notice that an observer behind an observer master has gone silent.";
     MemberLostAfterPause("member-lost-after-pause") for DeadSession in "spec/failover.md":

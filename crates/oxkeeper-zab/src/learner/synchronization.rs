@@ -4,6 +4,7 @@
 
 use bytes::{Buf, Bytes};
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::extensions::UNSOLICITED;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
@@ -20,6 +21,7 @@ impl Learner {
         packet: &Packet,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
+        self.next_report_ms = core.now_ms + core.config.tick_ms / 2;
         match packet.known_kind() {
             // A leader without any transaction takes the request for a snapshot for an empty
             // history. The next attempt asks in a way that it understands.
@@ -52,6 +54,17 @@ impl Learner {
             _ => return Err(unexpected("waiting for DIFF, TRUNC or SNAP", packet)),
         }
         Ok(())
+    }
+
+    /// Tells the leader that more of the history has arrived. A proxy between the two can hold
+    /// megabytes that the leader counts as sent. Apache ZooKeeper would close the link for this
+    /// ping.
+    pub fn report_progress(&mut self, core: &Core, out: &mut Vec<Output>) {
+        let is_arriving = matches!(self.step, Step::Receiving { .. } | Step::Synchronizing { .. });
+        if is_arriving && self.leader_identity.is_some() && self.next_report_ms <= core.now_ms {
+            self.next_report_ms = core.now_ms + core.config.tick_ms / 2;
+            out.push(Output::to_leader(Packet::bare(PacketKind::Ping, UNSOLICITED)));
+        }
     }
 
     /// Whether the stream after a SNAP packet is arriving.

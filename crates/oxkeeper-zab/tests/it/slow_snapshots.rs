@@ -1,9 +1,10 @@
 //! A snapshot, a DIFF or a backlog is delivered even if that takes longer than `initLimit`.
 
 use bytes::Bytes;
-use oxkeeper_proto::Zxid;
+use oxkeeper_proto::identity::{EnsembleId, Identity};
 use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState};
-use oxkeeper_zab::{Input, LinkId, Lost, Output, PortRequest};
+use oxkeeper_proto::{Encode, Zxid};
+use oxkeeper_zab::{IdentityAtStart, Input, LinkId, Lost, Output, PortRequest};
 
 use crate::common::alone::{Alone, closes, config, to_leader, to_learner};
 
@@ -254,4 +255,26 @@ fn a_follower_serves_a_snapshot_only_once_the_commits_within_it_are_applied() {
     let out = server.leader_says(PacketKind::Commit, Zxid::new(2, 7));
     assert_eq!(starts(&out), Some(out.len() - 1), "after the last transaction is applied");
     assert!(server.zab.serving() && server.zab.has_exact_tree());
+}
+
+#[test]
+fn a_learner_tells_only_an_oxkeeper_leader_that_its_diff_is_still_arriving() {
+    for is_oxkeeper in [true, false] {
+        let mut config = config(1, 3, 0);
+        let (stored, fresh) = (Identity::default(), EnsembleId(1));
+        config.members.identity = Some(IdentityAtStart { stored, fresh, recover: false });
+        let mut server = Alone::new(config, 1, 1, &[(1, 9)]).follow();
+        if is_oxkeeper {
+            let identity = Identity::default().to_bytes().into();
+            server.leader_sends(PacketKind::Identity, Zxid::ZERO, identity);
+        }
+        let mut server = server.begin_diff(2);
+        let mut pings = 0;
+        for counter in 10..30 {
+            server.now += 50;
+            assert_eq!(to_leader(&server.leader_says(PacketKind::Ping, Zxid::ZERO)), []);
+            pings += to_leader(&server.proposes(1, counter)).len();
+        }
+        assert_eq!(pings, if is_oxkeeper { 10 } else { 0 });
+    }
 }

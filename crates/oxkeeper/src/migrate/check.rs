@@ -75,7 +75,7 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let mut document = json!({"steps": [], "notes": []});
     let sync_limit_ms = config.as_ref().and_then(timeouts::sync_limit_ms);
     let configured_risk =
-        || sync_limit_ms.map(|ms| timeouts::at_risk(Some(ms), std::iter::empty()));
+        || sync_limit_ms.map(|ms| timeouts::at_risk(Some(ms), std::iter::empty(), false));
     if let Some(inspector) = inspector {
         let activity = Activity::start("Querying the members");
         let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
