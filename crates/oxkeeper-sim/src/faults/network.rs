@@ -254,8 +254,7 @@ pub fn narrow_at_the_end(world: &mut World<'_>) {
     const LONGEST_DIFF: u64 = 100;
     let shape = &world.cluster.plan.shape;
     let needs_tree = shape.force_snapshot_sync;
-    if !shape.large_values || world.cluster.servers.len() < 3 || !needs_tree && world.rng.one_in(2)
-    {
+    if !shape.large_values || world.cluster.servers.len() < 3 {
         return;
     }
     let leader = leader_of(&world.cluster.servers);
@@ -268,8 +267,9 @@ pub fn narrow_at_the_end(world: &mut World<'_>) {
     let server = (leader + 1) % world.cluster.servers.len();
     let limit_us = world.cluster.plan.init_limit_us();
     let times = world.rng.between(2, 5);
-    // A large value is to arrive within half of initLimit.
-    let rate = (if needs_tree { tree / times } else { 0 }).max(450_000) * 1_000_000 / limit_us;
+    // A large value is to arrive within initLimit, or half of it beside a tree.
+    let per_limit = if needs_tree { (tree / times).max(450_000) } else { 150_000 };
+    let rate = per_limit * 1_000_000 / limit_us;
     world.summary.count_fault("narrow line to the end");
     world.note(|| format!("{tree} bytes will go to s{} at {rate} bytes a second", server + 1));
     for from in (0..world.cluster.servers.len()).filter(|from| *from != server) {
