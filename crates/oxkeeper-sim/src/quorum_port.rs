@@ -302,7 +302,15 @@ impl Reader {
                 continue;
             }
             let packets = self.packets(Some(PacketKind::Snap))?;
-            let Some(last) = packets.last() else { return Ok(()) };
+            let Some(last) = packets.last() else {
+                // As in the server, each part of a transaction restarts the timeout.
+                let begins = |kind: PacketKind| self.buf.starts_with(&(kind as i32).to_be_bytes());
+                if events.is_empty() && (begins(PacketKind::Proposal) || begins(PacketKind::Inform))
+                {
+                    events.push(PortEvent::SnapshotProgress);
+                }
+                return Ok(());
+            };
             for packet in &packets {
                 match packet.known_kind() {
                     Some(PacketKind::NewLeader) => self.new_leader = true,

@@ -72,13 +72,15 @@ pub fn check_identity(cluster: &Cluster, server: usize) -> Result<(), Violation>
     Ok(())
 }
 
-/// Checks that a server that has heard of the survivor's data does not elect an empty leader.
+/// Checks that an empty server that has heard of the survivor's data does not elect an empty
+/// leader.
 pub fn check_founder(cluster: &Cluster, server: usize, step: Step) -> Result<(), Violation> {
     let me = &cluster.servers[server];
     let has_elected =
         step.before.state == ServerState::Looking && step.seen.state != ServerState::Looking;
     let is_for_empty = |vote: Vote| vote.peer_epoch == 0 && vote.zxid <= Zxid::ZERO;
-    let founds = has_elected && me.zab().and_then(Zab::vote).is_some_and(is_for_empty);
+    let empty = me.zab().filter(|zab| zab.epoch() == 0 && zab.applied() <= Zxid::ZERO);
+    let founds = has_elected && empty.and_then(Zab::vote).is_some_and(is_for_empty);
     let has_heard = me.process.as_ref().is_some_and(|it| it.has_heard_of_data);
     let has_data = |it: &Disaster| Zxid::ZERO < cluster.servers[it.survivor].durable;
     if founds && has_heard && cluster.disaster.as_ref().is_some_and(has_data) {
