@@ -211,6 +211,24 @@ fn a_frozen_leader_costs_short_sessions_if_the_followers_wait_for_sync_limit() {
 }
 
 #[test]
+fn a_leader_that_freezes_after_overlapping_pauses_costs_short_sessions() {
+    let play = |world: &mut World<'_>| {
+        world.suffer(pause_leader(5 * SECOND), 2 * SECOND)?;
+        let epoch = world.ledger.committed.epoch();
+        let successor = (0..5).find(|at| {
+            let zab = world.cluster.servers[*at].zab();
+            zab.is_some_and(|zab| zab.epoch() == epoch && zab.leader() == Some(*at as i64 + 1))
+        });
+        let server = successor.expect("the others have elected a leader");
+        let freeze = faults::ProcessFault::Freeze { server, us: 4 * SECOND, stands: false };
+        world.suffer(Fault::Process(freeze), 10 * SECOND)?;
+        world.suffer(pause_leader(12 * SECOND), 0)
+    };
+    Script { voters: 5, features: FAILOVER, tick_ms: 2_000, adjust: |_| {}, play }
+        .needs(Excuse::OverlappingPauses, Rule::ReachableQuorum);
+}
+
+#[test]
 fn a_replaced_leader_with_a_slow_clock_keeps_its_clients() {
     let play = |world: &mut World<'_>| {
         let transfer = faults::ProcessFault::Handover { to: Some(2) };

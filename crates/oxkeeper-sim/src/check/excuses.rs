@@ -83,6 +83,8 @@ excuses! {
         "With 0, a leader trusts its followers until `syncLimit`, as in Apache ZooKeeper.";
     WaitsForSyncLimit("waits-for-sync-limit") for ReachableQuorum in "limits.md":
         "The followers wait for `syncLimit`, and Curator gives up";
+    OverlappingPauses("overlapping-pauses") for ReachableQuorum in "failover.md":
+        "a replaced leader has returned only after its successor was replaced too.";
     VeryShortSession("very-short-session") for ReachableQuorum in "limits.md":
         "Curator can give up sessions with a timeout of 4 s or less.";
     ObserverMaster("observer-master") for ReachableQuorum in "limits.md":

@@ -39,6 +39,8 @@ pub struct Ledger {
     pub hindered: LastExcuse,
     /// When a role or a link last ended because a queue was full, in µs.
     pub full_queue_at: Option<u64>,
+    /// Whether a replaced leader has returned only after its successor was replaced too.
+    pub have_pauses_overlapped: bool,
     /// When each server last began to send or to receive a snapshot, in µs.
     pub snapshot_at: BTreeMap<usize, u64>,
     /// The excuses of the run.

@@ -124,6 +124,9 @@ pub fn check_role(
     // Only the runs with shortages measure the memory, and spare memory doubles a queue.
     let factor = if cluster.plan.features.has(Feature::Guard) { 2 } else { 1 };
     check_queues(server, zab, cluster.plan.shape.limits.queued_bytes.saturating_mul(factor))?;
+    ledger.have_pauses_overlapped |= step.seen.serving
+        && !step.before.serving
+        && zab.epochs_since_leadership().is_some_and(|epochs| epochs != 1);
     let Some(cause) = step.election_cause() else { return Ok(()) };
     // A leader waits only for voters, so a burst may overrun the queues of other learners.
     if step.before.serving && ledger.members.newest().is_voter(server as ServerId + 1) {

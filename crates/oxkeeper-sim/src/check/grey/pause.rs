@@ -199,6 +199,7 @@ impl Pause {
         let is_short = cluster.clients[it.client].timeout_us() < SAFE_TIMEOUT;
         match () {
             () if leader_timeout_us(cluster) == 0 => Some(Excuse::WaitsForSyncLimit),
+            () if ledger.have_pauses_overlapped => Some(Excuse::OverlappingPauses),
             () if ledger.has_had_full_queue(self.since) => Some(Excuse::FullQueue),
             () if self.stays_slow => Some(Excuse::SlowDisk),
             () => is_short.then_some(Excuse::VeryShortSession),
