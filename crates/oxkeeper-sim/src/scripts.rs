@@ -211,6 +211,19 @@ fn a_frozen_leader_costs_short_sessions_if_the_followers_wait_for_sync_limit() {
 }
 
 #[test]
+fn without_the_quick_failover_a_leader_that_is_cut_off_expires_live_sessions() {
+    let play = |world: &mut World<'_>| {
+        world.pass(5 * SECOND)?;
+        let loss = GreyFault::LosePackets { at_leader: true, percent: 100, us: 5_500_000 };
+        world.suffer(Fault::Grey(loss), 0)
+    };
+    // The rule does not cover a client that waits long for the leader's answer.
+    let adjust = |plan: &mut Plan| plan.shape.leader_serves = false;
+    Script { voters: 3, features: &[Feature::GreyFaults], tick_ms: 2_000, adjust, play }
+        .needs(Excuse::NoQuickFailover, Rule::ReachableQuorum);
+}
+
+#[test]
 fn a_leader_that_freezes_after_overlapping_pauses_costs_short_sessions() {
     let play = |world: &mut World<'_>| {
         world.suffer(pause_leader(5 * SECOND), 2 * SECOND)?;

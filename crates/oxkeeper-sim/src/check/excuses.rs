@@ -78,7 +78,7 @@ excuses! {
         "They shrink to a quarter";
     EndingSession("ending-session") for Overload in "limits.md":
         "their clients may have to reconnect";
-    NoQuickFailover("no-quick-failover") for Lease, MutualExclusion
+    NoQuickFailover("no-quick-failover") for ReachableQuorum, Lease, MutualExclusion
         in "guarantees.md":
         "With 0, a leader trusts its followers until `syncLimit`, as in Apache ZooKeeper.";
     WaitsForSyncLimit("waits-for-sync-limit") for ReachableQuorum in "limits.md":

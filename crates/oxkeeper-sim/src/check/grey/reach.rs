@@ -191,15 +191,17 @@ fn excuse(
     client: &SimClient,
     is_reached: impl Fn(usize) -> bool,
 ) -> Option<Excuse> {
-    // Without the quick failover, a leader that wakes up may expire sessions before it reads their
-    // pings, as in Apache ZooKeeper.
+    // Without the quick failover, a leader that was paused or cut off may expire sessions before it
+    // reads their pings, as in Apache ZooKeeper.
     let waits_for_leader = ledger.newest_leader().is_some_and(|at| {
         let server = &cluster.servers[at];
+        let is_cut_off = (0..cluster.servers.len())
+            .any(|other| is_reached(other) && !cluster.net.lines.is_sound(other, at));
         cluster.plan.features.failover(at, cluster.plan.tick_ms).leader_timeout_ms == 0
-            && cluster.now < server.paused_until.max(server.frozen_until)
+            && (is_cut_off || cluster.now < server.paused_until.max(server.frozen_until))
     });
     if waits_for_leader {
-        return Some(Excuse::WaitsForSyncLimit);
+        return Some(Excuse::NoQuickFailover);
     }
     let member = client.link(Purpose::Work)?.server;
     let has_master = cluster.plan.features.has(Feature::ObserverMasters)
