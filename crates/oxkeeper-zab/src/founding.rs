@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use oxkeeper_proto::quorum::Notification;
+use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{ServerId, Zxid};
 
 use crate::Membership;
@@ -13,7 +13,7 @@ use crate::Membership;
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Founding {
     has_heard_of_data: bool,
-    /// The connected members whose last notification named no data.
+    /// The connected members that have last shown themselves to be empty.
     empty: BTreeSet<ServerId>,
 }
 
@@ -23,7 +23,8 @@ impl Founding {
         if 0 < n.peer_epoch || Zxid::ZERO < n.zxid {
             self.has_heard_of_data = true;
             self.empty.remove(&from);
-        } else {
+        } else if n.state != ServerState::Following as i32 {
+            // A follower names its leader's history, whereas nobody votes for less than its own.
             self.empty.insert(from);
         }
     }

@@ -95,3 +95,14 @@ fn an_empty_candidate_waits_for_a_voter_that_is_not_connected_yet() {
     server.timeout();
     assert_eq!(server.zab.state(), ServerState::Leading);
 }
+
+#[test]
+fn a_survivor_that_follows_an_empty_leader_does_not_count_as_empty() {
+    let mut server = Alone::new(config(2, 3, 0), 0, 0, &[]);
+    server.notify(1, vote(ServerState::Looking, 1, Zxid::new(4, 9), 0, 4));
+    for _ in 0..2 {
+        server.notify(1, vote(ServerState::Following, 3, Zxid::ZERO, 1, 0));
+        server.notify(3, vote(ServerState::Leading, 3, Zxid::ZERO, 1, 0));
+    }
+    assert_eq!(server.zab.state(), ServerState::Looking);
+}
