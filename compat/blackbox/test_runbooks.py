@@ -142,6 +142,10 @@ def test_the_survivor_has_lost_the_end_of_its_log(site):
     log = max(survivor.data.glob("version-2/log.*"))
     content = log.read_bytes()
     log.write_bytes(content[: content.index(b"/gone")])
+    # The snapshot that follows a restart may have been taken after that write.
+    for snapshot in survivor.data.glob("version-2/snapshot.*"):
+        if b"/gone" in snapshot.read_bytes():
+            snapshot.unlink()
     advice = re.search(r"start this server once with (\S+)", shell(site, survivor, RECOVER, code=1))
     survivor.jvm_flags = [f"-D{advice[1]}"]
     survivor.start()
