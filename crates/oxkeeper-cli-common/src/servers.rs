@@ -12,11 +12,13 @@ use crate::access::{AccessArgs, SECURITY_HEADING};
 use crate::context::{self, Context};
 
 const DEFAULT: &str = "127.0.0.1:2181";
+/// The beginning of a connect string that names SRV records, as in Apache ZooKeeper 3.10.
+const DNS_SRV: &str = "dns-srv://";
 
 /// The flags that select servers and say how to connect to them.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ServersArgs {
-    /// Connect string, as host:port,host:port with an optional /chroot
+    /// Connect string, as host:port,host:port or dns-srv://name, with an optional /chroot
     /// [default: the current context, or 127.0.0.1:2181] [env: OXKEEPER_CONNECT]
     #[arg(long, short, global = true, visible_alias = "server", value_name = "SERVERS")]
     connect: Option<String>,
@@ -113,8 +115,19 @@ impl ServersArgs {
     }
 }
 
-/// Reads `host:port,host:port/chroot`.
+/// Reads `host:port,host:port/chroot`, or `dns-srv://name/chroot`, which is looked up now.
 pub fn parse(connect: &str) -> Result<ConnectString, Failure> {
+    if let Some(rest) = connect.strip_prefix(DNS_SRV) {
+        let (name, chroot) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        if name.is_empty() {
+            return Err(Failure::usage(format!("the connect string '{connect}' has no DNS name"))
+                .hint("Write the name of the SRV records after dns-srv://."));
+        }
+        let servers = oxkeeper_names::services_blocking(name).map_err(|error| {
+            Failure::new(error.to_string()).hint("After dns-srv://, the name needs SRV records.")
+        })?;
+        return Ok(ConnectString { servers, chroot: chroot.trim_end_matches('/').to_owned() });
+    }
     connect.parse().map_err(|error: ConnectStringError| {
         Failure::usage(error.to_string()).hint(match error {
             ConnectStringError::NoServer(_) => {

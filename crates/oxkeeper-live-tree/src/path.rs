@@ -17,7 +17,14 @@ pub fn parent(path: &str) -> &str {
 
 /// Returns the chroot of a connect string, or an empty string if it has none.
 pub fn chroot(connect: &str) -> &str {
-    connect.find('/').map_or("", |at| connect[at..].trim_end_matches('/'))
+    split_connect_string(connect).1.trim_end_matches('/')
+}
+
+/// Splits a connect string into its servers and its path, which may be empty.
+pub fn split_connect_string(connect: &str) -> (&str, &str) {
+    let rest = connect.strip_prefix("dns-srv://").unwrap_or(connect);
+    let path_len = rest.find('/').map_or(0, |at| rest.len() - at);
+    connect.split_at(connect.len() - path_len)
 }
 
 /// Returns the path that `path` has if the subtree `top`, which must contain it, is seen as the

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
+use oxkeeper_proto::ensemble::HostPort;
 use tokio::time::timeout;
 
 use crate::exchange;
@@ -41,12 +42,12 @@ impl Miss {
         }
     }
 
-    fn into_error(self, conf: &ResolvConf) -> io::Error {
+    fn into_error(self, kind: &str, conf: &ResolvConf) -> io::Error {
         let servers = conf.describe_servers();
         match self {
             Miss::NoName => io::Error::new(ErrorKind::NotFound, "there is no such name in DNS"),
             Miss::NoRecords => {
-                io::Error::new(ErrorKind::NotFound, "DNS has no A or AAAA record for it")
+                io::Error::new(ErrorKind::NotFound, format!("DNS has no {kind} record for it"))
             }
             Miss::Failed(code) => io::Error::other(format!("{servers} returned an error: {code}")),
             Miss::Unreachable(error) => {
@@ -61,11 +62,40 @@ impl Miss {
 
 /// Returns the addresses of `host`, IPv4 first. The list is not empty.
 pub(crate) async fn addresses(host: &str, conf: &ResolvConf) -> io::Result<Vec<IpAddr>> {
+    let ask = |server, name| async move { addresses_from(server, &name, conf).await };
+    search(host, conf, "A or AAAA", ask).await
+}
+
+/// Returns the targets of the SRV records of `name`, sorted and without a trailing dot.
+pub(crate) async fn services(name: &str, conf: &ResolvConf) -> io::Result<Vec<HostPort>> {
+    let ask = |server, name| async move { records(server, &name, RecordType::SRV, conf).await };
+    let target = |record| match record {
+        // The target "." says that there is no such service.
+        RData::SRV(srv) if !srv.target.is_root() && srv.port != 0 => {
+            let host = srv.target.to_ascii().trim_end_matches('.').to_owned();
+            Some(HostPort { host, port: srv.port })
+        }
+        _ => None,
+    };
+    let mut found: Vec<_> =
+        search(name, conf, "SRV", ask).await?.into_iter().filter_map(target).collect();
+    found.sort_by_key(ToString::to_string);
+    found.dedup();
+    if found.is_empty() { Err(Miss::NoRecords.into_error("SRV", conf)) } else { Ok(found) }
+}
+
+/// Tries `host` with each search domain, until `ask` finds records of the type `kind`.
+async fn search<T, F: Future<Output = Result<T, Miss>>>(
+    host: &str,
+    conf: &ResolvConf,
+    kind: &str,
+    ask: impl Fn(SocketAddr, Name) -> F,
+) -> io::Result<T> {
     let name = dns_name(host)?;
     let mut worst = Miss::NoName;
     // RFC 6761 reserves this top-level domain for names that never exist.
     if name.iter().next_back().is_some_and(|label| label.eq_ignore_ascii_case(b"invalid")) {
-        return Err(worst.into_error(conf));
+        return Err(worst.into_error(kind, conf));
     }
     let mut servers = conf.servers.clone();
     let mut search_ended = false;
@@ -74,7 +104,7 @@ pub(crate) async fn addresses(host: &str, conf: &ResolvConf) -> io::Result<Vec<I
         if is_searched && search_ended {
             continue;
         }
-        let ask = |server| addresses_from(server, &candidate, conf);
+        let ask = |server| ask(server, candidate.clone());
         match in_order(&mut servers, conf.attempts, ask).await {
             Ok(found) => return Ok(found),
             Err(miss) => {
@@ -84,7 +114,7 @@ pub(crate) async fn addresses(host: &str, conf: &ResolvConf) -> io::Result<Vec<I
             }
         }
     }
-    Err(worst.into_error(conf))
+    Err(worst.into_error(kind, conf))
 }
 
 /// Returns the names in the PTR records of `ip`, without a trailing dot.

@@ -69,10 +69,43 @@ pub fn resolve_blocking(address: &HostPort) -> io::Result<Vec<SocketAddr>> {
     if let Some(found) = without_dns(address, system().hosts) {
         return found;
     }
+    block_on(resolve(address))
+}
+
+/// Returns the hosts and ports in the SRV records of `name`. The list is sorted, and is not empty.
+/// Blocks for 5 s at most, on a thread that may belong to a runtime or not.
+///
+/// # Errors
+///
+/// Fails if the name has no such record, or if no DNS server answers.
+pub fn services_blocking(name: &str) -> io::Result<Vec<HostPort>> {
+    block_on(services_with(name, system()))
+}
+
+async fn services_with(name: &str, files: Files<'_>) -> io::Result<Vec<HostPort>> {
+    let conf = ResolvConf::read(files.resolv_conf, files.port);
+    look_up(name, &conf, LIMIT, dns::services(name, &conf)).await
+}
+
+/// Limits the time of a lookup, and adds `name` to its error.
+async fn look_up<T>(
+    name: &str,
+    conf: &ResolvConf,
+    limit: Duration,
+    lookup: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    let found = timeout(limit, lookup).await.unwrap_or_else(|_| {
+        let text = format!("no answer from {} in {limit:?}", conf.describe_servers());
+        Err(io::Error::new(io::ErrorKind::TimedOut, text))
+    });
+    found.map_err(|error| because(&error, format!("the name {name} does not resolve")))
+}
+
+fn block_on<T: Send>(lookup: impl Future<Output = io::Result<T>> + Send) -> io::Result<T> {
     // A thread of a runtime must not run another one.
     let resolve = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let result = runtime.block_on(resolve(address));
+        let result = runtime.block_on(lookup);
         runtime.shutdown_background();
         result
     };
@@ -91,13 +124,7 @@ async fn resolve_with(
         return found;
     }
     let conf = ResolvConf::read(files.resolv_conf, files.port);
-    let found = timeout(limit, dns::addresses(&address.host, &conf))
-        .await
-        .unwrap_or_else(|_| {
-            let text = format!("no answer from {} in {limit:?}", conf.describe_servers());
-            Err(io::Error::new(io::ErrorKind::TimedOut, text))
-        })
-        .map_err(|error| because(&error, format!("the name {} does not resolve", address.host)))?;
+    let found = look_up(&address.host, &conf, limit, dns::addresses(&address.host, &conf)).await?;
     Ok(unique(found.into_iter().map(|ip| SocketAddr::new(ip, address.port))))
 }
 

@@ -346,3 +346,17 @@ async fn a_silent_proxy_does_not_delay_a_server_that_opens_its_port_late() {
     let (found, listener) = tokio::join!(dial, open);
     assert_eq!(found.unwrap().1.peer_addr().unwrap(), listener.local_addr().unwrap());
 }
+
+#[tokio::test]
+async fn srv_records_name_hosts_and_ports() {
+    let services = async |reply| {
+        let dns = Dns::new("", "nameserver 127.0.0.1\n");
+        dns.serve(1, reply);
+        let resolv_conf = dns.resolv_conf();
+        let files = Files { resolv_conf: &resolv_conf, port: dns.port, ..system() };
+        services_with("_zookeeper._tcp.test", files).await
+    };
+    assert_eq!(services(Reply::Services).await.unwrap(), [at("a.test", 2182), at("zk.test", 2181)]);
+    let error = services(Reply::Names(&[])).await.unwrap_err().to_string();
+    assert!(error.contains("the name _zookeeper._tcp.test does not resolve"), "{error}");
+}

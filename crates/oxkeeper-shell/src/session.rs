@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_client::{Access, Client, ConnectString, Error, HostPort, words};
+use oxkeeper_cli_common::servers;
+use oxkeeper_client::{Access, Client, Error, HostPort, words};
 use tokio::time::timeout;
 
 use crate::answer::Presenter;
@@ -75,8 +76,7 @@ impl Session {
 
 /// How a client is opened.
 pub fn client_settings(settings: &Settings) -> Result<oxkeeper_client::Settings, Fail> {
-    let connect: ConnectString =
-        settings.server.parse().map_err(|error| Fail::Text(format!("{error}")))?;
+    let connect = servers::parse(&settings.server).map_err(|error| Fail::Text(error.what))?;
     Ok(oxkeeper_client::Settings {
         connect,
         session_timeout: settings.timeout,

@@ -30,6 +30,8 @@ pub enum Reply {
     AfterStrays(Names),
     /// With a PTR record for `zk.test`.
     Pointer,
+    /// With SRV records for `zk.test:2181`, `.:1` and `a.test:2182`.
+    Services,
     /// With this error code.
     Code(u8),
     /// As a server that does not recurse.
@@ -130,6 +132,19 @@ async fn serve_udp(socket: UdpSocket, reply: Reply, log: Log) {
                 let mut response = changed(3, 0x80);
                 response[7] = 1;
                 response.extend(b"\xc0\x0c\0\x0c\0\x01\0\0\0\x1e\0\x09\x02zk\x04test\0");
+                vec![response]
+            }
+            Reply::Services => {
+                let mut response = changed(3, 0x80);
+                response[7] = 3;
+                let targets: [(u16, &[u8]); 3] =
+                    [(2181, b"\x02zk\x04test\0"), (1, b"\0"), (2182, b"\x01a\x04test\0")];
+                for (port, target) in targets {
+                    response.extend(b"\xc0\x0c\0\x21\0\x01\0\0\0\x1e\0");
+                    response.extend([6 + target.len() as u8, 0, 0, 0, 0]);
+                    response.extend(port.to_be_bytes());
+                    response.extend(target);
+                }
                 vec![response]
             }
             Reply::Code(code) => vec![changed(3, 0x80 | code)],

@@ -6,7 +6,7 @@ use oxkeeper_client::{Acl, Client, Error};
 use oxkeeper_data_files::compare::{Fingerprinter, differences};
 use oxkeeper_live_tree::acl::sorted;
 use oxkeeper_live_tree::bulk::known;
-use oxkeeper_live_tree::path::{chroot, graft, strip};
+use oxkeeper_live_tree::path::{chroot, graft, split_connect_string, strip};
 use serde_json::{Value, json};
 
 use super::short;
@@ -42,7 +42,7 @@ impl Content {
 /// Compares two subtrees; the exit code is 1 if they differ.
 pub async fn run(run: &Run<'_>, settings: &Settings) -> Done {
     let (left, right) = (run.p.path(), run.p.args[1].as_str());
-    let (servers, top) = right.split_at(right.find('/').unwrap_or(right.len()));
+    let (servers, top) = split_connect_string(right);
     let other = match servers {
         "" | "." | ".." => None,
         servers => Some(connect(run, servers, settings).await?),
