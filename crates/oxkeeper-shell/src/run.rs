@@ -203,14 +203,14 @@ impl Run<'_> {
             return Err(empty_acl());
         }
         let data = p.args.get(1).map(|data| self.data(data)).transpose()?;
-        let create = || self.client.create2(path, data.as_deref(), &acl, mode);
+        let create = || self.client.create(path, data.as_deref(), &acl, mode);
         let mut created = self.wait(path, create()).await;
         if p.has("p") && matches!(&created, Err(fail) if fail.is(ErrorCode::NoNode)) {
             self.make_parents(path).await?;
             created = self.wait(path, create()).await;
         }
         match created {
-            Ok((path, _)) => self.show(Answer::Created { path }),
+            Ok(path) => self.show(Answer::Created { path }),
             Err(fail) if fail.is(ErrorCode::NoNode) => Err(Fail::NoParent(path.to_owned())),
             Err(fail) => Err(fail),
         }
