@@ -233,7 +233,9 @@ impl State {
             return self.create_existing(create, parent, parent_path, name, context.zxid);
         };
         self.raise_cversion(parent, parent_path, create.parent_cversion, context.zxid);
+        let ttls = self.ttls.len();
         self.register_owner(node, stat.ephemeral_owner);
+        self.ttls_created += (self.ttls.len() - ttls) as u64;
         self.path_bytes += path.len() as u64;
         if self.options.digests {
             self.add_digest(node, path, node_digest(path, create.data, &stat));
@@ -336,7 +338,9 @@ impl State {
     fn forget(&mut self, node: NodeId, path: &str) {
         self.subtract_digest(node, path);
         self.path_bytes -= path.len() as u64;
+        let ttls = self.ttls.len();
         self.unregister_owner(node);
+        self.ttls_deleted += (ttls - self.ttls.len()) as u64;
         self.acls.release(self.tree.acl(node));
     }
 

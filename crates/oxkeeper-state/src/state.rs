@@ -71,6 +71,10 @@ pub struct State {
     pub(crate) ending: Ending,
     pub(crate) containers: BTreeSet<u32>,
     pub(crate) ttls: BTreeSet<u32>,
+    /// The TTL znodes that transactions have created since [`State::take_ttl_counts`].
+    pub(crate) ttls_created: u64,
+    /// The TTL znodes that transactions have deleted since [`State::take_ttl_counts`].
+    pub(crate) ttls_deleted: u64,
     pub(crate) quotas: Quotas,
     pub(crate) options: Options,
     pub(crate) digest: u64,
@@ -136,6 +140,8 @@ impl State {
             ending: Ending::default(),
             containers: BTreeSet::new(),
             ttls: BTreeSet::new(),
+            ttls_created: 0,
+            ttls_deleted: 0,
             quotas: Quotas::new(seed),
             options,
             digest: 0,
@@ -327,6 +333,11 @@ impl State {
     /// The container nodes, unordered.
     pub fn containers(&self) -> impl ExactSizeIterator<Item = NodeId> {
         self.containers.iter().map(|slot| NodeId::from_slot(*slot))
+    }
+
+    /// Returns how many TTL znodes were created and how many were deleted since the last call.
+    pub fn take_ttl_counts(&mut self) -> (u64, u64) {
+        (std::mem::take(&mut self.ttls_created), std::mem::take(&mut self.ttls_deleted))
     }
 
     /// The nodes with a time to live, unordered.

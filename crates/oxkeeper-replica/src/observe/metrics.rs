@@ -156,6 +156,10 @@ metrics! {
         stale_sessions_expired,
         /// Requests that failed because they waited longer than `throttled_op_wait_time`.
         throttled_ops,
+        /// TTL znodes that were created.
+        ttl_node_created_count,
+        /// TTL znodes that were deleted.
+        ttl_node_deleted_count,
         /// New epochs that this voter entered after it had lost its role without notice.
         unplanned_elections_total,
         /// Returns of this voter to the epoch in which it had lost its role without notice.

@@ -247,6 +247,11 @@ impl Replica {
         };
         drop(watches);
         let metrics = &shared.metrics;
+        let (created, deleted) = state.take_ttl_counts();
+        if created + deleted > 0 {
+            metrics.ttl_node_created_count.fetch_add(created, Ordering::Relaxed);
+            metrics.ttl_node_deleted_count.fetch_add(deleted, Ordering::Relaxed);
+        }
         let summaries = [
             &metrics.node_created_watch_count,
             &metrics.node_deleted_watch_count,

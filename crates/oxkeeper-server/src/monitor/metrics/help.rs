@@ -13,6 +13,8 @@ pub(super) const MEASURED: &[Section] = &[
     Section { title: "Data and sessions", note: "", entries: &[
         entry("znode_count", Gauge, "znodes", "Number of znodes in the tree."),
         entry("ephemerals_count", Gauge, "znodes", "Number of ephemeral znodes in the tree."),
+        entry("ttl_node_created_count", Counter, "znodes", "Number of TTL znodes that were created."),
+        entry("ttl_node_deleted_count", Counter, "znodes", "Number of TTL znodes that expired or were deleted."),
         entry("approximate_data_size", Gauge, "bytes", "Total size of the paths and data of all znodes, in bytes."),
         entry("digest_mismatches_count", Counter, "mismatches", "Number of times that the digest of the tree differed from the one recorded with a transaction. It must stay 0."),
         entry("global_sessions", Gauge, "sessions", "Number of open sessions that the whole ensemble knows."),
