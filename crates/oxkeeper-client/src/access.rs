@@ -121,7 +121,8 @@ impl Access {
         let is_secure = property("zookeeper.client.secure");
         if is_secure.is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
             let own = |key: &str| property(&format!("zookeeper.{key}"));
-            access = access.with_tls(&TlsSettings::read(Scope::Client, own)?)?;
+            let tls = TlsSettings::read(Scope::Client, own)?.for_connecting(own)?;
+            access = access.with_tls(&tls)?;
         }
         match Login::read(&property)? {
             Some(login) => Ok(access.with_login(login)),

@@ -4,7 +4,7 @@
 
 use super::catalog::{self, KEYS, Key, Kind, State};
 use super::settings::{Setting, Settings};
-use super::{LoadError, Place, Warning};
+use super::{LoadError, Place, SecurityConfig, Warning};
 
 /// The prefixes of the switches that protect connections between servers. They work only in the
 /// file, although some guides give them as flags.
@@ -60,7 +60,9 @@ pub(super) fn check(settings: &Settings) -> Result<(), LoadError> {
 
 /// Reports keys of a family such as `ssl.*` that nothing has read, because they are misspelled or
 /// their feature is off. This must run after all settings have been read.
-pub(super) fn check_families(settings: &Settings) {
+pub(super) fn check_families(settings: &Settings, security: &SecurityConfig) {
+    let has_tls =
+        security.clients.is_some() || security.peers.is_some() || security.admin.is_some();
     let looked_up = settings.looked_up.borrow();
     for (key, Setting { place, .. }) in given(settings) {
         if looked_up.contains(key) || !catalog::is_in_working_family(key) {
@@ -72,6 +74,11 @@ pub(super) fn check_families(settings: &Settings) {
         settings.warn(match looked_up.iter().map(|other| (distance(other), other)).min() {
             Some((..=2, close)) => Warning::warn(format!(
                 "{place}: unknown key {key} is ignored; did you mean {close}?"
+            )),
+            // The key may be meant to keep somebody out.
+            _ if has_tls && key.starts_with("ssl.") => Warning::warn(format!(
+                "{place}: {key} is ignored, although TLS is on. It is unknown, or is not used with \
+                 this configuration"
             )),
             _ => Warning::info(format!("{place}: {key} is not used with this configuration")),
         });

@@ -89,7 +89,7 @@ pub use numbers::decode_long;
 pub use problems::{Level, LoadError, Warning, WarningKind};
 pub use quorum::{ObserverConfig, QuorumConfig};
 pub use rules::RuleConfig;
-pub use security::{AdminTls, PeerLogins, SecurityConfig};
+pub use security::{AdminTls, Outgoing, PeerLogins, SecurityConfig};
 pub use settings::Place;
 use settings::{Setting, Settings};
 pub use storage::StorageConfig;
@@ -172,8 +172,7 @@ impl ServerConfig {
         properties: &[(String, String)],
         id: ServerId,
     ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
-        ServerConfig::load_file(path, properties, Some(id))
-            .map(|loaded| (loaded.config, loaded.warnings))
+        Loaded::read_as_member(path, properties, id).map(|loaded| (loaded.config, loaded.warnings))
     }
 
     fn load_file(
@@ -185,14 +184,13 @@ impl ServerConfig {
         let bytes = fs::read(path)
             .map_err(|source| LoadError::Unreadable { path: file.clone(), source })?;
         let parsed = PropertiesFile::parse(&file, &bytes)?;
-        let (mut config, warnings) =
-            ServerConfig::load_parsed(file, &parsed, properties, assumed_id)
-                .map_err(|error| parsed.explain(error))?;
-        config.file = Some(path.to_owned());
+        let mut loaded = ServerConfig::load_parsed(file, &parsed, properties, assumed_id)
+            .map_err(|error| parsed.explain(error))?;
+        loaded.config.file = Some(path.to_owned());
         // Secrets are recognized only in decoded text.
-        config.text =
+        loaded.config.text =
             text::normalize(&bytes).map(|(text, _)| shown::text(&text)).unwrap_or_default();
-        Ok(Loaded::new(config, warnings, parsed.properties()))
+        Ok(loaded)
     }
 
     fn load_parsed(
@@ -200,7 +198,7 @@ impl ServerConfig {
         parsed: &PropertiesFile,
         properties: &[(String, String)],
         assumed_id: Option<ServerId>,
-    ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
+    ) -> Result<Loaded, LoadError> {
         parsed.check_data_directories()?;
         let entries = parsed.properties();
         let mut settings = Settings::new(file, entries.clone(), properties);
@@ -212,13 +210,14 @@ impl ServerConfig {
         quorum::read(&settings, &entries, assumed_id, &mut config)?;
         config.backup = backup::read(&settings, &config)?;
         config.security = security::read(&settings, config.secure_client.is_some())?;
+        let outgoing = Outgoing::read(&config.security, |key| security::text(&settings, key))?;
         validation::check(&settings, &config);
         if config.client.is_none() && config.secure_client.is_none() {
             let text = "clientPort is not set, so no client can connect to this server. Set clientPort \
                  or secureClientPort, or add a client port to its server.N line";
             settings.warn(Warning::warn(text));
         }
-        Ok((config, settings.take_warnings()))
+        Ok(Loaded::new(config, outgoing, settings.take_warnings(), entries))
     }
 
     /// Whether `address`, the client address in this server's `server.N` line, is its
@@ -234,10 +233,7 @@ impl ServerConfig {
         })
     }
 
-    fn load_words(
-        words: &[String],
-        properties: &[(String, String)],
-    ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
+    fn load_words(words: &[String], properties: &[(String, String)]) -> Result<Loaded, LoadError> {
         let names = ["clientPort", "dataDir", "tickTime", "maxClientCnxns"];
         let mut settings = Settings::new("command line".to_owned(), Vec::new(), properties);
         for (name, word) in names.into_iter().zip(words) {
@@ -249,8 +245,9 @@ impl ServerConfig {
         let mut config = read_single(&settings)?;
         config.backup = backup::read(&settings, &config)?;
         config.security = security::read(&settings, false)?;
+        let outgoing = Outgoing::read(&config.security, |key| security::text(&settings, key))?;
         validation::check(&settings, &config);
-        Ok((config, settings.take_warnings()))
+        Ok(Loaded::new(config, outgoing, settings.take_warnings(), Vec::new()))
     }
 
     /// Id in session ids, `conf` and logs: 0 for a standalone server.

@@ -1,12 +1,14 @@
 //! Compares two readings of a server's configuration, for `oxkeeper reload`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
+use oxkeeper_proto::ServerId;
 use oxkeeper_security::secret::Secret;
 
 use crate::catalog::{self, State};
 use crate::properties::Property;
-use crate::{Form, Invocation, LoadError, ServerConfig, Warning};
+use crate::{Form, Invocation, LoadError, Outgoing, ServerConfig, Warning};
 
 /// A configuration, together with the lines that it was read from.
 #[derive(Clone, Debug)]
@@ -14,6 +16,8 @@ use crate::{Form, Invocation, LoadError, ServerConfig, Warning};
 pub struct Loaded {
     /// The configuration.
     pub config: ServerConfig,
+    /// The TLS settings of the connections that the server and its tools open.
+    pub outgoing: Outgoing,
     /// The warnings about it.
     pub warnings: Vec<Warning>,
     /// The values of the file by their keys. Any of them may be a password.
@@ -25,18 +29,27 @@ impl Loaded {
     pub fn read(invocation: &Invocation) -> Result<Loaded, LoadError> {
         match &invocation.form {
             Form::File(path) => ServerConfig::load_file(path, &invocation.properties, None),
-            Form::Standalone(words) => ServerConfig::load_words(words, &invocation.properties)
-                .map(|(config, warnings)| Loaded::new(config, warnings, Vec::new())),
+            Form::Standalone(words) => ServerConfig::load_words(words, &invocation.properties),
         }
+    }
+
+    /// Reads a file that is meant for the member `id`, as [`ServerConfig::load_as_member`] does.
+    pub fn read_as_member(
+        path: &Path,
+        properties: &[(String, String)],
+        id: ServerId,
+    ) -> Result<Loaded, LoadError> {
+        ServerConfig::load_file(path, properties, Some(id))
     }
 
     pub(super) fn new(
         config: ServerConfig,
+        outgoing: Outgoing,
         warnings: Vec<Warning>,
         lines: Vec<Property>,
     ) -> Loaded {
         let entries = lines.into_iter().map(|line| (line.key, Secret::new(line.value))).collect();
-        Loaded { config, warnings, entries }
+        Loaded { config, outgoing, warnings, entries }
     }
 
     /// Returns the keys that were added, removed or edited since `earlier`, and `myid` if the

@@ -15,7 +15,7 @@ use oxkeeper_state::auth::{AuthSettings, DigestAlgorithm};
 use super::catalog;
 use super::logins::{self, Jaas};
 use super::settings::{Setting, Settings};
-use super::{LoadError, Warning};
+use super::{LoadError, ServerConfig, Warning};
 
 /// The authentication and TLS settings of all ports. By default, all connections are plaintext.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +51,45 @@ pub struct SecurityConfig {
     pub metrics: Option<TlsSettings>,
 }
 
+/// The TLS settings of the connections that a server and its tools open. They differ from those of
+/// its ports if the separate stores of Apache ZooKeeper 3.10 are set.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Outgoing {
+    /// The settings for connecting to the quorum and election ports, if `sslQuorum` is on.
+    pub peers: Option<TlsSettings>,
+    /// The settings with which local tools connect to a client port that has TLS.
+    pub clients: Option<TlsSettings>,
+}
+
+impl Outgoing {
+    /// Derives the settings from `config` alone. That hides passwords, so a store that only
+    /// outgoing connections use needs `passwordPath` instead of `password`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the type of a store is unknown.
+    pub fn of(config: &ServerConfig) -> Result<Outgoing, LoadError> {
+        let property = |key: &str| config.properties.get(key).cloned();
+        Outgoing::read(&config.security, |key| {
+            property(&format!("zookeeper.{key}")).or_else(|| property(key))
+        })
+    }
+
+    pub(super) fn read(
+        security: &SecurityConfig,
+        lookup: impl Fn(&str) -> Option<String>,
+    ) -> Result<Outgoing, LoadError> {
+        let connecting = |port: &Option<TlsSettings>| {
+            port.clone().map(|tls| tls.for_connecting(&lookup)).transpose().map_err(refused)
+        };
+        Ok(Outgoing {
+            peers: connecting(&security.peers)?.filter(|_| security.calls_tls),
+            clients: connecting(&security.clients)?,
+        })
+    }
+}
+
 /// TLS of the AdminServer's port, with the keys of the ports between servers.
 #[derive(Clone, Debug)]
 pub struct AdminTls {
@@ -80,7 +119,7 @@ pub(super) fn read(settings: &Settings, secure_client: bool) -> Result<SecurityC
     let clients_either = settings.flag("client.portUnification");
     let calls_tls = settings.boolean("sslQuorum")?;
     let peers_either = settings.boolean("portUnification")?;
-    let tls = |scope, wanted: bool| wanted.then(|| read_tls(settings, scope)).transpose();
+    let tls = |scope, wanted: bool| wanted.then(|| read_port_tls(settings, scope)).transpose();
     let clients = tls(Scope::Client, secure_client || clients_either)?;
     let peers = tls(Scope::Quorum, calls_tls || peers_either)?;
     let logins = logins::of_clients(settings, &jaas)?;
@@ -92,7 +131,7 @@ pub(super) fn read(settings: &Settings, secure_client: bool) -> Result<SecurityC
     let admin_identities = match &clients {
         _ if admin.is_none() || !auth.x509_enabled => None,
         Some(clients) => Some(clients.clone()),
-        None => Some(TlsSettings { key_store: None, ..read_tls(settings, Scope::Client)? }),
+        None => Some(TlsSettings { key_store: None, ..read_port_tls(settings, Scope::Client)? }),
     };
     Ok(SecurityConfig {
         auth,
@@ -117,6 +156,7 @@ fn admin(settings: &Settings) -> Result<Option<AdminTls>, LoadError> {
     if !forced && !settings.flag("admin.portUnification") {
         return Ok(None);
     }
+    // Apache ZooKeeper gives its HTTP server the common stores, and never `server.trustStore`.
     let mut tls = read_tls(settings, Scope::Quorum)?;
     tls.client_auth = match settings.flag("admin.needClientAuth") {
         true => ClientAuth::Need,
@@ -202,6 +242,10 @@ fn read_tls(settings: &Settings, scope: Scope) -> Result<TlsSettings, LoadError>
     Ok(tls)
 }
 
+fn read_port_tls(settings: &Settings, scope: Scope) -> Result<TlsSettings, LoadError> {
+    read_tls(settings, scope)?.for_accepting(|key| text(settings, key)).map_err(refused)
+}
+
 fn read_auth(settings: &Settings, x509: bool, logins: bool) -> Result<AuthSettings, LoadError> {
     let providers = Providers::read(settings)?;
     let algorithm = settings.property("DigestAuthenticationProvider.digestAlg");
@@ -257,18 +301,29 @@ fn enforced(settings: &Settings, auth: &AuthSettings) -> Result<Vec<String>, Loa
     let schemes = settings.property("enforce.auth.schemes");
     let names = schemes.map_or("", |setting| &setting.text).split(',').map(str::trim);
     let names: Vec<_> = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
-    let hint = "List the schemes, separated by commas, as in enforce.auth.schemes=digest. The schemes \
-         sasl and x509 need an authProvider setting";
+    let hint = "List the schemes, separated by commas, as in enforce.auth.schemes=sasl,x509. The \
+         scheme sasl needs an authProvider setting, and x509 needs TLS for clients";
     if names.is_empty() {
         let message = "enforce.auth.enabled is true, but enforce.auth.schemes names no scheme";
         return Err(enabled.wrong(message, hint));
     }
-    match names.iter().find(|name| !auth.has_scheme(name)) {
-        Some(name) => Err(schemes
-            .unwrap_or(enabled)
-            .wrong(format!("Authentication scheme {name} is not available"), hint)),
-        None => Ok(names),
+    let setting = schemes.unwrap_or(enabled);
+    if let Some(name) = names.iter().find(|name| !auth.has_scheme(name)) {
+        return Err(setting.wrong(format!("Authentication scheme {name} is not available"), hint));
     }
+    for name in &names {
+        let admitted = match name.as_str() {
+            "digest" => "any password",
+            "ip" => "any client",
+            _ => continue,
+        };
+        settings.warn(Warning::warn(format!(
+            "{}: enforce.auth.schemes admits {admitted}, because the scheme {name} has no list of \
+             users. Use sasl or x509, or protect the znodes with ACLs",
+            setting.place
+        )));
+    }
+    Ok(names)
 }
 
 /// The Java classes in `authProvider.*` for which this server has a built-in equivalent.

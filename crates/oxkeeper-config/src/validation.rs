@@ -14,7 +14,7 @@ use super::{
 /// Records all findings in `settings`.
 pub(super) fn check(settings: &Settings, config: &ServerConfig) {
     secret_files::check(settings);
-    keys::check_families(settings);
+    keys::check_families(settings, &config.security);
     ports::check(settings, config);
     whitelist::check(settings);
     check_tls(settings, &config.security);

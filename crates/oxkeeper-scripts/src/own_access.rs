@@ -28,14 +28,16 @@ pub fn of_server(entries: &[Property], words: &[String]) -> Result<Access, Failu
             "cannot load the TLS key store or trust store of the local server: {error}"
         ))
     };
-    let mut tls = TlsSettings::read(Scope::Client, setting).map_err(|error| failure(&error))?;
+    let common = TlsSettings::read(Scope::Client, setting).map_err(|error| failure(&error))?;
+    let of_server = common.key_store.clone();
+    let mut tls = common.for_connecting(setting).map_err(|error| failure(&error))?;
     // Its certificate is for the name that others call it by, not for a loopback address.
     tls.check_server_name = false;
     tls.check_revocation = false;
     // It is known beforehand, and whoever signed it need not be whom the server trusts. Stores of Java do not vouch for
     // their own keys.
-    if let Some(own) = tls.key_store.as_ref().filter(|own| own.kind == StoreKind::Pem) {
-        tls.trust_store = Some(own.clone());
+    if let Some(own) = of_server.filter(|own| own.kind == StoreKind::Pem) {
+        tls.trust_store = Some(own);
     }
     Access::default().with_tls(&tls).map_err(|error| failure(&error))
 }

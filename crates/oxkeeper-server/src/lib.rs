@@ -42,6 +42,7 @@ mod tests;
 
 pub use auth::security::SecurityError;
 pub use auth::security::check as check_security;
+pub use auth::security::check_outgoing;
 pub use auth::security::host_names::own_certificate_mismatch;
 pub use base::failure::{Failure, FailureCause, OnFatal};
 pub use base::mailbox;

@@ -9,10 +9,10 @@ use clap::Args;
 use oxkeeper_admin::check::{backup, data, disk, host, network, settings};
 use oxkeeper_admin::{Finding, Level};
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, out, output, terminal};
-use oxkeeper_config::ServerConfig;
+use oxkeeper_config::{Loaded, Outgoing, ServerConfig};
 use oxkeeper_host::units::{parse_timeout, plain_count};
 use oxkeeper_scripts::{environment, migration};
-use oxkeeper_security::tls::ServerTls;
+use oxkeeper_security::tls::{ClientTls, ServerTls};
 
 const AFTER_HELP: &str = "\
 Reads the configuration as the server does. Then checks keys and certificates, data directories, \
@@ -168,11 +168,11 @@ fn examine(
     timeout: Duration,
     activity: &Activity,
 ) -> Result<Vec<Finding>, Failure> {
-    let (config, mut findings) = settings::check(&source.path, &source.properties, config_only);
+    let (loaded, mut findings) = settings::check(&source.path, &source.properties, config_only);
     findings.extend(source.findings.iter().cloned());
-    if let Some(config) = config.filter(|_| !config_only) {
-        findings.extend(keys(&config));
-        findings.extend(certificates(&config));
+    if let Some(Loaded { config, outgoing, .. }) = loaded.filter(|_| !config_only) {
+        findings.extend(keys(&config, &outgoing));
+        findings.extend(certificates(&config, &outgoing));
         activity.set_message("Measuring fsync latency");
         findings.extend(disk::check(&config));
         findings.extend(backup::check(&config, timeout));
@@ -186,8 +186,10 @@ fn examine(
 }
 
 /// Checks that the keys, certificates and JAAS logins of the configuration can be used.
-pub fn keys(config: &ServerConfig) -> Option<Finding> {
-    let Err(error) = oxkeeper_server::check_security(&config.security) else {
+pub fn keys(config: &ServerConfig, outgoing: &Outgoing) -> Option<Finding> {
+    let checked = oxkeeper_server::check_security(&config.security)
+        .and_then(|()| oxkeeper_server::check_outgoing(outgoing));
+    let Err(error) = checked else {
         let remedy = "issue a certificate with that host name or its address, or set \
                       ssl.quorum.hostnameVerification=false on all servers until you have one";
         let mismatch = oxkeeper_server::own_certificate_mismatch(config)?;
@@ -199,7 +201,7 @@ pub fn keys(config: &ServerConfig) -> Option<Finding> {
 
 /// Reports when the first certificate expires. Returns `None` without TLS, and if a store cannot
 /// be loaded, which [`keys`] reports.
-fn certificates(config: &ServerConfig) -> Option<Finding> {
+fn certificates(config: &ServerConfig, outgoing: &Outgoing) -> Option<Finding> {
     let security = &config.security;
     let admin = security.admin.as_ref().map(|admin| &admin.settings);
     let ports =
@@ -207,6 +209,9 @@ fn certificates(config: &ServerConfig) -> Option<Finding> {
     let mut ends_s: Vec<i64> = Vec::new();
     for settings in ports.into_iter().flatten() {
         ends_s.extend(ServerTls::load(settings).ok()?.expires_s());
+    }
+    if let Some(settings) = &outgoing.peers {
+        ends_s.extend(ClientTls::load(settings).ok()?.expires_s());
     }
     let left_s = ends_s.into_iter().min()? - UNIX_EPOCH.elapsed().ok()?.as_secs() as i64;
     let remedy = "replace it in the key store or trust store";

@@ -13,7 +13,7 @@ use oxkeeper_admin::recover::{
 };
 use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli_common::{Activity, Failure, Format, OutputArgs, ServersArgs, block_on, output};
-use oxkeeper_config::{Invocation, ServerConfig};
+use oxkeeper_config::{Invocation, Loaded, ServerConfig};
 use oxkeeper_host::units::parse_timeout;
 use oxkeeper_scripts::environment;
 
@@ -94,12 +94,12 @@ pub struct RecoverArgs {
 
 /// Runs the command.
 pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
-    let (file, config) = load_config(args)?;
+    let (file, Loaded { config, outgoing, .. }) = load_config(args)?;
     let quorum = voting_member(&config)?;
     let mut access = args.servers.access()?;
     let has_no_keys = !access.is_tls() || args.servers.names_no_keys();
     if has_no_keys && (config.client.is_none() || access.is_tls()) {
-        access = recover::own_keys(&config)?;
+        access = recover::own_keys(&outgoing)?;
     }
     let named = match args.servers.named()? {
         Some(_) => args.servers.connect()?.servers,
@@ -163,7 +163,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Returns the absolute path of the configuration file, and the configuration.
-fn load_config(args: &RecoverArgs) -> Result<(PathBuf, ServerConfig), Failure> {
+fn load_config(args: &RecoverArgs) -> Result<(PathBuf, Loaded), Failure> {
     let (path, mut words) = match &args.path {
         Some(path) => (path.clone(), Vec::new()),
         None => environment::own_server().map_err(Failure::usage)?,
@@ -171,8 +171,8 @@ fn load_config(args: &RecoverArgs) -> Result<(PathBuf, ServerConfig), Failure> {
     let path = std::path::absolute(&path).unwrap_or(path);
     words.extend(args.properties.iter().map(|property| format!("-D{property}")));
     words.push(path.display().to_string());
-    let loaded = Invocation::parse(words).and_then(|invocation| ServerConfig::load(&invocation));
-    loaded.map(|(config, _)| (path, config)).map_err(|error| {
+    let loaded = Invocation::parse(words).and_then(|invocation| Loaded::read(&invocation));
+    loaded.map(|loaded| (path, loaded)).map_err(|error| {
         Failure::usage(error.to_string())
             .hint("Name the zoo.cfg of the member that still has its data.")
     })

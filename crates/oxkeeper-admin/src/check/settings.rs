@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_config::{
-    Invocation, Level as Loudness, LoadError, Place, ServerConfig, Warning, WarningKind,
+    Invocation, Level as Loudness, LoadError, Loaded, Place, ServerConfig, Warning, WarningKind,
     properties, read_my_id,
 };
 use oxkeeper_proto::ServerId;
@@ -19,7 +19,7 @@ pub fn check(
     path: &Path,
     properties: &[String],
     config_only: bool,
-) -> (Option<ServerConfig>, Vec<Finding>) {
+) -> (Option<Loaded>, Vec<Finding>) {
     // Not told of by the server: where this is typed is another directory than where the server starts.
     let absolute = std::path::absolute(path);
     let path = absolute.as_deref().unwrap_or(path);
@@ -32,23 +32,23 @@ pub fn check(
 
 /// Checks a file that is meant for the member `id` on another host.
 pub fn check_as_member(path: &Path, id: ServerId) -> Vec<Finding> {
-    let loaded = ServerConfig::load_as_member(path, &[], id).map(|loaded| (loaded, Vec::new()));
+    let loaded = Loaded::read_as_member(path, &[], id).map(|loaded| (loaded, Vec::new()));
     report(path, loaded.map_err(|error| refusal(error.to_string()))).1
 }
 
 fn report(
     path: &Path,
     loaded: Result<(Loaded, Vec<Finding>), Finding>,
-) -> (Option<ServerConfig>, Vec<Finding>) {
-    let ((config, warnings), about_members) = match loaded {
+) -> (Option<Loaded>, Vec<Finding>) {
+    let (loaded, about_members) = match loaded {
         Ok(loaded) => loaded,
         Err(finding) => return (None, vec![finding]),
     };
-    let mut findings = vec![Finding::ok(OF, summary(path, &config))];
+    let mut findings = vec![Finding::ok(OF, summary(path, &loaded.config))];
     findings.extend(about_members);
-    findings.extend(warnings.into_iter().filter_map(to_finding));
-    findings.extend(lint(&config));
-    (Some(config), findings)
+    findings.extend(loaded.warnings.iter().cloned().filter_map(to_finding));
+    findings.extend(lint(&loaded.config));
+    (Some(loaded), findings)
 }
 
 fn to_finding(warning: Warning) -> Option<Finding> {
@@ -61,8 +61,6 @@ fn to_finding(warning: Warning) -> Option<Finding> {
     Some(Finding { level, of: OF, what: warning.text, remedy: None })
 }
 
-type Loaded = (ServerConfig, Vec<Warning>);
-
 fn refusal(error: String) -> Finding {
     Finding::problem(OF, error, "correct this first: the server will not start")
 }
@@ -73,7 +71,7 @@ fn load(
     path: &Path,
     config_only: bool,
 ) -> Result<(Loaded, Vec<Finding>), Finding> {
-    match ServerConfig::load(invocation) {
+    match Loaded::read(invocation) {
         Ok(loaded) => return Ok((loaded, Vec::new())),
         Err(LoadError::MissingMyId { .. }) => {}
         // Only the server's user may enter the data directory of a packaged server.
@@ -95,19 +93,19 @@ fn load(
         }
         Err(error) => return Err(refusal(error.to_string())),
     }
-    let ((mut config, warnings), mut findings) =
+    let (mut loaded, mut findings) =
         load_as_any_member(invocation, path).map_err(|error| refusal(error.to_string()))?;
     if config_only {
-        return Ok(((config, warnings), findings));
+        return Ok((loaded, findings));
     }
-    if let Some(quorum) = &mut config.quorum {
+    if let Some(quorum) = &mut loaded.config.quorum {
         // Nobody knows which member this is, so nothing of it can be looked at.
         quorum.me = 0;
     }
-    let missing = format!("{} is missing", config.data.data_dir.join("myid").display());
+    let missing = format!("{} is missing", loaded.config.data.data_dir.join("myid").display());
     let remedy = "write this server's id into it, the N of the server.N line that names this host";
     findings.insert(0, Finding::problem(OF, missing, remedy));
-    Ok(((config, warnings), findings))
+    Ok((loaded, findings))
 }
 
 /// Loads the file as the member that a `myid` next to it names, or else as the first member that
@@ -116,7 +114,7 @@ fn load_as_any_member(
     invocation: &Invocation,
     path: &Path,
 ) -> Result<(Loaded, Vec<Finding>), LoadError> {
-    let load = |id| ServerConfig::load_as_member(path, &invocation.properties, id);
+    let load = |id| Loaded::read_as_member(path, &invocation.properties, id);
     let ids = member_ids(path);
     let (mut suited, mut findings) = (Vec::new(), Vec::new());
     for &id in &ids {
@@ -141,7 +139,7 @@ fn load_as_any_member(
 /// Returns the first reason why a server cannot work with what it has loaded.
 fn obstacle(loaded: Result<Loaded, LoadError>) -> Option<String> {
     match loaded {
-        Ok((_, warnings)) => {
+        Ok(Loaded { warnings, .. }) => {
             warnings.into_iter().find(|it| it.kind == WarningKind::Unusable).map(|it| it.text)
         }
         Err(error) => Some(error.to_string()),

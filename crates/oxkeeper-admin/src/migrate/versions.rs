@@ -37,7 +37,7 @@ pub fn judge(version: &str, members: &str) -> Finding {
             ),
             update,
         ),
-        Some([3, 8, _] | [3, 9, 2..=7]) => {
+        Some([3, 8, _] | [3, 9, 2..=7] | [3, 10, 0]) => {
             Finding::ok(OF, format!("{what} works with Oxkeeper in one ensemble"))
         }
         Some(numbers) if [3, 9, 7] < numbers => Finding::warning(
@@ -47,7 +47,7 @@ pub fn judge(version: &str, members: &str) -> Finding {
         ),
         Some(_) => Finding::problem(
             OF,
-            format!("{what} is not supported in a mixed ensemble, which needs 3.7.1, 3.8 or 3.9"),
+            format!("{what} is not supported in a mixed ensemble, which needs 3.7.1 or later"),
             update,
         ),
     }
@@ -71,7 +71,8 @@ mod tests {
             ("3.9.5", Level::Ok),
             ("3.9.7", Level::Ok),
             ("3.9.8", Level::Warning),
-            ("3.10.0", Level::Warning),
+            ("3.10.0", Level::Ok),
+            ("3.10.1", Level::Warning),
             ("3.9.5-oxkeeper-0.1.0", Level::Ok),
             ("unknown", Level::Warning),
         ] {

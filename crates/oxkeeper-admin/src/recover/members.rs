@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use oxkeeper_client::{Access, ConnectString, HostPort};
-use oxkeeper_config::{QuorumConfig, ServerConfig};
+use oxkeeper_config::{Outgoing, QuorumConfig, ServerConfig};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_storage::real_disk::is_locked;
@@ -203,8 +203,8 @@ impl Asker {
 }
 
 /// Access with the server's own keys, for members that take clients over TLS only.
-pub fn own_keys(config: &ServerConfig) -> Result<Access, Error> {
-    let Some(mut tls) = config.security.clients.clone() else { return Ok(Access::default()) };
+pub fn own_keys(outgoing: &Outgoing) -> Result<Access, Error> {
+    let Some(mut tls) = outgoing.clients.clone() else { return Ok(Access::default()) };
     // The member's own certificate is not for the loopback address at which it is asked.
     tls.check_server_name = false;
     tls.check_revocation = false;

@@ -12,7 +12,7 @@ use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::{Until, restore, upload};
 use oxkeeper_cli_common::{Activity, Failure, block_on, errln};
 use oxkeeper_client::HostPort;
-use oxkeeper_config::{BackupSettings, Invocation, ServerConfig};
+use oxkeeper_config::{BackupSettings, Invocation, Loaded};
 use oxkeeper_data_files::Error;
 use oxkeeper_data_files::new_directory::server_directory;
 use oxkeeper_data_files::point_in_time::{self, Files, ReadError, ReadOptions, Source, TreeAt};
@@ -189,15 +189,15 @@ fn through_tls_port(
     file: &Path,
     flags: &Inspector,
 ) -> Result<Option<(Arc<Inspector>, HostPort)>, Failure> {
-    let loaded = Invocation::parse([file.to_string_lossy()]).and_then(|it| ServerConfig::load(&it));
+    let loaded = Invocation::parse([file.to_string_lossy()]).and_then(|it| Loaded::read(&it));
     // The backup commands also accept a file from which no server could start.
-    let Ok((config, _)) = loaded else { return Ok(None) };
+    let Ok(Loaded { config, outgoing, .. }) = loaded else { return Ok(None) };
     let client_port_fits =
         config.client.is_some() && (!flags.access.is_tls() || config.security.clients_either);
     let Some(listener) = config.secure_client.as_ref().filter(|_| !client_port_fits) else {
         return Ok(None);
     };
-    let access = own_keys(&config)
+    let access = own_keys(&outgoing)
         .map_err(|error| Failure::usage(error.to_string()).hint(NAME_THE_SERVER))?;
     let inspector = Inspector {
         connect: flags.connect.clone(),

@@ -15,7 +15,8 @@ section! {
          in `enforce.auth.schemes`.";
     "enforce.auth.schemes" Property List "" "" Used
         "Lists the authentication schemes that satisfy `enforce.auth.enabled`, such as \
-         `digest,sasl`. A client needs one of them.";
+         `sasl,x509`. A client needs one of them. The schemes `digest` and `ip` have no list of \
+         users, so they admit any client.";
     "skipACL" Property Word "no" "" Used
         "With `yes`, the server skips all ACL checks, so every client can read and change every \
          znode. Any other value, including `true`, leaves the checks on. Unlike in Apache \

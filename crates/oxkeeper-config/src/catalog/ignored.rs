@@ -189,6 +189,9 @@ section! {
     "kerberos.minReLoginTimeMs" Property Number "60000" "ms" Idle
         "Apache ZooKeeper uses it to set the minimum time between Kerberos logins. Oxkeeper gets \
          tickets from the keytab when it needs them.";
+    "kerberos.shutdownTimeoutMs" Property Number "" "ms" Idle
+        "Apache ZooKeeper uses it to limit the wait for its thread that renews tickets at \
+         shutdown. Oxkeeper has no such thread.";
     "kinit" Property Path "" "" Idle
         "Apache ZooKeeper uses it to name the `kinit` program that renews tickets. Oxkeeper gets \
          tickets from the keytab when it needs them.";
@@ -206,6 +209,10 @@ section! {
         "Selects the network layer of a Java client, which must be Netty for TLS.";
     "disableAutoWatchReset" Property Switch "" "" OfClients
         "If true, a Java client does not set its watches again after it reconnects.";
+    "hostProvider.dnsSrvRefreshIntervalSeconds" Property Number "" "s" OfClients
+        "Sets how often a Java client looks up a connect string with `dns-srv://` again.";
+    "shuffleDnsResponse" Property Switch "" "" OfClients
+        "If true, a Java client picks a random one of the addresses of a host name.";
     "request.timeout" Property Number "" "ms" OfClients
         "Sets how many milliseconds a Java client waits for the response to a request.";
     "sasl.client*" Property Word "" "" OfClients

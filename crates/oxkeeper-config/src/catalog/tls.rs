@@ -33,6 +33,25 @@ section! {
     "ssl.trustStore.passwordPath" Property Path "" "" Used
         "Names a file that contains the password of `ssl.trustStore.location`. It overrides \
          `ssl.trustStore.password`. A final newline is not part of the password.";
+    "ssl.server.trustStore.location" Property Path "" "" Used
+        "Names the trust store against which the server verifies the certificates of clients. By \
+         default `ssl.trustStore.location` applies. Apache ZooKeeper has this setting from 3.10 \
+         on.";
+    "ssl.server.trustStore.type" Property Word "" "" Used
+        "Sets the format of `ssl.server.trustStore.location`, like `ssl.trustStore.type`.";
+    "ssl.server.trustStore.password" Property Secret "" "" Used
+        "Gives the password of `ssl.server.trustStore.location`.";
+    "ssl.server.trustStore.passwordPath" Property Path "" "" Used
+        "Names a file that contains the password of `ssl.server.trustStore.location`.";
+    "ssl.client.keyStore.location" Property Path "" "" Used
+        "Names the key store that `zkCli.sh` and local tools present to a server. By default \
+         `ssl.keyStore.location` applies. Apache ZooKeeper has this setting from 3.10 on.";
+    "ssl.client.keyStore.type" Property Word "" "" Used
+        "Sets the format of `ssl.client.keyStore.location`, like `ssl.keyStore.type`.";
+    "ssl.client.keyStore.password" Property Secret "" "" Used
+        "Gives the password of `ssl.client.keyStore.location`.";
+    "ssl.client.keyStore.passwordPath" Property Path "" "" Used
+        "Names a file that contains the password of `ssl.client.keyStore.location`.";
     "ssl.clientAuth" Property Word "need" "" Used
         "Says whether TLS clients must present a certificate. With `need`, they must. With \
          `want`, they may, and an invalid one is refused. With `none`, they are not asked for \
@@ -151,6 +170,28 @@ section! {
     "ssl.quorum.trustStore.passwordPath" Property Path "" "" Used
         "Names a file that contains the password of `ssl.quorum.trustStore.location`. It \
          overrides `ssl.quorum.trustStore.password`. A final newline is not part of the password.";
+    "ssl.quorum.server.trustStore.location" Property Path "" "" Used
+        "Names the trust store against which this server verifies the servers that connect to it. \
+         By default `ssl.quorum.trustStore.location` applies. Apache ZooKeeper has this setting \
+         from 3.10 on.";
+    "ssl.quorum.server.trustStore.type" Property Word "" "" Used
+        "Sets the format of `ssl.quorum.server.trustStore.location`, like \
+         `ssl.quorum.trustStore.type`.";
+    "ssl.quorum.server.trustStore.password" Property Secret "" "" Used
+        "Gives the password of `ssl.quorum.server.trustStore.location`.";
+    "ssl.quorum.server.trustStore.passwordPath" Property Path "" "" Used
+        "Names a file that contains the password of `ssl.quorum.server.trustStore.location`.";
+    "ssl.quorum.client.keyStore.location" Property Path "" "" Used
+        "Names the key store that this server presents when it connects to other servers. By \
+         default `ssl.quorum.keyStore.location` applies. Apache ZooKeeper has this setting from \
+         3.10 on.";
+    "ssl.quorum.client.keyStore.type" Property Word "" "" Used
+        "Sets the format of `ssl.quorum.client.keyStore.location`, like \
+         `ssl.quorum.keyStore.type`.";
+    "ssl.quorum.client.keyStore.password" Property Secret "" "" Used
+        "Gives the password of `ssl.quorum.client.keyStore.location`.";
+    "ssl.quorum.client.keyStore.passwordPath" Property Path "" "" Used
+        "Names a file that contains the password of `ssl.quorum.client.keyStore.location`.";
     "javax.net.ssl.trustStore" Process Path "" "" Used
         "Names a JKS or PKCS#12 trust store for connections between servers, which applies if \
          `ssl.quorum.trustStore.location` is not set. Client ports do not use it.";

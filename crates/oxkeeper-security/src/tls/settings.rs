@@ -117,7 +117,7 @@ impl TlsSettings {
         scope: Scope,
         lookup: impl Fn(&str) -> Option<String>,
     ) -> Result<TlsSettings, TlsError> {
-        let mut reader = Reader { prefix: scope.prefix(), lookup, warnings: Vec::new() };
+        let mut reader = Reader::new(scope, lookup);
         reader.warn_of_java_only();
         reader.refuse_java_checks(scope)?;
         reader.refuse_ocsp()?;
@@ -128,9 +128,7 @@ impl TlsSettings {
         Ok(TlsSettings {
             scope,
             key_store: reader.store("keyStore")?,
-            trust_store: reader
-                .store("trustStore")?
-                .or_else(|| reader.jvm_trust_store().filter(|_| quorum)),
+            trust_store: reader.common_trust_store(scope)?,
             protocols: reader.protocols(quorum)?,
             cipher_suites: reader.cipher_suites()?,
             client_auth: reader.client_auth()?,
@@ -143,7 +141,45 @@ impl TlsSettings {
             warnings: reader.warnings,
         })
     }
+
+    /// Returns the settings of a port that accepts connections. As in Apache ZooKeeper 3.10,
+    /// `server.trustStore.*` replaces the common trust store there.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the type of that store is unknown.
+    pub fn for_accepting(
+        mut self,
+        lookup: impl Fn(&str) -> Option<String>,
+    ) -> Result<TlsSettings, TlsError> {
+        let reader = Reader::new(self.scope, lookup);
+        self.trust_store = reader.store(SERVER_TRUST_STORE)?.or(self.trust_store);
+        Ok(self)
+    }
+
+    /// Returns the settings of outgoing connections. As in Apache ZooKeeper 3.10,
+    /// `client.keyStore.*` replaces the common key store there, and `server.trustStore.*` does not
+    /// apply.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the type of a store is unknown.
+    pub fn for_connecting(
+        mut self,
+        lookup: impl Fn(&str) -> Option<String>,
+    ) -> Result<TlsSettings, TlsError> {
+        let reader = Reader::new(self.scope, lookup);
+        self.key_store = reader.store("client.keyStore")?.or(self.key_store);
+        let prefix = reader.key(SERVER_TRUST_STORE);
+        if self.trust_store.as_ref().is_some_and(|store| store.key.starts_with(&prefix)) {
+            self.trust_store = reader.common_trust_store(self.scope)?;
+        }
+        Ok(self)
+    }
 }
+
+/// The name of the trust store that applies only to incoming connections.
+const SERVER_TRUST_STORE: &str = "server.trustStore";
 
 struct Reader<F> {
     prefix: &'static str,
@@ -152,6 +188,10 @@ struct Reader<F> {
 }
 
 impl<F: Fn(&str) -> Option<String>> Reader<F> {
+    fn new(scope: Scope, lookup: F) -> Reader<F> {
+        Reader { prefix: scope.prefix(), lookup, warnings: Vec::new() }
+    }
+
     fn key(&self, suffix: &str) -> String {
         format!("{}{suffix}", self.prefix)
     }
@@ -253,6 +293,11 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
             error,
         })?;
         Ok(Some(StoreFile { key, path: path.into(), kind, password, private_key: None }))
+    }
+
+    fn common_trust_store(&self, scope: Scope) -> Result<Option<StoreFile>, TlsError> {
+        let of_jvm = || self.jvm_trust_store().filter(|_| scope == Scope::Quorum);
+        Ok(self.store("trustStore")?.or_else(of_jvm))
     }
 
     /// Returns the JVM's default trust store. Apache ZooKeeper uses it between servers if no other is

@@ -17,7 +17,7 @@ use oxkeeper_security::tls::{
 use rustls::server::ClientHello;
 
 use crate::auth::peer_access::{Logins, PeerAccess};
-use crate::config::{AdminTls, SecurityConfig};
+use crate::config::{AdminTls, Outgoing, SecurityConfig};
 use crate::net::transport::{Acceptor, Connector, TlsAcceptor, TlsConnector, TlsThreads};
 pub use follow::{Followed, metrics};
 
@@ -63,7 +63,7 @@ pub struct Transports {
 impl Transports {
     /// Loads all keys and certificates, and starts the tasks that reload them when their files
     /// change.
-    pub fn open(config: &SecurityConfig) -> Result<Transports, SecurityError> {
+    pub fn open(config: &SecurityConfig, outgoing: &Outgoing) -> Result<Transports, SecurityError> {
         check_logins(config)?;
         let logins = Logins::new(config.peer_logins.clone());
         let mut transports = Transports {
@@ -89,7 +89,7 @@ impl Transports {
             transports.peers.check_names = settings.client_names == ClientNames::Checked;
             transports.peers.check_dialed_names = settings.check_server_name;
             transports.peers.reverse_lookup = settings.reverse_lookup;
-            if config.calls_tls {
+            if let Some(settings) = &outgoing.peers {
                 // `PeerAccess::secure` checks the name, because the check needs the peer's address.
                 let unnamed = TlsSettings { check_server_name: false, ..settings.clone() };
                 let tls = Arc::new(ClientTls::load(&unnamed)?);
@@ -125,6 +125,12 @@ pub fn check(config: &SecurityConfig) -> Result<(), SecurityError> {
     let ports = [config.clients.as_ref(), config.peers.as_ref(), config.metrics.as_ref(), admin];
     ports.into_iter().flatten().try_for_each(|settings| ServerTls::load(settings).map(drop))?;
     config.admin_identities.as_ref().map(ClientTrust::load).transpose()?;
+    Ok(())
+}
+
+/// Checks that the stores for connections to other servers can be used.
+pub fn check_outgoing(outgoing: &Outgoing) -> Result<(), SecurityError> {
+    outgoing.peers.as_ref().map(ClientTls::load).transpose()?;
     Ok(())
 }
 

@@ -71,7 +71,9 @@ fn run(
     let (stop, stopped) = mpsc::channel();
     let redirect_signals = |server: &Running| signals.redirect(stop, dump(server.port.clone()));
     let after_load = oxkeeper_host::heap::give_back_free_memory;
-    let result = Running::start(&resources, config, after_load, redirect_signals).map(|server| {
+    let started =
+        Running::start(&resources, config, &loaded.outgoing, after_load, redirect_signals);
+    let result = started.map(|server| {
         let mut server = ManuallyDrop::new(server);
         if let Some(socket) = reload_socket {
             let reloader = Reloader::new(&server, &resources, loaded);

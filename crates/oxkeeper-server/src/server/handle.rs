@@ -18,7 +18,7 @@ use super::running::Running;
 use crate::base::failure::{Failure, OnFatal};
 use crate::base::lifecycle::Lifecycle;
 use crate::client::audit::AuditOutput;
-use crate::config::ServerConfig;
+use crate::config::{Outgoing, ServerConfig};
 use crate::monitor::four_letter::Mode;
 use crate::monitor::view::Inspector;
 
@@ -146,7 +146,8 @@ fn supervise(
 ) -> Result<(), StartError> {
     let workers = options.worker_threads;
     let resources = Resources::new(&config, lifecycle.clone(), workers, AuditOutput::default())?;
-    let mut running = Running::start(&resources, config, || (), |_| ())?;
+    let outgoing = Outgoing::of(&config)?;
+    let mut running = Running::start(&resources, config, &outgoing, || (), |_| ())?;
     // The receiver waits for this report, so sending cannot fail.
     let _ = report.send(Ok((running.addresses.clone(), Arc::downgrade(&running.inspector))));
     lifecycle.stopping.wait();

@@ -95,6 +95,7 @@ impl Reloader {
         }
         rate_limits::of(&new.config)?;
         security::check(&new.config.security).map_err(|error| error.to_string())?;
+        security::check_outgoing(&new.outgoing).map_err(|error| error.to_string())?;
         let backup = self.backup.as_ref().zip(self.same_bucket(&new.config));
         if let Some((credentials, store)) = backup {
             credentials.check(store.credentials_file.clone()).map_err(|error| error.to_string())?;

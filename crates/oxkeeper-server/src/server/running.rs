@@ -19,7 +19,7 @@ use crate::base::mailbox::Mailbox;
 use crate::client::listeners::ClientListeners;
 use crate::client::parked::Pool;
 use crate::client::port::ClientPort;
-use crate::config::{LoadError, ServerConfig};
+use crate::config::{LoadError, Outgoing, ServerConfig};
 use crate::driver::backup::{self, Hold};
 use crate::driver::buffers::Memory;
 use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer, Saver};
@@ -73,13 +73,14 @@ impl Running {
     pub fn start(
         resources: &Resources,
         mut config: ServerConfig,
+        outgoing: &Outgoing,
         after_load: fn(),
         before_clients: impl FnOnce(&Running),
     ) -> Result<Running, StartError> {
         let _inside = resources.runtime().enter();
         let memory = Memory::measure(&config);
         let store = settings::store_settings(&config, memory.buffers);
-        let started = Prepared::new(resources, &mut config, &store, after_load)
+        let started = Prepared::new(resources, &mut config, outgoing, &store, after_load)
             .and_then(|prepared| prepared.connect(resources, config, store, memory));
         if let Ok(running) = &started {
             before_clients(running);
@@ -134,6 +135,7 @@ impl Prepared {
     fn new(
         resources: &Resources,
         config: &mut ServerConfig,
+        outgoing: &Outgoing,
         store: &StoreSettings,
         after_load: fn(),
     ) -> Result<Prepared, StartError> {
@@ -143,7 +145,7 @@ impl Prepared {
         }
         config.data.prepare()?;
         let disk = RealDisk::open(&config.data.data_dir, &config.data.log_dir, config.data.create)?;
-        let transports = Transports::open(&config.security)?;
+        let transports = Transports::open(&config.security, outgoing)?;
         let (http, http_addresses) = Http::start(config, &transports, &resources.lifecycle)?;
         // The ports come before the data, so that a busy port is reported without a long wait.
         let (stack, backlog) = (IpStack::of(config), config.client_backlog);

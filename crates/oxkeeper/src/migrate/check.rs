@@ -12,7 +12,7 @@ use oxkeeper_admin::migrate::readiness::{self, connect_string, examine_live, fea
 use oxkeeper_admin::migrate::{steps, timeouts, tools};
 use oxkeeper_admin::{Finding, recover};
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
-use oxkeeper_config::ServerConfig;
+use oxkeeper_config::{Loaded, Outgoing, ServerConfig};
 use oxkeeper_scripts::migration;
 use serde_json::json;
 
@@ -58,17 +58,23 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let file = configuration_file(args.what.as_deref())?;
     let mut findings = Findings::new(args.output);
     let mut config = None;
+    let mut outgoing = Outgoing::default();
     if let Some(file) = &file {
         let activity = Activity::start(format!("Checking {}", file.display()));
         let (loaded, found) = examine_file(file);
         drop(activity);
         findings.add(found);
-        config = loaded;
+        if let Some(loaded) = loaded {
+            config = Some(loaded.config);
+            outgoing = loaded.outgoing;
+        }
     }
     let inspector = match (&file, &args.what) {
-        (Some(_), _) if !args.ask.names_servers()? => {
-            config.as_ref().map(|config| inspector_for(config, &args.ask)).transpose()?.flatten()
-        }
+        (Some(_), _) if !args.ask.names_servers()? => config
+            .as_ref()
+            .map(|config| inspector_for(config, &outgoing, &args.ask))
+            .transpose()?
+            .flatten(),
         (None, Some(servers)) => Some(args.ask.at(servers).inspector()?),
         _ => Some(args.ask.inspector()?),
     };
@@ -120,7 +126,11 @@ fn configuration_file(argument: Option<&str>) -> Result<Option<PathBuf>, Failure
 }
 
 /// Prepares the queries to the members that `config` names. `None` if it has no client port.
-fn inspector_for(config: &ServerConfig, ask: &AskArgs) -> Result<Option<Arc<Inspector>>, Failure> {
+fn inspector_for(
+    config: &ServerConfig,
+    outgoing: &Outgoing,
+    ask: &AskArgs,
+) -> Result<Option<Arc<Inspector>>, Failure> {
     let has_tls_flags = ask.inspector()?.access.is_tls();
     let needs_own_keys = config.client.is_none() && !has_tls_flags;
     let Some(members) = connect_string(config, has_tls_flags || needs_own_keys) else {
@@ -129,7 +139,7 @@ fn inspector_for(config: &ServerConfig, ask: &AskArgs) -> Result<Option<Arc<Insp
     let mut inspector = ask.at(&members).inspector()?;
     if needs_own_keys {
         // A key store that cannot be used is among the findings already.
-        let Ok(access) = recover::own_keys(config) else { return Ok(None) };
+        let Ok(access) = recover::own_keys(outgoing) else { return Ok(None) };
         Arc::get_mut(&mut inspector).expect("it is not shared yet").access = access;
     }
     Ok(Some(inspector))
@@ -148,19 +158,20 @@ fn unreached(ensemble: &Ensemble) -> Finding {
 }
 
 /// Checks the configuration file, the files next to it, and the data directories.
-fn examine_file(path: &Path) -> (Option<ServerConfig>, Vec<Finding>) {
+fn examine_file(path: &Path) -> (Option<Loaded>, Vec<Finding>) {
     let (mut findings, properties) = migration::examine_flags(path);
-    let (config, found) = settings::check(path, &properties, true);
+    let (loaded, found) = settings::check(path, &properties, true);
     findings.extend(found);
-    let Some(config) = config else { return (None, findings) };
+    let Some(loaded) = loaded else { return (None, findings) };
+    let config = &loaded.config;
     findings.extend(features(path));
-    findings.extend(tools::findings(&config));
+    findings.extend(tools::findings(config));
     let data = &config.data.data_dir;
     match data.is_dir() {
         true => {
-            findings.extend(keys(&config));
-            findings.extend(disk::look(&config));
-            findings.extend(data::check(&config));
+            findings.extend(keys(config, &loaded.outgoing));
+            findings.extend(disk::look(config));
+            findings.extend(data::check(config));
         }
         false => findings.push(Finding::ok(
             "dataDir",
@@ -170,7 +181,7 @@ fn examine_file(path: &Path) -> (Option<ServerConfig>, Vec<Finding>) {
             ),
         )),
     }
-    (Some(config), findings)
+    (Some(loaded), findings)
 }
 
 /// The name of the member that `config` belongs to. Without `myid`, its id is only assumed.
