@@ -73,6 +73,9 @@ pub enum Feature {
     LongInitLimit,
     /// As `GreyFaults`, with a rolling restart that changes `maxSessionTimeout`.
     ChangedTimeouts,
+    /// ACLs have the inheritance marker. The members without extensions of `KeeperMixed` ignore it,
+    /// as Apache ZooKeeper does.
+    InheritedAcls,
 }
 
 impl Feature {
@@ -107,6 +110,7 @@ impl Feature {
         (Feature::GreyFaults, "grey-faults", 12),
         (Feature::LongInitLimit, "long-init-limit", 7),
         (Feature::ChangedTimeouts, "changed-timeouts", 7),
+        (Feature::InheritedAcls, "inherited-acls", 30),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -196,6 +200,7 @@ impl Features {
                 Feature::BackupFaults => Rng::new(seed.rotate_left(26) ^ !STREAM).below(100),
                 Feature::Controls => Rng::new(seed.rotate_left(37) ^ !STREAM).below(100),
                 Feature::SmallDisks => Rng::new(seed.rotate_left(39) ^ !STREAM).below(100),
+                Feature::InheritedAcls => Rng::new(seed.rotate_left(13) ^ !STREAM).below(100),
                 Feature::Flow => Rng::new(seed ^ crate::flow::STREAM).below(100),
                 Feature::Uploads => Rng::new(!seed ^ STREAM).below(100),
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_rng.below(100),

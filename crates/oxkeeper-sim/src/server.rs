@@ -334,6 +334,7 @@ impl World<'_> {
                     enforce_quota: self.cluster.plan.work.rules.enforce_quota,
                     max_txn_bytes: self.cluster.plan.work.rules.max_txn_bytes,
                     close_session_lists_paths: self.cluster.plan.work.rules.lists_ephemerals,
+                    inherits_acls: self.cluster.plan.features.has_extensions(server),
                     ..PrepareSettings::default()
                 },
                 reap_interval_ms: self.cluster.plan.work.reap_interval_ms,

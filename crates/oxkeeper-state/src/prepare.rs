@@ -74,6 +74,9 @@ pub struct PrepareSettings {
     pub max_txn_bytes: usize,
     /// `closeSessionTxn.enabled`: whether a closeSession record lists the session's ephemerals.
     pub close_session_lists_paths: bool,
+    /// Whether the inheritance marker of an ACL has its effect. It is false only in simulations of
+    /// Apache ZooKeeper.
+    pub inherits_acls: bool,
 }
 
 impl Default for PrepareSettings {
@@ -82,6 +85,7 @@ impl Default for PrepareSettings {
             auth: AuthSettings::default(),
             extended_types: false,
             enforce_quota: false,
+            inherits_acls: true,
             digests: true,
             multi_create2_as_create: false,
             nothing_to_reconfigure: false,

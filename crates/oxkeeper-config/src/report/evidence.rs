@@ -78,6 +78,8 @@ pub struct Evidence {
     pub unreachable_voters: Vec<UnreachableVoter>,
     /// The state of the guard, without its `users`. It is `None` if the server has no guard.
     pub guard: Option<Guard>,
+    /// Whether the server's release applies the inheritance marker of ACLs when it leads.
+    pub inherits_acls: bool,
     /// The effective values of the settings that should be equal on all members, by their names in
     /// `zoo.cfg`. Only a setting that two members report can be compared between them.
     pub settings: BTreeMap<String, String>,

@@ -104,6 +104,7 @@ fn replica_config(config: &ServerConfig, audit: Option<Arc<dyn Audit>>) -> Repli
     let (rules, quorum) = (&config.rules, config.quorum.as_ref());
     ReplicaConfig {
         prepare: PrepareSettings {
+            inherits_acls: true,
             auth: config.security.auth.clone(),
             extended_types: rules.extended_types,
             enforce_quota: rules.enforce_quota,

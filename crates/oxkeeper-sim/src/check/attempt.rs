@@ -12,7 +12,7 @@ use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode};
 use crate::check::model::{Change, Model, Node, Owner, split};
 use crate::check::quota::{limits_path, number, stats_path};
 use crate::check::size::{list_fits, longest};
-use crate::clients::ops::{AclChoice, BEN, Create, Mode, Op};
+use crate::clients::ops::{AclChoice, BEN, Create, MARKER, Mode, Op};
 use keeper::Position;
 
 /// May read data and children.
@@ -94,6 +94,8 @@ pub struct Attempt<'m> {
     pub session: i64,
     /// Is it [`BEN`]?
     pub ben: bool,
+    /// Whether the leader that has prepared the write applies the inheritance marker.
+    pub inherits_acls: bool,
     /// May the session write, or why not?
     pub standing: Standing,
     /// The leader has refused the whole write for its size, and was entitled to.
@@ -161,8 +163,9 @@ impl Attempt<'_> {
             ensure(self.ben, ErrorCode::InvalidAcl)?;
             return Ok(vec![Acl::new(31, "digest", BEN.1)]);
         }
-        let entries = choice.entries().into_iter();
-        Ok(entries.map(|(perms, scheme, id)| Acl::new(perms, scheme, id)).collect())
+        let mut entries = choice.entries();
+        entries.dedup();
+        Ok(entries.into_iter().map(|(perms, scheme, id)| Acl::new(perms, scheme, id)).collect())
     }
 
     fn create<'a>(&mut self, create: &'a Create) -> Result<Done<'a>, ErrorCode> {
@@ -172,10 +175,14 @@ impl Attempt<'_> {
             Mode::Ephemeral => self.standing.ephemeral?,
             _ => self.standing.any?,
         }
-        let acl = self.expand(create.acl)?;
+        let mut acl = self.expand(create.acl)?;
         let (above, _) = split(&create.path);
         let parent = self.node(above)?;
         self.permit(&parent, CREATE)?;
+        let is_marked = parent.acl.contains(&Acl::new(MARKER.0, MARKER.1, MARKER.2));
+        if self.inherits_acls && is_marked && create.acl == AclChoice::Open {
+            acl = parent.acl.to_vec();
+        }
         let path = match create.sequential {
             true => format!("{}{:010}", create.path, parent.created),
             false => create.path.clone(),

@@ -540,6 +540,7 @@ impl ClientChecks {
                 time: header.time_ms,
                 session: header.client_id,
                 ben,
+                inherits_acls: !self.prepared_without_extensions.contains(&header.zxid),
                 standing,
                 is_too_large: is_refused(op, txn, self.rules.max_txn_bytes),
                 logged: if let Txn::Multi(parts) = txn { parts } else { std::slice::from_ref(txn) },

@@ -69,6 +69,8 @@ pub struct SimClient {
     limit: Option<usize>,
     /// Whether the client sends multis of more than 1 MiB.
     huge_multis: bool,
+    /// Whether it sets and removes the inheritance marker.
+    marks_acls: bool,
     xids: Xids,
     /// Whether it waits for a reply as long as the connection is open, and pings meanwhile.
     patient: bool,
@@ -105,6 +107,7 @@ impl SimClient {
             xid_base: has_wide_xids.then(|| rng.pick(&wide_xids::BASES)),
             limit: limited.then_some(plan.features.max_txn_bytes),
             huge_multis: index == 0 && plan.features.has(Feature::HugeMultis),
+            marks_acls: plan.features.has(Feature::InheritedAcls),
             xids,
             patient,
             index,

@@ -34,7 +34,16 @@ pub enum AclChoice {
     BenWrites,
     /// Whoever makes the request: fails for those who are nobody.
     Creator,
+    /// As `Open`, with the inheritance marker.
+    MarkedOpen,
+    /// As `Ben`, with the inheritance marker.
+    MarkedBen,
+    /// The open entry twice, as a restore sends it. It is stored once, and never inherits.
+    OpenTwice,
 }
+
+/// The inheritance marker: permissions, scheme and id (`docs/spec/inherited-acls.md`).
+pub const MARKER: (i32, &str, &str) = (0, "ip", "0.0.0.3");
 
 /// Who may change the members, in the same form as [`BEN`].
 pub const OPERATOR: (&str, &str) = ("super:test", "super:D/InIHSb7yEEbrWz8b9l71RjZJU=");
@@ -50,6 +59,9 @@ impl AclChoice {
             AclChoice::Ben => vec![(31, "digest", BEN.1)],
             AclChoice::BenWrites => vec![(1, "world", "anyone"), (31, "digest", BEN.1)],
             AclChoice::Creator => vec![(31, "auth", "")],
+            AclChoice::MarkedOpen => vec![MARKER, (31, "world", "anyone")],
+            AclChoice::MarkedBen => vec![(31, "digest", BEN.1), MARKER],
+            AclChoice::OpenTwice => vec![(31, "world", "anyone"); 2],
         }
     }
 

@@ -165,6 +165,9 @@ impl SimClient {
         if self.huge_multis && self.rng.one_in(150) {
             return huge_multi();
         }
+        if self.marks_acls && self.rng.one_in(12) {
+            return self.about_inheritance();
+        }
         match self.rng.below(100) {
             0..16 => self.set_data_of(Where::Register),
             16..28 => self.get_data(Where::Register),
@@ -381,6 +384,24 @@ impl SimClient {
             4 | 5 => Op::SetData { path, data: self.value(), version: -1 },
             6 | 7 => Op::GetAcl { path },
             _ => Op::GetData { path, watch: self.rng.one_in(2) },
+        }
+    }
+
+    /// Changes the markers of the tree in which all clients create, or restores an open znode.
+    fn about_inheritance(&mut self) -> Op {
+        let path = tree(&mut self.rng);
+        match self.rng.below(8) {
+            0 => {
+                let acl = self.rng.pick(&[AclChoice::MarkedOpen, AclChoice::Open]);
+                Op::SetAcl { path: self.rng.pick(&["/t", "/m", "/seq"]).into(), acl, version: -1 }
+            }
+            1..4 => {
+                let locked = if self.ben { AclChoice::MarkedBen } else { AclChoice::MarkedOpen };
+                let acl = self.rng.pick(&[AclChoice::MarkedOpen, locked, AclChoice::Open]);
+                Op::SetAcl { path, acl, version: -1 }
+            }
+            4..6 => Op::Create(Create { acl: AclChoice::OpenTwice, ..Create::plain(path, "") }),
+            _ => Op::GetAcl { path },
         }
     }
 

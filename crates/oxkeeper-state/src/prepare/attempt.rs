@@ -87,12 +87,17 @@ impl Attempt<'_> {
     }
 
     pub(super) fn permit(&self, record: &Record, wanted: i32) -> Result<(), ErrorCode> {
-        let acl = match &record.acl {
-            AclRef::New(list) => Some(&**list),
-            AclRef::Stored(id) => self.state.acls.get(*id),
-        };
+        let acl = self.acl_of(record);
         let (auth, ids) = (&self.settings.auth, self.request.ids);
         if acl::permits_node(auth, acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
+    }
+
+    /// Returns the ACL that a znode has after the proposed changes, unless the table lacks it.
+    pub(super) fn acl_of<'r>(&'r self, record: &'r Record) -> Option<&'r [Acl]> {
+        match &record.acl {
+            AclRef::New(list) => Some(list),
+            AclRef::Stored(id) => self.state.acls.get(*id),
+        }
     }
 
     /// Returns the ACL to store. Expansion stops as soon as the list cannot fit into the

@@ -1,6 +1,6 @@
 //! The create family: create, create2, createContainer, createTTL.
 //!
-//! Source: `docs/spec/client-protocol.md` 7.4, 8.
+//! Source: `docs/spec/client-protocol.md` 7.4, 8, and `docs/spec/inherited-acls.md`.
 
 use std::borrow::Cow;
 
@@ -67,11 +67,24 @@ impl Attempt<'_> {
             return Err(ErrorCode::BadArguments);
         }
         self.check_quota(&path, 1, create.data.map_or(0, <[u8]>::len) as i64)?;
+        let acl = self.inherited(&create, &acl, &parent).unwrap_or(acl);
         self.size.reserve(size::create(&path, create.data, &acl, mode))?;
         let parent_cversion = self.grow(parent_path, parent);
         self.insert(&path, create.data, &acl, mode);
         let Create { op, data, .. } = create;
         Ok(Txn::Create(CreateTxn { op, path, data, acl: acl.into(), mode, parent_cversion }))
+    }
+
+    /// Returns the parent's ACL if the new znode inherits it. `acl` is the request's, expanded.
+    ///
+    /// Only a single open entry inherits, so a client gets an open znode by sending it twice.
+    fn inherited(&self, create: &Create<'_>, acl: &[Acl], parent: &Record) -> Option<Vec<Acl>> {
+        let of_parent = self.acl_of(parent)?;
+        let inherits = self.settings.inherits_acls
+            && of_parent.iter().any(Acl::is_inheritance_marker)
+            && matches!(create.acl.as_deref(), Some([_]))
+            && acl == OPEN_UNSAFE;
+        inherits.then(|| of_parent.to_vec())
     }
 
     /// Returns the kind of node to create, after checking that opcode, flags and TTL agree.

@@ -3,6 +3,7 @@
 
 mod close;
 mod close_steps;
+mod inheritance;
 mod keeper;
 mod model;
 mod pages;
