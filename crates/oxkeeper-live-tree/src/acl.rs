@@ -1,8 +1,10 @@
 //! Parses and formats ACLs, and interprets those that servers show to a client.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use oxkeeper_client::{Acl, Id, perms};
+use oxkeeper_proto::client::OPEN_UNSAFE;
 
 const LETTERS: [(char, i32); 5] = [
     ('c', perms::CREATE),
@@ -79,4 +81,35 @@ pub fn of_anyone(acl: &[Acl]) -> i32 {
 pub fn granted_to(acl: &[Acl], id: &Id) -> i32 {
     let applying = acl.iter().filter(|entry| entry.id == *id || entry.id.scheme == "world");
     applying.fold(0, |bits, entry| bits | entry.perms)
+}
+
+/// Whether `acl` is the open ACL, which Keeper shows as an empty list.
+pub fn is_open(acl: &[Acl]) -> bool {
+    acl.is_empty() || acl == OPEN_UNSAFE
+}
+
+/// Whether the children that are created with the open ACL inherit `acl`.
+pub fn has_marker(acl: &[Acl]) -> bool {
+    acl.iter().any(Acl::is_inheritance_marker)
+}
+
+/// Returns the list that a create must send, so that the servers store exactly `acl`.
+///
+/// Below the inheritance marker, that is the open entry twice, which servers store as one.
+/// Elsewhere it is sent once, because the request may be close to `jute.maxbuffer`.
+pub fn exactly(acl: &[Acl], is_below_marker: bool) -> Cow<'_, [Acl]> {
+    if is_below_marker && acl == OPEN_UNSAFE { [acl, acl].concat().into() } else { acl.into() }
+}
+
+/// Returns a warning about the open znodes that a command has reproduced below the marker.
+pub fn open_below_marker(paths: &[String]) -> Option<String> {
+    let more = match paths.len().checked_sub(1)? {
+        0 => " has".to_owned(),
+        others => format!(" and {others} more have"),
+    };
+    Some(format!(
+        "{}{more} the open ACL of the source, although the parent has the inheritance marker. \
+         `setAcl --inherit -R` protects such znodes.",
+        paths[0]
+    ))
 }

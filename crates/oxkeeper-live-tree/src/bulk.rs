@@ -7,6 +7,7 @@ pub mod import;
 mod list;
 mod pages;
 mod prefetch;
+mod protect;
 mod prune;
 
 use std::collections::VecDeque;
@@ -18,6 +19,7 @@ use tokio::time::timeout;
 pub use self::list::{Sizes, Subtree};
 pub use self::pages::Page;
 pub use self::prefetch::Prefetch;
+pub use self::protect::Protected;
 pub use self::prune::{Criteria, Deleter, Selection};
 use crate::request::is_lost;
 

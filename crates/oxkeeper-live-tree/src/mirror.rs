@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Event, EventKind, State};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::acl::{hides_digest, normalized};
+use crate::acl::{has_marker, hides_digest, normalized};
 use crate::compare::{Depth, Hasher, Side, compare};
 use crate::keeper::{Quirks, is_ephemeral};
 use crate::path::{is_system, join, parent};
@@ -62,6 +62,8 @@ pub enum Outcome {
     Equal {
         /// The number of znodes that were compared.
         znodes: usize,
+        /// The znodes that were created with the open ACL below the inheritance marker.
+        open_below_marker: Vec<String>,
     },
     /// These znodes could not be read or written.
     Refused(BTreeMap<String, Error>),
@@ -98,7 +100,8 @@ pub async fn import(
         source.sync("/").await?;
         copy.hear_pending()?;
         if compared.differences.is_empty() && compared.busy.is_empty() && copy.is_even() {
-            return Ok(Outcome::Equal { znodes: compared.znodes });
+            let open_below_marker = Vec::from_iter(copy.open_below_marker);
+            return Ok(Outcome::Equal { znodes: compared.znodes, open_below_marker });
         }
         let paths: Vec<_> = compared.differences.into_iter().map(|found| found.path).collect();
         let is_stuck = !paths.is_empty() && paths == differing && copy.is_even();
@@ -131,6 +134,10 @@ struct Copy<'a> {
     refused: BTreeMap<String, Error>,
     /// Parents, whose sequence numbers count.
     parents: BTreeSet<String>,
+    /// The znodes that have had the inheritance marker on either side.
+    marked: BTreeSet<String>,
+    /// The open znodes that were created below those.
+    open_below_marker: BTreeSet<String>,
     /// The writes in flight, each with the znode that it is for.
     sent: Vec<(String, Sent)>,
     /// The number of operations in the multis among them.
@@ -160,7 +167,16 @@ impl<'a> Copy<'a> {
                 Err(_) => true,
             };
         let listed = BTreeMap::from([("/".to_owned(), true)]);
+        // The root is copied last, but its children need to know its marker.
+        let mut marked = BTreeSet::new();
+        for side in [source, target] {
+            if side.get_acl("/").await.map_or(true, |(acl, _)| has_marker(&acl)) {
+                marked.insert("/".to_owned());
+            }
+        }
         Ok(Copy {
+            marked,
+            open_below_marker: BTreeSet::new(),
             source,
             target,
             quirks,

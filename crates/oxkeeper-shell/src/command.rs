@@ -103,8 +103,9 @@ commands! {
         ["tree -L 2 /app"] None;
     "find" "path [pattern]" 1..2 "List the znodes whose name matches a pattern with * and ?"
         [ours(value("d", "text", "List only znodes whose data contains this text")),
-         ours(flag("e", "List only ephemeral znodes")), FORM]
-        ["find /app 'job-*'", "find -d 10.0.0.7 /"] None;
+         ours(flag("e", "List only ephemeral znodes")),
+         ours(flag("-open", "List only znodes whose ACL lets every client do everything")), FORM]
+        ["find /app 'job-*'", "find /app --open", "find -d 10.0.0.7 /"] None;
     "du" "[path]" 0..1 "Count the znodes and data bytes of subtrees, largest first" [DEPTH, FORM]
         ["du /", "du -L 2 /app"] None;
     "diff" "path other" 2..2 "Compare a subtree with another: /path, ./path or servers/path"
@@ -146,8 +147,10 @@ commands! {
     "getAcl" "path" 1..1 "Show the ACL of a znode" [STAT, FORM] ["getAcl /hello"]
         Some("[-s] path");
     "setAcl" "path acl" 2..2 "Replace the ACL of a znode with a list of scheme:id:permissions"
-        [STAT, value("v", "version", "Fail unless the znode has this ACL version"), RECURSIVE]
-        ["setAcl /hello ip:127.0.0.1:cdrwa,world:anyone:r"]
+        [STAT, value("v", "version", "Fail unless the znode has this ACL version"), RECURSIVE,
+         ours(flag("-inherit", "Add the inheritance marker, so that new open children get this \
+            ACL. With -R, descendants that have an ACL of their own keep it"))]
+        ["setAcl /hello ip:127.0.0.1:cdrwa,world:anyone:r", "setAcl --inherit -R /app sasl:app:cdrwa"]
         Some("[-s] [-v version] [-R] path acl");
     "addauth" "scheme auth" 1..2 "Authenticate with further credentials" []
         ["addauth digest user:password"] Some("scheme auth");

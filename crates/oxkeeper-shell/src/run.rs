@@ -1,5 +1,6 @@
 //! What the commands on znodes do. Source: `docs/spec/operations.md` 5.4 and 5.5.
 
+mod acl;
 mod quota;
 mod reconfig;
 mod subtree;
@@ -14,15 +15,16 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use oxkeeper_client::{
     ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Reply, Stat, WatchKind,
 };
-use oxkeeper_live_tree::path::{join, parent};
+use oxkeeper_live_tree::path::parent;
 use oxkeeper_live_tree::request::is_lost;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
+use self::acl::empty_acl;
 use crate::Dialect;
 use crate::answer::{Answer, Presenter};
 use crate::command::{Misuse, Parsed};
 use crate::fail::{Done, Fail, unless};
-use crate::format::{check_path, parse_acl};
+use crate::format::check_path;
 
 const CONFIG: &str = "/zookeeper/config";
 /// Longest data that is read from a file, so that an endless input ends with an error.
@@ -216,7 +218,7 @@ impl Run<'_> {
         }
     }
 
-    /// Makes what is missing above a znode, open to everybody as `create` does.
+    /// Makes what is missing above a znode, with the open ACL as `create` does.
     pub async fn make_parents(&self, path: &str) -> Done {
         let mut missing = vec![parent(path)];
         while let Some(path) = missing.last().copied() {
@@ -236,58 +238,6 @@ impl Run<'_> {
 
     pub async fn delete(&self) -> Done {
         self.remove(self.p.path(), self.version()?).await
-    }
-
-    pub async fn get_acl(&self) -> Done {
-        let path = self.p.path();
-        let (acl, stat) = self.wait(path, self.client_for(path)?.get_acl(path)).await?;
-        self.show(Answer::Acl { path, acl, stat })
-    }
-
-    pub async fn set_acl(&self) -> Done {
-        let path = self.p.path();
-        let acl = self.acl(&self.p.args[1]);
-        let version = self.version()?;
-        check_path(path)?;
-        if acl.is_empty() {
-            return Err(empty_acl());
-        }
-        // A closed output pipe must not leave the subtree with two different ACLs.
-        let mut shown = Ok(());
-        let mut set = async |path: &str| {
-            let stat = self.wait(path, self.client.set_acl(path, &acl, version)).await?;
-            if shown.is_ok() {
-                shown = self.show(Answer::Changed { path, stat });
-            }
-            Ok::<_, Fail>(())
-        };
-        set(path).await?;
-        let mut stack = vec![path.to_owned()];
-        // A znode gets its ACL before it is asked for its children, which it may have hidden so far.
-        while let Some(path) = stack.pop().filter(|_| self.p.has("R")) {
-            let children = unless(ErrorCode::NoNode, self.children_of(&path, false).await)?;
-            let (names, _) = children.unwrap_or_default();
-            let mut below: Vec<_> = names.iter().map(|name| join(&path, name)).collect();
-            below.retain(|path| self.dialect == Dialect::ZkCli || !self.is_system(path));
-            for path in &below {
-                self.show.progress(&format!("Setting the ACL of {path}"));
-                set(path).await?;
-            }
-            stack.extend(below.into_iter().rev());
-        }
-        shown
-    }
-
-    /// Reads `scheme:id:perms,…`; what cannot be read is told and left out.
-    fn acl(&self, text: &str) -> Vec<Acl> {
-        let (acl, complaints) = parse_acl(text);
-        for complaint in complaints {
-            self.show.note(&match self.dialect {
-                Dialect::Plain => format!("warning: part of the ACL is ignored: {complaint}"),
-                Dialect::ZkCli => complaint,
-            });
-        }
-        acl
     }
 
     pub async fn add_auth(&self) -> Done {
@@ -376,15 +326,6 @@ impl Run<'_> {
         let reply = self.client_for(path)?.get_all_children_number(path);
         self.show(Answer::Count(self.wait(path, reply).await?))
     }
-}
-
-/// The failure for an ACL argument without a valid entry.
-fn empty_acl() -> Fail {
-    Fail::Refused(Error::Refused(ErrorCode::InvalidAcl), "null".to_owned()).reworded(
-        "the ACL has no valid entry",
-        "Write each entry as scheme:id:permissions, such as world:anyone:cdrwa. If this argument \
-         is part of the data, put the data in quotes.",
-    )
 }
 
 /// Reads base64; the padding may be left out.

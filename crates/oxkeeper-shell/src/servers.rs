@@ -14,6 +14,38 @@ use crate::session::client_settings;
 /// The timeout of one request to one server.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
+fn inspector(settings: &Settings) -> Result<Arc<Inspector>, Fail> {
+    let oxkeeper_client::Settings { connect, access, .. } = client_settings(settings)?;
+    Ok(Arc::new(Inspector { connect, access, admins: Vec::new(), limit: TIMEOUT }))
+}
+
+/// Returns a notice about the voters that are not known to apply the inheritance marker.
+pub async fn inheritance_notice(settings: &Settings) -> Result<Option<String>, Fail> {
+    let inspector = inspector(settings)?;
+    let found = inspector.find().await;
+    let votes = |server: &Server| match (&found.config, server.id) {
+        (Some(config), Some(id)) => config.is_voter(id),
+        _ => true,
+    };
+    let asked = found.servers.iter().filter(|server| votes(server));
+    let asked = asked.map(|server| inspector.clone().introduce(server.clone()));
+    let mut voters = join_all(asked.collect::<Vec<_>>()).await;
+    voters.retain(|voter| !voter.evidence().is_some_and(|evidence| evidence.inherits_acls));
+    let describe = |voter: &Server| match (voter.is_apache(), voter.report.is_some()) {
+        (true, _) => format!("{} is not Oxkeeper", voter.name()),
+        (false, true) => format!("{} runs an earlier release", voter.name()),
+        (false, false) => format!("the release of {} is unknown", voter.name()),
+    };
+    let voters: Vec<_> = voters.iter().map(describe).collect();
+    Ok((!voters.is_empty()).then(|| {
+        format!(
+            "{}. While a server that ignores the marker leads, new znodes stay open. `find PATH \
+             --open` lists them.",
+            voters.join(", and ")
+        )
+    }))
+}
+
 /// The servers of the connect string that are serving.
 pub struct Servers {
     inspector: Arc<Inspector>,
@@ -23,8 +55,7 @@ pub struct Servers {
 impl Servers {
     /// Asks each server for its state.
     pub async fn ask(settings: &Settings) -> Result<Servers, Fail> {
-        let oxkeeper_client::Settings { connect, access, .. } = client_settings(settings)?;
-        let inspector = Arc::new(Inspector { connect, access, admins: Vec::new(), limit: TIMEOUT });
+        let inspector = inspector(settings)?;
         let asked = inspector.connect.servers.iter().map(|address| {
             let server = Server { address: Some(address.clone()), ..Server::default() };
             let inspector = inspector.clone();

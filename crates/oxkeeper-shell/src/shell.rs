@@ -280,7 +280,7 @@ impl Shell {
             "reconfig" => run.reconfig().await,
             "removewatches" => run.remove_watches().await,
             "set" => run.set().await,
-            "setAcl" => run.set_acl().await,
+            "setAcl" => run.set_acl(&self.session.settings).await,
             "setquota" => run.set_quota(&self.session.settings).await,
             "stat" => run.stat().await,
             "sync" => run.sync().await,

@@ -165,6 +165,7 @@ OxkeeperZnode:
   - [acl entries must, {acl: ["auth::cdrwa"]}]
   - [acl entries must, {acl: ["sasl:solr:rwx"]}]
   - [acl entries must, {acl: ["digest:solr:password:r"]}]
+  - [inheritAcl needs entries, {inheritAcl: true, acl: []}]
   - ["spec.quota.count: Invalid", {quota: {count: 0}}]
   updates:
   - [cluster cannot change, {}, {cluster: other}]
@@ -172,5 +173,6 @@ OxkeeperZnode:
   - [null, {}, {acl: ["sasl:solr:cdrwa"], quota: {count: 10, hardBytes: 8589934592}}]
   accepted:
   - {path: /zookeepers/.größe}
+  - {inheritAcl: true, acl: ["sasl:solr:cdrwa"]}
   - {acl: ["world:anyone:r", "ip:10.0.0.0/8:rw", "ip:::1:r", "x509:CN=solr, O=search:a",
            "digest:solr:AAAAAAAAAAAAAAAAAAAAAAAAAAA=:cdrwa"]}

@@ -49,6 +49,11 @@ pub fn difference(report: &Report<'_>) -> String {
         &report.hidden_acls,
         String::clone,
     );
+    text += &section(
+        "Create {} with the backup's open ACL, although the parent has the inheritance marker:",
+        &report.open_below_marker,
+        String::clone,
+    );
     if report.backup_ephemerals > 0 {
         let znodes = count(report.backup_ephemerals, "ephemeral znode");
         text += &format!("\nThe backup also has {znodes}. Ephemeral znodes are not recreated.\n");

@@ -146,7 +146,7 @@ fn review(path: &str, basis: Basis, old: Option<&[u8]>, new: Option<&[u8]>) -> P
 pub async fn create_form(request: Request) -> Outcome {
     let path = request.path()?;
     let session = request.login().account.session(&request).await?;
-    // ZooKeeper does not inherit ACLs, so an open default would expose a znode in a closed subtree.
+    // Without the inheritance marker, an open default would expose a znode in a closed subtree.
     let inherited = session.client.get_acl(parent(path)).within(REPLY_LIMIT).await;
     let acl = match inherited {
         Ok((acl, _)) if acl.is_empty() => acl_text(&Acl::open_unsafe()),

@@ -107,7 +107,8 @@ fn review(session: &Session, path: &str, basis: Basis, old: &[Acl], new: &[Acl])
 pub fn acl_field(text: &str) -> Field {
     Field::area("acl", "ACL", text).hint(
         "One entry in each line, as scheme:id:permissions, such as world:anyone:r or sasl:kafka:cdrwa. \
-         auth::cdrwa stands for your own digest, SASL and x509 identities.",
+         auth::cdrwa stands for your own digest, SASL and x509 identities. With the inheritance \
+         marker ip:0.0.0.3: as one line, new open children get this ACL.",
     )
 }
 

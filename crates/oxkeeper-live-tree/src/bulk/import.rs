@@ -1,9 +1,12 @@
 //! Writes given znodes with one request each, so that a refused znode does not stop the others.
 
+use std::collections::HashSet;
+
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode};
 
-use super::{Bulk, Failed, note};
-use crate::acl::sorted;
+use super::{Bulk, Failed, known, note};
+use crate::acl::{exactly, has_marker, is_open, sorted};
+use crate::path::parent;
 use crate::request::{self, Content, is_lost};
 
 /// A znode as it is kept in a file.
@@ -78,15 +81,60 @@ fn is_same(znode: &Znode, Content { data, acl, .. }: &Content, has_root: bool) -
     (*data == znode.data || both_blank) && sorted(acl.clone()) == sorted(znode.acl.clone())
 }
 
+/// The parents of an import's open znodes whose ACL could be inherited.
+#[derive(Default)]
+pub struct Markers {
+    /// The parents that have the inheritance marker, or get it from the file.
+    marked: HashSet<String>,
+    /// The parents whose ACL cannot be read.
+    unreadable: HashSet<String>,
+}
+
+impl Markers {
+    /// Looks at the parents of the open znodes among `missing`.
+    pub async fn read(bulk: &Bulk<'_>, missing: &[Placed]) -> Result<Markers, Failed> {
+        let open = missing.iter().filter(|(_, znode)| is_open(&znode.acl));
+        let mut parents: HashSet<_> = open.map(|(path, _)| parent(path)).collect();
+        let mut marked = HashSet::new();
+        for (path, znode) in missing {
+            if parents.remove(path.as_str()) && has_marker(&znode.acl) {
+                marked.insert(path.clone());
+            }
+        }
+        let mut refused = Vec::new();
+        let take = |path: &str, answer: Result<(Vec<Acl>, _), Error>| {
+            if known(path, answer, &mut refused)?.is_some_and(|(acl, _)| has_marker(&acl)) {
+                marked.insert(path.to_owned());
+            }
+            Ok::<_, Failed>(())
+        };
+        bulk.each(None, Vec::from_iter(parents), |path| bulk.client.get_acl(path), take).await?;
+        Ok(Markers { marked, unreadable: refused.into_iter().map(|(path, _)| path).collect() })
+    }
+
+    /// Returns the paths of the znodes that stay open although their parent has the marker.
+    pub fn open_below(&self, missing: &[Placed]) -> Vec<String> {
+        let is_meant =
+            |(path, it): &&Placed| is_open(&it.acl) && self.marked.contains(parent(path));
+        missing.iter().filter(is_meant).map(|(path, _)| path.clone()).collect()
+    }
+
+    fn may_inherit(&self, path: &str) -> bool {
+        self.marked.contains(parent(path)) || self.unreadable.contains(parent(path))
+    }
+}
+
 /// Creates znodes in their order, and calls `step` after each. Returns those that were refused.
 pub async fn create(
     bulk: &Bulk<'_>,
     missing: Vec<Placed>,
+    markers: &Markers,
     step: impl Fn(),
 ) -> Result<Vec<Failed>, Failed> {
     let (mut failed, mut met) = (Vec::new(), Vec::new());
     let ask = |(path, znode): &Placed| {
-        bulk.client.create(path, znode.data.as_deref(), &znode.acl, znode.mode())
+        let acl = exactly(&znode.acl, markers.may_inherit(path));
+        bulk.client.create(path, znode.data.as_deref(), &acl, znode.mode())
     };
     let take = |(path, znode): Placed, answer| {
         step();

@@ -6,6 +6,7 @@ use oxkeeper_proto::client::perms;
 
 use super::grant::is_temporary;
 use super::{Copy, WINDOW};
+use crate::acl::{exactly, has_marker, is_open};
 use crate::bulk::Bulk;
 use crate::counter::{increment, next_sequence};
 use crate::path::{is_system, join, parent};
@@ -28,6 +29,9 @@ impl Copy<'_> {
         there: &Content,
         here: Option<&Content>,
     ) -> Result<(), Error> {
+        if has_marker(&there.acl) || here.is_some_and(|here| has_marker(&here.acl)) {
+            self.marked.insert(path.clone());
+        }
         let data = there.data.as_deref();
         let (version, needs_data) =
             here.map_or((0, false), |it| (it.stat.version, it.data != there.data));
@@ -62,7 +66,12 @@ impl Copy<'_> {
                 }
             }
         } else if here.is_none() {
-            let created = self.target.create(&path, data, &there.acl, CreateMode::Persistent);
+            let is_below_marker = self.marked.contains(parent(&path));
+            if is_below_marker && is_open(&there.acl) {
+                self.open_below_marker.insert(path.clone());
+            }
+            let acl = exactly(&there.acl, is_below_marker);
+            let created = self.target.create(&path, data, &acl, CreateMode::Persistent);
             self.sent.push((path.clone(), sent(created)));
         }
         if data_writes > 0 {

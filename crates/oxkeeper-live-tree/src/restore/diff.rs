@@ -1,5 +1,7 @@
 //! Decides what happens to each znode. Nothing here sends a request.
 
+use std::borrow::Cow;
+
 use std::collections::BTreeSet;
 
 use oxkeeper_client::Acl;
@@ -7,7 +9,7 @@ use oxkeeper_state::{OwnerKind, acl};
 
 use super::live::{Content, Live, LiveTree};
 use super::saved::{Saved, Subtree};
-use crate::acl::hides_digest;
+use crate::acl::{exactly, has_marker, hides_digest, is_open};
 
 /// The flags and facts that affect the difference.
 #[derive(Clone, Copy, Debug, Default)]
@@ -166,6 +168,28 @@ impl<'a> Diff<'a> {
     /// The ACL in the backup. It is empty if the backup lacks the znode.
     pub fn saved_acl(&self, at: usize) -> &'a [Acl] {
         self.saved(at).map_or(&[], |saved| saved.acl.as_slice())
+    }
+
+    /// Whether the parent has the inheritance marker, in the backup or on the servers.
+    pub fn is_below_marker(&self, at: usize) -> bool {
+        self.subtree.paths.borrow().parent(at).is_some_and(|parent| {
+            has_marker(self.saved_acl(parent))
+                || self.content(parent).is_some_and(|live| has_marker(&live.acl.entries))
+        })
+    }
+
+    /// Whether the restore creates the znode with the open ACL, below the inheritance marker.
+    pub fn creates_open_below_marker(&self, at: usize) -> bool {
+        self.entries[at].action == Action::Create
+            && is_open(self.saved_acl(at))
+            && self.is_below_marker(at)
+    }
+
+    /// The list that a create must send, so that the znode gets exactly the ACL of the backup.
+    pub(super) fn acl_to_create(&self, at: usize) -> Cow<'a, [Acl]> {
+        let parent = self.subtree.paths.borrow().parent(at);
+        let is_unknown = |it| self.content(it).is_none() && self.live.get(it).is_some();
+        exactly(self.saved_acl(at), self.is_below_marker(at) || parent.is_some_and(is_unknown))
     }
 
     /// Whether the znode lies above the subtree.

@@ -217,7 +217,8 @@ impl Plan {
         let data = diff.saved(step.entry()).and_then(|saved| saved.data.length()).unwrap_or(0);
         match step {
             Step::Create(at) => {
-                let sizes = diff.saved_acl(at).iter().map(|it| it.id.scheme.len() + it.id.id.len());
+                let acl = diff.acl_to_create(at);
+                let sizes = acl.iter().map(|it| it.id.scheme.len() + it.id.id.len());
                 let acl: usize = sizes.map(|size| size + 12).sum();
                 (base + data + acl + usize::from(self.temporary[at]) * TEMPORARY_ENTRY_BYTES, 1)
             }

@@ -14,7 +14,7 @@ use oxkeeper_state::OwnerKind;
 use super::diff::{Action, Diff};
 use super::plan::{Rights, needed_permissions};
 use super::saved::CLOSED_ACL;
-use crate::acl::of_anyone;
+use crate::acl::{exactly, of_anyone};
 use crate::path::join;
 use crate::pipeline::pipelined;
 use crate::request::refusal;
@@ -151,7 +151,7 @@ async fn probe_saved(
     let order = [perms::READ, perms::CREATE, perms::DELETE, perms::WRITE];
     let ask = |at: usize| -> Reply<Vec<Outcome>> {
         client.multi(&[
-            create(&znode, diff.saved_acl(at)),
+            create(&znode, &exactly(diff.saved_acl(at), true)),
             Operation::Check { path: &znode, version: ANY_VERSION },
             create(&child, &*CLOSED_ACL),
             Operation::Delete { path: &child, version: ANY_VERSION },

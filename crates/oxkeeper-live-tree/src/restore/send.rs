@@ -1,5 +1,6 @@
 //! Sends the writes of a plan.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::time::Instant;
 
@@ -104,23 +105,25 @@ impl Sender<'_> {
             let data = self.spool.data(diff.subtree, at);
             data.map_err(|error| Problem::new(at, Cause::TemporaryFile(error.kind())))
         };
-        // The operations borrow their paths, their data and the temporary ACLs.
+        // The operations borrow their paths, their data and their ACLs.
         let mut owned = Vec::with_capacity(batch.len());
         for step in batch {
             let path = diff.path(step.entry());
             owned.push(match *step {
-                Step::Create(at) => (path, data(at)?, self.temporary_acl(at)),
-                Step::SetData(at) => (path, data(at)?, None),
-                Step::Delete(_) => (path, None, None),
-                Step::Raise(..) => (join(&path, COUNTER_CHILD), None, None),
+                Step::Create(at) => {
+                    let acl = self.temporary_acl(at).map(Cow::Owned);
+                    (path, data(at)?, acl.unwrap_or_else(|| diff.acl_to_create(at)))
+                }
+                Step::SetData(at) => (path, data(at)?, Cow::default()),
+                Step::Delete(_) => (path, None, Cow::default()),
+                Step::Raise(..) => (join(&path, COUNTER_CHILD), None, Cow::default()),
             });
         }
         let mut operations = Vec::with_capacity(batch.len());
-        for (step, (path, data, temporary)) in batch.iter().zip(&owned) {
+        for (step, (path, data, acl)) in batch.iter().zip(&owned) {
             let (at, data) = (step.entry(), data.as_deref());
             match *step {
                 Step::Create(_) => {
-                    let acl = temporary.as_deref().unwrap_or(diff.saved_acl(at));
                     let mode = self.plan.mode(diff, at);
                     operations.push(Operation::Create { path, data, acl, mode });
                 }

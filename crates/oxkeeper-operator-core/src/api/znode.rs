@@ -16,6 +16,10 @@ pub struct ZnodeSpec {
     /// any, the ACL stays as it is.
     #[serde(default)]
     pub acl: Vec<String>,
+    /// Adds the inheritance marker to the ACL. The znodes that applications create below this one
+    /// with the open ACL then get its ACL instead. Existing descendants stay as they are.
+    #[serde(default, rename = "inheritAcl")]
+    pub inherit_acl: bool,
     /// The limits of the znode and its descendants. Without them, the quota stays as it is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,

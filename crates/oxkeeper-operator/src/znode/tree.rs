@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode};
+use oxkeeper_live_tree::acl::exactly;
 use oxkeeper_operator_core::api::ZnodeSpec;
 use oxkeeper_operator_core::model::Check;
 use oxkeeper_state::path;
@@ -29,7 +30,11 @@ pub fn validate(spec: &ZnodeSpec) -> Result<Vec<Acl>, Check> {
             ))
         })
     };
-    spec.acl.iter().enumerate().map(parse).collect()
+    if spec.inherit_acl && spec.acl.is_empty() {
+        return Err(invalid("spec.inheritAcl needs entries in spec.acl.".into()));
+    }
+    let marker = spec.inherit_acl.then(|| Ok(Acl::inheritance_marker()));
+    spec.acl.iter().enumerate().map(parse).chain(marker).collect()
 }
 
 /// Creates the znode or corrects its ACL, and returns the change. An empty `acl` accepts any.
@@ -37,7 +42,8 @@ pub async fn apply(client: &Client, path: &str, acl: &[Acl]) -> Result<Option<Ev
     client.sync(path).await.map_err(failure)?;
     match client.get_acl(path).await {
         Err(Error::Refused(ErrorCode::NoNode)) => {
-            let acl = if acl.is_empty() { Acl::open_unsafe() } else { acl.to_vec() };
+            // Only a znode without an ACL in its spec may inherit one.
+            let acl = if acl.is_empty() { Acl::open_unsafe().into() } else { exactly(acl, true) };
             create(client, path, "", &acl).await.map_err(failure)?;
             Ok(Some(("Created", format!("Created the znode {path}."))))
         }

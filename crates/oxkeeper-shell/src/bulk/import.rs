@@ -8,7 +8,8 @@ use std::io;
 
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_live_tree::bulk::import::{Placed, Znode, compare, create, overwrite};
+use oxkeeper_live_tree::acl::open_below_marker;
+use oxkeeper_live_tree::bulk::import::{Markers, Placed, Znode, compare, create, overwrite};
 use oxkeeper_live_tree::path::{graft, without_trailing_slash};
 use serde_json::json;
 
@@ -81,9 +82,11 @@ pub async fn run(run: &Run<'_>) -> Done {
     if let Some((first, _)) = found.missing.first().filter(|(path, _)| path != "/") {
         run.make_parents(first).await?;
     }
+    let markers = Markers::read(&bulk, &found.missing).await?;
+    let open = markers.open_below(&found.missing);
     let (all, others) = (found.missing.len(), found.other.len());
     let tally = Tally::new(run.show.as_ref(), all, RESUME);
-    let mut failed = create(&bulk, found.missing, || tally.step()).await?;
+    let mut failed = create(&bulk, found.missing, &markers, || tally.step()).await?;
     let created = all - failed.len();
     let (mut overwritten, mut skipped) = (0, others + reserved.len());
     if meeting == Meeting::Overwrite {
@@ -102,6 +105,9 @@ pub async fn run(run: &Run<'_>) -> Done {
     run.show.end_progress();
     let shown = run.row(value, text);
     note_ephemerals(run.show.as_ref(), ephemerals);
+    if let Some(warning) = open_below_marker(&open) {
+        run.show.note(&format!("warning: {warning}"));
+    }
     match failed.is_empty() {
         true => shown,
         false => Err(Fail::Partly {

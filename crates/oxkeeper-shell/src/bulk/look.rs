@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_client::Stat;
+use oxkeeper_client::{Acl, Stat, perms};
+use oxkeeper_live_tree::acl::{of_anyone, or_open};
 use oxkeeper_live_tree::bulk::known;
 use oxkeeper_live_tree::paced::{contains, fits};
 use oxkeeper_live_tree::path::{join, strip};
@@ -48,11 +49,14 @@ pub async fn tree(run: &Run<'_>) -> Done {
     run.unless_refused(tree.refused())
 }
 
-/// Lists paths by name, data and kind.
+/// Lists paths by name, data, kind and ACL.
 pub async fn find(run: &Run<'_>) -> Done {
     let pattern = run.p.args.get(1).map_or("*", String::as_str);
     let (mut paths, mut refused) = run.own_paths(run.p.path()).await?;
     paths.retain(|path| fits(path.rsplit('/').next().unwrap_or_default(), pattern));
+    if run.p.has("-open") {
+        paths = only_open(run, paths).await?;
+    }
     let row = |path: &String| run.row(json!({"path": path}), path.clone());
     let (text, is_ephemeral) = (run.p.value("d"), run.p.has("e"));
     if text.is_none() && !is_ephemeral {
@@ -69,6 +73,21 @@ pub async fn find(run: &Run<'_>) -> Done {
     };
     run.bulk().each(Some("Searching"), paths, ask, take).await?;
     run.unless_refused(refused)
+}
+
+/// Returns those of `paths` whose ACL gives every permission to every client.
+async fn only_open(run: &Run<'_>, paths: Vec<String>) -> Result<Vec<String>, Fail> {
+    let mut open = Vec::new();
+    let take = |path: String, answer: Result<(Vec<Acl>, Stat), _>| -> Done {
+        // A znode whose ACL cannot be read is not open.
+        let acl = known(&path, answer, &mut Vec::new())?.map(|(acl, _)| or_open(acl));
+        if acl.is_some_and(|acl| of_anyone(&acl) & perms::ALL == perms::ALL) {
+            open.push(path);
+        }
+        Ok(())
+    };
+    run.bulk().each(Some("Checking"), paths, |path| run.client.get_acl(path), take).await?;
+    Ok(open)
 }
 
 /// Counts znodes and bytes, for the subtrees of some levels.

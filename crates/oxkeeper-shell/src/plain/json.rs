@@ -82,8 +82,12 @@ pub fn values(command: &Parsed, answer: Answer<'_>) -> Vec<Value> {
         Answer::Changed { path, stat } => with_stat(json!({"path": path}), &stat),
         Answer::Created { path } => vec![json!({"path": path})],
         Answer::Acl { path, acl, stat } => {
-            let acl: Vec<_> = acl.iter().map(format::acl_entry).collect();
-            with_stat(json!({"path": path, "acl": acl}), &stat)
+            let entries: Vec<_> = acl.iter().map(format::acl_entry).collect();
+            let mut value = json!({"path": path, "acl": entries});
+            if oxkeeper_live_tree::acl::has_marker(&acl) {
+                value["inherit"] = json!(true);
+            }
+            with_stat(value, &stat)
         }
         Answer::Identities(ids) => ids
             .iter()

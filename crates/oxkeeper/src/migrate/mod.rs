@@ -15,7 +15,7 @@ use clap::{Args, Subcommand};
 use oxkeeper_cli_common::Failure;
 
 const AFTER_HELP: &str = "\
-Oxkeeper can join an ensemble of Apache ZooKeeper 3.7.1, 3.8 or 3.9 and uses the same data files. \
+Oxkeeper can join an ensemble of Apache ZooKeeper 3.7.1 to 3.10 and uses the same data files. \
 You replace one server at a time while the others keep serving, and you can roll back in the same \
 way. Take a backup first. See \"Migrating from Apache ZooKeeper\" in the manual.
 

@@ -72,7 +72,11 @@ pub fn access(
             let mut table = Table::new(&["Identity", "Permissions"]);
             for entry in acl {
                 let id = Span::code(format!("{}:{}", entry.id.scheme, entry.id.id));
-                table.row([id.into(), permissions(entry.perms).into()]);
+                let meaning = match entry.is_inheritance_marker() {
+                    true => "Inheritance marker: new open children get this ACL".to_owned(),
+                    false => permissions(entry.perms),
+                };
+                table.row([id.into(), meaning.into()]);
             }
             panel =
                 panel.table_or(table, Block::footnote("The ACL is empty, which allows everything"));
