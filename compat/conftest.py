@@ -7,7 +7,7 @@ from compat.support.clients import Clients
 
 pytest_plugins = ["compat.support.pytest_plugin"]
 
-OURS, APACHE = "oxkeeper", "apache-3.9.7"
+OURS, APACHE = "oxkeeper", "apache-3.10.0"
 #: The ensembles that `--kinds mixed` stands for. The last server of an ensemble leads first.
 MIXED = f"{APACHE}+{APACHE}+{OURS},{OURS}+{OURS}+{APACHE}"
 #: The time limit of a test without the marker `limit`, by suite. Other suites have the default of the plugin.

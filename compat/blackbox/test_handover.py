@@ -6,7 +6,7 @@ from compat.support.clients import differences
 from compat.support.harness import Ensemble, standalone, unavailable
 from compat.support.population import populate, shown
 
-APACHE = ("apache-3.8.0", "apache-3.9.7")
+APACHE = ("apache-3.8.0", "apache-3.9.7", "apache-3.10.0")
 # Rolls the log and takes snapshots every 50 to 100 transactions.
 SNAP_COUNT = 100
 

@@ -14,7 +14,7 @@ from compat.support.population import populate, shown
 from compat.support.sessions import connect
 from compat.support.writers import Writers
 
-PARTNERS = ("apache-3.9.7", "apache-3.8.0")
+PARTNERS = ("apache-3.10.0", "apache-3.9.7", "apache-3.8.0")
 # More than the 500 proposals that a leader keeps in memory.
 FAR_BEHIND = 700
 MISMATCHES = re.compile(r"zk_digest_mismatches_count\s+(\d+)")
@@ -95,7 +95,7 @@ def write(server, root, count):
         client.close()
 
 
-@pytest.mark.slow(but="oxkeeper-apache-3.9.7-True")
+@pytest.mark.slow(but="oxkeeper-apache-3.10.0-True")
 @pytest.mark.parametrize(
     "partner, ours_leads",
     [*((partner, leads) for partner in PARTNERS for leads in (False, True)), ("apache-3.9.5", True)],

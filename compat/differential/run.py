@@ -1,6 +1,7 @@
 """Runs the same steps on two sides, finds the first difference, makes it small."""
 
 import difflib
+import os
 import shutil
 import tempfile
 import time
@@ -18,7 +19,7 @@ SETTINGS = {"tickTime": 500, "minSessionTimeout": 15000, "maxSessionTimeout": 40
             "enforceQuota": "true", "forceSync": "no"}
 PROPERTIES = {"zookeeper.DigestAuthenticationProvider.superDigest": ops.SUPER_DIGEST,
               "znode.container.checkIntervalMs": "86400000"}
-REFERENCE = "apache-3.9.7"
+REFERENCE = os.environ.get("DIFFERENTIAL_REFERENCE", "apache-3.10.0")
 LABELS = ("reference", "target")
 SHRINK_S = 90
 CONTEXT = 6

@@ -9,12 +9,12 @@ from compat.membership.group import Group
 from compat.security.certificates import Authority
 from compat.security.guarded import JAAS
 
-RELEASES = ("3.7.1", "3.8.0", "3.8.6", "3.9.5", "3.9.7")
+RELEASES = ("3.7.1", "3.8.0", "3.8.6", "3.9.5", "3.9.7", "3.10.0")
 #: Whether the leader is replaced after all others, so that Apache's leads as long as possible, or before them.
 LEADER_LAST, LEADER_FIRST = ORDERS = ("leader-last", "leader-first")
 #: Three voters, or five and an observer.
 SMALL, LARGE = SIZES = ("3", "5+1")
-PLAIN, TLS, SASL = PEERS = ("plain", "tls", "sasl")
+PLAIN, TLS, SASL, TLS_AND_SASL = PEERS = ("plain", "tls", "sasl", "tls+sasl")
 
 SETTINGS = {
     # Snapshots and several logs change hands, too.
@@ -59,10 +59,10 @@ def make_group(kinds, directory, peers=PLAIN, **settings):
     """Servers that trust each other in this way; the sixth is an observer."""
     directory = Path(directory)
     settings, flags = {**SETTINGS, **settings}, []
-    if peers == TLS:
+    if peers in (TLS, TLS_AND_SASL):
         authority = Authority(directory / "certificates")
         settings |= {"sslQuorum": "true", **authority.settings("ssl.quorum", authority.issue("member"))}
-    if peers == SASL:
+    if peers in (SASL, TLS_AND_SASL):
         jaas = directory / "jaas.conf"
         jaas.write_text(JAAS)
         flags = [f"-Djava.security.auth.login.config={jaas}", "-Dzookeeper.fips-mode=false"]

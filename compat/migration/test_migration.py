@@ -18,11 +18,12 @@ SEED, LOAD_S = 1, 0.3
 @pytest.mark.parametrize(
     "cell, targets",
     [
+        (cells.Cell("3.10.0", cells.LEADER_LAST, cells.SMALL, cells.TLS_AND_SASL), [OURS, "apache-3.10.0"]),
         (cells.Cell("3.9.7", cells.LEADER_LAST, cells.SMALL, cells.PLAIN), [OURS, "apache-3.9.7"]),
         (cells.Cell("3.9.5", cells.LEADER_LAST, cells.SMALL, cells.SASL), [OURS]),
         (cells.Cell("3.8.6", cells.LEADER_FIRST, cells.SMALL, cells.TLS), [OURS]),
     ],
-    ids=["3.9.7, there and back", "3.9.5 with SASL, there", "3.8.6 over TLS, there"],
+    ids=["3.10.0 with TLS and SASL, there and back", "3.9.7, there and back", "3.9.5 with SASL, there", "3.8.6 over TLS, there"],
 )
 def test_an_ensemble_of_apache_is_replaced_and_nothing_is_lost(cell, targets, tmp_path):
     migrate(cell, targets, tmp_path)

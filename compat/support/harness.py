@@ -1,7 +1,7 @@
 """Servers of any kind as processes on loopback.
 
-A kind is "oxkeeper"; "apache-3.9.7", "apache-3.9.5", "apache-3.8.6" or "apache-3.7.1" (jars in compat/.cache); or
-"apache-3.8.0" (Debian's package). Apache ZooKeeper 3.9.7 is the reference.
+A kind is "oxkeeper"; "apache-3.10.0", "apache-3.9.7", "apache-3.9.5", "apache-3.8.6" or "apache-3.7.1" (jars in
+compat/.cache); or "apache-3.8.0" (Debian's package).
 All kinds are started with the same zoo.cfg, so a test written once runs against each.
 
 Every server is a process group of its own and is signalled by its pid only. `RUNNING` lists what is alive, so that
@@ -25,7 +25,7 @@ CACHE = COMPAT / ".cache"
 DEBIAN_JARS = CACHE / "zookeeper-3.8.0"
 ZKCLI = DEBIAN_JARS / "bin/zkCli.sh"
 
-JARS = {f"apache-{version}": CACHE / f"zookeeper-{version}" for version in ("3.9.7", "3.9.5", "3.8.6", "3.7.1")}
+JARS = {f"apache-{version}": CACHE / f"zookeeper-{version}" for version in ("3.10.0", "3.9.7", "3.9.5", "3.8.6", "3.7.1")}
 #: The release before this one: `compat/upgrade`.
 PREVIOUS = "oxkeeper-previous"
 KINDS = ("oxkeeper", *JARS, "apache-3.8.0", PREVIOUS)

@@ -11,7 +11,7 @@
 //! | PyPI | `compat/requirements.txt` | `venv` |
 //! | PyPI | chDB, for the stage `clickhouse` only | `chdb`, `chdb-<version>` |
 //! | PyPI, npm | Playwright and axe-core, for the web console only | `venv`, `axe-core` |
-//! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5, 3.8.6 and 3.7.1 | `zookeeper-<version>` |
+//! | Maven Central | Apache ZooKeeper 3.10.0, 3.9.7, 3.9.5, 3.8.6 and 3.7.1 | `zookeeper-<version>` |
 //! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee, actionlint | `<package>-<version>`, `bin` |
 //! | crates.io | cargo-semver-checks and cargo-fuzz, for the second tier | `<package>-<version>` |
 //!
@@ -36,9 +36,8 @@ pub use self::prebuilt::{
 };
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 
-/// The versions of Apache ZooKeeper that come from Maven Central. The first is the reference of the
-/// differential, migration and mixed tests.
-const APACHE: [&str; 4] = ["3.9.7", "3.9.5", "3.8.6", "3.7.1"];
+/// The versions of Apache ZooKeeper that come from Maven Central, newest first.
+const APACHE: [&str; 5] = ["3.10.0", "3.9.7", "3.9.5", "3.8.6", "3.7.1"];
 
 /// The releases of chDB, which is ClickHouse as a Python library, each after its directory.
 ///
@@ -69,9 +68,9 @@ pub fn python() -> PathBuf {
     compat_cache().join("venv/bin/python")
 }
 
-/// The directory with the jars of Apache ZooKeeper 3.9.7, which the benchmarks measure.
+/// The directory with the jars of the newest Apache ZooKeeper, which the benchmarks measure.
 pub fn apache_jars() -> PathBuf {
-    jars("3.9.7")
+    jars(APACHE[0])
 }
 
 /// The `PATH` of this process, with the installed programs in front.
