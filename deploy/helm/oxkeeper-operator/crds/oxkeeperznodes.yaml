@@ -78,6 +78,13 @@ spec:
                   sasl:solr:cdrwa. Without any, the ACL stays as it is.
                 default: []
                 maxItems: 128
+              inheritAcl:
+                type: boolean
+                description: >-
+                  Adds the inheritance marker to the ACL. The znodes that applications create
+                  below this one with the open ACL then get its ACL instead. Existing descendants stay
+                  as they are.
+                default: false
               quota:
                 type: object
                 properties:
@@ -137,6 +144,9 @@ spec:
                 self.acl.all(entry, entry.matches(
                 '^(world:anyone|digest:[^:]+:[A-Za-z0-9+/=]{28,}|ip:[0-9a-fA-F.:]+(/[0-9]+)?|(sasl|x509):.+):[cdrwa]{1,5}$'))
               fieldPath: .acl
+            - message: inheritAcl needs entries in acl
+              rule: "!self.inheritAcl || size(self.acl) > 0"
+              fieldPath: .inheritAcl
           status:
             type: object
             properties:
