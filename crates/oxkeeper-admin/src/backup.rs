@@ -138,11 +138,10 @@ fn overdue_ms(interval_ms: u64) -> u64 {
 pub fn stale(age_ms: u64, interval_ms: u64) -> Option<Problem> {
     (age_ms > overdue_ms(interval_ms)).then(|| {
         let text = format!(
-            "the backup is stale: the writes of the last {} cannot be restored. Read the logs of \
-             the members",
+            "the backup is stale: the writes of the last {} cannot be restored",
             duration(age_ms)
         );
-        Problem::of_ensemble(Kind::BackupBehind, text)
+        Problem::of_ensemble(Kind::BackupBehind, text).advise("Read the logs of the members")
     })
 }
 
@@ -209,7 +208,9 @@ impl Backup {
         let BackupReport { uptime_ms, interval_ms, verify_interval_ms, .. } = self.report;
         let limit_ms = overdue_ms(interval_ms);
         let mut found = Vec::new();
-        let mut add = |kind, text: String| found.push(Problem::of_ensemble(kind, text));
+        let mut add = |kind, text: String, advice: &str| {
+            found.push(Problem::of_ensemble(kind, text).advise(advice))
+        };
         let is_working = self.uploader.is_some() && self.upload_age_ms.is_some();
         for (name, reporters) in &self.reported {
             let reporters = join_names(reporters);
@@ -218,36 +219,39 @@ impl Backup {
                     Kind::BackupBehind,
                     format!(
                         "the backup is being uploaded, but its current state is not confirmed by \
-                     {reporters}. Read the log there, and run `oxkeeper backup list` on that host"
+                         {reporters}"
                     ),
+                    "Read the log there, and run `oxkeeper backup list` on that host",
                 ),
                 name => {
-                    let (kind, text) = advice::describe(name, &reporters);
-                    add(kind, text);
+                    let problem = advice::describe(name, &reporters);
+                    add(problem.kind, problem.evidence, &problem.advice);
                 }
             }
         }
         if self.is_stopped {
             add(
                 Kind::BackupNoUploader,
-                "the backup has no uploader: no member that reports a backup is part of the \
-                 quorum. Bring one back, and set oxkeeper.backup.url on every member. See \"The \
-                 backup has no uploader\" in the manual"
+                "the backup has no uploader: no member that reports a backup is part of the quorum"
                     .to_owned(),
+                "Bring one back, and set oxkeeper.backup.url on every member. See \"The backup has \
+                 no uploader\" in the manual",
             );
         }
         match self.upload_age_ms {
             None if self.reported.contains_key(NOT_RESTORABLE) => {}
             // After a start, the server needs a moment to catch up.
             _ if uptime_ms <= limit_ms => {}
-            Some(ms) => stale(ms, interval_ms).into_iter().for_each(|it| add(it.kind, it.text)),
+            Some(ms) => stale(ms, interval_ms)
+                .into_iter()
+                .for_each(|it| add(it.kind, it.evidence, &it.advice)),
             None => add(
                 Kind::BackupNotRestorable,
                 format!(
-                    "the backup has no restorable upload {} after the start. Read the logs of the \
-                 members",
+                    "the backup has no restorable upload {} after the start",
                     duration(uptime_ms)
                 ),
+                "Read the logs of the members",
             ),
         }
         if let Some(ms) = self.gap_age_ms.filter(|ms| *ms < GAP_REPORTED_MS) {
@@ -255,19 +259,20 @@ impl Backup {
                 Kind::BackupGap,
                 format!(
                     "the backup restarted after a gap {} ago, so some time before that cannot be \
-                 restored. Run `oxkeeper backup list` to see the ranges",
+                     restored",
                     duration(ms)
                 ),
+                "Run `oxkeeper backup list` to see the ranges",
             );
         }
         if self.damaged_chains > 0 {
             add(
                 Kind::BackupDamaged,
                 format!(
-                    "the backup has {}. Run `oxkeeper backup verify --all` to name the objects. \
-                 {SEE_MANUAL}",
+                    "the backup has {}",
                     plain_count(self.damaged_chains as usize, "damaged chain")
                 ),
+                &format!("Run `oxkeeper backup verify --all` to name the objects. {SEE_MANUAL}"),
             );
         }
         let unverified_ms = self.verification_age_ms.or(self.snapshot_age_ms);
@@ -277,16 +282,14 @@ impl Backup {
         {
             add(
                 Kind::BackupNotVerified,
-                format!(
-                    "the backup has not been verified for {}. Read the log of the uploading member, \
-                 or run `oxkeeper backup verify`",
-                    duration(ms)
-                ),
+                format!("the backup has not been verified for {}", duration(ms)),
+                "Read the log of the uploading member, or run `oxkeeper backup verify`",
             );
         }
         found.dedup();
-        let text = format!("its backup is failing. Its log has the cause. {SEE_MANUAL}");
-        let problem = Problem::of_ensemble(Kind::BackupFailing, text);
+        let text = "its backup is failing";
+        let advice = format!("Its log has the cause. {SEE_MANUAL}");
+        let problem = Problem::of_ensemble(Kind::BackupFailing, text).advise(advice);
         let failing = |name: &String| Problem { member: Some(name.clone()), ..problem.clone() };
         self.failing.iter().map(failing).chain(found).collect()
     }
@@ -380,7 +383,9 @@ mod tests {
     fn a_backup_whose_only_member_has_left_the_quorum_has_no_uploader() {
         let mut leader = Server::default();
         leader.summary.mode = Some(Mode::Leader);
-        assert!(of([leader, member(2, standby(), &[])]).problems()[0].text.contains("no uploader"));
+        assert!(
+            of([leader, member(2, standby(), &[])]).problems()[0].evidence.contains("no uploader")
+        );
     }
 
     #[test]

@@ -31,6 +31,7 @@ pub(crate) use identity::ensembles_among;
 pub use links::broken_links;
 pub use resources::{disk_percent, free_disk_bytes, fsync_p99};
 
+const CHECK_HOST: &str = "Run `oxkeeper check` on its host, and read its log";
 /// The advice for every digest mismatch.
 const SEE_DIGESTS: &str = "See \"Digests do not match\" in the manual";
 
@@ -38,15 +39,17 @@ const SEE_DIGESTS: &str = "See \"Digests do not match\" in the manual";
 pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
     let servers = &ensemble.servers;
     let situation = Situation::of(ensemble.config.as_ref(), servers);
-    let mut found = Vec::from_iter(situation.map(|it| Problem::of_ensemble(it.kind, it.advice)));
+    let mut found = Vec::from_iter(
+        situation.map(|it| Problem::of_ensemble(it.kind, it.evidence).advise(it.advice)),
+    );
     // A lost tail explains why members do not serve, so it comes before them.
     found.extend(servers.iter().filter(|server| server.is_known()).filter_map(metrics::lost_tail));
     for server in servers.iter().filter(|server| server.is_known()) {
         found.extend(why_unavailable(server, servers));
         if let Some(lag) = lag(server, ensemble.leader()).filter(|lag| MAX_LAG < *lag) {
-            let text =
-                format!("is {lag} transactions behind the leader. Check its disk and network");
-            found.push(Problem::of(server, Kind::Lagging, text));
+            let text = format!("it is {lag} transactions behind the leader");
+            let advice = "Check its disk and network";
+            found.push(Problem::of(server, Kind::Lagging, text).advise(advice));
         }
         found.extend(identity::dropped_recovery(server));
         found.extend(metrics::problems(server));
@@ -91,9 +94,9 @@ pub(crate) fn threats(server: &Server) -> Vec<Problem> {
 /// Repeats the last threats to a member that no longer answers, since they may explain why.
 fn last_known(server: &Server) -> Vec<Problem> {
     let Some(last) = &server.tracked.last_known else { return Vec::new() };
-    let label = |Problem { kind, text, .. }| {
-        let text = format!("last known state, {} ago: {text}", duration(last.age_ms));
-        Problem::of(server, kind, text).rated(Severity::Warning)
+    let label = |Problem { kind, evidence, advice, .. }| {
+        let text = format!("last known state, {} ago: {evidence}", duration(last.age_ms));
+        Problem::of(server, kind, text).advise(advice).rated(Severity::Warning)
     };
     threats(&last.server).into_iter().map(label).collect()
 }
@@ -131,19 +134,21 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
     }
 
     let others_serve = servers.iter().any(Server::serves);
+    let mut advice = "";
     let why = match (server.mode(), server.phase.or(server.reported().phase)) {
         _ if refuses_leader(server, servers) => {
-            "does not serve: it refuses the leader, whose history is older than its own. Keep its \
-             data directory"
+            advice = "Keep its data directory";
+            "does not serve: it refuses the leader, whose history is older than its own"
         }
         (None, Some(Phase::Election)) if server.is_empty() && others_serve => {
+            advice = CHECK_HOST;
             "does not serve: it is empty, and has not found the leader from which it would copy \
-             the data. Run `oxkeeper check` on its host, and read its log"
+             the data"
         }
         (None, Some(Phase::Election)) if server.is_empty() => {
             "does not serve: it is empty, and is waiting for a quorum to elect a leader"
         }
-        (Some(_), _) => "is cut off from the quorum, and serves read-only clients with old data",
+        (Some(_), _) => "it is cut off from the quorum, and serves read-only clients with old data",
         _ if server.id.is_some() && server.reported().leader == server.id => {
             "does not serve yet: it was elected, and waits for followers on its quorum port"
         }
@@ -152,8 +157,8 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
         }
         (_, Some(Phase::Discovery)) => "does not serve yet: it is connecting to the elected leader",
         (_, Some(Phase::Election)) if others_serve => {
-            "does not serve: it has not found the leader. Run `oxkeeper check` on its host, and \
-             read its log"
+            advice = CHECK_HOST;
+            "does not serve: it has not found the leader"
         }
         (_, Some(Phase::Election)) => {
             "does not serve: it is waiting for a quorum to elect a leader"
@@ -166,8 +171,8 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
             "does not serve: it is running, but is still starting or is not part of a quorum"
         }
         _ if servers.iter().any(Server::leads) => {
-            "does not serve: it is still starting, or cannot reach the leader, or refuses it. Read \
-             its log"
+            advice = "Read its log";
+            "does not serve: it is still starting, or cannot reach the leader, or refuses it"
         }
         _ => {
             "does not serve: it is still starting, cannot reach the leader, or is the leader and \
@@ -188,7 +193,7 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<Problem> {
         }
         None => why.to_owned(),
     };
-    Some(Problem::of(server, kind, why))
+    Some(Problem::of(server, kind, why).advise(advice))
 }
 
 #[cfg(test)]
@@ -219,7 +224,10 @@ mod tests {
     fn said(server: Server) -> Vec<String> {
         let leader = self::server(1, "leader", Zxid::new(5, 0x800), "");
         let ensemble = Ensemble { config: None, servers: vec![leader, server] };
-        diagnose(&ensemble).into_iter().map(|it| format!("{} {}", it.subject(), it.text)).collect()
+        diagnose(&ensemble)
+            .into_iter()
+            .map(|it| format!("{} {}", it.subject(), it.text()))
+            .collect()
     }
 
     #[test]
@@ -229,10 +237,10 @@ mod tests {
         let cases = [
             (server(2, "follower", at, ""), ""),
             (server(2, "follower", Zxid::new(5, 0x7f0), ""), ""),
-            (server(2, "follower", Zxid::new(5, 1), ""), "server 2 is 2047 transactions behind"),
-            (server(2, "follower", Zxid::new(4, 9), ""), "server 2 is 2048 transactions behind"),
+            (server(2, "follower", Zxid::new(5, 1), ""), "server 2 it is 2047 transactions behind"),
+            (server(2, "follower", Zxid::new(4, 9), ""), "server 2 it is 2048 transactions behind"),
             (server(2, "", at, ""), "server 2 does not serve: it is still starting"),
-            (server(2, "read-only", at, ""), "server 2 is cut off from the quorum"),
+            (server(2, "read-only", at, ""), "server 2 it is cut off from the quorum"),
             (server(2, "leader", at, ""), "ensemble server 1 leads in epoch 5; server 2 leads"),
             (metrics("zk_outstanding_requests 500"), ""),
             (metrics("zk_outstanding_requests 501"), "server 2 501 requests are outstanding"),

@@ -2,7 +2,6 @@
 
 mod group;
 mod kind;
-mod presentation;
 pub mod thresholds;
 
 use std::fmt;
@@ -39,18 +38,31 @@ pub struct Problem {
     pub severity: Severity,
     /// The name of the server; `None` for the whole ensemble.
     pub member: Option<String>,
-    /// The evidence and the next step. It continues a sentence that begins with the name.
-    pub text: String,
+    /// What was observed. It follows the name and a colon, and has no final period.
+    pub evidence: String,
+    /// What to do, in sentences without a final period. It may be empty.
+    pub advice: String,
 }
 
 impl Problem {
     /// Returns a problem that concerns no single member.
-    pub fn of_ensemble(kind: Kind, text: impl Into<String>) -> Problem {
-        Problem { kind, severity: Severity::Problem, member: None, text: text.into() }
+    pub fn of_ensemble(kind: Kind, evidence: impl Into<String>) -> Problem {
+        let evidence = evidence.into();
+        Problem { kind, severity: Severity::Problem, member: None, evidence, advice: String::new() }
     }
 
-    pub(crate) fn of(server: &Server, kind: Kind, text: impl Into<String>) -> Problem {
-        Problem { member: Some(server.name()), ..Problem::of_ensemble(kind, text) }
+    pub(crate) fn of(server: &Server, kind: Kind, evidence: impl Into<String>) -> Problem {
+        Problem { member: Some(server.name()), ..Problem::of_ensemble(kind, evidence) }
+    }
+
+    pub(crate) fn advise(self, advice: impl Into<String>) -> Problem {
+        Problem { advice: advice.into(), ..self }
+    }
+
+    /// Returns the evidence, followed by the advice.
+    pub fn text(&self) -> String {
+        let separator = if self.advice.is_empty() { "" } else { ". " };
+        format!("{}{separator}{}", self.evidence, self.advice)
     }
 
     pub(crate) fn rated(self, severity: Severity) -> Problem {
@@ -75,8 +87,7 @@ impl Problem {
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let separator = if self.text.starts_with("is ") { " " } else { ": " };
-        write!(f, "{}{separator}{}", self.subject(), self.text)
+        write!(f, "{}: {}", self.subject(), self.text())
     }
 }
 
@@ -90,7 +101,7 @@ impl Serialize for Problem {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut object = serializer.serialize_struct("Problem", 5)?;
         object.serialize_field("of", self.subject())?;
-        object.serialize_field("text", &self.text)?;
+        object.serialize_field("text", &self.text())?;
         object.serialize_field("kind", &self.kind)?;
         object.serialize_field("severity", &self.severity)?;
         object.serialize_field("runbook", self.kind.runbook())?;

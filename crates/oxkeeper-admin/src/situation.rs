@@ -30,7 +30,9 @@ pub struct Situation {
     pub kind: Kind,
     /// The conclusion, in whole sentences.
     pub summary: String,
-    /// The evidence and the next step, in the form of a problem of the ensemble.
+    /// The evidence, in the form of a problem of the ensemble.
+    pub evidence: String,
+    /// The next step.
     pub advice: String,
 }
 
@@ -61,13 +63,15 @@ fn different_ids(servers: &[Server]) -> Option<Situation> {
     (parts.len() > 1).then(|| Situation {
         kind: Kind::Split,
         summary: format!("The ensemble is split: its members have different data. {danger}"),
-        advice: format!(
-            "the members are split into {} ensembles with different data: {}. Delete nothing, and \
-             compare their znodes, because a higher ZXID need not mean newer data. Then stop the \
-             side with the wrong data. If the other side has no quorum, run \
-             `oxkeeper recover` on one of its members. {SEE_SPLIT}",
+        evidence: format!(
+            "the members are split into {} ensembles with different data: {}",
             parts.len(),
             parts.join(", ")
+        ),
+        advice: format!(
+            "Delete nothing, and compare their znodes, because a higher ZXID need not mean newer \
+             data. Then stop the side with the wrong data. If the other side has no quorum, run \
+             `oxkeeper recover` on one of its members. {SEE_SPLIT}"
         ),
     })
 }
@@ -84,14 +88,14 @@ fn standalone(servers: &[Server]) -> Option<Situation> {
         1 => "The servers are split: one is standalone, and shares no data with the others.".into(),
         count => format!("{count} of these servers are standalone: they do not share data."),
     };
-    let advice = format!(
-        "the servers are split, with {} in standalone mode. If they are meant to be one ensemble, \
-         keep clients away from the side with the wrong data, and restart the standalone server \
-         with the member list. If it has the right data and does not join, run `oxkeeper recover` \
-         on it. See \"Growing a standalone server\" in the manual",
-        name_list(&alone)
-    );
-    Some(Situation { kind: Kind::Split, summary, advice })
+    let evidence = format!("the servers are split, with {} in standalone mode", name_list(&alone));
+    let advice =
+        "If they are meant to be one ensemble, keep clients away from the side with the wrong \
+         data, and restart the standalone server with the member list. If it has the right data \
+         and does not join, run `oxkeeper recover` on it. See \"Growing a standalone server\" in \
+         the manual"
+            .to_owned();
+    Some(Situation { kind: Kind::Split, summary, evidence, advice })
 }
 
 fn two_leaders(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {
@@ -130,10 +134,10 @@ fn two_leaders(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Si
             "The ensemble is split: there are {} leaders, and their clients may see different data.",
             leaders.len()
         ),
+        evidence: leaders.iter().map(describe).collect::<Vec<_>>().join("; "),
         advice: format!(
-            "{}. {cause} the sides with `oxkeeper members --connect ADDRESS` for each leader, and \
-             stop the wrong side. {SEE_LEADERS}",
-            leaders.iter().map(describe).collect::<Vec<_>>().join("; ")
+            "{cause} the sides with `oxkeeper members --connect ADDRESS` for each leader, and stop \
+             the wrong side. {SEE_LEADERS}"
         ),
     })
 }
@@ -145,10 +149,12 @@ fn unseen_leader(servers: &[Server]) -> Option<Situation> {
     (leaders.len() > 1).then(|| Situation {
         kind: Kind::TwoLeaders,
         summary: "The ensemble is split: its members follow different leaders.".to_owned(),
-        advice: format!(
-            "the members name {} as their leaders. Run `oxkeeper status` again with every server \
-             in --connect. {SEE_LEADERS}",
+        evidence: format!(
+            "the members name {} as their leaders",
             server_list(&Vec::from_iter(leaders))
+        ),
+        advice: format!(
+            "Run `oxkeeper status` again with every server in --connect. {SEE_LEADERS}"
         ),
     })
 }
@@ -171,10 +177,10 @@ fn cut_off_leader(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option
              old data.{}",
             successor.unwrap_or_default()
         ),
+        evidence: format!("{name} reports that it is the leader, but {evidence}"),
         advice: format!(
-            "{name} reports that it is the leader, but {evidence}. It should step down within \
-             syncLimit. Run `oxkeeper check` on its host to see which members it reaches. \
-             {SEE_LEADERS}"
+            "It should step down within syncLimit. Run `oxkeeper check` on its host to see which \
+             members it reaches. {SEE_LEADERS}"
         ),
     })
 }
@@ -225,11 +231,14 @@ fn refused_leader(servers: &[Server]) -> Option<Situation> {
             "The ensemble is split: the leader serves an older history than that of {}.",
             name_list(&refusing)
         ),
-        advice: format!(
+        evidence: format!(
             "the serving members may have lost their data or started from old copies, so {newest} \
-             may hold the only copy of acknowledged writes. But if it was restored from a backup, \
-             only its epoch is newer, and they have the latest writes. Delete nothing, and compare \
-             both sides before you run `oxkeeper recover` on {newest}. {SEE_SPLIT}"
+             may hold the only copy of acknowledged writes"
+        ),
+        advice: format!(
+            "But if it was restored from a backup, only its epoch is newer, and they have the \
+             latest writes. Delete nothing, and compare both sides before you run `oxkeeper \
+             recover` on {newest}. {SEE_SPLIT}"
         ),
     })
 }
@@ -250,10 +259,11 @@ fn on_loopback(servers: &[Server]) -> Option<Situation> {
         summary: format!(
             "No leader was found, and the ports of {names} are open only on loopback."
         ),
-        advice: format!(
+        evidence: format!(
             "on {names}, the own host name resolves to a loopback address such as {address}, so \
-             the other members cannot connect. {FIX_LOOPBACK}"
+             the other members cannot connect"
         ),
+        advice: FIX_LOOPBACK.to_owned(),
     })
 }
 
@@ -270,31 +280,38 @@ fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<
         return Some(Situation {
             kind: Kind::LostMajority,
             summary: format!("A majority has lost its data: {fact}, so there is no quorum."),
+            evidence: "no leader is elected, because the empty members may have acknowledged \
+                       writes that the others lack"
+                .to_owned(),
             advice: format!(
-                "no leader is elected, because the empty members may have acknowledged writes that \
-                 the others lack. If their volumes are only missing, mount them. Otherwise start \
-                 every member that has data, and run `oxkeeper recover` on {}, which has the \
-                 newest data found. {SEE_MAJORITY}",
+                "If their volumes are only missing, mount them. Otherwise start every member that \
+                 has data, and run `oxkeeper recover` on {}, which has the newest data found. \
+                 {SEE_MAJORITY}",
                 survivor.name()
             ),
         });
     }
-    let advice = match survivor {
-        Some(survivor) => format!(
-            "an empty member cannot stand in for one that has data. Start the other members. If \
-             they run, `oxkeeper check` on their hosts shows why they cannot connect. Only if \
-             their data is lost too, run `oxkeeper recover` on {}. {SEE_MAJORITY}",
-            survivor.name()
+    let (evidence, advice) = match survivor {
+        Some(survivor) => (
+            "an empty member cannot stand in for one that has data".to_owned(),
+            format!(
+                "Start the other members. If they run, `oxkeeper check` on their hosts shows why \
+                 they cannot connect. Only if their data is lost too, run `oxkeeper recover` on \
+                 {}. {SEE_MAJORITY}",
+                survivor.name()
+            ),
         ),
-        None => format!(
-            "no member that answers reports any data. If the ensemble is new, start the other \
-             members. Otherwise start those with data first. If they are a minority, run \
-             `oxkeeper recover` on one of them, and if there is none, `oxkeeper backup restore`. \
-             {SEE_MAJORITY}"
+        None => (
+            "no member that answers reports any data".to_owned(),
+            format!(
+                "If the ensemble is new, start the other members. Otherwise start those with data \
+                 first. If they are a minority, run `oxkeeper recover` on one of them, and if \
+                 there is none, `oxkeeper backup restore`. {SEE_MAJORITY}"
+            ),
         ),
     };
     let summary = format!("No leader was found, and {fact}.");
-    Some(Situation { kind: Kind::EmptyMembers, summary, advice })
+    Some(Situation { kind: Kind::EmptyMembers, summary, evidence, advice })
 }
 
 /// Whether the members that are not `empty` are too few for a quorum.

@@ -1,6 +1,6 @@
 //! Explains the problems that members report by name, and gives the next step for each.
 
-use crate::problem::Kind;
+use crate::problem::{Kind, Problem};
 
 /// The name of the problem that the store has no complete chain.
 pub(super) const NOT_RESTORABLE: &str = "not_restorable";
@@ -8,7 +8,7 @@ pub(super) const NOT_RESTORABLE: &str = "not_restorable";
 pub(super) const BEHIND: &str = "behind";
 
 /// Describes the problem `name`, which the servers in the phrase `reporters` report.
-pub(super) fn describe(name: &str, reporters: &str) -> (Kind, String) {
+pub(super) fn describe(name: &str, reporters: &str) -> Problem {
     let (finding, step, kind) = match name {
         NOT_RESTORABLE => (
             "is not restorable: no complete chain of the current history is known in the store",
@@ -59,14 +59,13 @@ pub(super) fn describe(name: &str, reporters: &str) -> (Kind, String) {
         ),
         // A later release may know more kinds.
         _ => {
-            let text = format!("the backup has the problem {name}. Read the log of {reporters}");
-            return (Kind::BackupFailing, text);
+            let text = format!("the backup has the problem {name}");
+            let advice = format!("Read the log of {reporters}");
+            return Problem::of_ensemble(Kind::BackupFailing, text).advise(advice);
         }
     };
     let runbook = kind.runbook();
-    let text = format!(
-        "the backup {finding}. Read the log of {reporters}, and {step}. See \"{runbook}\" in the \
-         manual"
-    );
-    (kind, text)
+    let advice =
+        format!("Read the log of {reporters}, and {step}. See \"{runbook}\" in the manual");
+    Problem::of_ensemble(kind, format!("the backup {finding}")).advise(advice)
 }

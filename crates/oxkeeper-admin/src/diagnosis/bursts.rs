@@ -77,19 +77,16 @@ pub(crate) fn elections(servers: &[Server]) -> Option<Problem> {
     };
     let threshold = ELECTIONS.max(planned + 1);
     let burst = counts.into_iter().filter_map(|it| Burst::of_failures(it, threshold)).max()?;
-    let text = format!(
-        "there were repeated {what}: {burst}. Look for the causes in `oxkeeper events` or the logs"
-    );
-    Some(Problem::of_ensemble(Kind::RepeatedElections, text).rated(burst.severity))
+    let text = format!("there were repeated {what}: {burst}");
+    let advice = "Look for the causes in `oxkeeper events` or the logs";
+    Some(Problem::of_ensemble(Kind::RepeatedElections, text).advise(advice).rated(burst.severity))
 }
 
 pub(super) fn restarts(server: &Server) -> Option<Problem> {
     let burst = Burst::of_failures(server.evidence()?.unplanned_restarts, RESTARTS)?;
-    let text = format!(
-        "it had repeated restarts without an orderly stop: {burst}. Read its log, and look for \
-         out-of-memory kills"
-    );
-    Some(Problem::of(server, Kind::RepeatedRestarts, text).rated(burst.severity))
+    let text = format!("it had repeated restarts without an orderly stop: {burst}");
+    let advice = "Read its log, and look for out-of-memory kills";
+    Some(Problem::of(server, Kind::RepeatedRestarts, text).advise(advice).rated(burst.severity))
 }
 
 /// Reports crashes that are spread over the members. Each also erases a count of elections.
@@ -97,21 +94,19 @@ pub(super) fn scattered_restarts(servers: &[Server]) -> Option<Problem> {
     let counts =
         servers.iter().filter_map(|it| Some(it.evidence()?.unplanned_restarts.last_10_minutes));
     let total = counts.clone().fold(0, u64::saturating_add);
-    let text = format!(
-        "the members had {total} restarts without an orderly stop in the last 10 minutes. Read \
-         their logs, and look for out-of-memory kills"
-    );
-    (counts.max()? < RESTARTS && RESTARTS <= total)
-        .then(|| Problem::of_ensemble(Kind::RepeatedRestarts, text).rated(Severity::Warning))
+    let text =
+        format!("the members had {total} restarts without an orderly stop in the last 10 minutes");
+    let advice = "Read their logs, and look for out-of-memory kills";
+    (counts.max()? < RESTARTS && RESTARTS <= total).then(|| {
+        Problem::of_ensemble(Kind::RepeatedRestarts, text).advise(advice).rated(Severity::Warning)
+    })
 }
 
 pub(super) fn rejoins(server: &Server) -> Option<Problem> {
     let burst = Burst::of_failures(server.evidence()?.unplanned_rejoins, RESTARTS)?;
-    let text = format!(
-        "it has repeatedly dropped out of the quorum: {burst}. Look for the causes in `oxkeeper \
-         events` or its log"
-    );
-    Some(Problem::of(server, Kind::RepeatedRejoins, text).rated(burst.severity))
+    let text = format!("it has repeatedly dropped out of the quorum: {burst}");
+    let advice = "Look for the causes in `oxkeeper events` or its log";
+    Some(Problem::of(server, Kind::RepeatedRejoins, text).advise(advice).rated(burst.severity))
 }
 
 /// Reports expired sessions. Members count only their own local sessions, so there may be more.
@@ -121,71 +116,66 @@ pub(super) fn expired_sessions(servers: &[Server]) -> Option<Problem> {
     let expired =
         |it: &Server| it.evidence().map_or(it.tracked.expired_sessions, |it| it.expired_sessions);
     let burst = servers.iter().filter_map(|it| Burst::of_clients(expired(it), thresholds)).max()?;
-    let text = format!(
-        "many sessions have expired: at least {burst}. Look for them in `oxkeeper sessions \
-         --ended` or the logs"
-    );
+    let text = format!("many sessions have expired: at least {burst}");
+    let advice = "Look for them in `oxkeeper sessions --ended` or the logs";
     // Scripts often exit without closing a session, which harms nobody if it has no ephemerals.
     let owners = servers.iter().filter_map(|it| Some(it.evidence()?.expired_owners.last_minute));
     let severity = burst.severity.min(Severity::problem_if(owners.max() != Some(0)));
-    Some(Problem::of_ensemble(Kind::ExpiredSessions, text).rated(severity))
+    Some(Problem::of_ensemble(Kind::ExpiredSessions, text).advise(advice).rated(severity))
 }
 
 /// Reports the connections and requests that one server has turned down.
 pub(super) fn of_clients(server: &Server) -> Vec<Problem> {
     let mut found = Vec::new();
-    let mut add =
-        |kind, severity, text: String| found.push(Problem::of(server, kind, text).rated(severity));
+    let mut add = |kind, severity, text: String, advice: &str| {
+        found.push(Problem::of(server, kind, text).advise(advice).rated(severity));
+    };
     let refused =
         server.evidence().map_or(server.tracked.refused_connections, |it| it.refused_connections);
     if let Some(burst) = Burst::of_clients(refused, [REFUSED_CONNECTIONS; 2]) {
         let text = format!(
-            "it has refused connections because of a limit such as maxClientCnxns: {burst}. Read \
-             its log, and run `oxkeeper sessions --by-host`"
+            "it has refused connections because of a limit such as maxClientCnxns: {burst}"
         );
-        add(Kind::RefusedConnections, burst.severity, text);
+        let advice = "Read its log, and run `oxkeeper sessions --by-host`";
+        add(Kind::RefusedConnections, burst.severity, text, advice);
     }
     let Some(evidence) = server.evidence() else { return found };
     let refusals = evidence.refusals;
     if let Some(burst) = Burst::of_clients(refusals.tls, [REFUSED_CONNECTIONS; 2]) {
-        let text = format!(
-            "connections have failed because of TLS: {burst}. The usual causes are an expired or \
-             untrusted certificate, and TLS on only one side. Its log names the clients and the error"
-        );
-        add(Kind::FailedHandshakes, burst.severity, text);
+        let text = format!("connections have failed because of TLS: {burst}");
+        let advice = "The usual causes are an expired or untrusted certificate, and TLS on only \
+                      one side. Its log names the clients and the error";
+        add(Kind::FailedHandshakes, burst.severity, text, advice);
     }
     if let Some(burst) = Burst::of_clients(refusals.authentication, [REFUSED_CONNECTIONS; 2]) {
-        let text = format!(
-            "it has closed connections because their login failed or was missing: {burst}. Check \
-             the credentials of the hosts that have these errors in `oxkeeper top`"
-        );
-        add(Kind::FailedLogins, burst.severity, text);
+        let text =
+            format!("it has closed connections because their login failed or was missing: {burst}");
+        let advice = "Check the credentials of the hosts that have these errors in `oxkeeper top`";
+        add(Kind::FailedLogins, burst.severity, text, advice);
     }
     // A learner refuses such clients whenever it lags. Only a leader knows that nobody has more.
     if (server.leads() || server.mode() == Some(Mode::Standalone))
         && let Some(burst) = Burst::of_clients(refusals.newer_zxid, [NEWER_CLIENTS; 2])
     {
-        let text = format!(
-            "it has refused clients that have seen a newer zxid than its own: {burst}. Their \
-             history is not here, as after a restore or the loss of all data. If the present data \
-             is right, restart those clients. Its log has their addresses"
-        );
-        add(Kind::NewerClients, burst.severity, text);
+        let text =
+            format!("it has refused clients that have seen a newer zxid than its own: {burst}");
+        let advice = "Their history is not here, as after a restore or the loss of all data. If \
+                      the present data is right, restart those clients. Its log has their \
+                      addresses";
+        add(Kind::NewerClients, burst.severity, text, advice);
     }
     let requests = [evidence.requests.last_minute, evidence.requests.last_10_minutes];
     let thresholds = requests.map(|total| scaled(FAILED_REQUESTS, total));
     if let Some(burst) = Burst::of_clients(evidence.failed_requests, thresholds) {
-        let text = format!(
-            "many requests have failed: {burst}. `oxkeeper top` names the errors and hosts"
-        );
-        add(Kind::FailingRequests, burst.severity, text);
+        let text = format!("many requests have failed: {burst}");
+        let advice = "`oxkeeper top` names the errors and hosts";
+        add(Kind::FailingRequests, burst.severity, text, advice);
     }
     if let Some(burst) = Burst::of_clients(evidence.oversized_requests, [1; 2]) {
-        let text = format!(
-            "it has closed connections because of a request above jute.maxbuffer: {burst}. \
-             `oxkeeper events` shows the super user the path and the client"
-        );
-        add(Kind::OversizedRequest, Severity::Warning, text);
+        let text =
+            format!("it has closed connections because of a request above jute.maxbuffer: {burst}");
+        let advice = "`oxkeeper events` shows the super user the path and the client";
+        add(Kind::OversizedRequest, Severity::Warning, text, advice);
     }
     found
 }

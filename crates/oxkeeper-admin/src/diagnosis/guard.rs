@@ -50,7 +50,7 @@ pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
         found.extend(refusals(&guards));
     }
     if let Some(first) = found.first_mut() {
-        first.text.extend(super::waits::of_guard(servers));
+        first.advice.extend(super::waits::of_guard(servers));
     }
     found
 }
@@ -105,12 +105,12 @@ fn memory(guards: &[(&Server, &Guard)]) -> Option<Problem> {
         ),
         None => users(guards, others.is_some()),
     };
-    let text = match others {
-        Some(others) => format!("{others}, and {effect}{usage}. {FIND_PROGRAMS}. {advice}"),
-        None => format!("{effect}{usage}. {advice}"),
+    let (text, advice) = match others {
+        Some(it) => (format!("{it}, and {effect}{usage}"), format!("{FIND_PROGRAMS}. {advice}")),
+        None => (format!("{effect}{usage}"), advice),
     };
     let severity = Severity::problem_if(guard.memory.level >= GuardLevel::Short);
-    Some(Problem::of_ensemble(Kind::GuardMemory, text).rated(severity))
+    Some(Problem::of_ensemble(Kind::GuardMemory, text).advise(advice).rated(severity))
 }
 
 /// Reports the members whose machines lack memory, while a quorum has enough.
@@ -122,12 +122,10 @@ fn machines(guards: &[(&Server, &Guard)]) -> Option<Problem> {
     if short.is_empty() {
         return None;
     }
-    let text = format!(
-        "{others}little memory is available on the machine of {}. A quorum has enough, so no write \
-         is refused. {FIND_PROGRAMS}",
-        name_list(&short)
-    );
-    Some(Problem::of_ensemble(Kind::GuardMemory, text).rated(Severity::Warning))
+    let text =
+        format!("{others}little memory is available on the machine of {}", name_list(&short));
+    let advice = format!("A quorum has enough, so no write is refused. {FIND_PROGRAMS}");
+    Some(Problem::of_ensemble(Kind::GuardMemory, text).advise(advice).rated(Severity::Warning))
 }
 
 /// Says how much other programs use, if that has lowered the server's budget.
@@ -223,12 +221,10 @@ fn disk(guards: &[(&Server, &Guard)]) -> Option<Problem> {
         _ => "so the guard refuses all writes except for deletes and sessions",
     };
     let name = guard.disk.member.map_or_else(|| server.name(), |id| format!("server {id}"));
-    let text = format!(
-        "a disk of {name} is nearly full or has no room for a snapshot, {effect}. Remove old files \
-         with `oxkeeper purge`, delete leaked znodes, or enlarge the disks. `oxkeeper top` names \
-         the hosts that write most"
-    );
-    Some(Problem::of_ensemble(Kind::GuardDisk, text))
+    let text = format!("a disk of {name} is nearly full or has no room for a snapshot, {effect}");
+    let advice = "Remove old files with `oxkeeper purge`, delete leaked znodes, or enlarge the \
+                  disks. `oxkeeper top` names the hosts that write most";
+    Some(Problem::of_ensemble(Kind::GuardDisk, text).advise(advice))
 }
 
 /// Reports refusals that the present levels do not explain. The guard lifts at once if a client
@@ -239,13 +235,11 @@ fn refusals(guards: &[(&Server, &Guard)]) -> Option<Problem> {
     let recent: Vec<Recent> = enforcing.flat_map(|(_, guard)| of_guard(guard)).collect();
     let total = recent.iter().map(|it| it.last_10_minutes).fold(0, u64::saturating_add);
     let is_ongoing = recent.iter().any(|it| it.age_ms.is_some_and(|ms| ms < BURST_PAUSE_MS));
-    let text = format!(
-        "the guard has refused {} in the last 10 minutes. `oxkeeper events` (as the super \
-         user) or the log has the clients and the causes",
-        count(total, "request")
-    );
+    let text = format!("the guard has refused {} in the last 10 minutes", count(total, "request"));
+    let advice = "`oxkeeper events` (as the super user) or the log has the clients and the causes";
     let severity = Severity::problem_if(is_ongoing);
-    (total > 0).then(|| Problem::of_ensemble(Kind::GuardRefusals, text).rated(severity))
+    (total > 0)
+        .then(|| Problem::of_ensemble(Kind::GuardRefusals, text).advise(advice).rated(severity))
 }
 
 /// Says which protection is missing because some members have no guard, or do not enforce it.

@@ -23,9 +23,9 @@ pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
             let Some(address) = loopback_address(server) else { continue };
             let text = format!(
                 "its own host name resolves to the loopback address {address}, so the other \
-                 members cannot connect to it. {FIX_LOOPBACK}"
+                 members cannot connect to it"
             );
-            found.push(Problem::of(server, Kind::NameOnLoopback, text));
+            found.push(Problem::of(server, Kind::NameOnLoopback, text).advise(FIX_LOOPBACK));
         }
     }
     found
@@ -48,15 +48,15 @@ fn clocks(servers: &[Server]) -> Vec<Problem> {
     let others = if all.len() == 2 { "that of this host" } else { "the others" };
     for (server, ms) in clocks {
         if let Some(offset) = describe(ms.saturating_sub(median)) {
-            let text = format!("its clock is {offset} {others}. {EFFECT}");
+            let text = format!("its clock is {offset} {others}");
             found.push(Problem::of(server, Kind::ClockSkew, text));
         }
     }
     if let Some(offset) = describe(median) {
-        let text = format!("the clocks of most members are {offset} that of this host. {EFFECT}");
+        let text = format!("the clocks of most members are {offset} that of this host");
         found.push(Problem::of_ensemble(Kind::ClockSkew, text));
     }
-    found.into_iter().map(|it| it.rated(Severity::Warning)).collect()
+    found.into_iter().map(|it| it.advise(EFFECT).rated(Severity::Warning)).collect()
 }
 
 #[cfg(test)]

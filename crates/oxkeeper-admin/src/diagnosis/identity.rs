@@ -39,42 +39,48 @@ pub fn why_not_serving(server: &Server) -> Option<Problem> {
     if !report.refused_without_id.is_empty() {
         let text = format!(
             "does not serve: its recovery cannot overrule the ensemble led by {}, which has no \
-             ensemble id. Stop the servers of that ensemble, rename and keep their version-2 \
-             directories, and start them one at a time",
+             ensemble id",
             server_list(&report.refused_without_id)
         );
-        return Some(Problem::of(server, Kind::RecoveryPending, text));
+        let advice = "Stop the servers of that ensemble, rename and keep their version-2 \
+                      directories, and start them one at a time";
+        return Some(Problem::of(server, Kind::RecoveryPending, text).advise(advice));
     }
     if report.overruled {
-        let text = "does not serve yet: `oxkeeper recover` was run on another member. This server \
-                    will set its own data aside and copy that member's";
-        return Some(Problem::of(server, Kind::RecoveryPending, text));
+        let text = "does not serve yet: `oxkeeper recover` was run on another member";
+        let advice = "This server will set its own data aside and copy that member's";
+        return Some(Problem::of(server, Kind::RecoveryPending, text).advise(advice));
     }
     if report.recovering {
-        let text = "does not serve yet: a recovery from its data (`oxkeeper recover`) is in \
-                    progress. Start a majority of the members to finish it";
-        return Some(Problem::of(server, Kind::RecoveryPending, text));
+        let text =
+            "does not serve yet: a recovery from its data (`oxkeeper recover`) is in progress";
+        let advice = "Start a majority of the members to finish it";
+        return Some(Problem::of(server, Kind::RecoveryPending, text).advise(advice));
     }
     let refused: Vec<_> = report.foreign_members.iter().map(|member| member.server_id).collect();
     let electing = report.phase == Some(Phase::Election);
     (electing && !refused.is_empty()).then(|| {
         let text = format!(
-            "does not serve: it refuses {} because of a different ensemble id. Either side may \
-             hold the only copy of its writes, so delete nothing before you have compared them. If \
-             this member has the data that you need, run `oxkeeper recover` on it. {SEE_SPLIT}",
+            "does not serve: it refuses {} because of a different ensemble id",
             server_list(&refused)
         );
-        Problem::of(server, Kind::Split, text)
+        let advice = format!(
+            "Either side may hold the only copy of its writes, so delete nothing before you have \
+             compared them. If this member has the data that you need, run `oxkeeper recover` on \
+             it. {SEE_SPLIT}"
+        );
+        Problem::of(server, Kind::Split, text).advise(advice)
     })
 }
 
 /// Reports a member on which `oxkeeper recover` was run in vain.
 pub fn dropped_recovery(server: &Server) -> Option<Problem> {
     let text = "has dropped the request of `oxkeeper recover`, so no recovery took place and no \
-                epochs were skipped. If the ensemble needed it, see \"A recovery was dropped\" in \
-                the manual. Otherwise restart this server to clear the finding";
+                epochs were skipped";
+    let advice = "If the ensemble needed it, see \"A recovery was dropped\" in the manual. \
+                  Otherwise restart this server to clear the finding";
     let is_dropped = server.report.as_ref().is_some_and(|report| report.recovery_dropped);
-    is_dropped.then(|| Problem::of(server, Kind::RecoveryDropped, text))
+    is_dropped.then(|| Problem::of(server, Kind::RecoveryDropped, text).advise(advice))
 }
 
 /// Names the members whose tree differs from that of the others.
@@ -97,19 +103,19 @@ pub fn digests(ensemble: &Ensemble) -> Vec<Problem> {
         let ids: Vec<_> = learners.iter().filter_map(|server| server.id).collect();
         let text = format!(
             "its data differs from that of all other members: it is the leader, and {} report \
-             digest mismatches with it. {SEE_DIGESTS}",
+             digest mismatches with it",
             server_list(&ids)
         );
-        return vec![Problem::of(leader, Kind::DigestMismatch, text)];
+        return vec![Problem::of(leader, Kind::DigestMismatch, text).advise(SEE_DIGESTS)];
     }
     let describe = |server: &Server| {
         let DigestMismatches { count, first_zxid, .. } = mismatches(server)?;
         let found = format!("{count} digest mismatches, the first at zxid {}", first_zxid.0);
         let text = match epoch.is_none() || disagrees(&server) {
-            true => format!("its data differs from the leader's: {found}. {SEE_DIGESTS}"),
-            false => format!("its data differed from an earlier leader's: {found}. {SEE_DIGESTS}"),
+            true => format!("its data differs from the leader's: {found}"),
+            false => format!("its data differed from an earlier leader's: {found}"),
         };
-        Some(Problem::of(server, Kind::DigestMismatch, text))
+        Some(Problem::of(server, Kind::DigestMismatch, text).advise(SEE_DIGESTS))
     };
     ensemble.servers.iter().filter_map(describe).collect()
 }

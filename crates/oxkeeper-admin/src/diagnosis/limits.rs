@@ -11,20 +11,23 @@ pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
     let evidence = || servers.iter().filter_map(Server::evidence);
     let mut found = Vec::new();
     if let Some(left) = evidence().filter_map(|it| it.sequence_numbers_left).min() {
-        let text = format!(
-            "the sequence counter of a znode has {} left. At its end, two clients can get the same \
-             number, and both hold a lock. `oxkeeper events` shows the super user the path",
-            count(left.into(), "number")
-        );
+        let text =
+            format!("the sequence counter of a znode has {} left", count(left.into(), "number"));
+        let advice = "At its end, two clients can get the same number, and both hold a lock. \
+                      `oxkeeper events` shows the super user the path";
         let severity = Severity::problem_if(left < SEQUENCE_NUMBERS_LEFT);
-        found.push(Problem::of_ensemble(Kind::SequenceCounter, text).rated(severity));
+        found
+            .push(Problem::of_ensemble(Kind::SequenceCounter, text).advise(advice).rated(severity));
     }
     if let Some(percent) = evidence().filter_map(|it| it.child_list_percent).max() {
-        let text = format!(
-            "the child list of a znode has reached {percent}% of jute.maxbuffer. A Java client \
-             cannot read a list above its own limit. `oxkeeper events` shows the super user the path"
+        let text = format!("the child list of a znode has reached {percent}% of jute.maxbuffer");
+        let advice = "A Java client cannot read a list above its own limit. `oxkeeper events` \
+                      shows the super user the path";
+        found.push(
+            Problem::of_ensemble(Kind::LargeChildList, text)
+                .advise(advice)
+                .rated(Severity::Warning),
         );
-        found.push(Problem::of_ensemble(Kind::LargeChildList, text).rated(Severity::Warning));
     }
     found
 }

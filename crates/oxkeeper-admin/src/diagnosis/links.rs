@@ -45,11 +45,11 @@ pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
                 (None, _) => "quorum port",
             };
             let text = format!(
-                "it cannot reach the {ports} of server {}, so an election that needs both may \
-                 fail. Run `oxkeeper check` on both hosts before you restart any member",
+                "it cannot reach the {ports} of server {}, so an election that needs both may fail",
                 voter.server_id
             );
-            found.push(Problem::of(server, Kind::BrokenLink, text));
+            let advice = "Run `oxkeeper check` on both hosts before you restart any member";
+            found.push(Problem::of(server, Kind::BrokenLink, text).advise(advice));
         }
     }
     found

@@ -17,11 +17,9 @@ pub(super) fn lost_tail(server: &Server) -> Option<Problem> {
                 .to_owned(),
             false => format!("{MAY_BE_A_COPY}. Otherwise check its disk"),
         };
-        let text = format!(
-            "acknowledged transactions are missing from the end of its log, so it cannot vote \
-             until it has synchronized with a leader. {advice}"
-        );
-        Problem::of(server, Kind::LostTail, text)
+        let text = "acknowledged transactions are missing from the end of its log, so it cannot \
+                    vote until it has synchronized with a leader";
+        Problem::of(server, Kind::LostTail, text).advise(advice)
     })
 }
 
@@ -29,14 +27,14 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
     let metrics = &server.metrics;
     let count = |name| metrics.count(name).filter(|count| *count > 0);
     let mut found = Vec::new();
-    let mut add = |kind, text: String| found.push(Problem::of(server, kind, text));
+    let mut add = |kind, text: String, advice: &str| {
+        found.push(Problem::of(server, kind, text).advise(advice))
+    };
     if let Some(waiting) = server.backlog() {
         add(
             Kind::Overloaded,
-            format!(
-                "{waiting} requests are outstanding, so it may be overloaded. Find the busiest \
-             clients with `oxkeeper top`"
-            ),
+            format!("{waiting} requests are outstanding, so it may be overloaded"),
+            "Find the busiest clients with `oxkeeper top`",
         );
     }
     let report = server.report.as_ref();
@@ -47,15 +45,16 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
         add(
             Kind::DigestMismatch,
             format!(
-                "its data differs from the leader's: {times} digest mismatches since it started. \
-             {SEE_DIGESTS}"
+                "its data differs from the leader's: {times} digest mismatches since it started"
             ),
+            SEE_DIGESTS,
         );
     }
     if let Some(times) = count("unrecoverable_error_count") {
         add(
             Kind::UnrecoverableError,
-            format!("has had {}. Read its log", plain_count(times as usize, "unrecoverable error")),
+            format!("has had {}", plain_count(times as usize, "unrecoverable error")),
+            "Read its log",
         );
     }
     let open = metrics.number("open_file_descriptor_count");
@@ -64,19 +63,18 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
     {
         add(
             Kind::Descriptors,
-            format!(
-                "{open:.0} of {most:.0} file descriptors are in use. At the limit, clients cannot \
-             connect. Raise the limit (ulimit -n, LimitNOFILE)"
-            ),
+            format!("{open:.0} of {most:.0} file descriptors are in use"),
+            "At the limit, clients cannot connect. Raise the limit (ulimit -n, LimitNOFILE)",
         );
     }
     if let Some(files) = count("tls_files_refused") {
         add(
             Kind::CertificateRefused,
             format!(
-                "could not load {}, and still uses the old certificates. Its log gives the reason",
+                "could not load {}, and still uses the old certificates",
                 plain_count(files as usize, "changed TLS file")
             ),
+            "Its log gives the reason",
         );
     }
     if let Some(seconds) = metrics.number("tls_certificate_seconds_left") {
@@ -84,14 +82,15 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
         if seconds <= 0.0 {
             add(
                 Kind::CertificateExpiry,
-                "a certificate has expired, and peers that verify it will refuse to connect. \
-                 Renew it"
+                "a certificate has expired, and peers that verify it will refuse to connect"
                     .to_owned(),
+                "Renew it",
             );
         } else if days < CERTIFICATE_DAYS {
             add(
                 Kind::CertificateExpiry,
-                format!("a certificate expires in {days:.1} days. Renew it"),
+                format!("a certificate expires in {days:.1} days"),
+                "Renew it",
             );
         }
     }

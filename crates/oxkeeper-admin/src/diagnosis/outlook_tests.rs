@@ -183,7 +183,7 @@ fn the_full_disk_of_a_dead_member_is_remembered_as_such() {
     stop(&mut seen.servers[0]);
     tracker.record(&mut seen, start + Duration::from_secs(7200));
     assert_eq!(kinds(&seen), "member-down!! disk-full");
-    let text = &Status::of(&seen).warnings[0].text;
+    let text = &Status::of(&seen).warnings[0].text();
     assert!(text.starts_with("last known state, 2h ago: its log disk is nearly full"), "{text}");
     let mut back = ensemble(3, &json!({}));
     tracker.record(&mut back, start + Duration::from_secs(7300));

@@ -43,11 +43,15 @@ fn data_files(server: &Server) -> Option<Problem> {
     let Some(reason) = evidence.data_files else {
         let age_ms = evidence.data_files_saved_again_ms.filter(|ms| *ms < SAVED_AGAIN_MS)?;
         let text = format!(
-            "its data files were deleted or replaced, and have been complete again for {}. Find \
-             the program that changes files in dataDir or dataLogDir",
+            "its data files were deleted or replaced, and have been complete again for {}",
             duration(age_ms)
         );
-        return Some(Problem::of(server, Kind::DataFilesMissing, text).rated(Severity::Warning));
+        let advice = "Find the program that changes files in dataDir or dataLogDir";
+        return Some(
+            Problem::of(server, Kind::DataFilesMissing, text)
+                .advise(advice)
+                .rated(Severity::Warning),
+        );
     };
     let (cause, remedy) = match reason {
         DataFiles::Deleted => ("its data files were deleted", SAVE_OR_RESTART),
@@ -63,8 +67,8 @@ fn data_files(server: &Server) -> Option<Problem> {
         ),
         _ => ("it cannot use its data files", "Keep it running. Its log names the cause"),
     };
-    let text = format!("{cause}, so a restart would fail or lose its data. {remedy}");
-    Some(Problem::of(server, Kind::DataFilesMissing, text))
+    let text = format!("{cause}, so a restart would fail or lose its data");
+    Some(Problem::of(server, Kind::DataFilesMissing, text).advise(remedy))
 }
 
 fn memory(server: &Server) -> Option<Problem> {
@@ -73,21 +77,20 @@ fn memory(server: &Server) -> Option<Problem> {
         true => "Shortly before the limit, the guard refuses growth",
         false => "At the limit, the process is killed",
     };
-    let text = format!(
-        "its memory is nearly full: {}. {effect}. Raise the limit, or \
-         find what grows with `oxkeeper sizes` and `oxkeeper watches`",
-        figures(usage)
+    let text = format!("its memory is nearly full: {}", figures(usage));
+    let advice = format!(
+        "{effect}. Raise the limit, or find what grows with `oxkeeper sizes` and `oxkeeper \
+         watches`"
     );
-    Some(Problem::of(server, Kind::MemoryFull, text))
+    Some(Problem::of(server, Kind::MemoryFull, text).advise(advice))
 }
 
 fn inodes(server: &Server) -> Option<Problem> {
     server.evidence()?.free_inodes.filter(|free| *free < FREE_INODES)?;
-    let text = format!(
-        "its disk is nearly full: fewer than {FREE_INODES} inodes are free (`df -i`). A server exits \
-         if it cannot create a file. Remove files that are not needed"
-    );
-    Some(Problem::of(server, Kind::DiskFull, text))
+    let text =
+        format!("its disk is nearly full: fewer than {FREE_INODES} inodes are free (`df -i`)");
+    let advice = "A server exits if it cannot create a file. Remove files that are not needed";
+    Some(Problem::of(server, Kind::DiskFull, text).advise(advice))
 }
 
 fn space(server: &Server, disk: &str, usage: Usage) -> Option<Problem> {
@@ -105,13 +108,13 @@ fn space(server: &Server, disk: &str, usage: Usage) -> Option<Problem> {
         false => "A server exits if it cannot write",
     };
     let text = format!(
-        "its {disk} is {}: {}. {effect}. Remove old files with `oxkeeper \
-         purge`, or enlarge the disk",
+        "its {disk} is {}: {}",
         if is_urgent { "nearly full" } else { "low on space" },
         figures(usage)
     );
+    let advice = format!("{effect}. Remove old files with `oxkeeper purge`, or enlarge the disk");
     let kind = if is_full { Kind::DiskFull } else { Kind::DiskLow };
-    Some(Problem::of(server, kind, text).rated(Severity::problem_if(is_urgent)))
+    Some(Problem::of(server, kind, text).advise(advice).rated(Severity::problem_if(is_urgent)))
 }
 
 /// Leaves out the free space if the server has rounded it.
@@ -162,12 +165,14 @@ fn stalled_disk(server: &Server) -> Option<Problem> {
     let reported = server.evidence().and_then(|it| it.disk_stalled_ms).map(|ms| ms as f64 / 1000.0);
     let waits = waits.into_iter().filter_map(|name| server.metrics.number(name)).chain(reported);
     let seconds = waits.reduce(f64::max).filter(|seconds| STALLED_DISK_S < *seconds)?;
-    let text = format!(
-        "its disk has stalled for {seconds:.0} s within the last minute. See \"Writes are slow\" \
-         in the manual"
-    );
+    let text = format!("its disk has stalled for {seconds:.0} s within the last minute");
+    let advice = "See \"Writes are slow\" in the manual";
     let is_over = server.evidence().is_some() && reported.is_none();
-    Some(Problem::of(server, Kind::StalledDisk, text).rated(Severity::problem_if(!is_over)))
+    Some(
+        Problem::of(server, Kind::StalledDisk, text)
+            .advise(advice)
+            .rated(Severity::problem_if(!is_over)),
+    )
 }
 
 /// Judges the fsync latency. The p99 may cover all the time since the start, and on an idle member
@@ -193,10 +198,13 @@ pub(super) fn slow_disk(server: &Server) -> Option<Problem> {
         }
         (None, None, None) => return None,
     };
-    let text = format!(
-        "its disk {finding}. Give the transaction log (dataLogDir) a faster or dedicated disk"
-    );
-    Some(Problem::of(server, Kind::SlowDisk, text).rated(Severity::problem_if(is_urgent)))
+    let text = format!("its disk {finding}");
+    let advice = "Give the transaction log (dataLogDir) a faster or dedicated disk";
+    Some(
+        Problem::of(server, Kind::SlowDisk, text)
+            .advise(advice)
+            .rated(Severity::problem_if(is_urgent)),
+    )
 }
 
 /// Whether more than one or two fsyncs can explain a high figure.

@@ -28,23 +28,26 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
     let mut found = Vec::new();
     if let Some(Waited { count: trips, ms, is_ongoing }) = Waited::of(waits.network) {
         let text = format!(
-            "its link to the leader is slow: {} in the last minute took {} ms on average, and \
-             each write of its clients needs one. Check the latency, the packet loss and the \
-             bandwidth between the two hosts, and whether the leader's CPU is throttled",
+            "its link to the leader is slow: {} in the last minute took {} ms on average, and each \
+             write of its clients needs one",
             count(trips, "slow round trip"),
             ms / trips
         );
+        let advice = "Check the latency, the packet loss and the bandwidth between the two hosts, \
+                      and whether the leader's CPU is throttled";
         let severity = Severity::problem_if(is_ongoing && ms / trips >= VERY_SLOW_ROUND_TRIP_MS);
-        found.push(Problem::of(server, Kind::SlowNetwork, text).rated(severity));
+        found.push(Problem::of(server, Kind::SlowNetwork, text).advise(advice).rated(severity));
     }
     if let Some(waited) = Waited::of(waits.rate_limit) {
         let text = format!(
-            "a rate limit has delayed {} by {} in total in the last minute. `oxkeeper sessions \
-             --limits` shows the super user the limits",
+            "a rate limit has delayed {} by {} in total in the last minute",
             count(waited.count, "request"),
             duration(waited.ms)
         );
-        found.push(Problem::of(server, Kind::RateLimited, text).rated(Severity::Warning));
+        let advice = "`oxkeeper sessions --limits` shows the super user the limits";
+        found.push(
+            Problem::of(server, Kind::RateLimited, text).advise(advice).rated(Severity::Warning),
+        );
     }
     found
 }
@@ -78,6 +81,6 @@ mod tests {
     fn a_round_trip_below_a_second_is_not_rounded_to_zero() {
         let network = json!({"count": recent(50, 50, 1), "ms": recent(39_300, 39_300, 1)});
         let servers = ensemble(3, &json!({"waits": {"network": network}})).servers;
-        assert!(problems(&servers[0])[0].text.contains("786 ms on average"));
+        assert!(problems(&servers[0])[0].evidence.contains("786 ms on average"));
     }
 }

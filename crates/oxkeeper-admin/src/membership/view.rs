@@ -58,7 +58,7 @@ impl View {
             address: server.address.as_ref().map(ToString::to_string),
             configured_address: spec.client.as_ref().map(ToString::to_string),
             peer_addresses: peer_addresses(spec),
-            problem: why_unavailable(server, &self.servers).map(|problem| problem.text),
+            problem: why_unavailable(server, &self.servers).map(|problem| problem.text()),
         })
     }
 }

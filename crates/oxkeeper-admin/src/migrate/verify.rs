@@ -94,7 +94,7 @@ async fn settled(
             return ensemble;
         }
         if let Some(fault) = fault {
-            progress(&format!("Waiting up to {wait:?} for {}: {}", fault.subject(), fault.text));
+            progress(&format!("Waiting up to {wait:?} for {fault}"));
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }

@@ -1,8 +1,9 @@
 //! Combines the problems that have one cause, for the text of `status` and for the console.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
-use super::presentation::{CHECK, PURGE};
+use super::kind::{CHECK, PURGE};
 use super::{Kind, Problem, Severity};
 use crate::text::join_names;
 
@@ -68,28 +69,32 @@ impl Group {
         if members.is_empty() { title.to_owned() } else { format!("{title} ({})", list(&members)) }
     }
 
-    /// Returns the evidence. Members with the same text share a line, and no advice is repeated.
-    pub fn lines(&self) -> Vec<String> {
-        let mut texts = Vec::<(&str, Vec<&str>)>::new();
+    /// Returns the lines of evidence, each with its advice unless an earlier line has the same.
+    /// Members with the same evidence share a line.
+    pub fn entries(&self) -> Vec<(String, Option<&str>)> {
+        let mut shared = Vec::<(&Problem, Vec<&str>)>::new();
         for problem in &self.problems {
-            match texts.iter_mut().find(|(text, _)| *text == problem.text) {
+            match shared.iter_mut().find(|(first, _)| first.text() == problem.text()) {
                 Some((_, subjects)) => subjects.push(problem.subject()),
-                None => texts.push((&problem.text, vec![problem.subject()])),
+                None => shared.push((problem, vec![problem.subject()])),
             }
         }
-        let advice = texts.first().and_then(|(text, _)| Some(&text[text.find(". ")?..]));
-        let line = |(index, (text, subjects)): (usize, &(&str, Vec<&str>))| {
-            let repeated =
-                if index > 0 { advice.and_then(|it| text.strip_suffix(it)) } else { None };
-            let is_verb = text.starts_with("is ") && subjects.len() == 1;
-            format!(
-                "{}{} {}",
-                list(subjects),
-                if is_verb { "" } else { ":" },
-                repeated.unwrap_or(text)
-            )
+        let mut given = BTreeSet::from([""]);
+        let mut entries = Vec::new();
+        for (Problem { evidence, advice, .. }, subjects) in shared {
+            let advice = Some(advice.as_str()).filter(|advice| given.insert(advice));
+            entries.push((format!("{}: {evidence}", list(&subjects)), advice));
+        }
+        entries
+    }
+
+    /// Returns the [entries](Group::entries), each as one line.
+    pub fn lines(&self) -> Vec<String> {
+        let join = |(evidence, advice): (String, Option<&str>)| match advice {
+            Some(advice) => format!("{evidence}. {advice}"),
+            None => evidence,
         };
-        texts.iter().enumerate().map(line).collect()
+        self.entries().into_iter().map(join).collect()
     }
 
     /// Returns the titles of the symptoms as one sentence, if there are any.
@@ -132,8 +137,8 @@ mod tests {
             [
                 problem(1, Kind::Lagging, "is behind"),
                 problem(3, Kind::Overloaded, "requests wait"),
-                problem(1, Kind::SlowDisk, "it takes 200 ms. Buy a disk"),
-                problem(2, Kind::SlowDisk, "it takes 300 ms. Buy a disk"),
+                problem(1, Kind::SlowDisk, "it takes 200 ms").advise("Buy a disk"),
+                problem(2, Kind::SlowDisk, "it takes 300 ms").advise("Buy a disk"),
             ]
             .iter(),
         );

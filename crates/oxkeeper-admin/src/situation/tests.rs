@@ -53,7 +53,7 @@ fn each_situation_has_a_next_command_and_no_reassuring_summary() {
     ] {
         let Overview { situation, health, status, .. } = Overview::of(&ensemble(members));
         assert_eq!(situation, Some(kind), "{members}");
-        assert!(status.problems[0].text.contains("`oxkeeper "), "{status:?}");
+        assert!(status.problems[0].text().contains("`oxkeeper "), "{status:?}");
         for text in [health.summary, status.margin.unwrap_or_default()] {
             assert!(!text.contains("fail") && !text.contains("has a quorum"), "{members}: {text}");
         }

@@ -76,7 +76,7 @@ fn status(now: &Snapshot) -> Panel {
         ([], None) => Span::badge(Tone::Warning, "no member uploads"),
         _ => Span::badge(Tone::Warning, "has problems"),
     };
-    panel.problems(problems.iter().map(|problem| &problem.text)).with(Block::facts([
+    panel.problems(problems.iter().map(|problem| problem.text())).with(Block::facts([
         ("State", state.into()),
         ("Restorable up to", age(backup.upload_age_ms, "nothing yet").into()),
         ("Last snapshot", age(backup.snapshot_age_ms, "none yet").into()),

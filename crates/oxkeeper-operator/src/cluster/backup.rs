@@ -61,7 +61,7 @@ fn check(backup: Option<&Backup>) -> Check {
     let Some(backup) = backup else {
         return Check::unknown("NoReport", "No member that answers has the backup settings yet.");
     };
-    let sentence = |problem: Problem| match problem.text.strip_prefix("the ") {
+    let sentence = |problem: Problem| match problem.text().strip_prefix("the ") {
         Some(rest) => format!("The {rest}."),
         None => format!("{problem}."),
     };

@@ -106,7 +106,7 @@ fn the_leader_reveals_a_follower_that_is_down_and_has_no_known_address() {
         Status::of(ensemble).problems
     };
     assert!(problems(&mut ensemble, 2).is_empty());
-    assert!(problems(&mut ensemble, 1)[0].text.contains("only 1 of 2 followers"));
+    assert!(problems(&mut ensemble, 1)[0].text().contains("only 1 of 2 followers"));
 }
 
 #[test]

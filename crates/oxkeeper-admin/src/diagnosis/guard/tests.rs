@@ -34,7 +34,7 @@ fn every_state_that_refuses_has_a_finding() {
 #[test]
 fn only_the_refused_users_are_named_and_each_once() {
     let mut servers = guarded("enforce", "memory", &level("short")).servers;
-    assert!(problems(&servers)[0].text.contains("--auth"));
+    assert!(problems(&servers)[0].text().contains("--auth"));
     for (server, host) in servers.iter_mut().zip([None, Some("10.0.0.7")]) {
         let users = json!([
             {"kind": "subtree", "path": "/a leak", "grown_bytes": 9 << 20, "is_refused": true},
@@ -44,7 +44,7 @@ fn only_the_refused_users_are_named_and_each_once() {
         let guard = json!({"mode": "enforce", "memory": level("short"), "users": users});
         server.tracked.guard = serde_json::from_value(guard).unwrap();
     }
-    let text = &problems(&servers)[0].text;
+    let text = &problems(&servers)[0].text();
     for part in ["`oxkeeper sizes '/a leak'`", "from 10.0.0.7", "`oxkeeper sessions --close 0x1`"] {
         assert_eq!(text.matches(part).count(), 1, "{text}");
     }
@@ -67,13 +67,13 @@ fn other_programs_are_named_first_and_no_session_is_to_be_closed() {
     for (bytes, amount) in [(json!(null), "80%"), (json!({"other_programs": 600 << 20}), "600")] {
         let guard = json!({"mode": "enforce", "other_programs_percent": 80, "bytes": bytes});
         servers[1].tracked.guard = serde_json::from_value(guard).unwrap();
-        let text = &problems(&servers)[0].text;
+        let text = &problems(&servers)[0].text();
         assert!(text.starts_with(&format!("other programs use {amount}")), "{text}");
         assert!(text.contains("--session 0x1") && !text.contains("--close"), "{text}");
     }
     // One crowded member does not explain a leak that has reached the configured limit.
     servers[0].tracked.guard.as_mut().unwrap().machines_decide = false;
-    let text = &problems(&servers)[0].text;
+    let text = &problems(&servers)[0].text();
     assert!(text.contains("--close 0x1") && !text.contains("other programs"), "{text}");
 }
 
@@ -83,15 +83,15 @@ fn the_sessions_of_a_refused_host_are_listed_and_not_closed() {
     let host = json!({"kind": "host", "host": "10.0.0.7", "grown_bytes": 9, "is_refused": true});
     let guard = json!({"mode": "enforce", "memory": level("short"), "users": [host]});
     servers[0].tracked.guard = serde_json::from_value(guard).unwrap();
-    assert!(problems(&servers)[0].text.contains("`oxkeeper sessions --from 10.0.0.7`"));
+    assert!(problems(&servers)[0].text().contains("`oxkeeper sessions --from 10.0.0.7`"));
 }
 
 #[test]
 fn a_small_observer_is_not_reported_as_protected() {
     let mut servers = guarded("enforce", "memory", &level("full")).servers;
-    assert!(problems(&servers)[0].text.contains("refuses all growth"));
+    assert!(problems(&servers)[0].text().contains("refuses all growth"));
     servers[0].summary.mode = Some(Mode::Observer);
-    assert!(problems(&servers)[0].text.contains("limits only its own clients"));
+    assert!(problems(&servers)[0].text().contains("limits only its own clients"));
 }
 
 #[test]
@@ -114,6 +114,6 @@ fn nobody_is_blamed_for_little_growth_or_for_unused_memory() {
             "users": [{"kind": "host", "host": "10.0.0.7", "grown_bytes": grown}],
         });
         servers[0].tracked.guard = serde_json::from_value(guard).unwrap();
-        assert!(!problems(&servers)[0].text.contains("10.0.0.7"));
+        assert!(!problems(&servers)[0].text().contains("10.0.0.7"));
     }
 }

@@ -177,7 +177,7 @@ async fn a_member_is_not_counted_if_another_one_answers_at_its_address() {
 async fn a_tls_port_that_is_asked_in_plaintext_is_not_blamed_on_the_quorum() {
     let inspector = inspector(&[Mock::Tls.start().await]);
     let problems = diagnose(&inspector.look(&inspector.find().await).await);
-    assert!(problems[0].text.contains("--tls") && problems.len() == 1, "{problems:?}");
+    assert!(problems[0].text().contains("--tls") && problems.len() == 1, "{problems:?}");
 }
 
 #[test]
