@@ -48,7 +48,7 @@ enum Chore {
     Explore(Forwarded),
     /// Run every fuzz target for a while; needs a nightly toolchain, except with `--short`
     Fuzz(fuzz::FuzzArgs),
-    /// Measure Apache ZooKeeper 3.9.7 and Oxkeeper side by side and write docs/performance.md
+    /// Measure Apache ZooKeeper 3.10.0 and Oxkeeper side by side and write docs/performance.md
     Compare(compare::CompareArgs),
     /// Break rules of the cores one at a time, in a copy, and tell who notices
     Mutations(mutations::MutationsArgs),

@@ -1,4 +1,4 @@
-//! `cargo xtask compare`: Apache ZooKeeper 3.9.7 and Oxkeeper by turns on one machine, with one zoo.cfg and one load.
+//! `cargo xtask compare`: Apache ZooKeeper 3.10.0 and Oxkeeper by turns on one machine, with one zoo.cfg and one load.
 //!
 //! The kinds take turns in each round, under loads in changing order, so that a machine that changes its mood changes
 //! it for both; only the rows snapshot and scale are measured for one kind after the other.
@@ -86,7 +86,7 @@ impl Row {
     }
 }
 
-/// Measure Apache ZooKeeper 3.9.7 and Oxkeeper side by side
+/// Measure Apache ZooKeeper 3.10.0 and Oxkeeper side by side
 #[derive(Args)]
 pub struct CompareArgs {
     /// Rows to measure. Each replaces its table in docs/performance.md

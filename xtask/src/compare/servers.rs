@@ -25,7 +25,7 @@ const START_LIMIT: Duration = Duration::from_secs(600);
 /// What is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Kind {
-    /// Apache ZooKeeper 3.9.7
+    /// Apache ZooKeeper 3.10.0
     Apache,
     /// The release build of this workspace
     Oxkeeper,
@@ -42,7 +42,7 @@ impl Kind {
     /// Its name in the table.
     pub fn title(self) -> &'static str {
         match self {
-            Kind::Apache => "Apache 3.9.7",
+            Kind::Apache => "Apache 3.10.0",
             Kind::Oxkeeper => "Oxkeeper",
             Kind::Bare => "No-op server",
             Kind::Etcd => "etcd 3.7",
