@@ -7,4 +7,6 @@
     cluster.py      two servers on an ensemble of three members, and the faults
     replication.py  the steps that use ClickHouse's ordinary features
     edges.py        the steps in which Keeper's extensions could make a difference
+
+The files `test_keeper_*.py` run a real ClickHouse Keeper, which the same stage installs.
 """

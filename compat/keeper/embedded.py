@@ -12,7 +12,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
-INSTALLED = Path(__file__).resolve().parents[1] / ".cache/chdb"
+CACHE = Path(__file__).resolve().parents[1] / ".cache"
+#: The directory of each version of the engine.
+ENGINES = {"26.9": CACHE / "chdb", "26.12": CACHE / "chdb-26.12"}
 CONFIG = """<clickhouse>
   <logger><level>debug</level><log>{directory}/clickhouse.log</log><async>false</async></logger>
   <send_crash_reports><enabled>false</enabled></send_crash_reports>
@@ -33,8 +35,10 @@ class QueryError(Exception):
 class ClickHouse:
     """One engine, which runs inside a `with` block. `options` are elements of its `<zookeeper>` section."""
 
-    def __init__(self, directory: Path, ports: Sequence[int], options: Mapping[str, object] | None = None) -> None:
-        self.directory = directory
+    def __init__(
+        self, version: str, directory: Path, ports: Sequence[int], options: Mapping[str, object] | None = None
+    ) -> None:
+        self.installed, self.directory = ENGINES[version], directory
         directory.mkdir(parents=True)
         elements = [f"<node><host>127.0.0.1</host><port>{port}</port></node>" for port in ports]
         elements += [f"<{name}>{value}</{name}>" for name, value in {**TIMEOUTS, **(options or {})}.items()]
@@ -49,7 +53,7 @@ class ClickHouse:
                 stderr=errors,
                 text=True,
                 cwd=self.directory,
-                env=os.environ | OFFLINE | {"PYTHONPATH": str(INSTALLED)},
+                env=os.environ | OFFLINE | {"PYTHONPATH": str(self.installed)},
             )
         return self
 

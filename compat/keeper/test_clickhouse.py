@@ -11,10 +11,6 @@ from compat.support import harness
 from compat.support.checks import PATIENT
 from compat.support.servers import APACHE, LIMIT_S, leader_of, start_led_by_last
 
-pytestmark = pytest.mark.skipif(
-    not (embedded.INSTALLED / "installed.txt").exists(),
-    reason="chDB is not installed; `cargo xtask test clickhouse` installs it",
-)
 either_xid = pytest.mark.parametrize("options", [{}, {"use_xid_64": "true"}], ids=["xid-32", "xid-64"])
 
 READ_FEATURES = {
@@ -33,6 +29,14 @@ SELECT = "SELECT key, value FROM map ORDER BY key SETTINGS max_threads = 2"
 SUM = "SELECT count(), sum(length(value)) FROM map SETTINGS max_threads = 1"
 #: The server settings that docs/clickhouse.md recommends.
 RECOMMENDED = {"jute.maxbuffer": 16777216}
+
+
+@pytest.fixture(params=embedded.ENGINES)
+def engine(request):
+    """The version of ClickHouse."""
+    if not (embedded.ENGINES[request.param] / "installed.txt").exists():
+        pytest.skip(f"chDB {request.param} is not installed; `cargo xtask test clickhouse` installs it")
+    return request.param
 
 
 def insert(first, count, value="toString(number)"):
@@ -57,9 +61,9 @@ def assert_few(requests):
 
 @either_xid
 @pytest.mark.parametrize("compression", ["false", "true"], ids=["plain", "falls-back-from-compression"])
-def test_a_thousand_rows_take_at_most_five_requests(tmp_path, options, compression, summary):
+def test_a_thousand_rows_take_at_most_five_requests(engine, tmp_path, options, compression, summary):
     server, options = standalone(tmp_path / "server"), {**options, "use_compression": compression}
-    with ClickHouse(tmp_path / "clickhouse", [server.client_port], options) as clickhouse:
+    with ClickHouse(engine, tmp_path / "clickhouse", [server.client_port], options) as clickhouse:
         clickhouse.query(CREATE)
         assert clickhouse.features() == READ_FEATURES | WRITE_FEATURES
         assert_few(requests := insert_and_select(clickhouse))
@@ -67,20 +71,20 @@ def test_a_thousand_rows_take_at_most_five_requests(tmp_path, options, compressi
         clickhouse.query("ALTER TABLE map DELETE WHERE key >= 10")
         assert clickhouse.query(SELECT) == rows(10)
         clickhouse.query("DROP TABLE map SYNC")
-    summary(f"INSERT and SELECT of 1,000 rows take {requests} requests with {options}")
+    summary(f"INSERT and SELECT of 1,000 rows take {requests} requests in {engine} with {options}")
 
 
-def test_without_the_extensions_each_row_takes_a_request(tmp_path):
+def test_without_the_extensions_each_row_takes_a_request(engine, tmp_path):
     server = standalone(tmp_path / "server", {EXTENSIONS: "false"})
-    with ClickHouse(tmp_path / "clickhouse", [server.client_port]) as clickhouse:
+    with ClickHouse(engine, tmp_path / "clickhouse", [server.client_port]) as clickhouse:
         clickhouse.query(CREATE)
         assert insert_and_select(clickhouse) == (1001, 1001)
         assert clickhouse.features() == set()
 
 
-def test_under_an_apache_leader_clickhouse_uses_only_the_reads(tmp_path):
+def test_under_an_apache_leader_clickhouse_uses_only_the_reads(engine, tmp_path):
     group = start_led_by_last(harness.Ensemble(["oxkeeper", "oxkeeper", APACHE], tmp_path, PATIENT))
-    with ClickHouse(tmp_path / "clickhouse", [group[0].client_port]) as clickhouse:
+    with ClickHouse(engine, tmp_path / "clickhouse", [group[0].client_port]) as clickhouse:
         clickhouse.query(CREATE)
         assert clickhouse.features() == READ_FEATURES
         assert_few(insert_and_select(clickhouse))
@@ -88,9 +92,9 @@ def test_under_an_apache_leader_clickhouse_uses_only_the_reads(tmp_path):
 
 
 @pytest.mark.parametrize("recursive", [False, True], ids=["in-batches", "recursively"])
-def test_a_replicated_table_is_created_and_dropped_with_the_extension_writes(tmp_path, recursive):
+def test_a_replicated_table_is_created_and_dropped_with_the_extension_writes(engine, tmp_path, recursive):
     server = standalone(tmp_path / "server", {"oxkeeper.keeperRemoveRecursive": str(recursive).lower()})
-    with ClickHouse(tmp_path / "clickhouse", [server.client_port]) as clickhouse, connect(server) as client:
+    with ClickHouse(engine, tmp_path / "clickhouse", [server.client_port]) as clickhouse, connect(server) as client:
         clickhouse.query("CREATE TABLE t (n UInt64) ENGINE = ReplicatedMergeTree('/tables/1/t', 'a') ORDER BY n")
         assert client.has("/tables/1/t/replicas/a")
         clickhouse.query("DROP TABLE t SYNC")
@@ -99,10 +103,10 @@ def test_a_replicated_table_is_created_and_dropped_with_the_extension_writes(tmp
 
 
 @either_xid
-def test_a_client_of_a_follower_keeps_its_session_when_the_leader_is_killed(tmp_path, options):
+def test_a_client_of_a_follower_keeps_its_session_when_the_leader_is_killed(engine, tmp_path, options):
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT).start(LIMIT_S)
     leader = leader_of(group)
-    with ClickHouse(tmp_path / "clickhouse", [group.followers()[0].client_port], options) as clickhouse:
+    with ClickHouse(engine, tmp_path / "clickhouse", [group.followers()[0].client_port], options) as clickhouse:
         clickhouse.query(CREATE)
         # The stopped leader cannot commit the insert, so the kill comes before the insert ends.
         leader.pause()
@@ -116,10 +120,10 @@ def test_a_client_of_a_follower_keeps_its_session_when_the_leader_is_killed(tmp_
 
 
 @either_xid
-def test_a_client_of_the_killed_leader_gets_the_extensions_from_another_member(tmp_path, options):
+def test_a_client_of_the_killed_leader_gets_the_extensions_from_another_member(engine, tmp_path, options):
     group = start_led_by_last(harness.Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT))
     ports, options = [server.client_port for server in group[::-1]], {**options, "zookeeper_load_balancing": "in_order"}
-    with ClickHouse(tmp_path / "clickhouse", ports, options) as clickhouse:
+    with ClickHouse(engine, tmp_path / "clickhouse", ports, options) as clickhouse:
         clickhouse.query(CREATE)
         clickhouse.query(insert(0, 500))
         group[2].kill()
@@ -131,9 +135,9 @@ def test_a_client_of_the_killed_leader_gets_the_extensions_from_another_member(t
 
 
 @pytest.mark.limit(280)
-def test_a_hundred_thousand_rows_are_read_with_the_default_settings(tmp_path):
+def test_a_hundred_thousand_rows_are_read_with_the_default_settings(engine, tmp_path):
     server = standalone(tmp_path / "server")
-    with ClickHouse(tmp_path / "clickhouse", [server.client_port]) as clickhouse:
+    with ClickHouse(engine, tmp_path / "clickhouse", [server.client_port]) as clickhouse:
         clickhouse.query(CREATE)
         assert_few(insert_and_select(clickhouse, 10_000))
         for first in range(10_000, 100_000, 10_000):
@@ -144,9 +148,9 @@ def test_a_hundred_thousand_rows_are_read_with_the_default_settings(tmp_path):
 
 
 @either_xid
-def test_an_insert_above_max_buffer_writes_nothing_and_ends_the_session(tmp_path, options):
+def test_an_insert_above_max_buffer_writes_nothing_and_ends_the_session(engine, tmp_path, options):
     server = standalone(tmp_path / "server")
-    with ClickHouse(tmp_path / "clickhouse", [server.client_port], options) as clickhouse:
+    with ClickHouse(engine, tmp_path / "clickhouse", [server.client_port], options) as clickhouse:
         clickhouse.query(CREATE)
         clickhouse.query(insert(0, 10))
         clickhouse.query("SET insert_keeper_max_retries = 0")
@@ -157,9 +161,9 @@ def test_an_insert_above_max_buffer_writes_nothing_and_ends_the_session(tmp_path
 
 
 @pytest.mark.limit(280)
-def test_the_recommended_settings_allow_many_rows_and_large_values(tmp_path):
+def test_the_recommended_settings_allow_many_rows_and_large_values(engine, tmp_path):
     server = standalone(tmp_path / "server", RECOMMENDED)
-    with ClickHouse(tmp_path / "clickhouse", [server.client_port]) as clickhouse:
+    with ClickHouse(engine, tmp_path / "clickhouse", [server.client_port]) as clickhouse:
         clickhouse.query(CREATE)
         assert_few(insert_and_select(clickhouse, 100_000))
         for first in range(0, 8000, 1000):

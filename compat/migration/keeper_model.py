@@ -1,6 +1,6 @@
 """A model of ClickHouse Keeper's tree, and a writer of its files, after docs/spec/keeper-snapshot.md.
 
-No real Keeper is available to the tests, so this follows the specification and not a recording.
+It also writes what the real Keeper of compat/keeper/real.py cannot: containers, TTL znodes and damaged files.
 """
 
 import struct

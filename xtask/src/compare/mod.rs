@@ -10,6 +10,7 @@ mod bench;
 mod crowds;
 mod etcd;
 mod headline;
+mod keeper;
 mod load;
 mod outage;
 mod page;
@@ -72,6 +73,8 @@ pub enum Row {
     Snapshot,
     /// Restart, join and snapshot with 1 to 30 million znodes of two shapes; takes 16 GiB, and 40 of disk
     Scale,
+    /// ClickHouse Keeper and a standalone Oxkeeper, also on a slow volume; ignores --kinds; needs root
+    Keeper,
 }
 
 impl Row {
@@ -158,7 +161,8 @@ impl CompareArgs {
 
     /// The name of a row's table in the pages. Other conditions than the default add a suffix.
     fn table_name(&self, row: Row) -> String {
-        let volumes = if row.is_on_volumes() { self.volumes.suffix() } else { String::new() };
+        let has_volumes = row.is_on_volumes() || row == Row::Keeper;
+        let volumes = if has_volumes { self.volumes.suffix() } else { String::new() };
         name(&row) + &volumes + if self.tls { "-tls" } else { "" }
     }
 
@@ -197,7 +201,8 @@ pub fn run(args: &CompareArgs) -> Outcome {
         earlier::set_baseline(commit)?;
         return against::run(args.pairs, 2);
     }
-    if args.kinds.contains(&Kind::Apache) {
+    let has_other_rows = args.rows().iter().any(|row| *row != Row::Keeper);
+    if has_other_rows && args.kinds.contains(&Kind::Apache) {
         install::run()?;
     }
     let effort = args.effort()?;
@@ -212,6 +217,9 @@ pub fn run(args: &CompareArgs) -> Outcome {
         let mut samples = Samples::default();
         let outcome = if row.is_on_volumes() {
             on_volumes.measure(row, &effort, &mut samples)
+        } else if row == Row::Keeper {
+            on_volumes.stop();
+            keeper::measure(&args.volumes, &effort, &mut samples)
         } else {
             on_volumes.stop();
             measure(row, &args.kinds, &effort, &mut samples)
@@ -224,6 +232,7 @@ pub fn run(args: &CompareArgs) -> Outcome {
             Ok(()) if writes_pages => {
                 let table = match row {
                     Row::Load | Row::Clients | Row::Mixes => load::table(&samples, &args.kinds),
+                    Row::Keeper => keeper_table(args, &samples),
                     _ if row.has_own_method() => samples.for_manual(&with_servers),
                     _ => samples.for_manual(&args.kinds),
                 };
@@ -231,9 +240,15 @@ pub fn run(args: &CompareArgs) -> Outcome {
             }
             Ok(()) => {}
         }
-        all.append(samples);
+        if row == Row::Keeper {
+            println!("\n{}", samples.for_manual(&keeper::KINDS));
+        } else {
+            all.append(samples);
+        }
     }
-    println!("\n{}", all.with_targets(&args.kinds));
+    if has_other_rows {
+        println!("\n{}", all.with_targets(&args.kinds));
+    }
     if !failed.is_empty() {
         return Err(Failure(format!("not measured: {}", failed.join("; "))));
     }
@@ -279,7 +294,7 @@ fn alone(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcom
         }
         _ if kind == Kind::Bare => Ok(()),
         Row::Load | Row::Clients | Row::Mixes | Row::Single | Row::Snapshot | Row::Scale => Ok(()),
-        Row::Volume | Row::Neighbours | Row::VolumeFailover | Row::AgedTree => Ok(()),
+        Row::Volume | Row::Neighbours | Row::VolumeFailover | Row::AgedTree | Row::Keeper => Ok(()),
         Row::Join => Join::usual(effort).measure(kind, effort, samples),
         Row::Children => trees::children(kind, effort, samples),
         Row::Crowds => crowds::measure(kind, effort, samples),
@@ -290,8 +305,8 @@ fn alone(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcom
 
 /// Writes the methods of the measured rows, and the summaries for which all figures were measured.
 fn write_summaries(args: &CompareArgs, all: &Samples) -> Outcome {
-    let (own, others): (Vec<_>, Vec<_>) =
-        args.rows().into_iter().partition(|row| row.has_own_method());
+    let rows = args.rows().into_iter().filter(|row| *row != Row::Keeper);
+    let (own, others): (Vec<_>, Vec<_>) = rows.partition(|row| row.has_own_method());
     if !others.is_empty() {
         page::write("method", &method(args, &others))?;
     }
@@ -311,6 +326,16 @@ fn method(args: &CompareArgs, rows: &[Row]) -> String {
         rows.iter().map(name).collect::<Vec<_>>().join(","),
         args.kinds.iter().map(name).collect::<Vec<_>>().join(","),
         args.rounds,
+    )
+}
+
+/// The table of the row keeper, after a line that says how it was measured.
+fn keeper_table(args: &CompareArgs, samples: &Samples) -> String {
+    format!(
+        "Measured on {} with `cargo xtask compare --rows keeper --rounds {}`.\n\n{}",
+        table::machine(),
+        args.rounds,
+        samples.for_manual(&keeper::KINDS),
     )
 }
 

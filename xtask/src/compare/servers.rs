@@ -1,6 +1,7 @@
 //! Servers of both kinds as child processes on loopback; a dropped one is killed.
 
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -36,6 +37,9 @@ pub enum Kind {
     /// The release build of an earlier commit
     #[value(skip)]
     Earlier,
+    /// The ClickHouse Keeper that chDB embeds, in the row keeper alone
+    #[value(skip)]
+    Keeper,
 }
 
 impl Kind {
@@ -47,12 +51,13 @@ impl Kind {
             Kind::Bare => "No-op server",
             Kind::Etcd => "etcd 3.7",
             Kind::Earlier => "Oxkeeper before",
+            Kind::Keeper => "Keeper 26.12",
         }
     }
 
     /// Is it a kind of server that has a zoo.cfg?
     pub fn has_servers(self) -> bool {
-        !matches!(self, Kind::Bare | Kind::Etcd)
+        !matches!(self, Kind::Bare | Kind::Etcd | Kind::Keeper)
     }
 
     fn command(self, config: &Path, heap_mib: u64) -> Command {
@@ -66,7 +71,7 @@ impl Kind {
                 command.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(config);
                 command
             }
-            Kind::Bare | Kind::Etcd => unreachable!("{self:?} has no zoo.cfg"),
+            Kind::Bare | Kind::Etcd | Kind::Keeper => unreachable!("{self:?} has no zoo.cfg"),
             Kind::Oxkeeper | Kind::Earlier => {
                 let now = self == Kind::Oxkeeper;
                 let mut command = Command::new(if now { oxkeeper() } else { earlier::baseline() });
@@ -98,17 +103,21 @@ pub struct Server {
 impl Server {
     /// Starts the process; does not wait for it to serve.
     pub fn start(&mut self) -> Outcome {
-        let config = self.directory.join("zoo.cfg");
-        fs::write(&config, &self.config)?;
         self.link.as_mut().map(Link::open).transpose()?;
         let log =
             File::options().create(true).append(true).open(self.directory.join("server.log"))?;
-        let mut command = self.kind.command(&config, self.heap_mib);
-        command
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .current_dir(&self.directory);
+        let mut command;
+        if self.kind == Kind::Keeper {
+            command = Command::new(install::python());
+            command.arg("-P").arg(root().join("compat/keeper/real.py")).arg("data");
+            command.args(self.config.lines()).stdin(Stdio::piped()).stdout(Stdio::piped());
+        } else {
+            let config = self.directory.join("zoo.cfg");
+            fs::write(&config, &self.config)?;
+            command = self.kind.command(&config, self.heap_mib);
+            command.stdin(Stdio::null()).stdout(log.try_clone()?);
+        }
+        command.stderr(log).current_dir(&self.directory);
         let child =
             command.spawn().map_err(|error| format!("cannot start {:?}: {error}", command))?;
         self.child = Some(child);
@@ -126,17 +135,20 @@ impl Server {
         }
     }
 
-    /// Sends SIGTERM, and waits until the process has exited.
+    /// Asks for a clean shutdown, and waits until the process has exited.
     pub fn stop(&mut self) -> Outcome {
         if let Some(child) = &mut self.child {
-            Command::new("kill").arg(child.id().to_string()).status()?;
+            // Keeper stops when its input ends, and `wait` closes that.
+            if self.kind != Kind::Keeper {
+                Command::new("kill").arg(child.id().to_string()).status()?;
+            }
             child.wait()?;
         }
         self.child = None;
         Ok(())
     }
 
-    /// Changes a line of zoo.cfg from the next start on.
+    /// Changes a line of zoo.cfg, or a coordination setting of Keeper, from the next start on.
     pub fn set(&mut self, key: &str, value: &str) {
         self.config.push_str(&format!("{key}={value}\n"));
     }
@@ -166,6 +178,9 @@ impl Server {
     /// Waits until it serves; returns how long that took.
     pub fn wait_serving(&mut self) -> Outcome<Duration> {
         let start = Instant::now();
+        if self.kind == Kind::Keeper {
+            return self.read_keeper_port().map(|()| start.elapsed());
+        }
         while probe::mode(self.port).is_none() {
             let ended = match &mut self.child {
                 Some(child) => child.try_wait()?,
@@ -180,6 +195,16 @@ impl Server {
             thread::sleep(Duration::from_millis(2));
         }
         Ok(start.elapsed())
+    }
+
+    /// Keeper chooses a port at each start, and prints it once it serves.
+    fn read_keeper_port(&mut self) -> Outcome {
+        if let Some(output) = self.child.as_mut().and_then(|child| child.stdout.take()) {
+            let mut line = String::new();
+            BufReader::new(output).read_line(&mut line)?;
+            self.port = line.trim().parse().map_err(|_| self.failure("ended before it served"))?;
+        }
+        Ok(())
     }
 
     fn failure(&self, what: &str) -> Failure {
@@ -277,6 +302,11 @@ impl Ensemble {
         Ensemble::laid_out("volume", kind, 3, Some(volumes))
     }
 
+    /// Lays out one server, on a slow volume or on this machine's disk.
+    pub fn standalone(kind: Kind, volumes: Option<&VolumeArgs>) -> Outcome<Ensemble> {
+        Ensemble::laid_out("standalone", kind, 1, volumes)
+    }
+
     fn laid_out(
         name: &str,
         kind: Kind,
@@ -304,7 +334,9 @@ impl Ensemble {
             let volume = volumes.map(|volumes| Volume::mount(&data, volumes, id)).transpose()?;
             fs::write(data.join("myid"), format!("{id}"))?;
             let mut config = common_config(&data);
-            if count == 1 {
+            if kind == Kind::Keeper {
+                config.clear();
+            } else if count == 1 {
                 config.push_str(&format!("clientPort={client}\nclientPortAddress=127.0.0.1\n"));
             } else {
                 config.push_str(&lines(id));
@@ -318,7 +350,9 @@ impl Ensemble {
                 heap_mib: 1000,
                 child: None,
                 volume,
-                link: volumes.map(|volumes| Link::new(for_peers, own, volumes)),
+                link: volumes
+                    .filter(|_| 1 < count)
+                    .map(|volumes| Link::new(for_peers, own, volumes)),
             });
         }
         // What earlier servers have left to be written, or freed, must not be these servers' wait.

@@ -9,7 +9,7 @@
 //! | Debian | a kernel and BusyBox, for the stage `cgroup-v2` only | `debian-guest` |
 //! | Debian | a container registry, for the stage `packages` only | `debian-registry` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
-//! | PyPI | chDB, for the stage `clickhouse` only | `chdb`, `chdb-<version>` |
+//! | PyPI | chDB, for the stage `clickhouse` and the comparison with Keeper only | `chdb`, `chdb-<version>` |
 //! | PyPI, npm | Playwright and axe-core, for the web console only | `venv`, `axe-core` |
 //! | Maven Central | Apache ZooKeeper 3.10.0, 3.9.7, 3.9.5, 3.8.6 and 3.7.1 | `zookeeper-<version>` |
 //! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee, actionlint | `<package>-<version>`, `bin` |
@@ -41,10 +41,17 @@ const APACHE: [&str; 5] = ["3.10.0", "3.9.7", "3.9.5", "3.8.6", "3.7.1"];
 
 /// The releases of chDB, which is ClickHouse as a Python library, each after its directory.
 ///
-/// `compat/keeper` expects the request counts of the first. The other two contain the whole servers
-/// of ClickHouse 25.8 and 24.8, which `compat/clickhouse` runs.
-const CHDB: [(&str, &str); 3] =
-    [("chdb", "chdb-core==26.9.0"), ("chdb-3.7.2", "chdb==3.7.2"), ("chdb-3.2.0", "chdb==3.2.0")];
+/// `compat/keeper` expects the request counts of the first two. The others contain the whole
+/// servers of ClickHouse 25.8 and 24.8, which `compat/clickhouse` runs.
+const CHDB: [(&str, &str); 4] = [
+    ("chdb", "chdb-core==26.9.0"),
+    CHDB_WITH_KEEPER,
+    ("chdb-3.7.2", "chdb==3.7.2"),
+    ("chdb-3.2.0", "chdb==3.2.0"),
+];
+
+/// The release of chDB that embeds a real ClickHouse Keeper, after its directory.
+const CHDB_WITH_KEEPER: (&str, &str) = ("chdb-26.12", "chdb-core==26.12.0");
 
 /// Installs whatever is missing, from all registries in parallel.
 pub fn run() -> Outcome {
@@ -120,13 +127,21 @@ fn python_packages() -> Outcome {
 
 /// Installs each release of chDB, without the data frame libraries that it can use.
 pub fn chdb() -> Outcome {
-    CHDB.into_iter().try_for_each(|(directory, release)| {
-        let directory = compat_cache().join(directory);
-        once(&directory.join("installed.txt"), release, || {
-            let install = ["-m", "pip", "install", "-q", "--disable-pip-version-check", release];
-            let mut pip = command(python(), &install);
-            tools::run(pip.args(["--no-deps", "--upgrade", "--target"]).arg(&directory))
-        })
+    CHDB.into_iter().try_for_each(chdb_release)
+}
+
+/// Installs only what `compat/keeper/real.py` needs to run ClickHouse Keeper.
+pub fn keeper() -> Outcome {
+    python_packages()?;
+    chdb_release(CHDB_WITH_KEEPER)
+}
+
+fn chdb_release((directory, release): (&str, &str)) -> Outcome {
+    let directory = compat_cache().join(directory);
+    once(&directory.join("installed.txt"), release, || {
+        let install = ["-m", "pip", "install", "-q", "--disable-pip-version-check", release];
+        let mut pip = command(python(), &install);
+        tools::run(pip.args(["--no-deps", "--upgrade", "--target"]).arg(&directory))
     })
 }
 
