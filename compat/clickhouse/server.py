@@ -65,22 +65,37 @@ class ClickHouse:
                 replicas=_addresses("replica", (replica.tcp_port for replica in replicas)),
             )
         )
+        self._launch()
+        try:
+            self._wait_until_started()
+            yield
+        finally:
+            self._kill()
+
+    def restart(self) -> None:
+        """Kills the running server, and starts it again with its data and its configuration files."""
+        self._kill()
+        self._launch()
+        self._wait_until_started()
+
+    def _launch(self) -> None:
         [library] = VERSIONS[self.version].glob("chdb/_chdb.*.so")
-        with (self.directory / "output.txt").open("wb") as output:
+        with (self.directory / "output.txt").open("ab") as output:
             self.process = subprocess.Popen(
-                [sys.executable, "-P", HERE / "launch.py", library, config],
+                [sys.executable, "-P", HERE / "launch.py", library, self.directory / "config.xml"],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
                 cwd=self.directory,
                 env=ENVIRONMENT | {"HOME": str(self.directory), "PATH": os.defpath},
             )
-        try:
-            self.wait_for(f"SELECT startsWith(version(), '{self.version}.')", [[1]])
-            yield
-        finally:
-            self.process.kill()
-            self.process.wait()
+
+    def _wait_until_started(self) -> None:
+        self.wait_for(f"SELECT startsWith(version(), '{self.version}.')", [[1]])
+
+    def _kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
 
     def query(self, statement: str, **settings: object) -> Rows:
         """Runs a statement once, and returns the rows of its result."""

@@ -176,7 +176,8 @@ impl Suites<'_> {
         Job::new(Stage::Kerberos, KERBEROS_TESTS, pytest)
     }
 
-    /// Installs chDB. The jobs run it embedded and as servers, and run Debian's older ClickHouse.
+    /// Installs chDB. The jobs run it embedded, as servers and as a Keeper, and run Debian's older
+    /// ClickHouse.
     pub fn clickhouse(&self) -> Outcome<Vec<Job>> {
         install::chdb()?;
         let job = |args: &[&str]| {
@@ -186,8 +187,13 @@ impl Suites<'_> {
         };
         let replicas = ["compat.availability", "clients", "--only", "clickhouse", "--rounds", "3"];
         Ok(vec![
-            job(&[CLICKHOUSE_TESTS]),
+            job(&[CLICKHOUSE_TESTS, "-k", "26.9"]),
+            job(&[CLICKHOUSE_TESTS, "-k", "not 26.9"]),
+            job(&["compat/clickhouse/test_keeper_differential.py"]),
+            job(&["compat/clickhouse/test_keeper_migration.py"]),
+            job(&["compat/clickhouse/test_keeper_shell.py"]),
             job(&["compat/clickhouse/test_guard.py"]),
+            job(&["compat/clickhouse/test_lockdown.py"]),
             // As one job, the scenario could reach the time limit on a busy machine.
             job(&[CLICKHOUSE_SCENARIO, "-k", "25.8"]),
             job(&[CLICKHOUSE_SCENARIO, "-k", "not 25.8"]),
