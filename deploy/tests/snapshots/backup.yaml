@@ -18,10 +18,21 @@ spec:
       app.kubernetes.io/name: oxkeeper-verify
   policyTypes: [Ingress, Egress]
   egress:
+  # DNS, wherever it is: in a pod, or at an address of the node.
   - ports:
     - port: 53
       protocol: UDP
     - port: 53
+      protocol: TCP
+  # The DNS pods of OpenShift listen on 5353, and a policy sees the port of the pod.
+  - to:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: openshift-dns
+    ports:
+    - port: 5353
+      protocol: UDP
+    - port: 5353
       protocol: TCP
   - ports:
     - port: 9000
@@ -84,6 +95,16 @@ spec:
     - port: 53
       protocol: UDP
     - port: 53
+      protocol: TCP
+  # The DNS pods of OpenShift listen on 5353, and a policy sees the port of the pod.
+  - to:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: openshift-dns
+    ports:
+    - port: 5353
+      protocol: UDP
+    - port: 5353
       protocol: TCP
   # The store for backups.
   - ports:

@@ -57,6 +57,16 @@ spec:
       protocol: UDP
     - port: 53
       protocol: TCP
+  # The DNS pods of OpenShift listen on 5353, and a policy sees the port of the pod.
+  - to:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: openshift-dns
+    ports:
+    - port: 5353
+      protocol: UDP
+    - port: 5353
+      protocol: TCP
   # Peers. Without this rule a policy that denies the rest looks like an election that never ends.
   - to:
     - podSelector:

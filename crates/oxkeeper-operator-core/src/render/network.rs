@@ -13,6 +13,8 @@ use crate::json::{compact, merged};
 type Port = (&'static str, u16);
 
 const DNS_PORT: u16 = 53;
+/// The DNS pods of OpenShift listen here, and a policy sees the port of the pod.
+const OPENSHIFT_DNS_PORT: u16 = 5353;
 const KERBEROS_PORT: u16 = 88;
 
 impl Renderer<'_> {
@@ -82,7 +84,7 @@ impl Renderer<'_> {
             ingress.push(json!({"from": console, "ports": self.ports_for_console()}));
         }
         ingress.push(json!({"from": operator, "ports": client_port}));
-        let mut egress = vec![udp_and_tcp(DNS_PORT)];
+        let mut egress = dns_egress();
         egress.extend(self.uses_kerberos().then(|| udp_and_tcp(KERBEROS_PORT)));
         egress.extend(self.store_egress());
         egress.extend_from_slice(&policy.extra_egress);
@@ -92,7 +94,7 @@ impl Renderer<'_> {
     }
 
     pub(super) fn verification_policy(&self) -> Option<Value> {
-        let mut egress = vec![udp_and_tcp(DNS_PORT)];
+        let mut egress = dns_egress();
         egress.extend(self.store_egress());
         egress.extend_from_slice(&self.spec.network_policy.extra_egress);
         let name = &self.names.verify;
@@ -103,7 +105,7 @@ impl Renderer<'_> {
     pub(super) fn console_policy(&self) -> Option<Value> {
         let clients = peers(&self.spec.console.clients, "namespaceSelector", "zookeeper-console");
         let ingress = json!([{"from": clients, "ports": tcp([CONSOLE_PORT])}]);
-        let mut egress = vec![udp_and_tcp(DNS_PORT)];
+        let mut egress = dns_egress();
         egress.extend(self.uses_kerberos().then(|| udp_and_tcp(KERBEROS_PORT)));
         if is_bucket(&self.spec.backup.url) {
             egress.extend(self.store_egress());
@@ -161,6 +163,13 @@ fn peers(chosen: &[Value], selector: &str, label: &str) -> Value {
 
 fn tcp(ports: impl IntoIterator<Item = u16>) -> Value {
     ports.into_iter().map(|port| json!({"port": port, "protocol": "TCP"})).collect()
+}
+
+fn dns_egress() -> Vec<Value> {
+    let namespace = json!({"matchLabels": {"kubernetes.io/metadata.name": "openshift-dns"}});
+    let mut openshift = udp_and_tcp(OPENSHIFT_DNS_PORT);
+    openshift["to"] = json!([{"namespaceSelector": namespace}]);
+    vec![udp_and_tcp(DNS_PORT), openshift]
 }
 
 fn udp_and_tcp(port: u16) -> Value {

@@ -161,3 +161,23 @@ capabilities:
       requests:
         storage: {{ .volume.size }}
 {{- end -}}
+
+{{/* The egress rules of every NetworkPolicy for DNS. */}}
+{{- define "oxkeeper.dnsEgress" -}}
+# DNS, wherever it is: in a pod, or at an address of the node.
+- ports:
+  - port: 53
+    protocol: UDP
+  - port: 53
+    protocol: TCP
+# The DNS pods of OpenShift listen on 5353, and a policy sees the port of the pod.
+- to:
+  - namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: openshift-dns
+  ports:
+  - port: 5353
+    protocol: UDP
+  - port: 5353
+    protocol: TCP
+{{- end }}

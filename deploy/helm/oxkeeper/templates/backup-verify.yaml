@@ -81,11 +81,7 @@ spec:
       app.kubernetes.io/name: oxkeeper-verify
   policyTypes: [Ingress, Egress]
   egress:
-  - ports:
-    - port: 53
-      protocol: UDP
-    - port: 53
-      protocol: TCP
+  {{- include "oxkeeper.dnsEgress" . | nindent 2 }}
   {{- with include "oxkeeper.backupEgress" . }}
   {{- . | nindent 2 }}
   {{- end }}

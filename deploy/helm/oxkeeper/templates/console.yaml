@@ -150,11 +150,7 @@ spec:
       protocol: TCP
   {{- end }}
   egress:
-  - ports:
-    - port: 53
-      protocol: UDP
-    - port: 53
-      protocol: TCP
+  {{- include "oxkeeper.dnsEgress" . | nindent 2 }}
   {{- if (include "oxkeeper.sasl" . | fromYaml).kerberos.keytabSecret }}
   - ports:
     - port: 88

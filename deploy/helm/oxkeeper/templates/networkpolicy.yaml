@@ -61,12 +61,7 @@ spec:
     {{- include "oxkeeper.consolePorts" . | nindent 4 }}
   {{- end }}
   egress:
-  # DNS, wherever it is: in a pod, or at an address of the node.
-  - ports:
-    - port: 53
-      protocol: UDP
-    - port: 53
-      protocol: TCP
+  {{- include "oxkeeper.dnsEgress" . | nindent 2 }}
   {{- if (include "oxkeeper.sasl" . | fromYaml).kerberos.keytabSecret }}
   # The Kerberos KDC, wherever it is.
   - ports:
