@@ -222,7 +222,7 @@ class Pod:
         self.node, self.name, self.image = node, name, image
         self.full_name = f"{name}.{domain}" if domain else name
         self.user = user or image.config["User"]
-        self.command = command or image.config["Cmd"]
+        self.command = (image.config.get("Entrypoint") or []) + list(command or image.config["Cmd"])
         self.read_only, self.env, self.empty_dirs = read_only, env or {}, empty_dirs
         self.directory = node.directory / node.next_name(name)
         self.directory.mkdir()

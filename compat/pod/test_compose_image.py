@@ -1,5 +1,7 @@
 """The image for Compose runs services that were written for other images, with their commands and health checks."""
 
+from pathlib import Path
+
 import pytest
 
 from compat.pod import pods
@@ -23,6 +25,20 @@ SERVICES = {
         "/data",
         1000,
         [RUOK, "/apache-zookeeper-3.9.3-bin/bin/zkCli.sh ls /"],
+    ),
+    "official with a command that adds a setting": (
+        {"ZOO_MY_ID": 1},
+        ["sh", "-c", "echo 4lw.commands.whitelist=ruok,srvr >> /conf/zoo.cfg && exec zkServer.sh start-foreground"],
+        "/data",
+        1000,
+        [RUOK],
+    ),
+    "official with a command that sets a variable": (
+        {"ZOO_MY_ID": 1},
+        ["sh", "-c", "export ZOO_4LW_COMMANDS_WHITELIST=ruok,srvr; exec zkServer.sh start-foreground"],
+        "/data",
+        1000,
+        [RUOK],
     ),
     "official 3.4": ({"ZOO_SERVERS": "server.1=0.0.0.0:2888:3888"}, None, "/data", 1000, ["nc -z localhost 2181"]),
     "bitnami": (
@@ -68,12 +84,29 @@ def test_a_service_becomes_healthy_and_leaves_its_volume_to_the_replaced_user(no
     pod.start().wait_serves()
     for check in checks:
         until(lambda check=check: pod.exec("sh", "-c", check).returncode == 0, 10, check)
-    with open(f"/proc/{pod.pid()}/status", encoding="ascii") as status:
-        assert f"Uid:\t{user}\t{user}\t{user}\t{user}\n" in status
+    status = Path(f"/proc/{pod.pid()}/status").read_text()
+    group = 0 if name == "bitnami" else user
+    assert f"Uid:\t{user}\t{user}\t{user}\t{user}\n" in status
+    assert f"Gid:\t{group}\t{group}\t{group}\t{group}\n" in status
     pod.says("zkCli.sh", "create", "/kept", "value")
     assert pod.terminate() == 143
 
     (data,) = volumes[named].rglob("version-2")
     assert {path.stat().st_uid for path in (data.parent, *data.parent.rglob("*"))} == {user}
     assert pod.start().wait_serves().says("oxkeeper", "shell", "get", "/kept").strip() == "value"
+    pod.delete()
+
+
+def test_the_declared_volumes_do_not_hide_data_silently(node, image, tmp_path):
+    places = sorted({"/var/lib/zookeeper", *image.config["Volumes"]})
+    volumes = {place: tmp_path / place.replace("/", "_") for place in places}
+    for directory in volumes.values():
+        directory.mkdir()
+    env = {"ZOO_DATA_DIR": "/var/lib/zookeeper/data", "ZOO_DATA_LOG_DIR": "/var/lib/zookeeper/log"}
+    pod = node.pod("zookeeper", image, volumes=volumes, domain="", env=env).place()
+    assert pod.start().ended() != 0
+    assert "ZOO_DATA_DIR names /var/lib/zookeeper/data, which is an empty volume" in pod.said()
+    for place in env.values():
+        (volumes[place] / "version-2").mkdir()
+    pod.start().wait_serves()
     pod.delete()

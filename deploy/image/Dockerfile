@@ -67,6 +67,7 @@ VOLUME /logs
 VOLUME /var/lib/zookeeper/data
 VOLUME /var/lib/zookeeper/log
 EXPOSE 2181 2888 3888
+ENTRYPOINT ["/docker-entrypoint.sh"]
 CMD ["oxkeeper", "start"]
 
 FROM debian:${DEBIAN}-slim AS tutorial

@@ -259,6 +259,7 @@ fn run(command: Command) -> ExitCode {
 fn start_pod(words: &[String]) -> ExitCode {
     match words {
         [word] if word == "--help" => start::main(&["-h".to_owned()]),
+        [word] if word == "--write-config" => start::container::write_config(),
         [] if !start::is_asked_for() => {
             report(&Failure::usage("`oxkeeper start` without flags runs only in a container").hint(
                 "It would listen on all network interfaces, and write to /opt/zookeeper and \

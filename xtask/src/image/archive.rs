@@ -91,6 +91,7 @@ pub fn write(parts: Parts<'_>) -> Outcome<Archive> {
             "config": {
                 "User": contents.user,
                 "Env": contents.env,
+                "Entrypoint": contents.entrypoint.as_ref().map(|path| [path]),
                 "Cmd": contents.cmd,
                 "WorkingDir": "/",
                 "Volumes": set(contents.volumes.clone()),

@@ -47,6 +47,8 @@ pub struct Contents {
     pub volumes: Vec<String>,
     /// TCP ports.
     pub ports: Vec<u16>,
+    /// The program that gets the command as its arguments, if there is one.
+    pub entrypoint: Option<String>,
     /// Started if a container names no command.
     pub cmd: Vec<String>,
     /// Debian packages under it.
@@ -136,6 +138,7 @@ impl Contents {
 
     fn setting(&mut self, kind: &str, words: &[&str]) -> Option<()> {
         match (kind, words) {
+            ("entrypoint", [path]) => self.entrypoint = Some((*path).to_owned()),
             ("cmd", [_, ..]) => self.cmd = words.iter().map(|word| (*word).to_owned()).collect(),
             ("env", [word]) if word.contains('=') => self.env.push((*word).to_owned()),
             ("user", [word]) => self.user = (*word).to_owned(),
@@ -227,7 +230,8 @@ mod tests {
             assert_eq!(of(&instructions, "EXPOSE"), [ports.join(" ")], "{image:?}");
             let cmd = serde_json::to_string(&contents.cmd).unwrap().replace(',', ", ");
             assert_eq!(of(&instructions, "CMD"), [cmd], "{image:?}");
-            assert!(of(&instructions, "ENTRYPOINT").is_empty(), "{image:?}");
+            let entrypoint = Vec::from_iter(contents.entrypoint.map(|path| format!("[{path:?}]")));
+            assert_eq!(of(&instructions, "ENTRYPOINT"), entrypoint, "{image:?}");
         }
     }
 

@@ -208,6 +208,7 @@ pub fn layout(variables: &Variables) -> Result<Layout, String> {
     let (data_dir, data_log_dir) = directories(variables);
     Ok(Layout {
         user: 1001,
+        group: 0,
         conf_dir: CONF_DIR.into(),
         config,
         jvm_flags: variables.get("JVMFLAGS").map(str::to_owned),

@@ -155,6 +155,7 @@ pub fn layout(variables: &Variables, has_config: bool) -> Result<Layout, String>
     let level = variables.get(LOG_LEVEL).map(|level| format!("-Dzookeeper.root.logger={level}"));
     Ok(Layout {
         user: 1000,
+        group: 1000,
         conf_dir: CONF_DIR.into(),
         config: CONFIG.into(),
         launcher: Launcher::Kafka,

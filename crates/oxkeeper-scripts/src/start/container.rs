@@ -43,6 +43,8 @@ pub(crate) fn line(key: &str, value: &str) -> String {
 pub(crate) struct Layout {
     /// To whom the directories belong there.
     pub user: u32,
+    /// The group with which that user runs.
+    pub group: u32,
     /// The directory into which files are generated.
     pub conf_dir: PathBuf,
     /// The configuration file that counts instead of `zoo_cfg` if it exists.
@@ -131,6 +133,7 @@ fn layout(container: &Container, kind: Kind) -> Option<Result<Layout, String>> {
     };
     Some(layout.and_then(|mut layout| {
         layout.warnings.extend(container.warnings(kind)?);
+        layout.directories().try_for_each(|dir| container.check_not_hidden(dir))?;
         Ok(layout)
     }))
 }
@@ -141,6 +144,37 @@ pub fn main() -> ExitCode {
     match container.kind() {
         Ok(kind) => run(&container, kind),
         Err(text) => fatal(&text, DATA_DIR),
+    }
+}
+
+/// `oxkeeper start --write-config`: writes zoo.cfg and `myid`, as the entry point of the official
+/// image does before it runs a command. A start reports what is wrong with the variables.
+pub fn write_config() -> ExitCode {
+    let container = Container::this();
+    let kind = container.kind().ok().filter(|kind| *kind == Kind::Official);
+    let Some(Ok(layout)) = kind.and_then(|kind| layout(&container, kind)) else {
+        return ExitCode::SUCCESS;
+    };
+    if layout.config.exists() || data::check_alone(&layout.entries(), &container.variables).is_err()
+    {
+        return ExitCode::SUCCESS;
+    }
+    let write = |path: &Path, text: &str| {
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        privately(|| files::write(path, text))?;
+        if geteuid().is_root() { give(path, layout.user) } else { Ok(()) }
+    };
+    let (text, myid) = (layout.generated(), layout.data_dir.join("myid"));
+    let id = layout.myid.asked(&Host::this()).ok().flatten().filter(|_| !myid.exists());
+    let written = write(&layout.unedited(), &text)
+        .and_then(|()| write(&layout.config, &text))
+        .and_then(|()| id.map_or(Ok(()), |id| write(&myid, &format!("{id}\n"))));
+    match written {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            errln!("warning: cannot write zoo.cfg and myid before the command runs: {error}");
+            ExitCode::FAILURE
+        }
     }
 }
 
@@ -214,7 +248,7 @@ fn step_down(layout: &Layout) -> ExitCode {
     let name = words.next().unwrap_or_default();
     let program = std::env::current_exe().map(Command::new);
     let become_user =
-        |mut program: Command| program.arg0(name).args(words).gid(user).uid(user).exec();
+        |mut program: Command| program.arg0(name).args(words).gid(layout.group).uid(user).exec();
     let (Ok(error) | Err(error)) = program.map(become_user);
     fatal(&format!("cannot switch to user {user}: {error}. Run the container as that user"), 1)
 }
@@ -238,6 +272,27 @@ impl Layout {
             .map(PathBuf::as_path)
     }
 
+    /// The text of the generated zoo.cfg, with its header.
+    fn generated(&self) -> String {
+        let header = files::GENERATED_ONCE;
+        format!("{header} from the container's environment variables.\n{}", self.zoo_cfg)
+    }
+
+    /// The copy of the zoo.cfg that [`write_config`] has written.
+    fn unedited(&self) -> PathBuf {
+        self.conf_dir.join(".zoo.cfg.unedited")
+    }
+
+    /// Removes the zoo.cfg of [`write_config`] unless it was edited, because the command may have
+    /// set further variables. If that fails, the file counts like any other.
+    fn discard_unedited(&self) {
+        let Ok(original) = fs::read(self.unedited()) else { return };
+        if fs::read(&self.config).is_ok_and(|found| found == original) {
+            let _ = fs::remove_file(&self.config);
+        }
+        let _ = fs::remove_file(self.unedited());
+    }
+
     /// The configuration that counts.
     fn entries(&self) -> Vec<Property> {
         match self.config.exists() {
@@ -250,6 +305,7 @@ impl Layout {
 /// Makes what the server needs, and the command that runs it; an error with its exit code.
 fn prepare(layout: &Layout, variables: &Variables) -> Result<Command, (String, u8)> {
     layout.warnings.iter().for_each(|warning| errln!("warning: {warning}"));
+    layout.discard_unedited();
     // The server checks this too, but by then a wrong file would be kept for every later start.
     if !layout.config.exists() {
         data::check_alone(&layout.entries(), variables).map_err(|text| (text, CONFIG))?;
@@ -310,9 +366,7 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
         );
     } else {
         output::print_to_stderr(&without_secrets(&layout.zoo_cfg));
-        let header =
-            format!("{} from the container's environment variables.\n", files::GENERATED_ONCE);
-        generated.push(("zoo.cfg", header + &layout.zoo_cfg));
+        generated.push(("zoo.cfg", layout.generated()));
     }
     generated.extend(layout.jaas.iter().map(|jaas| (JAAS, jaas.clone())));
     if generated.is_empty() {

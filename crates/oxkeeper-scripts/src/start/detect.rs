@@ -116,6 +116,31 @@ impl Container {
         self.at(COMPOSE_SCRIPT).exists()
     }
 
+    /// Fails if a variable names `dir`, and it is an unused volume of the image for Compose that
+    /// covers a part of the user's volume. The server would start without the data that is there.
+    pub fn check_not_hidden(&self, dir: &Path) -> Result<(), String> {
+        let is_mounted = |dir: &Path| self.mount_points().any(|point| point == dir);
+        let names_it =
+            |name: &&str| self.variables.get(name).is_some_and(|it| Path::new(it) == dir);
+        let Some(variable) = ["ZOO_DATA_DIR", "ZOO_DATA_LOG_DIR"].into_iter().find(names_it) else {
+            return Ok(());
+        };
+        let parent = Path::new(OWN_VOLUME);
+        let is_declared = ["data", "log"].iter().any(|name| parent.join(name) == dir);
+        let is_hiding =
+            self.is_for_compose() && is_declared && is_mounted(dir) && is_mounted(parent);
+        if !is_hiding || self.at(dir).join("version-2").exists() {
+            return Ok(());
+        }
+        let dir = dir.display();
+        Err(format!(
+            "{variable} names {dir}, which is an empty volume. It hides the directory of that name \
+             in the volume at {OWN_VOLUME}, which may have your data. Use the image without \
+             \"-compose\" in its tag, or mount the subdirectory itself at {dir} in place of its \
+             parent. To start without data, create {dir}/version-2"
+        ))
+    }
+
     /// Would `kind` ignore a `ZOO_…` variable that another image reads?
     fn ignores_a_setting(&self, kind: Kind) -> bool {
         self.ignored(kind).any(|name| name.starts_with("ZOO_"))

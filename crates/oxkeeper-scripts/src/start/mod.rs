@@ -33,6 +33,7 @@ use crate::{environment, server_process};
 
 pub use self::bitnami::{reads as bitnami_reads, zoo_cfg as bitnami_zoo_cfg};
 pub(crate) use self::confluent::CONF_DIR as CONFLUENT_CONF_DIR;
+pub(crate) use self::files::is_same_file;
 
 /// Exit code for a configuration that cannot be used (`docs/spec/operations.md` 9.1).
 pub(crate) const CONFIG: u8 = 2;

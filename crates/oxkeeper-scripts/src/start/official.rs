@@ -80,6 +80,7 @@ pub fn layout(variables: &Variables) -> Layout {
     let (data_dir, data_log_dir) = directories(variables);
     Layout {
         user: 1000,
+        group: 1000,
         conf_dir: conf_dir(variables),
         config: conf_dir(variables).join("zoo.cfg"),
         data_dir: data_dir.into(),
