@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -318,7 +319,7 @@ impl Control {
     fn spawn(&self) -> std::io::Result<Child> {
         let output = self.output();
         let log = output.parent().map_or(Ok(()), fs::create_dir_all);
-        let log = log.and_then(|()| fs::File::create(&output)).map_err(|error| {
+        let log = log.and_then(|()| create_output(&output)).map_err(|error| {
             std::io::Error::other(format!(
                 "cannot create its log {}: {error}. Set ZOO_LOG_DIR to a writable directory",
                 output.display()
@@ -498,6 +499,13 @@ pub(super) fn with_members(mut entries: Vec<Property>) -> Vec<Property> {
 pub(super) fn value<'a>(entries: &'a [Property], key: &str) -> Option<&'a str> {
     let found = entries.iter().rev().find(|entry| entry.key == key)?;
     Some(found.value.as_str()).filter(|value| !value.is_empty())
+}
+
+/// Creates or empties the `.out` file of a server. It is opened for appending, because otherwise
+/// the next write after logrotate's `copytruncate` would restore its size.
+pub(crate) fn create_output(path: &Path) -> std::io::Result<fs::File> {
+    let append = rustix::fs::OFlags::APPEND.bits() as i32;
+    fs::File::options().write(true).create(true).truncate(true).custom_flags(append).open(path)
 }
 
 fn read_pid(file: &Path) -> Option<Pid> {

@@ -2,13 +2,18 @@
 //! configuration file and its client port.
 
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub(crate) use oxkeeper_cli_common::variables::{is_meant, process_variables, variable};
 use oxkeeper_cli_common::{Failure, ServersArgs};
 use oxkeeper_client::{Access, HostPort};
 
+use crate::start::is_same_file;
 use crate::{own_access, script};
+
+/// The configuration files of Oxkeeper's package and of Apache ZooKeeper's. A migrated host has both.
+const PACKAGE_CONFIGS: [&str; 3] =
+    ["/etc/oxkeeper/zoo.cfg", "/etc/zookeeper/conf/zoo.cfg", "/etc/zookeeper/zoo.cfg"];
 
 /// Values of variables as the scripts of the reference see them: from the process, and from the files beside zoo.cfg.
 pub fn script_variables<const N: usize>(names: [&str; N]) -> [String; N] {
@@ -22,6 +27,17 @@ pub fn own_server() -> Result<(PathBuf, Vec<String>), String> {
     let config = script.config(None);
     let properties = script.flags(&config).properties();
     Ok((config, properties))
+}
+
+/// Returns a note for the user of `command` if this host has another file than the `picked` one.
+pub fn other_config(picked: &Path, command: &str) -> Option<String> {
+    let is_other = |file: &&Path| file.is_file() && !is_same_file(file, picked);
+    let other = PACKAGE_CONFIGS.into_iter().map(Path::new).find(is_other)?.display();
+    Some(format!(
+        "this command uses {}, but the host also has {other}. If the server runs with that file, \
+         run `oxkeeper {command} {other}`",
+        picked.display()
+    ))
 }
 
 /// The client port that the image's variables name, else 2181.

@@ -1,6 +1,6 @@
 //! `zookeeper-server-start.sh` of Apache Kafka and `zookeeper-server-start` of Confluent Platform.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -46,7 +46,7 @@ pub fn main(name: &str, words: &[String]) -> ExitCode {
 /// Starts the server in the background, with its output in `zookeeper.out`.
 fn detach(mut server: Command, log_dir: &Path) -> io::Result<()> {
     fs::create_dir_all(log_dir)?;
-    let log = File::create(log_dir.join("zookeeper.out"))?;
+    let log = crate::control::create_output(&log_dir.join("zookeeper.out"))?;
     // In a process group of its own, the server gets no signal when the terminal is closed.
     server.process_group(0).stdin(Stdio::null()).stderr(log.try_clone()?).stdout(log);
     server.spawn().map(drop)

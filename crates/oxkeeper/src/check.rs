@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
-use oxkeeper_admin::check::{backup, data, disk, host, network, settings};
+use oxkeeper_admin::check::{backup, data, disk, host, network, rights, settings};
 use oxkeeper_admin::{Finding, Level};
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, block_on, out, output, terminal};
 use oxkeeper_config::{Loaded, Outgoing, ServerConfig};
@@ -19,8 +19,11 @@ Reads the configuration as the server does. Then checks keys and certificates, d
 free space, fsync latency, recent transaction logs, limits, the clock, host names and ports. It \
 does not read snapshots; `oxkeeper snapshot verify` does.
 
-Run it as the user that runs the server. It changes nothing, and is safe while the server is \
-running. To measure fsync latency, it writes a temporary file for up to two seconds.
+Run it with sudo, or as the user that runs the server. Under root, it checks the files with the \
+rights of the owner of dataDir, or else of the package's account, and says whose rights it used. \
+It \
+changes nothing, and is safe while the server is running. To measure fsync latency, it writes a \
+temporary file for up to two seconds.
 
 Exit codes:
   0  No warnings or problems
@@ -92,7 +95,7 @@ pub struct Source {
     pub path: PathBuf,
     /// Arguments of the form `-Dname=value`.
     pub properties: Vec<String>,
-    /// Says where the properties came from, and what is wrong with those files.
+    /// Says where the file and the properties came from, and what is wrong with those files.
     findings: Vec<Finding>,
 }
 
@@ -101,12 +104,13 @@ impl Source {
     pub fn find(named: Option<&Path>, reads_env_files: bool) -> Result<Source, String> {
         let path = match named {
             Some(path) => path.to_owned(),
-            None => match environment::own_server()? {
-                (path, properties) if reads_env_files => {
-                    return Ok(Source { path, properties, findings: Vec::new() });
-                }
-                (path, _) => path,
-            },
+            None => {
+                let (path, properties) = environment::own_server()?;
+                let properties = if reads_env_files { properties } else { Vec::new() };
+                let other = environment::other_config(&path, "check");
+                let findings = Vec::from_iter(other.map(|note| Finding::ok("settings", note)));
+                return Ok(Source { path, properties, findings });
+            }
         };
         let absolute = std::path::absolute(&path).unwrap_or_else(|_| path.clone());
         let is_there = |name: &&str| absolute.with_file_name(name).is_file();
@@ -171,13 +175,17 @@ fn examine(
     let (loaded, mut findings) = settings::check(&source.path, &source.properties, config_only);
     findings.extend(source.findings.iter().cloned());
     if let Some(Loaded { config, outgoing, .. }) = loaded.filter(|_| !config_only) {
-        findings.extend(keys(&config, &outgoing));
-        findings.extend(certificates(&config, &outgoing));
-        activity.set_message("Measuring fsync latency");
-        findings.extend(disk::check(&config));
-        findings.extend(backup::check(&config, timeout));
-        activity.set_message("Reading the transaction logs");
-        findings.extend(data::check(&config));
+        let file = std::path::absolute(&source.path).unwrap_or_else(|_| source.path.clone());
+        findings.extend(rights::judge(&file, &config, || {
+            let mut found = Vec::from_iter(keys(&config, &outgoing));
+            found.extend(certificates(&config, &outgoing));
+            activity.set_message("Measuring fsync latency");
+            found.extend(disk::check(&config));
+            found.extend(backup::check(&config, timeout));
+            activity.set_message("Reading the transaction logs");
+            found.extend(data::check(&config));
+            found
+        }));
         findings.extend(host::check());
         activity.set_message("Checking host names and ports");
         findings.extend(block_on(network::check(&config, timeout))?);

@@ -168,6 +168,9 @@ fn load_config(args: &RecoverArgs) -> Result<(PathBuf, Loaded), Failure> {
         Some(path) => (path.clone(), Vec::new()),
         None => environment::own_server().map_err(Failure::usage)?,
     };
+    if let (None, Some(note)) = (&args.path, environment::other_config(&path, "recover")) {
+        output::print_to_stderr(&format!("note: {note}\n"));
+    }
     let path = std::path::absolute(&path).unwrap_or(path);
     words.extend(args.properties.iter().map(|property| format!("-D{property}")));
     words.push(path.display().to_string());

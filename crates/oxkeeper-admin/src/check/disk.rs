@@ -11,6 +11,7 @@ use oxkeeper_host::units::short_size;
 use rustix::fs::{Access, access, statfs, statvfs};
 use rustix::io::Errno;
 
+use super::rights::current_user;
 use super::volume;
 use crate::{Finding, Level, text};
 
@@ -23,7 +24,7 @@ const BLOCK: usize = 4096;
 const SLOW_MS: f64 = 20.0;
 /// A higher p99 fsync latency, in ms, is a problem: it leads to elections and lost sessions.
 const TOO_SLOW_MS: f64 = 200.0;
-/// Bytes that should be free whatever the data.
+/// Bytes that should be free whatever the data. On a small disk, half of it is enough.
 const LEAST_FREE: u64 = 1 << 30;
 /// The advice for a read-only file system.
 const REMOUNT: &str =
@@ -142,7 +143,8 @@ pub(super) fn directory(of: &'static str, dir: &Path, may_create: bool) -> Findi
                 Finding::ok(of, format!("{shown} does not exist yet; the server will create it"))
             }
             None => {
-                let what = format!("{shown} does not exist, and this user cannot create it");
+                let what =
+                    format!("{shown} does not exist, and {} cannot create it", current_user());
                 Finding::problem(
                     of,
                     what,
@@ -154,11 +156,11 @@ pub(super) fn directory(of: &'static str, dir: &Path, may_create: bool) -> Findi
             Finding::problem(of, format!("{shown} is on a read-only file system"), REMOUNT)
         }
         Ok(_) if !is_writable(dir) => {
-            let what = format!("{shown} is not writable by this user");
+            let what = format!("{shown} is not writable by {}", current_user());
             Finding::problem(
                 of,
                 what,
-                "make the user that runs the server its owner, and run this check as that user",
+                "make the user that runs the server its owner, with `chown -R`",
             )
         }
         Ok(_) => Finding::ok(of, format!("{shown} is writable")),
@@ -196,25 +198,27 @@ fn space(of: &'static str, dir: &Path, config: &ServerConfig) -> Option<Finding>
     let files = fs::read_dir(config.data.snapshot_dir()).into_iter().flatten().flatten();
     let files = files.filter(|file| file.file_name().to_string_lossy().starts_with("snapshot."));
     let largest = files.filter_map(|file| Some(file.metadata().ok()?.len())).max().unwrap_or(0);
-    let what = format!("{} of {} are free", short_size(free), short_size(all));
     let remedy = purge_advice(config);
-    Some(match free {
-        _ if disk.f_files > 0 && disk.f_favail == 0 => {
-            Finding::problem(of, "the disk is full: it has no free inodes", remedy)
-        }
-        free if free < (2 * largest).max(LEAST_FREE / 8) => Finding::problem(
-            of,
-            format!(
-                "the disk is full or nearly full: {what}. The server exits when it cannot write \
-                 its transaction log"
-            ),
-            remedy,
-        ),
-        free if free < (4 * largest).max(LEAST_FREE) => {
-            Finding::warning(of, format!("disk space is low: {what}"), remedy)
-        }
-        _ => Finding::ok(of, what),
-    })
+    if disk.f_files > 0 && disk.f_favail == 0 {
+        return Some(Finding::problem(of, "the disk is full: it has no free inodes", remedy));
+    }
+    Some(judge_space(of, free, all, largest, remedy))
+}
+
+/// Judges a disk of `all` bytes whose largest snapshot has `largest` bytes.
+fn judge_space(of: &'static str, free: u64, all: u64, largest: u64, purge: String) -> Finding {
+    let what = format!("{} of {} are free", short_size(free), short_size(all));
+    let is_critical = free < (2 * largest).max(LEAST_FREE / 8);
+    let exits = "The server exits when it cannot write its transaction log";
+    if is_critical && free >= all / 2 {
+        Finding::problem(of, format!("the disk is too small: {what}. {exits}"), "use a larger disk")
+    } else if is_critical {
+        Finding::problem(of, format!("the disk is full or nearly full: {what}. {exits}"), purge)
+    } else if free < (4 * largest).max(LEAST_FREE.min(all / 2)) {
+        Finding::warning(of, format!("disk space is low: {what}"), purge)
+    } else {
+        Finding::ok(of, what)
+    }
 }
 
 /// Times of single writes with their sync, in ms, sorted. The file has no name, so that nothing of it can stay.
@@ -270,6 +274,16 @@ mod tests {
         };
         assert_eq!([5.0, 50.0, 500.0].map(level), [Level::Ok, Level::Warning, Level::Problem]);
         assert_eq!(judge(Path::new("/log"), &[1.0], true).level, Level::Ok);
+    }
+
+    #[test]
+    fn an_empty_disk_is_not_low() {
+        let what =
+            |free: u64, all: u64| judge_space("dataDir", free << 20, all << 20, 0, "".into());
+        assert_eq!(what(950, 1000).level, Level::Ok);
+        assert!(what(300, 1000).what.starts_with("disk space is low"));
+        assert!(what(100, 1000).what.starts_with("the disk is full"));
+        assert!(what(60, 64).what.starts_with("the disk is too small"));
     }
 
     #[test]

@@ -8,6 +8,7 @@ pub mod data;
 pub mod disk;
 pub mod host;
 pub mod network;
+pub mod rights;
 pub mod settings;
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,7 @@ use oxkeeper_config::{
 };
 use oxkeeper_proto::ServerId;
 
+use super::rights;
 use crate::{Finding, Level};
 
 const OF: &str = "settings";
@@ -77,6 +78,16 @@ fn load(
         // Only the server's user may enter the data directory of a packaged server.
         Err(LoadError::Setting { place: Place::File(file), .. })
             if config_only && file.ends_with("/myid") && fs::read(&file).is_err() => {}
+        Err(
+            LoadError::Unreadable { path: file, .. }
+            | LoadError::Setting { place: Place::File(file), .. },
+        ) if rights::is_denied(Path::new(&file)) => {
+            let user = rights::current_user();
+            let what = format!("{user} may not read {file}, so nothing was checked");
+            let remedy = "run this command with sudo, or as the user that runs the server. If this \
+                          is that user, correct the owner and the permissions of the file";
+            return Err(Finding::problem(OF, what, remedy));
+        }
         Err(error @ LoadError::NotAMember { .. }) => {
             let mut backup = path.as_os_str().to_owned();
             backup.push(".bak");

@@ -109,7 +109,11 @@ fn space(server: &Server, disk: &str, usage: Usage) -> Option<Problem> {
     };
     let text = format!(
         "its {disk} is {}: {}",
-        if is_urgent { "nearly full" } else { "low on space" },
+        match (is_urgent, used_percent < DISK_AMPLE_PERCENT) {
+            (true, _) => "nearly full",
+            (_, true) => "too small",
+            _ => "low on space",
+        },
         figures(usage)
     );
     let advice = format!("{effect}. Remove old files with `oxkeeper purge`, or enlarge the disk");

@@ -3,6 +3,8 @@
 //! | module | job |
 //! |---|---|
 //! | [`readiness`] | finds what must change before the first member is replaced |
+//! | [`surroundings`] | names the jobs and scripts around the server that must change |
+//! | [`way_back`] | finds settings with which a rollback would fail |
 //! | [`steps`], [`plan`] | the order of the members, and the commands that replace each of them |
 //! | [`systemd`] | the drop-in file that makes an existing unit run Oxkeeper |
 //! | [`verify`] | checks after each step that all members serve the same data |
@@ -17,9 +19,11 @@ pub mod memory;
 pub mod plan;
 pub mod readiness;
 pub mod steps;
+pub mod surroundings;
 pub mod survey;
 pub mod systemd;
 pub mod timeouts;
 pub mod tools;
 pub mod verify;
 mod versions;
+pub mod way_back;

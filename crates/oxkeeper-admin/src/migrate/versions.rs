@@ -8,7 +8,7 @@ use crate::ensemble::is_ours;
 const OF: &str = "version";
 
 /// `major.minor.patch` at the beginning of a version's text.
-fn numbers(version: &str) -> Option<[u32; 3]> {
+pub(super) fn numbers(version: &str) -> Option<[u32; 3]> {
     let release = version.split(['-', ' ', ',']).next()?;
     let mut parts = release.split('.').map(|part| part.parse().ok());
     Some([parts.next()??, parts.next()??, parts.next().flatten().unwrap_or(0)])

@@ -19,6 +19,8 @@ pub struct AdminStats {
     /// The duration of each restore, in ms.
     pub restore_time: Summary,
     pub last_snapshot: Mutex<Option<Instant>>,
+    /// When a refused download of a snapshot was last logged.
+    pub last_refused_snapshot: Mutex<Option<Instant>>,
     pub last_restore: Mutex<Option<Instant>>,
     /// Held while a restore is in progress, so that a second one is refused.
     pub restoring: Arc<tokio::sync::Mutex<()>>,

@@ -9,7 +9,7 @@ use oxkeeper_admin::check::{data, disk, settings};
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::migrate::plan::Plan;
 use oxkeeper_admin::migrate::readiness::{self, connect_string, examine_live, features};
-use oxkeeper_admin::migrate::{steps, timeouts, tools};
+use oxkeeper_admin::migrate::{steps, surroundings, timeouts, tools, way_back};
 use oxkeeper_admin::{Finding, recover};
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
 use oxkeeper_config::{Loaded, Outgoing, ServerConfig};
@@ -30,6 +30,9 @@ data directories, compares the -D flags of the running JVM with those that Oxkee
 and queries the members that the file names. It then prints the commands that replace this \
 member, for this file and for the systemd unit of the running JVM. Given a connect string, it \
 only queries the servers.
+
+The lines with the topic `changes` list the jobs and scripts around the server that may need a \
+change. They do not affect the exit code.
 
 Exit codes: 0 no problems; 1 warnings; 2 problems that you must fix first, or wrong arguments.
 
@@ -82,6 +85,10 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let sync_limit_ms = config.as_ref().and_then(timeouts::sync_limit_ms);
     let configured_risk =
         || sync_limit_ms.map(|ms| timeouts::at_risk(Some(ms), std::iter::empty(), false));
+    let around = |ensemble: Option<&Ensemble>| {
+        let of_file = file.iter().flat_map(|file| way_back::findings(file, ensemble));
+        Vec::from_iter(of_file.chain(surroundings::changes()))
+    };
     if let Some(inspector) = inspector {
         let activity = Activity::start("Querying the members");
         let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
@@ -93,9 +100,10 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
         found.extend(risk.or_else(configured_risk));
         drop(activity);
         findings.add(found);
+        findings.add(around(Some(&ensemble)));
         if ensemble.serves() {
             let unit = file.as_deref().and_then(migration::running_unit);
-            let deployment = args.deployment.resolve(file, unit, connect_flag(&ensemble));
+            let deployment = args.deployment.resolve(file.clone(), unit, connect_flag(&ensemble));
             let mut members = steps::order(&ensemble);
             // The role and the version of a member that cannot be queried are unknown.
             members.retain(|member| member.address.is_some());
@@ -108,6 +116,7 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
         }
     } else {
         findings.add(configured_risk());
+        findings.add(around(None));
     }
     Ok(findings.conclude("No problems found.", "migrate", document))
 }
@@ -166,6 +175,7 @@ fn examine_file(path: &Path) -> (Option<Loaded>, Vec<Finding>) {
     let config = &loaded.config;
     findings.extend(features(path));
     findings.extend(tools::findings(config));
+    findings.extend(surroundings::abandoned_logs(path, config));
     let data = &config.data.data_dir;
     match data.is_dir() {
         true => {

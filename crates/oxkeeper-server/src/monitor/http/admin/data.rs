@@ -31,6 +31,8 @@ const PIECE: usize = 256 * 1024;
 const EXACT_LIMIT: Duration = Duration::from_secs(10);
 /// Maximum number of snapshots that are begun for one backup.
 const SNAPSHOT_ATTEMPTS: u32 = 5;
+/// At most one refused download is logged in this time.
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The duration of a recording if the request does not give one.
 const RECORDED: Duration = Duration::from_secs(10);
 /// How often the recorded requests are sent to the caller.
@@ -42,20 +44,33 @@ const SMALL: usize = 64 * 1024;
 /// sends its file.
 pub(super) async fn snapshot(http: &Http, running: &Running, request: Request) -> Option<Answer> {
     let admin = running.inspector.config().admin.as_ref()?;
-    if let Err(answer) = access::check(running, &request, admin.snapshot) {
-        return Some(answer);
-    }
     let stats = &http.shown.stats;
+    // A job that ignores the status stores the refusal as its backup.
+    let refused = |answer: Answer, reason: &str| {
+        if !is_limited(&stats.last_refused_snapshot, REFUSAL_LOG_INTERVAL) {
+            let (caller, status) = (request.caller.address, answer.status);
+            tracing::warn!("Refused a snapshot download from {caller} with {status}: {reason}");
+        }
+        Some(answer)
+    };
+    if let Err(answer) = access::check(running, &request, admin.snapshot) {
+        let reason = "the caller must be the super user, or have all permissions on /. An open ACL \
+                      counts only with admin.snapshot.enabled=true";
+        return refused(answer, reason);
+    }
     if admin.snapshot == Enabled::Off {
-        return Some(Answer::status(StatusCode::SERVICE_UNAVAILABLE));
+        let answer = Answer::status(StatusCode::SERVICE_UNAVAILABLE);
+        return refused(answer, "admin.snapshot.enabled is false");
     }
     if !running.inspector.config().storage.last_zxid_section {
-        return Some(Answer::status(StatusCode::INTERNAL_SERVER_ERROR));
+        let answer = Answer::status(StatusCode::INTERNAL_SERVER_ERROR);
+        return refused(answer, "serializeLastProcessedZxid.enabled is false");
     }
     // For snapshots, Apache ZooKeeper reads the interval as microseconds instead of milliseconds.
     if is_limited(&stats.last_snapshot, admin.interval / 1000) {
         count(&stats.snapshots_limited);
-        return Some(Answer::status(StatusCode::TOO_MANY_REQUESTS));
+        let answer = Answer::status(StatusCode::TOO_MANY_REQUESTS);
+        return refused(answer, "the previous one was too recent");
     }
     let streams =
         request.query.get("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
