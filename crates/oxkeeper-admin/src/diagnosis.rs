@@ -28,7 +28,7 @@ mod waits;
 
 pub use identity::ensembles;
 pub(crate) use identity::ensembles_among;
-pub use links::broken_links;
+pub use links::{broken_links, link_problems};
 pub use resources::{disk_percent, free_disk_bytes, fsync_p99};
 
 const CHECK_HOST: &str = "Run `oxkeeper check` on its host, and read its log";
@@ -39,6 +39,7 @@ const SEE_DIGESTS: &str = "See \"Digests do not match\" in the manual";
 pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
     let servers = &ensemble.servers;
     let situation = Situation::of(ensemble.config.as_ref(), servers);
+    let is_grave = situation.as_ref().is_some_and(|it| it.kind != Kind::EmptyMembers);
     let mut found = Vec::from_iter(
         situation.map(|it| Problem::of_ensemble(it.kind, it.evidence).advise(it.advice)),
     );
@@ -60,6 +61,9 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
     );
     found.extend(identity::digests(ensemble));
     found.extend(outlook(servers));
+    // Only a situation that may put data at risk comes before the errors that members quote.
+    found[usize::from(is_grave)..]
+        .sort_by_key(|it| !matches!(it.kind, Kind::BrokenLink | Kind::JoinFailed));
     found
 }
 
@@ -67,7 +71,7 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
 /// needs no member list, and no other answers than those to `srvr` and `oxst`.
 pub fn outlook(servers: &[Server]) -> Vec<Problem> {
     let mut found = hosts::problems(servers);
-    found.extend(links::problems(servers));
+    found.extend(link_problems(servers, true));
     found.extend(guard::problems(servers));
     found.extend(bursts::elections(servers));
     found.extend(bursts::scattered_restarts(servers));

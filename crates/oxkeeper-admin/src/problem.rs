@@ -38,6 +38,8 @@ pub struct Problem {
     pub severity: Severity,
     /// The name of the server; `None` for the whole ensemble.
     pub member: Option<String>,
+    /// The name of the server at the other end of a link that fails.
+    pub peer: Option<String>,
     /// What was observed. It follows the name and a colon, and has no final period.
     pub evidence: String,
     /// What to do, in sentences without a final period. It may be empty.
@@ -47,8 +49,8 @@ pub struct Problem {
 impl Problem {
     /// Returns a problem that concerns no single member.
     pub fn of_ensemble(kind: Kind, evidence: impl Into<String>) -> Problem {
-        let evidence = evidence.into();
-        Problem { kind, severity: Severity::Problem, member: None, evidence, advice: String::new() }
+        let (evidence, advice) = (evidence.into(), String::new());
+        Problem { kind, severity: Severity::Problem, member: None, peer: None, evidence, advice }
     }
 
     pub(crate) fn of(server: &Server, kind: Kind, evidence: impl Into<String>) -> Problem {

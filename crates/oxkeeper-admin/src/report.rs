@@ -3,7 +3,8 @@
 use oxkeeper_config::report as wire;
 pub use oxkeeper_config::report::{
     BackupReport, COMMAND, DigestMismatches, Evidence, ForeignMember, Guard, GuardLevel,
-    GuardMemory, GuardUser, HexZxid, Recent, SetAside, Transfer, UnreachableVoter, Usage, Wait,
+    GuardMemory, GuardUser, HexZxid, LinkError, Recent, SetAside, Transfer, UnreachableVoter,
+    Usage, Wait,
 };
 use oxkeeper_proto::ServerId;
 

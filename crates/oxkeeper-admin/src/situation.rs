@@ -304,9 +304,8 @@ fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<
         None => (
             "no member that answers reports any data".to_owned(),
             format!(
-                "If the ensemble is new, start the other members. Otherwise start those with data \
-                 first. If they are a minority, run `oxkeeper recover` on one of them, and if \
-                 there is none, `oxkeeper backup restore`. {SEE_MAJORITY}"
+                "A new ensemble forms as soon as a majority of its members run and reach each \
+                 other. If it is not new, start the members that have data first. {SEE_MAJORITY}"
             ),
         ),
     };

@@ -211,11 +211,18 @@ fn expiry_delay(ensemble: &Ensemble) -> Option<String> {
 /// Gives the next step for an ensemble without a quorum whose cause is not known.
 fn regaining_the_quorum(Ensemble { config, servers }: &Ensemble) -> Option<String> {
     let is_lost = Health::of(config.as_ref(), servers).availability == Availability::NotServing;
+    let recovery = match servers.iter().any(|server| server.reported().has_history()) {
+        true => {
+            "Only if the disks of a majority are gone, run `oxkeeper recover` on a remaining \
+             member first. "
+        }
+        false => "",
+    };
     (is_lost && servers.len() > 1 && Situation::of(config.as_ref(), servers).is_none()).then(|| {
-        "Start the members that are down, and run `oxkeeper check` on the hosts of the others. \
-         Only if the disks of a majority are gone, run `oxkeeper recover` on a remaining member \
-         first. See \"No quorum\" in the manual."
-            .to_owned()
+        format!(
+            "Start the members that are down, and run `oxkeeper check` on the hosts of the others. \
+             {recovery}See \"No quorum\" in the manual."
+        )
     })
 }
 

@@ -11,7 +11,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 mod evidence;
 mod guard;
 
-pub use evidence::{DataFiles, Evidence, Recent, Refusals, UnreachableVoter, Usage, Wait, Waits};
+pub use evidence::{
+    DataFiles, Evidence, LinkError, Recent, Refusals, UnreachableVoter, Usage, Wait, Waits,
+};
 pub use guard::{Guard, GuardLevel, GuardMemory, GuardResource, GuardUser};
 
 /// The four-letter command.

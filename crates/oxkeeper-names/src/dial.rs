@@ -215,7 +215,7 @@ where
             return io::Error::new(io::ErrorKind::NotFound, "there is no address to connect to");
         }
         let silent = || {
-            let text = format!("no answer in {:?} (connection timed out)", self.limit);
+            let text = format!("no answer in {:.0?} (connection timed out)", self.limit);
             io::Error::new(io::ErrorKind::TimedOut, text)
         };
         let reasons = (0..self.targets.len())

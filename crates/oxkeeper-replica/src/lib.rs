@@ -61,7 +61,9 @@ pub use metrics::Metrics;
 pub use observe::{
     activity, ended, events, histogram, hot_paths, identities, large_lists, metrics, summary, usage,
 };
-pub use replica::{EnsembleRules, Input, NewSessions, Now, Output, Replica, ReplicaConfig};
+pub use replica::{
+    EnsembleRules, FailedJoin, Input, NewSessions, Now, Output, Replica, ReplicaConfig,
+};
 pub use shared::{ClientPortSettings, Service, Shared, StateId};
 pub use summary::Summary;
 

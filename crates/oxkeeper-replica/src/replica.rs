@@ -15,6 +15,7 @@ mod role_events;
 mod sequencer;
 mod serving;
 pub mod slow_readers;
+mod stale_owners;
 mod timing;
 mod touches;
 mod work;
@@ -65,6 +66,7 @@ pub use interface::{
 use leading::Leading;
 use leases::Leases;
 pub use restore::Restored;
+pub use role_events::FailedJoin;
 use role_events::RoleEvents;
 use sequencer::{Sequencer, Standalone};
 use serving::Serving;
@@ -98,6 +100,8 @@ pub struct Replica {
     /// The sessions that an operator is closing, which get no connection here.
     bans: bans::Bans,
     quota_warnings: quota_warnings::QuotaWarnings,
+    /// When the silent owner of an ephemeral znode may be logged again, in monotonic ms.
+    next_stale_owner_ms: u64,
     next_session: SessionId,
     touches: Touches,
     loads: SessionLoads,
@@ -185,6 +189,7 @@ impl Replica {
             local_sessions: SessionTracker::new(settings.tick_ms),
             bans: bans::Bans::default(),
             quota_warnings: quota_warnings::QuotaWarnings::default(),
+            next_stale_owner_ms: 0,
             next_session: owners.first_session_id(settings.server, now.wall_ms),
             touches: Touches::default(),
             loads: SessionLoads::default(),
@@ -264,6 +269,11 @@ impl Replica {
     /// The history of this server's elections and other events. The driver adds those of the disk.
     pub fn events(&self) -> &Arc<EventLog> {
         &self.role_events.log
+    }
+
+    /// The last attempt to take a role, if it has failed and this member has not served since.
+    pub fn failed_join(&self) -> Option<&FailedJoin> {
+        self.role_events.failed_join.as_ref()
     }
 
     /// The id of the state that the latest `SnapshotToLearner` output must send. The current id may

@@ -252,6 +252,12 @@ impl SessionTracker {
         self.resumed.iter().copied().filter(move |id| self.owner(*id) != Some(server))
     }
 
+    /// Returns a session that is not closing, and the time before which it does not expire.
+    pub fn deadline_of(&self, id: SessionId) -> Option<(Due, u64)> {
+        let session = self.sessions.get(&id).filter(|session| !session.closing)?;
+        Some((session.due(id), session.deadline_ms))
+    }
+
     /// Whether the session is tracked.
     pub fn contains(&self, id: SessionId) -> bool {
         self.sessions.contains_key(&id)

@@ -3,13 +3,14 @@
 //!
 //! None of them opens a session. Source: `docs/spec/kubernetes.md` 4.3.
 
+use std::cell::Cell;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::four_letter;
+use oxkeeper_admin::{four_letter, report};
 use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, errln, outln, output};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_host::http::StatusCode;
@@ -81,7 +82,9 @@ pub fn run(args: &ReadyArgs) -> Result<(), Failure> {
 
 /// Returns the mode of a server that is serving.
 fn ask(access: &Access, server: &HostPort, timeout: Duration) -> Result<String, Failure> {
+    let has_answered = Cell::new(false);
     let has_mode = |answer: &str| {
+        has_answered.set(true);
         four_letter::mode(answer).is_some()
             || query::is_refusal_of_leader(access, server, answer, timeout)
     };
@@ -92,7 +95,14 @@ fn ask(access: &Access, server: &HostPort, timeout: Duration) -> Result<String, 
             mode => Ok(mode.to_owned()),
         }
     });
-    mode.map_err(|failure| Failure { what: format!("not ready: {}", failure.what), ..failure })
+    let last_error = || {
+        let answer = four_letter::ask(access, server, report::COMMAND, timeout).ok()?;
+        Some(format!("; {}", report::Report::read(&answer)?.evidence?.first_error()?))
+    };
+    mode.map_err(|failure| {
+        let error = has_answered.get().then(last_error).flatten().unwrap_or_default();
+        Failure { what: format!("not ready: {}{error}", failure.what), ..failure }
+    })
 }
 
 /// Limit of a probe: below the 5 s that manifests give it.

@@ -5,6 +5,7 @@
 //!
 //! | module | job |
 //! |---|---|
+//! | [`link_errors`] | keeps the last error of each link to another server |
 //! | [`listen`] | opens listening sockets, and explains why a port cannot be opened |
 //! | [`transport`] | accepts and dials connections, and runs TLS handshakes |
 //! | [`stream`] | reads and writes a plaintext or TLS connection |
@@ -12,6 +13,7 @@
 //! | [`descriptors`] | reserves file descriptors for the disk and for peers |
 
 pub mod descriptors;
+pub mod link_errors;
 pub mod listen;
 pub mod pacing;
 pub mod stream;

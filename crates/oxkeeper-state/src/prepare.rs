@@ -159,6 +159,8 @@ pub struct Prepare {
     over_quota: Option<String>,
     /// See [`Prepare::take_exceeded_quota`].
     exceeded: Option<Box<crate::quota::Exceeded>>,
+    /// See [`Prepare::take_occupied`].
+    occupied: Option<(String, SessionId)>,
     /// Paths whose deletes are still to be repeated after the last closeSession.
     repeated: VecDeque<String>,
 }
@@ -172,6 +174,7 @@ impl Prepare {
             payloads: Payloads::default(),
             over_quota: None,
             exceeded: None,
+            occupied: None,
             repeated: VecDeque::new(),
         }
     }
@@ -190,6 +193,13 @@ impl Prepare {
     #[inline]
     pub fn take_exceeded_quota(&mut self) -> Option<Box<crate::quota::Exceeded>> {
         self.exceeded.take()
+    }
+
+    /// Takes the path and the owner of another session's ephemeral znode, if the last request has
+    /// failed to create an ephemeral znode there.
+    #[inline]
+    pub fn take_occupied(&mut self) -> Option<(String, SessionId)> {
+        self.occupied.take()
     }
 
     /// Lets the caller change the settings for the requests that are prepared from now on.
@@ -251,12 +261,13 @@ impl Prepare {
         if self.has_repeated_deletes() {
             self.repeated = VecDeque::new();
         }
-        let Prepare { overlay, over_quota, exceeded, settings, .. } = self;
+        let Prepare { overlay, over_quota, exceeded, occupied, settings, .. } = self;
         let size = Size::new(settings.max_txn_bytes);
         Attempt {
             overlay,
             over_quota,
             exceeded,
+            occupied,
             state,
             request,
             settings,

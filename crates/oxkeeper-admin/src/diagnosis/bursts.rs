@@ -164,6 +164,16 @@ pub(super) fn of_clients(server: &Server) -> Vec<Problem> {
                       addresses";
         add(Kind::NewerClients, burst.severity, text, advice);
     }
+    for (recent, what) in [
+        (evidence.quota_refusals, "a hard quota has refused writes"),
+        (evidence.throttled_requests, "it has throttled requests that waited too long"),
+    ] {
+        if let Some(burst) = Burst::of_clients(recent, [REFUSED_CONNECTIONS; 2]) {
+            let advice =
+                "`oxkeeper top` names the hosts, and the leader's log names a quota's path";
+            add(Kind::RefusedRequests, Severity::Warning, format!("{what}: {burst}"), advice);
+        }
+    }
     let requests = [evidence.requests.last_minute, evidence.requests.last_10_minutes];
     let thresholds = requests.map(|total| scaled(FAILED_REQUESTS, total));
     if let Some(burst) = Burst::of_clients(evidence.failed_requests, thresholds) {

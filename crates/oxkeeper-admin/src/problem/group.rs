@@ -53,9 +53,10 @@ impl Group {
             && (is_everywhere || other.members().iter().all(|name| own.contains(name)))
     }
 
+    /// Returns the members, and the other ends of their links.
     fn members(&self) -> Vec<&str> {
         let mut names = Vec::new();
-        for name in self.problems.iter().filter_map(|it| it.member.as_deref()) {
+        for name in self.problems.iter().flat_map(ends) {
             if !names.contains(&name) {
                 names.push(name);
             }
@@ -63,9 +64,15 @@ impl Group {
         names
     }
 
-    /// Returns a few words for the kind, and the members.
+    /// Returns a few words for the kind, and the members. If several links fail, those are the
+    /// members that all the links have in common.
     pub fn title(&self) -> String {
-        let (title, members) = (self.kind.presentation().1, self.members());
+        let (title, mut members) = (self.kind.presentation().1, self.members());
+        let is_common =
+            |name: &&str| self.problems.iter().all(|it| ends(it).any(|end| end == *name));
+        if self.problems.iter().any(|it| it.peer.is_some()) && members.iter().any(is_common) {
+            members.retain(is_common);
+        }
         if members.is_empty() { title.to_owned() } else { format!("{title} ({})", list(&members)) }
     }
 
@@ -112,6 +119,10 @@ impl Group {
     pub fn is_next_step_local(&self) -> bool {
         [CHECK, PURGE].contains(&self.next_step())
     }
+}
+
+fn ends(problem: &Problem) -> impl Iterator<Item = &str> {
+    problem.member.iter().chain(&problem.peer).map(String::as_str)
 }
 
 /// Writes `server 1` and `server 2` as `servers 1 and 2`.

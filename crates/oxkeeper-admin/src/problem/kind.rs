@@ -5,6 +5,8 @@
 pub(super) enum Rank {
     /// A state of the whole ensemble, which explains most other findings.
     Situation,
+    /// An error between two members, which the finding quotes.
+    Link,
     /// A condition of a host or a setting.
     Cause,
     /// Something has failed, for a reason that may be among the causes.
@@ -75,13 +77,14 @@ kinds! {
     MemberNotServing    "member-not-serving"    BLOCKS Symptom   "A member does not serve" CHECK "A member does not come back";
     FollowerMissing     "follower-missing"      BLOCKS Symptom   "A follower is missing" MEMBERS "A member does not come back";
     NameOnLoopback      "name-on-loopback"      BLOCKS Situation "A host name resolves to loopback" CHECK "Members cannot reach each other";
-    BrokenLink          "broken-link"           BLOCKS Fault     "Members cannot reach each other" CHECK "Members cannot reach each other";
+    BrokenLink          "broken-link"           BLOCKS Link      "Members cannot reach each other" CHECK "Members cannot reach each other";
+    JoinFailed          "join-failed"           BLOCKS Link      "A member cannot join" CHECK "A member does not come back";
     Split               "split"                 BLOCKS Situation "The ensemble is split" MEMBERS "Members belong to different ensembles";
     TwoLeaders          "two-leaders"           BLOCKS Situation "There are two leaders" MEMBERS "Two leaders, or a leader that is cut off";
     CutOffLeader        "cut-off-leader"        BLOCKS Situation "The leader is cut off" CHECK "Two leaders, or a leader that is cut off";
     RefusedLeader       "refused-leader"        BLOCKS Situation "A member refuses the leader" EVENTS "Members belong to different ensembles";
     LostMajority        "lost-majority"         BLOCKS Situation "A majority has lost its data" CHECK "A majority has lost its data";
-    EmptyMembers        "empty-members"         BLOCKS Situation "Members are empty" CHECK "A majority has lost its data";
+    EmptyMembers        "empty-members"         BLOCKS Cause     "Members are empty" CHECK "A majority has lost its data";
     RecoveryPending     "recovery-pending"      BLOCKS Situation "A recovery is pending" EVENTS "A majority has lost its data";
     RecoveryDropped     "recovery-dropped"      ALLOWS Cause     "A recovery was dropped" EVENTS "A recovery was dropped";
     LostTail            "lost-tail"             BLOCKS Cause     "The end of a log is missing" CHECK "A member does not come back";
@@ -113,6 +116,7 @@ kinds! {
     RateLimited         "rate-limited"          ALLOWS Cause     "A rate limit delays clients" "oxkeeper sessions --limits" "Writes are slow";
     SlowNetwork         "slow-network"          ALLOWS Cause     "The link to the leader is slow" CHECK "Writes are slow";
     ClockSkew           "clock-skew"            ALLOWS Cause     "Clocks differ" CHECK "Clocks differ";
+    RefusedRequests     "refused-requests"      ALLOWS Cause     "A quota or throttle refuses requests" TOP "Many requests fail";
     FailingRequests     "failing-requests"      ALLOWS Symptom   "Many requests fail" TOP "Many requests fail";
     OversizedRequest    "oversized-request"     ALLOWS Fault     "A request is too large" EVENTS "A request is too large";
     LargeChildList      "large-child-list"      ALLOWS Fault     "A child list is too large" EVENTS "A child list is too large";
@@ -139,7 +143,9 @@ impl Kind {
         match self {
             NameOnLoopback => &[NoQuorum, MemberNotServing, BrokenLink],
             LostMajority => &[NoQuorum],
-            MemberDown | BrokenLink => &[NoQuorum],
+            MemberDown => &[NoQuorum],
+            BrokenLink => &[NoQuorum, MemberNotServing, FollowerMissing],
+            JoinFailed => &[NoQuorum, MemberNotServing],
             StalledDisk => &[SlowDisk, Lagging, Overloaded],
             SlowDisk | SlowNetwork => &[Lagging, Overloaded],
             GuardMemory => &[MemoryFull, GuardRefusals],

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use oxkeeper_files::escape::field;
 use oxkeeper_proto::ServerId;
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +68,10 @@ pub struct Evidence {
     pub failed_requests: Recent,
     /// The requests with an error that correct applications provoke, such as NoNode or NodeExists.
     pub unmet_conditions: Recent,
+    /// The writes that a hard quota has refused.
+    pub quota_refusals: Recent,
+    /// The requests that were refused with the error THROTTLEDOP.
+    pub throttled_requests: Recent,
     /// The requests above `jute.maxbuffer`. Each has cost its client the connection.
     pub oversized_requests: Recent,
     /// The size of the largest child list that is known to be near or above `jute.maxbuffer`, in
@@ -76,6 +81,16 @@ pub struct Evidence {
     pub sequence_numbers_left: Option<u32>,
     /// The other voters that this voter has repeatedly failed to reach, by id.
     pub unreachable_voters: Vec<UnreachableVoter>,
+    /// The last error of each link to another member that still fails.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub link_errors: Vec<LinkError>,
+    /// Why this member's last attempt to lead, follow or observe has failed, until one succeeds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub join_error: Option<LinkError>,
+    /// Why this member last closed a connection to its election or quorum port, if that was recent.
+    /// Any host may have opened it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused_peer: Option<LinkError>,
     /// The state of the guard, without its `users`. It is `None` if the server has no guard.
     pub guard: Option<Guard>,
     /// Whether the server's release applies the inheritance marker of ACLs when it leads.
@@ -83,6 +98,63 @@ pub struct Evidence {
     /// The effective values of the settings that should be equal on all members, by their names in
     /// `zoo.cfg`. Only a setting that two members report can be compared between them.
     pub settings: BTreeMap<String, String>,
+}
+
+impl Evidence {
+    /// Returns the error that best explains why this member does not serve, with its age.
+    pub fn first_error(&self) -> Option<String> {
+        let join = self.join_error.as_ref().map(|it| (it, it.of_join()));
+        let (error, text) =
+            join.or_else(|| self.link_errors.first().map(|it| (it, it.of_link())))?;
+        Some(format!("{text} ({} s ago)", error.age_ms / 1000))
+    }
+}
+
+/// The last error between two servers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct LinkError {
+    /// The `myid` of the other server, if it is known.
+    pub server_id: Option<ServerId>,
+    /// The port that was dialed: `election` or `quorum`.
+    pub port: String,
+    /// The address that was dialed, or from which a refused connection came. It may be empty.
+    pub address: String,
+    /// The error, as the log has it. It may quote the other side, so it is escaped and shortened.
+    pub error: String,
+    /// The time since the first failure in a row.
+    pub failing_ms: u64,
+    /// The time since the last failure.
+    pub age_ms: u64,
+}
+
+impl LinkError {
+    /// Describes an entry of [`Evidence::link_errors`] as a clause about the reporting member.
+    pub fn of_link(&self) -> String {
+        self.describe(format!("it cannot reach the {} port of", self.port))
+    }
+
+    /// Describes [`Evidence::join_error`] as a clause about the reporting member.
+    pub fn of_join(&self) -> String {
+        match self.server_id {
+            Some(_) => self.describe("it could not join its leader,".to_owned()),
+            None => format!("it was elected, but could not lead: {}", field(&self.error)),
+        }
+    }
+
+    /// Describes [`Evidence::refused_peer`] as the predicate of a sentence.
+    pub fn of_refusal(&self) -> String {
+        let LinkError { port, address, error, .. } = self;
+        let text = format!("closed a connection from {address} to its {port} port: {error}");
+        field(&text).into_owned()
+    }
+
+    fn describe(&self, start: String) -> String {
+        let at = if self.address.is_empty() { "" } else { " at " };
+        let id = self.server_id.unwrap_or_default();
+        field(&format!("{start} server {id}{at}{}: {}", self.address, self.error)).into_owned()
+    }
 }
 
 /// The connections that a server has closed, by reason.

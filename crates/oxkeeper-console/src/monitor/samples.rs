@@ -59,6 +59,8 @@ pub struct Figures {
     pub disk_percent: Option<f64>,
     pub watches: Option<f64>,
     pub errors_per_second: Option<f64>,
+    /// The requests that a quota, a throttle or the guard has refused in the last minute.
+    pub refused_per_minute: Option<f64>,
     /// The failed requests since the member started.
     errors: Option<u64>,
     /// The reads, writes and fsyncs since the member started.
@@ -96,6 +98,11 @@ impl Figures {
             disk_percent: disk_percent(server),
             watches: server.metrics.number("watch_count"),
             errors_per_second: new_errors.map(|count| count as f64 / seconds),
+            refused_per_minute: server.evidence().map(|it| {
+                let of_guard = it.guard.as_ref().map(|guard| guard.refused_writes);
+                let all = [it.quota_refusals, it.throttled_requests, of_guard.unwrap_or_default()];
+                all.iter().map(|recent| recent.last_minute as f64).sum()
+            }),
             errors,
             totals,
         }

@@ -137,13 +137,16 @@ fn traffic(now: &Snapshot) -> Panel {
     if latest.is_some_and(|sample| sample.members.iter().any(|it| it.writes.is_some())) {
         latency.value.get_or_insert("no writes".into());
     }
-    let tiles = vec![
+    let mut tiles = vec![
         tile("Requests per second", |it| it.total(|it| it.requests_per_second), number),
         tile("Transactions per second", |it| it.transactions_per_second, number),
         latency,
         tile("Connections", |it| it.total(|it| it.clients), number),
         tile("Znodes", |it| it.znodes, number),
     ];
+    // Apache ZooKeeper does not report this.
+    let refused = tile("Refused per minute", |it| it.total(|it| it.refused_per_minute), number);
+    tiles.extend(Some(refused).filter(|tile| tile.value.is_some()));
     let servers = &now.ensemble.servers;
     let silent: Vec<_> = servers.iter().filter(|it| it.metrics.is_empty()).collect();
     let is_missing = tiles.iter().any(|tile| tile.value.is_none());

@@ -27,6 +27,8 @@ pub struct Node {
 pub enum Reach {
     /// One replicates from the other.
     Replicating,
+    /// As `Replicating`, but the member that follows has a finding about that.
+    Troubled,
     Connected,
     Broken,
     Unknown,
@@ -72,6 +74,7 @@ impl Diagram {
             for (two, to) in points.iter().enumerate().skip(one + 1) {
                 let class = match reach(one, two) {
                     Reach::Replicating => "replicating",
+                    Reach::Troubled => "troubled",
                     Reach::Connected => "connected",
                     Reach::Broken => "broken",
                     Reach::Unknown => "unknown",

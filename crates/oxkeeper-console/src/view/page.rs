@@ -126,6 +126,8 @@ pub struct Finding {
     pub tone: Tone,
     pub label: Span,
     pub lines: Vec<Cell>,
+    /// The lines that appear only when the user opens the entry.
+    pub folded: Vec<Cell>,
 }
 
 /// The tone, the short label and the text of an entry in a list.

@@ -207,6 +207,11 @@ impl Inner {
             let lists =
                 shared.large_lists.note_read(state, min_bytes, client.sender(), header.op, body);
             shared.metrics.large_child_lists_total.fetch_add(lists, Ordering::Relaxed);
+            // The length prefix does not count toward the limit.
+            let bytes = bytes.saturating_sub(4);
+            if lists == 0 && shared.settings.limits.max_buffer < bytes {
+                shared.large_lists.note_reply(client.sender(), header.op, body, bytes as u64);
+            }
         }
     }
 

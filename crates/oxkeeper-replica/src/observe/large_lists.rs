@@ -1,4 +1,5 @@
-//! Notices the reads of child lists that are near or above `jute.maxbuffer`.
+//! Notices the reads of child lists that are near or above `jute.maxbuffer`, and other replies that
+//! are above it.
 //!
 //! The server sends a list of any size, but a Java client drops its connection if a reply exceeds
 //! its own `jute.maxbuffer`. The server's setting is the best estimate of that limit.
@@ -35,16 +36,43 @@ pub struct ListReads {
 
 /// The reads that monitoring has not reported yet.
 #[derive(Debug, Default)]
-pub struct LargeLists(Mutex<Vec<ListReads>>);
+pub struct LargeLists {
+    lists: Mutex<Vec<ListReads>>,
+    /// The last reply above the limit that had no large list, and its size.
+    reply: Mutex<Option<(Subject, u64)>>,
+}
 
 impl LargeLists {
     /// Returns the reads since the last call.
     pub fn take(&self) -> Vec<ListReads> {
-        std::mem::take(&mut self.0.lock())
+        std::mem::take(&mut self.lists.lock())
+    }
+
+    /// Returns the last reply above `jute.maxbuffer` since the last call, and its size.
+    pub fn take_reply(&self) -> Option<(Subject, u64)> {
+        self.reply.lock().take()
+    }
+
+    /// Records a reply of this many `bytes`, which is above `jute.maxbuffer`.
+    #[cold]
+    pub(crate) fn note_reply(
+        &self,
+        client: (SocketAddr, SessionId),
+        op: i32,
+        body: &[u8],
+        bytes: u64,
+    ) {
+        let op = OpCode::from_code(op);
+        let is_first_path = op == Some(OpCode::MultiRead);
+        // The header of a multiRead's first operation has 9 bytes.
+        let path = body.get(if is_first_path { 9 } else { 0 }..).unwrap_or_default();
+        let znode = Reader::new(path).string().map(|path| Subject::znode(path.as_bytes()));
+        let subject = Subject { is_first_path, ..znode.unwrap_or_default() };
+        *self.reply.lock() = Some((subject.sent_by(client, op), bytes));
     }
 
     fn add(&self, subject: Subject, bytes: u64) {
-        let mut waiting = self.0.lock();
+        let mut waiting = self.lists.lock();
         if let Some(reads) = waiting.iter_mut().find(|it| it.subject.path == subject.path) {
             reads.count += 1;
             if reads.bytes < bytes {

@@ -215,6 +215,9 @@ impl Replica {
         if let Some(exceeded) = leading.prepare.take_exceeded_quota() {
             self.quota_warnings.report(now, *exceeded, &self.role_events.log);
         }
+        if let Some((path, owner)) = leading.prepare.take_occupied() {
+            self.report_stale_owner(now, &path, owner);
+        }
         prepared.map(Some)
     }
 

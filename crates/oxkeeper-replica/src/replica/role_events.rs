@@ -35,6 +35,21 @@ pub(super) struct RoleEvents {
     was_retiring: bool,
     /// The epoch in which this voter lost its role without notice, until it serves again.
     failed_epoch: Option<Epoch>,
+    /// The last role that ended before it served, until this member serves.
+    pub failed_join: Option<FailedJoin>,
+}
+
+/// An attempt to lead, follow or observe that has ended before the member served.
+#[derive(Clone, Debug)]
+pub struct FailedJoin {
+    /// The server that the member wanted to follow, or `None` if it wanted to lead.
+    pub leader: Option<ServerId>,
+    /// Why the role has ended.
+    pub lost: Lost,
+    /// When the first attempt in a row failed, in monotonic ms.
+    pub since_ms: u64,
+    /// When this attempt failed, in monotonic ms.
+    pub at_ms: u64,
 }
 
 impl RoleEvents {
@@ -60,6 +75,7 @@ impl RoleEvents {
             is_replaced: false,
             was_retiring: false,
             failed_epoch: None,
+            failed_join: None,
         }
     }
 
@@ -70,6 +86,7 @@ impl RoleEvents {
             && zab.serving()
             && let Some(since_ms) = self.election_since_ms.take()
         {
+            self.failed_join = None;
             let duration_ms = Some(now.mono_ms.saturating_sub(since_ms));
             self.record(now, zab, Event { duration_ms, ..serving_event(zab) });
             if let Some(epoch) = self.failed_epoch.take() {
@@ -143,6 +160,16 @@ impl RoleEvents {
             if is_replaced && *lost == Lost::NoQuorum { &Lost::MembersChanged } else { lost };
         let (leader, has_served) = (self.leader, self.election_since_ms.is_none());
         self.election_since_ms.get_or_insert(now.mono_ms);
+        // A leader that cannot open its quorum port steps down.
+        if !has_served && (!is_planned(lost) || *lost == Lost::SteppedDown) {
+            let leader = match *lost {
+                Lost::LeaderClosed(server) => Some(server),
+                _ => leader.filter(|leader| *leader != self.me),
+            };
+            let since_ms = self.failed_join.take().map_or(now.mono_ms, |it| it.since_ms);
+            self.failed_join =
+                Some(FailedJoin { leader, lost: lost.clone(), since_ms, at_ms: now.mono_ms });
+        }
         // An observer master does not tell its observers why it closes their links.
         if has_served && !self.was_retiring && !is_planned(lost) && zab.members().is_voter(self.me)
         {

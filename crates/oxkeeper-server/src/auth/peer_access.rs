@@ -25,6 +25,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::auth::blocking_pool::BlockingPool;
 use crate::auth::security::host_names::{is_for_address, is_for_dialed_host};
 use crate::config::PeerLogins;
+use crate::net::link_errors::LinkErrors;
 use crate::net::stream::Stream;
 use crate::net::transport::{Acceptor, Connector};
 
@@ -44,6 +45,8 @@ pub struct PeerAccess {
     pub reverse_lookup: bool,
     /// SASL authentication, in both directions.
     pub logins: Logins,
+    /// The last errors of these connections, for monitoring.
+    pub errors: Arc<LinkErrors>,
 }
 
 impl PeerAccess {
@@ -150,10 +153,10 @@ impl Logins {
         );
         let late = match settings.may_block() {
             true => format!(
-                "timed out after {limit:?} while waiting for {host}, or for the KDC to issue a \
+                "timed out after {limit:.0?} while waiting for {host}, or for the KDC to issue a \
                  ticket for {principal}"
             ),
-            false => format!("timed out after {limit:?} while waiting for {host}"),
+            false => format!("timed out after {limit:.0?} while waiting for {host}"),
         };
         let proved = timeout(limit, prove(stream, settings, principal, &self.outgoing)).await;
         proved.unwrap_or_else(|_| Err(wrong(late)))

@@ -40,7 +40,7 @@ use crate::quorum::election_links::PROBE_INTERVAL;
 /// A field of the evidence, and the counter that it is sampled from.
 type Source = (fn(&mut Evidence) -> &mut Recent, fn(&Shared) -> u64);
 
-const SOURCES: [Source; 15] = [
+const SOURCES: [Source; 17] = [
     (|it| &mut it.refusals.tls, |it| load(&it.metrics.refused_tls)),
     (|it| &mut it.refusals.authentication, |it| load(&it.metrics.refused_authentication)),
     (|it| &mut it.refusals.newer_zxid, |it| load(&it.metrics.refused_newer_zxid)),
@@ -64,6 +64,14 @@ const SOURCES: [Source; 15] = [
     (|it| &mut it.refused_connections, refused_connections),
     (|it| &mut it.requests, requests),
     (|it| &mut it.failed_requests, |it| failures(it, |code| !is_unmet_condition(code))),
+    (
+        |it| &mut it.quota_refusals,
+        |it| failures(it, |code| code == ErrorCode::QuotaExceeded.code()),
+    ),
+    (
+        |it| &mut it.throttled_requests,
+        |it| failures(it, |code| code == ErrorCode::ThrottledOp.code()),
+    ),
     (|it| &mut it.unmet_conditions, |it| failures(it, is_unmet_condition)),
 ];
 

@@ -18,7 +18,7 @@ use oxkeeper_replica::control::Caller;
 use oxkeeper_replica::ended::EndedSessions;
 use oxkeeper_replica::events::EventLog;
 use oxkeeper_replica::replica::{LearnerCounts, Restored};
-use oxkeeper_replica::{Client, NewSessions, Now, Replica, Service};
+use oxkeeper_replica::{Client, FailedJoin, NewSessions, Now, Replica, Service};
 use oxkeeper_storage::names;
 use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Vote, Zab};
 use parking_lot::Mutex;
@@ -137,6 +137,7 @@ struct Role {
     followed_ms: Option<u64>,
     phase: &'static str,
     transfer: Option<oxkeeper_config::report::Transfer>,
+    failed_join: Option<FailedJoin>,
     /// Observers that learn from this server.
     observers: Vec<Observer>,
     /// Buffers that wait for each learner.
@@ -256,20 +257,26 @@ impl Inspector {
     ) -> Option<Result<&'static str, String>> {
         let look = |replica: &Replica, _: &IoHandles| {
             let identity = replica.zab().map(Identity::of).unwrap_or_default();
-            (replica.is_serving(), replica.mode_name(), peer_state(replica), identity)
+            let join = replica.failed_join().cloned();
+            (replica.is_serving(), replica.mode_name(), peer_state(replica), identity, join)
         };
-        let (serving, mode, peer_state, identity) = self.ask(timeout, look)?;
+        let (serving, mode, peer_state, identity, join) = self.ask(timeout, look)?;
         let state = peer_state.unwrap_or_default();
+        let with_error = |state: String| {
+            let mut evidence = Default::default();
+            self.add_link_errors(join.as_ref(), &mut evidence);
+            evidence.first_error().map_or(state.clone(), |error| format!("{error}; {state}"))
+        };
         Some(match (serving, mode) {
             (true, Some(mode)) if port.shared.service() == Service::Full => Ok(mode),
             (true, _) => Err("this leader does not serve clients (leaderServes=no)".to_owned()),
             (false, None) => Err(identity.why_not_ready().unwrap_or_else(|| {
-                format!("no quorum: this server is looking for a leader ({state})")
+                with_error(format!("no quorum: this server is looking for a leader ({state})"))
             })),
-            (false, Some(_)) => Err(format!(
+            (false, Some(_)) => Err(with_error(format!(
                 "a leader is elected, but this server is not synchronized with a quorum yet \
                  ({state})"
-            )),
+            ))),
         })
     }
 
@@ -479,6 +486,7 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         followed_ms: zab.filter(|zab| zab.serving()).and_then(|zab| zab.quorum_followed_ms(None)),
         phase: zab.map_or("", |zab| phase_name(zab.phase())),
         transfer: io.peers.as_ref().and_then(Peers::leader).and_then(|link| link.transfer()),
+        failed_join: replica.failed_join().cloned(),
         observers,
         queues,
         proposal_queue: zab.map_or((0, 0), |zab| (zab.queued_bytes(), zab.queue_limit())),

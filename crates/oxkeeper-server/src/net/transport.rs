@@ -342,7 +342,7 @@ where
     let socket = socket.into_std()?;
     let shake = async move {
         let silent =
-            || io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {limit:?}"));
+            || io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {limit:.0?}"));
         let done = timeout(limit, explain_refusal(shake(TcpStream::from_std(socket)?))).await;
         let (socket, connection) = done.unwrap_or_else(|_| Err(silent()))?;
         Ok((socket.into_std()?, connection))

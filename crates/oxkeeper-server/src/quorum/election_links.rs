@@ -36,6 +36,7 @@ use tracing::{debug, error, info, warn};
 
 use crate::auth::peer_access::PeerAccess;
 use crate::net::descriptors::FileLimit;
+use crate::net::link_errors::ELECTION;
 use crate::net::listen::{BindError, IpStack, Opening, Purpose, RetryPolicy};
 use crate::net::stream::Stream;
 use crate::net::transport::{self, PendingHandshakes};
@@ -474,6 +475,7 @@ impl Actor {
         self.track_voters();
         for (id, peer) in &mut self.peers {
             if election_addresses(&before, *id) != election_addresses(&self.members, *id) {
+                self.config.access.errors.forget(*id);
                 peer.announced.clear();
             }
         }
@@ -604,9 +606,17 @@ impl Actor {
         }
         let knocked = match result {
             Ok(Outcome::Linked(stream)) => return self.install(id, stream),
-            Ok(Outcome::Knocked) => true,
+            Ok(Outcome::Knocked) => {
+                if peer.waiting.is_some() && peer.failures > 0 {
+                    self.note_error(id, &"it accepts the connection, but does not connect back");
+                }
+                true
+            }
             Err(error) => {
                 peer.tell_unreachable(id, &configured, &error);
+                if peer.waiting.is_some() || !peer.announced.is_empty() {
+                    self.note_error(id, &error);
+                }
                 self.take_down(id, "the attempt to replace it has failed");
                 false
             }
@@ -619,6 +629,13 @@ impl Actor {
                 self.attempt_after(id, pause);
             }
             None => self.forget_stranger(id),
+        }
+    }
+
+    /// Keeps the error of a connection that is needed, if `id` is a member.
+    fn note_error(&self, id: ServerId, error: &dyn std::fmt::Display) {
+        if self.members.contains(id) {
+            self.config.access.errors.election_failed(id, &self.addresses(id), error);
         }
     }
 
@@ -641,11 +658,12 @@ impl Actor {
             self.next_nameless -= 1;
         }
         if peer == self.config.me {
-            error!(
-                "The server at {from} claims to be server {peer}, which is this server's id. Give \
-                 every server its own number in its myid file"
+            let claim = format!(
+                "claims to be server {peer}, which is this server's id. Give every server its own \
+                 number in its myid file"
             );
-            return;
+            error!("The server at {from} {claim}");
+            return self.config.access.errors.refused(ELECTION, from, &format!("it {claim}"));
         }
         if !self.admits(peer) {
             warn!(
@@ -744,6 +762,9 @@ impl Actor {
         let is_refused = link.liveness().heard().is_none();
         self.peer(id).paused_until = is_refused.then(|| Instant::now() + REFUSED_PAUSE);
         self.take_down(id, reason);
+        if is_refused {
+            self.note_error(id, &format!("the connection ended before any message: {reason}"));
+        }
         if is_missed && self.members.contains(id) {
             self.dial_again(id);
         }

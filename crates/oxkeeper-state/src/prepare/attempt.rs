@@ -26,6 +26,8 @@ pub(super) struct Attempt<'a> {
     pub(super) over_quota: &'a mut Option<String>,
     /// The limit of a quota that it exceeds.
     pub(super) exceeded: &'a mut Option<Box<Exceeded>>,
+    /// Receives the ephemeral znode that is in the way of a create, and its owner.
+    pub(super) occupied: &'a mut Option<(String, oxkeeper_proto::SessionId)>,
     pub(super) state: &'a State,
     pub(super) request: &'a WriteRequest<'a>,
     pub(super) settings: &'a PrepareSettings,

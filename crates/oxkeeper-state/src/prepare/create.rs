@@ -56,10 +56,17 @@ impl Attempt<'_> {
         if !path::is_valid(&path) {
             return Err(ErrorCode::BadArguments);
         }
+        let owners = self.state.tree.owner_rules();
         if self.overlay.exists(self.state, &path) {
+            if flags.ephemeral
+                && let OwnerKind::Ephemeral(owner) =
+                    owners.kind(self.get(&path)?.stat.ephemeral_owner)
+                && owner != self.request.session
+            {
+                *self.occupied = Some((path.into_owned(), owner));
+            }
             return Err(ErrorCode::NodeExists);
         }
-        let owners = self.state.tree.owner_rules();
         if matches!(owners.kind(parent.stat.ephemeral_owner), OwnerKind::Ephemeral(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }

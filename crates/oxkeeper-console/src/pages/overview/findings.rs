@@ -18,15 +18,26 @@ pub fn panel(now: &Snapshot) -> Panel {
         let is_urgent = group.severity == Severity::Problem;
         let (tone, label) = if is_urgent { (tone, "Problem") } else { (Tone::Warning, "Warning") };
         let mut lines = vec![Cell::from(vec![Span::strong(group.title())])];
-        lines.extend(group.lines().iter().map(|line| with_link(line, None)));
-        lines.extend(group.effects().map(|it| with_link(&format!("Effects: {it}"), None)));
+        let mut folded = Vec::new();
+        for (evidence, advice) in group.entries() {
+            let place = if lines.len() == 1 { &mut lines } else { &mut folded };
+            place.push(with_link(&evidence, None));
+            folded.extend(advice.map(|advice| with_link(advice, None)));
+        }
+        folded.extend(group.effects().map(|it| with_link(&format!("Effects: {it}"), None)));
         let place = if group.is_next_step_local() { ", on the server's host" } else { "" };
         let next = format!("Next{place}: `{}`", group.next_step());
         lines.push(with_link(&next, runbook::link(group.kind.runbook())));
         let kinds = [group].into_iter().chain(&group.symptoms).map(|it| it.kind.name()).collect();
-        Finding { kinds, tone, label: Span::plain(label), lines }
+        Finding { kinds, tone, label: Span::plain(label), lines, folded }
     };
-    let plain = |(tone, label, text)| Finding { kinds: Vec::new(), tone, label, lines: vec![text] };
+    let plain = |(tone, label, text)| Finding {
+        kinds: Vec::new(),
+        tone,
+        label,
+        lines: vec![text],
+        folded: Vec::new(),
+    };
     let mut entries: Vec<_> = Group::all(status.findings()).iter().map(finding).collect();
     if entries.is_empty() && is_serving {
         entries.extend(checks::passed(now).into_iter().map(plain));

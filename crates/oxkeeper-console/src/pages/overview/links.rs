@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_admin::answers::Mode;
-use oxkeeper_admin::diagnosis::broken_links;
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_admin::health::State;
+use oxkeeper_admin::problem::{Kind, Problem};
 use oxkeeper_admin::text::name_list;
 
 use crate::monitor::Snapshot;
@@ -49,24 +49,39 @@ fn reach(now: &Snapshot, one: &Server, two: &Server) -> Reach {
         let view = now.peers.servers.iter().find(|view| view.id.is_some() && view.id == from.id)?;
         Some(view.reachable.contains(&to.id?))
     };
-    let is_this = |link: &[_; 2]| link.iter().all(|id| [one.id, two.id].contains(&Some(*id)));
+    let names = [Some(one.name()), Some(two.name())];
+    let is_this = |it: &Problem| names.contains(&it.member) && names.contains(&it.peer);
     let has_leader = now.ensemble.leader().is_some_and(|it| [one.id, two.id].contains(&it.id));
     let is_observer = |it: &Server| it.mode() == Some(Mode::Observer);
     match (says(one, two), says(two, one)) {
         _ if has_repeated_ids(now) => Reach::Unknown,
         _ if [one, two].map(State::of).contains(&State::Down) => Reach::Broken,
-        _ if broken_links(&now.ensemble.servers).iter().any(is_this) => Reach::Broken,
+        _ if now.overview.status.findings().any(is_this) => Reach::Broken,
         // Observers need no connection to each other, or to a follower.
         (Some(false), _) | (_, Some(false)) if is_observer(one) || is_observer(two) => {
             Reach::Unneeded
         }
         (Some(false), _) | (_, Some(false)) => Reach::Broken,
-        _ if has_leader && one.is_working() && two.is_working() => Reach::Replicating,
+        _ if has_leader && one.is_working() && two.is_working() => {
+            if is_troubled(now, one) || is_troubled(now, two) {
+                Reach::Troubled
+            } else {
+                Reach::Replicating
+            }
+        }
         (None, None) => Reach::Unknown,
         // Without probes, an idle connection looks open even behind a firewall.
         _ if one.evidence().or(two.evidence()).is_none() => Reach::Unknown,
         _ => Reach::Connected,
     }
+}
+
+/// Whether a follower or observer has a problem or a warning about its link to the leader.
+fn is_troubled(now: &Snapshot, server: &Server) -> bool {
+    let kinds = [Kind::SlowNetwork, Kind::Lagging, Kind::RepeatedRejoins];
+    let mut findings = now.overview.status.findings();
+    server.mode() != Some(Mode::Leader)
+        && findings.any(|it| kinds.contains(&it.kind) && it.subject() == server.name())
 }
 
 /// Whether two servers have the same id, as in a split. Servers name their peers only by id.
@@ -97,6 +112,10 @@ fn caption(now: &Snapshot) -> String {
                 name_list(&lost)
             ));
         }
+    }
+    let troubled: Vec<_> = servers.iter().filter(|it| is_troubled(now, it)).collect();
+    if !troubled.is_empty() {
+        sentences.push(format!("Replication to {} has a finding.", name_list(&troubled)));
     }
     if is_unknown {
         sentences.push(match running().all(|(_, it)| it.evidence().is_some()) {

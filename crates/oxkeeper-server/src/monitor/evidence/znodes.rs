@@ -13,6 +13,8 @@ use super::window::HOUR_MS;
 const MAX_ZNODES: usize = 8;
 /// Maximum number of reports about the tree in an hour, for each kind.
 const MAX_REPORTS: usize = 64;
+/// The shortest time between two log lines about replies above `jute.maxbuffer`, in ms.
+const REPLY_PERIOD_MS: u64 = 60_000;
 /// The last sequence number. A counter that has reached it gives it to every further znode.
 const LAST_SEQUENCE: u64 = i32::MAX as u64;
 
@@ -21,6 +23,8 @@ const LAST_SEQUENCE: u64 = i32::MAX as u64;
 pub(super) struct Reporter {
     lists: Reported,
     sequences: Reported,
+    /// When a reply above `jute.maxbuffer` may be logged again, in monotonic ms.
+    next_reply_ms: u64,
 }
 
 /// The times of the last hour's reports, by znode, czxid, and whether the limit was reached.
@@ -64,6 +68,18 @@ impl Reporter {
         }
         for ListReads { subject, bytes, count } in shared.large_lists.take() {
             events.push(Event { count: Some(count), ..list_event(subject, bytes, limit) });
+        }
+        if let Some((subject, bytes)) = shared.large_lists.take_reply()
+            && self.next_reply_ms <= now.mono_ms
+        {
+            self.next_reply_ms = now.mono_ms + REPLY_PERIOD_MS;
+            tracing::warn!(
+                "Sent a reply of {bytes} bytes, which exceeds jute.maxbuffer={limit}. A Java \
+                 client \
+                 with that limit closes its connection. {} See \"A reply is too large\" in the \
+                 manual",
+                subject.sentence()
+            );
         }
         for event in events {
             let subject = event.subject.as_ref().map(|it| it.sentence()).unwrap_or_default();

@@ -5,12 +5,37 @@ use std::collections::BTreeMap;
 use oxkeeper_config::report::{DataFiles, Evidence, UnreachableVoter, Usage};
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::Zxid;
-use oxkeeper_replica::usage;
+use oxkeeper_replica::{FailedJoin, usage};
 use oxkeeper_storage::FileState;
+use oxkeeper_zab::Lost;
 
-use super::View;
+use super::{Inspector, View};
 use crate::monitor::evidence::{self, guard, settings};
 use crate::monitor::metrics::{Metric, MetricValue};
+use crate::net::link_errors::{Failure, GRACE, MAX_AGE, QUORUM};
+
+impl Inspector {
+    /// Fills in the last errors of the links, and of the attempt to join.
+    pub(super) fn add_link_errors(&self, join: Option<&FailedJoin>, evidence: &mut Evidence) {
+        let Some(checks) = &self.peer_checks else { return };
+        evidence.link_errors = checks.link_errors();
+        evidence.refused_peer = checks.errors().last_refusal();
+        let Some(join) = join else { return };
+        // Zab knows only that a socket has failed, and not why.
+        let of_socket = match join.lost {
+            Lost::LeaderClosed(_) | Lost::SteppedDown => checks.errors().of_role(join.leader),
+            _ => None,
+        };
+        let of_zab = || Failure::after(None, String::new(), &join.lost).report(join.leader, QUORUM);
+        let mut error = of_socket.unwrap_or_else(of_zab);
+        let now_ms = self.clock.mono_ms();
+        error.failing_ms = now_ms.saturating_sub(join.since_ms);
+        error.age_ms = now_ms.saturating_sub(join.at_ms);
+        let is_current = error.age_ms < MAX_AGE.as_millis() as u64;
+        evidence.join_error =
+            (is_current && GRACE.as_millis() as u64 <= error.failing_ms).then_some(error);
+    }
+}
 
 impl View<'_> {
     pub(super) fn gather_evidence(&self) -> Evidence {
@@ -27,6 +52,7 @@ impl View<'_> {
         guard::fill(report, &self.port.shared, &inspector.memory, config.words.allows("mntr"));
         evidence.unplanned_restarts = inspector.restarts.read(now.wall_ms);
         evidence.unreachable_voters = self.unreachable_voters();
+        inspector.add_link_errors(self.role.failed_join.as_ref(), &mut evidence);
 
         evidence.memory = inspector
             .memory

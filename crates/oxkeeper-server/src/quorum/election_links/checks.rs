@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use oxkeeper_config::report::LinkError;
 use oxkeeper_names as names;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
@@ -14,6 +15,7 @@ use parking_lot::{Condvar, Mutex};
 use tokio::runtime::Handle;
 
 use super::{ElectionConfig, ElectionEvent, Reach, handshake};
+use crate::net::link_errors::LinkErrors;
 
 /// Callers wait this long for a check, and then get the previous result. The commands of `oxkeeper`
 /// ask `zabstate` to find an AdminServer at the default port, and give up after 700 ms.
@@ -68,9 +70,33 @@ impl PeerChecks {
         PeerChecks { reach, config, runtime: Handle::current(), peers, finished }
     }
 
+    /// The last errors of this server's links.
+    pub fn errors(&self) -> &LinkErrors {
+        &self.config.access.errors
+    }
+
+    /// Returns the last error of each link that keeps failing. That of a real connection says more
+    /// than that of a probe, which does not log in.
+    pub fn link_errors(&self) -> Vec<LinkError> {
+        let mut errors = self.errors().of_election();
+        let is_known = |probe: &LinkError, errors: &[LinkError]| {
+            errors.iter().any(|it| it.server_id == probe.server_id && it.port == probe.port)
+        };
+        for probe in self.reach.errors() {
+            if !is_known(&probe, &errors) {
+                errors.push(probe);
+            }
+        }
+        errors
+    }
+
     /// Follows the election connections, and notes which peers run Oxkeeper.
     pub(super) fn note(&self, event: &ElectionEvent) {
         self.reach.note(event);
+        match *event {
+            ElectionEvent::Link { peer, up } => self.errors().election_linked(peer, up),
+            ElectionEvent::Notified { from, .. } => self.errors().forget(from),
+        }
         let mut peers = self.peers.lock();
         match event {
             ElectionEvent::Link { peer, up: true } => drop(peers.insert(*peer, Peer::default())),

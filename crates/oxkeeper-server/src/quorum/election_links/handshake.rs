@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
 use super::{ElectionConfig, Outcome};
+use crate::net::link_errors::ELECTION;
 use crate::net::stream::Stream;
 use crate::quorum::sockets;
 use oxkeeper_names as names;
@@ -115,6 +116,7 @@ pub(super) async fn receive(
         }
         Ok(Err(reason)) => {
             warn!("Closed the election connection from {from}: {reason}");
+            config.access.errors.refused(ELECTION, from, &reason);
             None
         }
         Err(_) => {

@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use oxkeeper_config::report::UnreachableVoter;
+use oxkeeper_config::report::{LinkError, UnreachableVoter};
 use oxkeeper_names as names;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::{Actor, ElectionEvent, handshake};
+use crate::net::link_errors::{ELECTION, Failure, QUORUM, address_list};
 
 /// The time between two rounds of probes.
 pub const PROBE_INTERVAL: Duration = Duration::from_secs(4);
@@ -29,6 +30,9 @@ const HEARD_WITHIN: Duration = Duration::from_secs(3);
 /// A port is reported after this many failed probes in a row. One failure may be due to a pause of
 /// this server.
 const MIN_FAILURES: u32 = 2;
+
+/// The error of a probe that has timed out.
+const NO_ANSWER: &str = "no answer (connection timed out)";
 
 /// The results of the probes.
 #[derive(Default)]
@@ -53,11 +57,13 @@ struct Failures {
     run: Option<(Instant, u32)>,
     /// When the port last counted as working. A probe that began earlier proves nothing.
     cleared: Option<Instant>,
+    /// The error of the last probe.
+    last: Option<Failure>,
 }
 
 impl Failures {
     fn clear(&mut self) {
-        *self = Failures { run: None, cleared: Some(Instant::now()) };
+        *self = Failures { run: None, cleared: Some(Instant::now()), last: None };
     }
 
     fn note(&mut self, begun: Instant, has_answered: bool) {
@@ -66,6 +72,10 @@ impl Failures {
         } else if self.cleared <= Some(begun) {
             self.run.get_or_insert((begun, 0)).1 += 1;
         }
+    }
+
+    fn keep_error(&mut self, addresses: &[HostPort], error: &dyn std::fmt::Display) {
+        self.last = Some(Failure::after(self.last.as_ref(), address_list(addresses), error));
     }
 
     fn reported_ms(&self) -> Option<u64> {
@@ -93,6 +103,21 @@ impl Reach {
             voter.election_port_ms.or(voter.quorum_port_ms).map(|_| voter)
         };
         self.0.lock().iter().filter_map(describe).collect()
+    }
+
+    /// Returns the last error of each port whose probes keep failing.
+    pub(super) fn errors(&self) -> Vec<LinkError> {
+        let mut errors = Vec::new();
+        for (id, peer) in self.0.lock().iter() {
+            for (port, probes) in [(ELECTION, &peer.election), (QUORUM, &peer.quorum)] {
+                if let (Some(failing_ms), Some(last)) = (probes.reported_ms(), &probes.last) {
+                    let mut error = last.report(Some(*id), port);
+                    error.failing_ms = failing_ms;
+                    errors.push(error);
+                }
+            }
+        }
+        errors
     }
 
     /// Follows the election connections, so that a restarted voter is reachable at once.
@@ -147,6 +172,13 @@ impl Actor {
                     reach.update(id, |peer| {
                         peer.has_answered = result.is_ok();
                         peer.election.note(begun, result.is_ok());
+                        match result {
+                            Err(error) if error.kind() == ErrorKind::TimedOut => {
+                                peer.election.keep_error(&addresses, &NO_ANSWER);
+                            }
+                            Err(error) => peer.election.keep_error(&addresses, &error),
+                            Ok(()) => {}
+                        }
                     });
                 });
             }
@@ -155,10 +187,16 @@ impl Actor {
             if leader.map_or(peer.quorum.run.is_none(), |leader| leader == id) {
                 peer.quorum.clear();
             } else if let Some(spec) = self.members.committed().servers.get(&id) {
-                let (reach, addresses) = (reach.clone(), spec.quorum_addresses().collect());
+                let reach = reach.clone();
+                let addresses: Vec<_> = spec.quorum_addresses().collect();
                 self.tasks.spawn(async move {
-                    let is_blocked = is_blocked(addresses, met_at).await;
-                    reach.update(id, |peer| peer.quorum.note(begun, !is_blocked));
+                    let is_blocked = is_blocked(addresses.clone(), met_at).await;
+                    reach.update(id, |peer| {
+                        peer.quorum.note(begun, !is_blocked);
+                        if is_blocked {
+                            peer.quorum.keep_error(&addresses, &NO_ANSWER);
+                        }
+                    });
                 });
             }
         }

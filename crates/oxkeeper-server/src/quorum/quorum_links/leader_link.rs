@@ -127,6 +127,7 @@ impl LeaderLink {
             if !slot.lock().closed_by_owner {
                 // Log alerts match this line of Apache ZooKeeper, and "Disconnected from leader".
                 warn!("Exception when following the leader: {reason}");
+                config.access.errors.leader_failed(&config.addresses, &reason);
                 events(LeaderEvent::Closed { reason });
             }
         });

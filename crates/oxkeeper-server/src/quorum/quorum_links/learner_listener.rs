@@ -23,6 +23,7 @@ use super::packets::PacketReader;
 use super::{LinkId, LinkLimits, SnapshotSource};
 use crate::auth::peer_access::PeerAccess;
 use crate::base::memory::MemoryMeter;
+use crate::net::link_errors::QUORUM;
 use crate::net::listen::{BindError, IpStack, Opening, Purpose, RetryPolicy};
 use crate::net::stream::WriteHalf;
 use crate::net::transport::{self, PendingHandshakes};
@@ -221,9 +222,11 @@ impl LearnerListener {
 
     /// Closes a link. No event of it follows, except one that is being delivered right now.
     pub fn close(&self, link: LinkId, reason: &str) {
+        let remote = self.connection(link).map(|connection| connection.remote);
         let outbox = self.listening.links.lock().remove(link);
-        if let Some(outbox) = outbox {
+        if let Some((outbox, remote)) = outbox.zip(remote) {
             info!("Closing learner connection {link}: {reason}");
+            self.listening.config.access.errors.refused(QUORUM, remote, reason);
             outbox.close(None);
         }
     }
@@ -283,8 +286,12 @@ async fn listen(listening: Arc<Listening>) {
         Opening::start(&config.addresses, config.listen_on_all, config.ip_stack, name, retry);
     let listeners = match opening.first().await {
         Ok(listeners) => listeners,
-        Err(error) => return (listening.events)(LearnerEvent::ListenFailed(error)),
+        Err(error) => {
+            config.access.errors.listener_failed(Some(&error));
+            return (listening.events)(LearnerEvent::ListenFailed(error));
+        }
     };
+    config.access.errors.listener_failed(None);
     (listening.events)(LearnerEvent::Listening);
     let accepting = listening.clone();
     // Aborting this task closes the listeners.
@@ -312,6 +319,7 @@ async fn serve(listening: Arc<Listening>, link: LinkId, socket: TcpStream, from:
     };
     let first = first.inspect_err(|reason| {
         warn!("Closed the connection from {from} to the quorum port: {reason}");
+        listening.config.access.errors.refused(QUORUM, from, reason);
     });
     let Some((mut reader, outbox, packets)) = listening.introduced(link, first.ok(), from) else {
         return;

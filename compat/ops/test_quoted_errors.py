@@ -1,0 +1,93 @@
+"""`status`, the probes and the log pass on the errors that a server has seen."""
+
+import re
+import time
+
+import pytest
+
+from compat.support import harness, rawclient
+from compat.support.harness import until
+
+
+def findings(run, hosts):
+    found = run("status", "--connect", hosts, "-o", "json").json
+    return found["problems"] + found["warnings"]
+
+
+def misspell(server, ports):
+    """Makes the server dial the others at ports on which nothing listens."""
+    server.write_config()
+    text = server.config.read_text()
+    for port in ports:
+        text = text.replace(f":{port}:", f":{harness.free_port()}:")
+    server.config.write_text(text)
+
+
+def test_a_first_start_with_closed_ports_quotes_the_error_and_advises_no_restore(run, tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path)
+    for server in group:
+        misspell(server, [other.election_port for other in group if other is not server])
+        server.start(write_config=False)
+    until(lambda: any(it["kind"] == "broken-link" for it in findings(run, group.hosts)), 60, "a link is reported")
+    kinds = [it["kind"] for it in findings(run, group.hosts)]
+    assert kinds.index("broken-link") < kinds.index("empty-members")
+    text = " ".join(run("status", "--connect", group.hosts).text.split())
+    assert re.search(r"election port of server \d at 127\.0\.0\.1:\d+: .*refused.* ago", text), text
+    assert "oxkeeper recover" not in text and "restore" not in text, text
+    probe = run("ready", group[0].client_port)
+    assert probe.code != 0 and "refused" in probe.output, probe
+
+
+def test_a_member_that_cannot_join_is_reported_until_it_can(run, tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path).start()
+    member = group.followers()[0]
+    member.stop()
+    misspell(member, [other.quorum_port for other in group if other is not member])
+    member.start(write_config=False)
+
+    def failed_joins():
+        return [it for it in findings(run, group.hosts) if it["kind"] == "join-failed"]
+
+    until(failed_joins, 60, "the failed join is reported")
+    text = " ".join(run("status", "--connect", group.hosts).text.split())
+    assert f"A member cannot join (server {member.sid})" in text and "refused" in text, text
+    member.stop()
+    member.start().wait_serving()
+    assert failed_joins() == []
+
+
+@pytest.fixture
+def server(tmp_path):
+    settings = {"enforceQuota": "true", "jute.maxbuffer": 100_000, "maxSessionTimeout": 60_000}
+    return harness.standalone("oxkeeper", tmp_path, **settings).start().wait_serving()
+
+
+def test_a_quota_that_refuses_writes_is_a_warning(run, server):
+    for words in (["create", "/app"], ["setquota", "-N", "1", "/app"]):
+        run("cli", "-server", server.address, *words).ok()
+    client = rawclient.Client.connect(("127.0.0.1", server.client_port))
+    assert all(client.call(*rawclient.create(f"/app/{number}")).err for number in range(20))
+    until(lambda: [it for it in findings(run, server.address) if it["kind"] == "refused-requests"], 20, "the warning")
+    assert run("status", "--connect", server.address, "-o", "json").json["problems"] == []
+
+
+def test_only_the_silent_owner_of_an_ephemeral_znode_is_logged(server):
+    address = ("127.0.0.1", server.client_port)
+    old, new = (rawclient.Client.connect(address, timeout_ms=ms) for ms in (15_000, 60_000))
+    create = rawclient.create("/broker", flags=1)
+    assert not old.call(*create).err
+    assert new.call(*create).err
+    time.sleep(1)
+    assert "NodeExists" not in server.log_text()
+    old.sock.close()
+    until(lambda: new.call(*create).err and "NodeExists" in server.log_text(), 14, "the log names the owner")
+    assert new.call(*create).err
+    (line,) = [line for line in server.log_text().splitlines() if "NodeExists" in line]
+    assert '"/broker"' in line and f"{old.accepted.session:#x}" in line and "expires in" in line
+
+
+def test_a_reply_above_the_limit_is_logged(server):
+    client = rawclient.Client.connect(("127.0.0.1", server.client_port))
+    assert not client.call(*rawclient.create("/large", b"x" * 99_940)).err
+    assert not client.call(*rawclient.get_data("/large")).err
+    until(lambda: re.search(r"exceeds jute.maxbuffer=100000.*/large", server.log_text()), 20, "the log names the znode")
