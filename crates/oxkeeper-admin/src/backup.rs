@@ -373,7 +373,7 @@ mod tests {
         for name in [NOT_RESTORABLE, BEHIND, "history_lost", "of_a_later_release"] {
             let failing = BackupReport { failing: true, ..standby() };
             let found = of([member(1, healthy(), &[]), member(2, failing, &[name])]);
-            let Problem { text, .. } = &found.problems()[1];
+            let text = found.problems()[1].text();
             assert!(text.starts_with("the backup ") && text.contains("server 2"), "{text}");
             assert_eq!(found.upload_age_ms, Some(3000));
         }
@@ -418,7 +418,7 @@ mod tests {
         ] {
             let problems = backup(&[report]).unwrap().problems();
             assert!(
-                matches!(&problems[..], [Problem { text, .. }] if text.contains(expected)),
+                matches!(&problems[..], [problem] if problem.text().contains(expected)),
                 "{problems:?}"
             );
         }
