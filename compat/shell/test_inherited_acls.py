@@ -47,7 +47,8 @@ def test_a_protected_subtree_keeps_strangers_out_and_secrets_secret(server, clie
     app.create(f"{top}/secret", acl=own)
     app.create(f"{top}/secret/open")
     done = protect(server, top).ok()
-    assert "3 znodes" in done.text and "1 kept" in done.text and not done.warnings, done
+    assert "3 znodes" in done.text and "1 kept" in done.text, done
+    assert [f"kept, such as {top}/secret." in line for line in done.warnings] == [True], done
     app.create(f"{top}/new/leaf", makepath=True)
     stranger = clients.open(server)
     for path in (top, f"{top}/old/leaf", f"{top}/secret/open", f"{top}/new/leaf"):
@@ -143,3 +144,38 @@ def test_apache_enforces_the_result_but_does_not_inherit_as_a_leader(tmp_path, c
             stranger.get(path)
     with pytest.raises(NoNodeError):
         stranger.get("/app/absent")
+
+
+def test_a_malformed_entry_changes_nothing(server, app, top):
+    assert shell(server, "setAcl", "--inherit", "-R", top, "sasl:app,ip:10.0.0.1:r").code != 0
+    assert acl(app, top) == OPEN_ACL_UNSAFE
+
+
+def test_the_loss_of_a_stricter_acl_or_of_the_marker_is_named(server, app, top):
+    app.create(f"{top}/plain")
+    protect(server, top).ok()
+    wider = "auth::cdrwa,world:anyone:r"
+    assert not shell(server, "setAcl", "--inherit", "-R", top, wider).ok().warnings
+    app.create(f"{top}/vault", acl=INHERITED)
+    assert f"such as {top}/vault, had" in shell(server, "setAcl", "--inherit", "-R", top, wider).ok().errors
+    assert "has lost the inheritance marker" in shell(server, "setAcl", top, wider).ok().errors
+
+
+def test_a_caller_that_locks_itself_out_learns_what_was_changed(server, app, top):
+    app.create(f"{top}/child")
+    done = shell(server, "setAcl", "--inherit", "-R", top, "ip:10.0.0.1:cdrwa")
+    assert done.code != 0 and f"{top} has the new ACL" in done.errors, done
+
+
+def test_existing_quotas_can_be_protected(server, app, top):
+    shell(server, "setquota", "-n", "10", top).ok()
+    protect(server, f"/zookeeper/quota{top}").ok()
+    assert acl(app, f"/zookeeper/quota{top}/zookeeper_limits") == INHERITED
+
+
+def test_an_import_names_the_protected_znodes_that_it_opens(server, app, top, tmp_path):
+    app.create(f"{top}/password")
+    shell(server, "export", f"{top}/password", tmp_path / "old").ok()
+    protect(server, top).ok()
+    done = shell(server, "import", "-x", "overwrite", tmp_path / "old", f"{top}/password").ok()
+    assert f"{top}/password has the open ACL" in done.errors, done

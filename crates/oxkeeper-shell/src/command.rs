@@ -149,7 +149,7 @@ commands! {
     "setAcl" "path acl" 2..2 "Replace the ACL of a znode with a list of scheme:id:permissions"
         [STAT, value("v", "version", "Fail unless the znode has this ACL version"), RECURSIVE,
          ours(flag("-inherit", "Add the inheritance marker, so that new open children get this \
-            ACL. With -R, descendants that have an ACL of their own keep it"))]
+            ACL. With -R, change only the descendants that are open or have the marker"))]
         ["setAcl /hello ip:127.0.0.1:cdrwa,world:anyone:r", "setAcl --inherit -R /app sasl:app:cdrwa"]
         Some("[-s] [-v version] [-R] path acl");
     "addauth" "scheme auth" 1..2 "Authenticate with further credentials" []

@@ -71,7 +71,7 @@ pub struct Report<'a> {
     pub temporary_acls: List<'a, String>,
     /// The znodes whose ACL could be compared only without its password hashes.
     pub hidden_acls: List<'a, String>,
-    /// The znodes that are created with the open ACL below the inheritance marker.
+    /// The znodes that get the open ACL below the inheritance marker.
     pub open_below_marker: List<'a, String>,
     /// The number of ephemeral znodes of the backup that are not recreated.
     pub backup_ephemerals: u64,
@@ -185,7 +185,7 @@ impl<'a> Report<'a> {
         self.temporary_acls = List::new(diff.znodes().filter(|at| plan.temporary[*at]), path);
         let hidden = diff.znodes().filter(|at| diff.entries[*at].has_hidden_acl);
         self.hidden_acls = List::new(hidden, path);
-        let open = diff.znodes().filter(|at| diff.creates_open_below_marker(*at));
+        let open = diff.znodes().filter(|at| diff.opens_below_marker(*at));
         self.open_below_marker = List::new(open, path);
         self.backup_ephemerals = with(Action::Omit).count() as u64;
     }

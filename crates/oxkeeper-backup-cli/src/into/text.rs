@@ -50,7 +50,7 @@ pub fn difference(report: &Report<'_>) -> String {
         String::clone,
     );
     text += &section(
-        "Create {} with the backup's open ACL, although the parent has the inheritance marker:",
+        "Give {} the backup's open ACL, although the parent has the inheritance marker:",
         &report.open_below_marker,
         String::clone,
     );

@@ -91,13 +91,13 @@ pub struct Markers {
 }
 
 impl Markers {
-    /// Looks at the parents of the open znodes among `missing`.
-    pub async fn read(bulk: &Bulk<'_>, missing: &[Placed]) -> Result<Markers, Failed> {
-        let open = missing.iter().filter(|(_, znode)| is_open(&znode.acl));
+    /// Looks at the parents of the open znodes among those that will be `written`.
+    pub async fn read(bulk: &Bulk<'_>, written: &[&Placed]) -> Result<Markers, Failed> {
+        let open = written.iter().filter(|(_, znode)| is_open(&znode.acl));
         let mut parents: HashSet<_> = open.map(|(path, _)| parent(path)).collect();
         let mut marked = HashSet::new();
-        for (path, znode) in missing {
-            if parents.remove(path.as_str()) && has_marker(&znode.acl) {
+        for (path, znode) in written {
+            if has_marker(&znode.acl) && parents.remove(path.as_str()) {
                 marked.insert(path.clone());
             }
         }
@@ -113,10 +113,10 @@ impl Markers {
     }
 
     /// Returns the paths of the znodes that stay open although their parent has the marker.
-    pub fn open_below(&self, missing: &[Placed]) -> Vec<String> {
+    pub fn open_below(&self, written: &[&Placed]) -> Vec<String> {
         let is_meant =
             |(path, it): &&Placed| is_open(&it.acl) && self.marked.contains(parent(path));
-        missing.iter().filter(is_meant).map(|(path, _)| path.clone()).collect()
+        written.iter().copied().filter(is_meant).map(|(path, _)| path.clone()).collect()
     }
 
     fn may_inherit(&self, path: &str) -> bool {

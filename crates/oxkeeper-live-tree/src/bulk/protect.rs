@@ -19,6 +19,12 @@ pub struct Protected {
     pub changed: usize,
     /// The number of znodes that keep an ACL of their own, including those that cannot be read.
     pub kept: usize,
+    /// One of those whose ACL can be read. Its new children do not inherit.
+    pub first_kept: Option<String>,
+    /// The number of changed znodes whose ACL had the marker, but was not that of the top.
+    pub different: usize,
+    /// The first of those.
+    pub first_different: Option<String>,
     /// The znodes whose children this session may not list.
     pub unlisted: Vec<Failed>,
     /// The znodes that have refused the change.
@@ -32,25 +38,33 @@ pub struct Protected {
 
 impl Bulk<'_> {
     /// Gives `acl` to each descendant of `top` that is open or has the inheritance marker. The
-    /// caller must have given it to `top`.
+    /// caller must have given it to `top`, in place of `previous`.
     ///
     /// # Errors
     ///
     /// Fails if a reply stays lost. It is safe to call this again.
-    pub async fn protect(&self, top: &str, acl: &[Acl]) -> Result<Protected, Failed> {
+    pub async fn protect(
+        &self,
+        top: &str,
+        acl: &[Acl],
+        previous: &[Acl],
+    ) -> Result<Protected, Failed> {
         // Servers expand the scheme `auth`, so only they know how `acl` is stored.
         let stored = self.retry(self.client.get_acl(top), || self.client.get_acl(top)).await;
         let stored = known(top, stored, &mut Vec::new())?.map_or(acl.to_vec(), |(acl, _)| acl);
         let mut result = Protected::default();
+        let is_reserved = |path: &str| is_system(&graft(self.chroot, path));
         for _ in 0..MAX_PASSES {
             let tree = self.list(top, false, usize::MAX).await?;
             let mut paths = tree.paths();
-            paths.retain(|path| path != top && !is_system(&graft(self.chroot, path)));
-            let Protected { changed, recreated, .. } = result;
+            paths.retain(|path| path != top && (is_reserved(top) || !is_reserved(path)));
+            let Protected { changed, recreated, different, first_different, .. } = result;
             let unlisted = tree.refused();
             result = Protected {
                 changed,
                 recreated,
+                different,
+                first_different,
                 unlisted,
                 is_settled: true,
                 ..Protected::default()
@@ -60,7 +74,7 @@ impl Bulk<'_> {
             for (index, some) in paths.chunks(WINDOW).enumerate() {
                 let progress = || format!("Protecting znode {} of {}", index * WINDOW, paths.len());
                 self.report(&mut reported, progress);
-                let due = self.find_due(some, &stored, &mut result).await?;
+                let due = self.find_due(some, &stored, previous, &mut result).await?;
                 self.replace_acls(due, acl, &mut result).await?;
             }
             if result.is_settled {
@@ -75,6 +89,7 @@ impl Bulk<'_> {
         &self,
         paths: &'p [String],
         stored: &[Acl],
+        previous: &[Acl],
         result: &mut Protected,
     ) -> Result<Vec<(&'p String, Stat)>, Failed> {
         let mut due = Vec::new();
@@ -82,8 +97,18 @@ impl Bulk<'_> {
         let take = |path: &'p String, answer: Result<(Vec<Acl>, Stat), Error>| {
             match known(path, answer, &mut unreadable)? {
                 Some((acl, _)) if acl == stored => {}
-                Some((acl, stat)) if is_open(&acl) || has_marker(&acl) => due.push((path, stat)),
-                other => result.kept += usize::from(other.is_some()),
+                Some((acl, stat)) if is_open(&acl) || has_marker(&acl) => {
+                    if has_marker(&acl) && acl != previous {
+                        result.different += 1;
+                        result.first_different.get_or_insert_with(|| path.clone());
+                    }
+                    due.push((path, stat));
+                }
+                Some(_) => {
+                    result.kept += 1;
+                    result.first_kept.get_or_insert_with(|| path.clone());
+                }
+                None => {}
             }
             Ok::<_, Failed>(())
         };

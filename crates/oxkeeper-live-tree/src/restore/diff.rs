@@ -178,9 +178,9 @@ impl<'a> Diff<'a> {
         })
     }
 
-    /// Whether the restore creates the znode with the open ACL, below the inheritance marker.
-    pub fn creates_open_below_marker(&self, at: usize) -> bool {
-        self.entries[at].action == Action::Create
+    /// Whether the restore gives the znode the open ACL, below the inheritance marker.
+    pub fn opens_below_marker(&self, at: usize) -> bool {
+        matches!(self.entries[at].action, Action::Create | Action::Change { acl: true, .. })
             && is_open(self.saved_acl(at))
             && self.is_below_marker(at)
     }

@@ -82,8 +82,10 @@ pub async fn run(run: &Run<'_>) -> Done {
     if let Some((first, _)) = found.missing.first().filter(|(path, _)| path != "/") {
         run.make_parents(first).await?;
     }
-    let markers = Markers::read(&bulk, &found.missing).await?;
-    let open = markers.open_below(&found.missing);
+    let replaced = found.other.iter().filter(|_| meeting == Meeting::Overwrite);
+    let written = Vec::from_iter(found.missing.iter().chain(replaced));
+    let markers = Markers::read(&bulk, &written).await?;
+    let open = markers.open_below(&written);
     let (all, others) = (found.missing.len(), found.other.len());
     let tally = Tally::new(run.show.as_ref(), all, RESUME);
     let mut failed = create(&bulk, found.missing, &markers, || tally.step()).await?;

@@ -30,13 +30,18 @@ impl Run<'_> {
 
     pub async fn set_acl(&self, settings: &Settings) -> Done {
         let path = self.p.path();
+        let inherits = self.p.has("-inherit");
+        // A part of an ACL could lock the application out of its whole subtree.
+        if let Some(complaint) = parse_acl(&self.p.args[1]).1.first().filter(|_| inherits) {
+            let hint = "Write each entry as scheme:id:permissions, such as sasl:app:cdrwa.";
+            return Err(Fail::advice(format!("nothing was changed: {complaint}"), hint));
+        }
         let mut acl = self.acl(&self.p.args[1]);
         let version = self.version()?;
         check_path(path)?;
         if acl.is_empty() {
             return Err(empty_acl());
         }
-        let inherits = self.p.has("-inherit");
         // The open ACL needs no marker, so with it the flag undoes a protection.
         if inherits && !is_open(&acl) && !has_marker(&acl) {
             acl.push(Acl::inheritance_marker());
@@ -44,6 +49,11 @@ impl Run<'_> {
         if self.dialect == Dialect::Plain && has_marker(&acl) {
             self.warn_about_marker(&acl, settings).await?;
         }
+        let previous = match self.dialect {
+            Dialect::Plain => self.wait(path, self.client.get_acl(path)).await.ok(),
+            Dialect::ZkCli => None,
+        };
+        let previous = previous.map(|(acl, _)| acl).unwrap_or_default();
         // A closed output pipe must not leave the subtree with two different ACLs.
         let mut shown = Ok(());
         let mut set = async |path: &str| {
@@ -55,7 +65,13 @@ impl Run<'_> {
         };
         set(path).await?;
         if inherits && self.p.has("R") {
-            return self.protect(path, &acl).await.and(shown);
+            return self.protect(path, &acl, &previous).await.and(shown);
+        }
+        if !inherits && has_marker(&previous) && !has_marker(&acl) {
+            self.show.note(&format!(
+                "warning: {path} has lost the inheritance marker, so new znodes below it stay \
+                 open. To keep the marker, add --inherit."
+            ));
         }
         let mut stack = vec![path.to_owned()];
         // A znode gets its ACL before it is asked for its children, which it may have hidden so far.
@@ -94,15 +110,34 @@ impl Run<'_> {
     }
 
     /// Gives `acl` to the open and the marked znodes below `top`, and reports the result.
-    async fn protect(&self, top: &str, acl: &[Acl]) -> Done {
-        let Protected { changed, kept, unlisted, refused, recreated, is_settled } =
-            self.bulk().protect(top, acl).await?;
+    async fn protect(&self, top: &str, acl: &[Acl], previous: &[Acl]) -> Done {
+        let result = self.bulk().protect(top, acl, previous).await;
         self.show.end_progress();
+        let result = result.inspect_err(|_| {
+            self.show.note(&format!(
+                "warning: {top} has the new ACL, but the znodes below it may not. Run the command \
+                 again as the super user."
+            ));
+        })?;
+        let Protected { changed, kept, unlisted, refused, recreated, is_settled, .. } = result;
         let text = format!(
             "{} below {top} changed, {kept} kept because of an ACL of their own",
             plain_count(changed, "znode")
         );
         self.row(json!({"changed": changed, "kept": kept, "failed": refused.len()}), text)?;
+        if let Some(first) = result.first_kept.filter(|_| has_marker(acl)) {
+            self.show.note(&format!(
+                "warning: new znodes do not inherit below those that were kept, such as {first}. \
+                 Run this command on each of them that gets open children."
+            ));
+        }
+        if let Some(first) = result.first_different {
+            self.show.note(&format!(
+                "warning: {}, such as {first}, had the marker with another ACL than {top}. If that \
+                 ACL was stricter on purpose, set it again.",
+                plain_count(result.different, "changed znode")
+            ));
+        }
         if let Some((first, _)) = unlisted.first() {
             self.show.note(&format!(
                 "warning: this session may not list the children of {}, such as {first}. Any \
@@ -127,8 +162,9 @@ impl Run<'_> {
             true => Ok(()),
             false => Err(Fail::advice(
                 format!("clients keep creating znodes below {top} that do not inherit"),
-                "Apache ZooKeeper and earlier releases do not inherit while they lead. Run the \
-                 command again once `oxkeeper status` shows a current leader.",
+                "`find PATH --open` lists them. If their parent has an ACL of its own, run this \
+                 command on that parent. Otherwise the leader is Apache ZooKeeper or an earlier \
+                 release.",
             )),
         }
     }
