@@ -8,6 +8,7 @@ use std::fmt::{self, Write};
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
 
 use self::answers::{
@@ -15,6 +16,10 @@ use self::answers::{
     Watchers,
 };
 use Access::{Graded, Open, Private};
+
+/// The characters that are percent-encoded in the value of a parameter.
+const ENCODED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
 /// An answer whose type this crate cannot name. See [`Query::answered_by`].
 pub type Object = Map<String, Value>;
@@ -126,13 +131,8 @@ impl<A> Request<A> {
     pub fn with(mut self, key: &str, value: impl fmt::Display) -> Self {
         assert!(self.query.parameters.contains(&key), "{} has no {key}", self.query.name);
         let separator = if self.text.is_empty() { '?' } else { '&' };
-        let _ = write!(self.text, "{separator}{key}=");
-        for byte in value.to_string().bytes() {
-            let _ = match byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
-                true => self.text.write_char(char::from(byte)),
-                false => write!(self.text, "%{byte:02X}"),
-            };
-        }
+        let value = value.to_string();
+        let _ = write!(self.text, "{separator}{key}={}", utf8_percent_encode(&value, ENCODED));
         self
     }
 

@@ -3,6 +3,8 @@
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
 /// The option's number in `linux/tcp.h`.
 const TCP_RTO_MAX_MS: libc::c_int = 44;
 /// The request's number in `linux/sockios.h`.
@@ -40,10 +42,6 @@ pub fn unsent_bytes(socket: &impl AsFd) -> io::Result<usize> {
 }
 
 /// Whether `socket` is not writable. If so, epoll reports when that changes.
-#[allow(unsafe_code)]
 pub fn is_full(socket: &impl AsFd) -> bool {
-    let mut entry =
-        libc::pollfd { fd: socket.as_fd().as_raw_fd(), events: libc::POLLOUT, revents: 0 };
-    // SAFETY: the descriptor is borrowed, and the kernel accesses only this one entry.
-    unsafe { libc::poll(&raw mut entry, 1, 0) == 0 }
+    poll(&mut [PollFd::new(socket, PollFlags::OUT)], Some(&Timespec::default())) == Ok(0)
 }

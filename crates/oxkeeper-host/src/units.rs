@@ -175,8 +175,8 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
-/// Formats a size as one word, in the units of [`size`]: `512`, `61K`, `1.2G`. This form is for text that
-/// programs read too: tables that they split at spaces, and findings in JSON.
+/// Formats a size as one word, in the units of [`size`]: `512`, `61K`, `1.2G`. This form is for tables
+/// that programs split at spaces.
 pub fn short_size(bytes: u64) -> String {
     let (number, prefix) = with_prefix(bytes, 1024.0);
     let decimals = usize::from(number < 10.0 && !prefix.is_empty());

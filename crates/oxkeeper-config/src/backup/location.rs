@@ -4,6 +4,10 @@
 
 use std::path::PathBuf;
 
+use bech32::primitives::checksum::Engine;
+use bech32::{Bech32, Checksum, Fe32, Hrp};
+use percent_encoding::percent_decode_str;
+
 const URL_FORMS: &str = "Use an absolute path, file:///path, s3://bucket/prefix, \
      gs://bucket/prefix or az://container/prefix";
 const USE_CREDENTIALS_FILE: &str =
@@ -60,7 +64,8 @@ impl BackupLocation {
         }
         let cloud = match scheme.to_ascii_lowercase().as_str() {
             "file" if matches!(host, "" | "localhost") && !path.is_empty() => {
-                return Ok(BackupLocation::Folder(percent_decoded(path).into()));
+                let path = percent_decode_str(path).decode_utf8_lossy();
+                return Ok(BackupLocation::Folder(path.as_ref().into()));
             }
             "file" => {
                 let hint = "Write three slashes, as in file:///var/backups/oxkeeper";
@@ -94,23 +99,6 @@ fn is_name(text: &str) -> bool {
         && text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_'))
 }
 
-fn percent_decoded(path: &str) -> String {
-    let (mut bytes, mut rest) = (Vec::new(), path.as_bytes());
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    while let [first, others @ ..] = rest {
-        rest = others;
-        if let (b'%', [high, low, others @ ..]) = (first, others)
-            && let (Some(high), Some(low)) = (digit(high), digit(low))
-        {
-            bytes.push((high * 16 + low) as u8);
-            rest = others;
-        } else {
-            bytes.push(*first);
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
 /// Checks the address of an object store. An error does not quote `endpoint`.
 pub fn check_endpoint(endpoint: &str) -> Result<(), String> {
     if endpoint.contains(['@', '?', '#']) {
@@ -141,8 +129,6 @@ pub fn check_region(region: &str) -> Result<(), String> {
 
 /// Checks that `key` is an X25519 or post-quantum public key of age, including its Bech32 checksum.
 pub(super) fn check_recipient(key: &str) -> Result<(), String> {
-    const ALPHABET: &str = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
-    const GENERATOR: [u32; 5] = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a1462b3];
     if key.to_ascii_uppercase().contains("AGE-SECRET-KEY-") {
         return Err("an age recipient is a private key. Replace it by the public key that \
              `age-keygen -y` prints"
@@ -150,16 +136,16 @@ pub(super) fn check_recipient(key: &str) -> Result<(), String> {
     }
     let (prefix, data) = key.rsplit_once('1').unwrap_or_default();
     let has_form = matches!((prefix, data.len()), ("age", 58) | ("age1pq", 1952));
-    let values: Option<Vec<_>> = data.chars().map(|c| ALPHABET.find(c)).collect();
-    let (high, low) = (prefix.bytes().map(|b| b >> 5), prefix.bytes().map(|b| b & 31));
-    let expanded = high.chain([0]).chain(low).map(usize::from);
-    let checksum = values.filter(|_| has_form).map(|values| {
-        expanded.chain(values).fold(1u32, |sum, value| {
-            let used = (0..5).filter(|bit| (sum >> (25 + bit)) & 1 == 1);
-            used.fold(((sum & 0x1ff_ffff) << 5) ^ value as u32, |sum, bit| sum ^ GENERATOR[bit])
-        })
-    });
     let message = "an age recipient is not a valid public key. Copy the key that begins \
          with age1 from `age-keygen -y`, and separate several keys by commas";
-    (checksum == Some(1)).then_some(()).ok_or_else(|| message.to_owned())
+    (has_form && has_checksum(prefix, data)).then_some(()).ok_or_else(|| message.to_owned())
+}
+
+/// A post-quantum key is longer than Bech32 allows, so `bech32::decode` would refuse it.
+fn has_checksum(prefix: &str, data: &str) -> bool {
+    let mut engine = Engine::<Bech32>::new();
+    engine.input_hrp(Hrp::parse_unchecked(prefix));
+    let value = |c: char| Fe32::from_char(c).ok().filter(|_| !c.is_ascii_uppercase());
+    data.chars().try_for_each(|c| value(c).map(|value| engine.input_fe(value))).is_some()
+        && *engine.residue() == Bech32::TARGET_RESIDUE
 }

@@ -19,15 +19,11 @@ pub fn path(setting: &str, property: impl Fn(&str) -> Option<String>) -> PathBuf
     percent_decoded(&path).unwrap_or(path).into()
 }
 
+/// Returns `None` if an escape is malformed, or if the result is not UTF-8.
 fn percent_decoded(text: &str) -> Option<String> {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend(rest.as_bytes());
-    }
-    String::from_utf8(bytes).ok()
+    let decoded = percent_encoding::percent_decode_str(text).decode_utf8().ok()?;
+    // Each valid escape shortens the text by two bytes.
+    (decoded.len() + 2 * text.matches('%').count() == text.len()).then(|| decoded.into_owned())
 }
 
 /// Reads the text of a JAAS file for [`super::JaasFile::parse`]. Bytes that are not UTF-8 become
