@@ -31,6 +31,15 @@ macro_rules! errln {
     ($($arg:tt)*) => { $crate::output::print_to_stderr(&(::std::format!($($arg)*) + "\n")) };
 }
 
+/// Formats a size for a table: `68.5 MiB` on a terminal, and otherwise `69M`, because scripts split
+/// the lines at spaces.
+pub fn size(bytes: u64) -> String {
+    match crate::terminal::width() {
+        Some(_) => oxkeeper_host::units::size(bytes),
+        None => oxkeeper_host::units::short_size(bytes),
+    }
+}
+
 /// A value, or `-` for what is not known.
 pub fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())

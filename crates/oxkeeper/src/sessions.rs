@@ -17,7 +17,7 @@ use oxkeeper_admin::sessions::{Clients, Detail, Selection, Session, host, lists_
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, Table, block_on, output};
 use oxkeeper_config::rate_limits::parse_rate;
-use oxkeeper_host::units::{duration, plain_count, short_size};
+use oxkeeper_host::units::{duration, plain_count};
 use oxkeeper_live_tree::path::contains;
 
 pub use self::watches::{WatchesArgs, watches};
@@ -310,7 +310,7 @@ fn session_table(clients: &Clients, sessions: &[&Session], filter: &Filter) -> S
             watches,
             output::or_dash(session.requests),
             output::or_dash(session.outstanding),
-            output::or_dash(session.bytes.map(short_size)),
+            output::or_dash(session.bytes.map(output::size)),
         ];
         (first, if filter.is_long() { details(session, filter) } else { String::new() })
     };

@@ -10,7 +10,7 @@ use oxkeeper_cli_common::{
     Activity, AskArgs, Failure, OutputArgs, Table, block_on, output, terminal,
 };
 use oxkeeper_files::escape;
-use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
+use oxkeeper_host::units::{parse_timeout, plain_count};
 use oxkeeper_live_tree::paced::{self, Limits};
 use oxkeeper_live_tree::path::{graft, join};
 
@@ -89,7 +89,7 @@ pub fn run(args: &SizesArgs) -> Result<ExitCode, Failure> {
 fn text(sizes: &Sizes) -> String {
     let row = |child: &ChildSize| {
         let bound = if child.is_complete { "" } else { ">=" };
-        let (znodes, bytes) = (child.znodes, short_size(child.bytes));
+        let (znodes, bytes) = (child.znodes, output::size(child.bytes));
         vec![format!("{bound}{znodes}"), format!("{bound}{bytes}"), join(&sizes.path, &child.name)]
     };
     let table = Table::new(&[">ZNODES", ">DATA", "PATH"], sizes.largest.iter().map(row)).wrapped();
@@ -99,7 +99,7 @@ fn text(sizes: &Sizes) -> String {
         escape::field(&sizes.path),
         if sizes.is_complete { "" } else { "at least " },
         plain_count(sizes.znodes as usize, "znode"),
-        oxkeeper_host::units::size(sizes.bytes),
+        output::size(sizes.bytes),
     );
     totals += " of data.";
     if (sizes.largest.len() as u64) < sizes.children {
@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(
             text(&sizes),
             "ZNODES    DATA  PATH\n     7    2.0K  /a\n   >=7  >=2.0K  /b\n\n\
-             / has at least 16 znodes with 4.0 KiB of data. The list has 2 of 3 children. The sizes \
+             / has at least 16 znodes with 4.0K of data. The list has 2 of 3 children. The sizes \
              come from a walk of the tree.\n"
         );
     }

@@ -13,7 +13,7 @@ use oxkeeper_admin::report::SetAside;
 use oxkeeper_admin::status::{Overview, Row, Status};
 use oxkeeper_admin::tracker::Tracker;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, OutputArgs, block_on, output, terminal};
-use oxkeeper_host::units::{parse_timeout, short_size, size};
+use oxkeeper_host::units::{parse_timeout, size};
 
 const AFTER_HELP: &str = "\
 Works with Oxkeeper, Apache ZooKeeper and mixed ensembles. One serving member in --connect is \
@@ -200,7 +200,7 @@ fn cells(row: &Row) -> Vec<String> {
         output::or_dash(row.watches),
         output::or_dash(row.znodes),
         output::or_dash(fsync),
-        output::or_dash(row.memory_bytes.map(short_size)),
+        output::or_dash(row.memory_bytes.map(output::size)),
         output::or_dash(row.version.as_ref()),
     ]
 }

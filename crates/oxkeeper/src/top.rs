@@ -9,7 +9,7 @@ use oxkeeper_admin::activity::{ClientRate, Counts, ErrorRate, HerdRate, HostRate
 use oxkeeper_admin::ensemble::Inspector;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, AskArgs, Failure, Table, block_on, output, terminal};
-use oxkeeper_host::units::{parse_timeout, short_size};
+use oxkeeper_host::units::parse_timeout;
 
 use crate::status::{NOT_SERVING, require_serving};
 
@@ -298,7 +298,7 @@ const CLIENT_HEADER: [&str; 9] = [
 ];
 
 fn cells(counts: &Counts<f64>) -> [String; 5] {
-    let bytes = |rate: Option<f64>| output::or_dash(rate.map(|rate| short_size(rate as u64)));
+    let bytes = |rate: Option<f64>| output::or_dash(rate.map(|rate| output::size(rate as u64)));
     [
         number(counts.requests),
         output::or_dash(counts.reads.map(number)),

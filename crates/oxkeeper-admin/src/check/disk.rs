@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use oxkeeper_config::ServerConfig;
-use oxkeeper_host::units::short_size;
+use oxkeeper_host::units::size;
 use rustix::fs::{Access, access, statfs, statvfs};
 use rustix::io::Errno;
 
@@ -207,7 +207,7 @@ fn space(of: &'static str, dir: &Path, config: &ServerConfig) -> Option<Finding>
 
 /// Judges a disk of `all` bytes whose largest snapshot has `largest` bytes.
 fn judge_space(of: &'static str, free: u64, all: u64, largest: u64, purge: String) -> Finding {
-    let what = format!("{} of {} are free", short_size(free), short_size(all));
+    let what = format!("{} of {} are free", size(free), size(all));
     let is_critical = free < (2 * largest).max(LEAST_FREE / 8);
     let exits = "The server exits when it cannot write its transaction log";
     if is_critical && free >= all / 2 {

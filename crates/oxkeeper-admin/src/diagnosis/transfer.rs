@@ -1,6 +1,6 @@
 //! Describes how far a member has come with its synchronization, and whether it still moves.
 
-use oxkeeper_host::units::{duration, short_size};
+use oxkeeper_host::units::{duration, size};
 
 use crate::ensemble::Server;
 use crate::report::Transfer;
@@ -17,7 +17,7 @@ pub fn progress(transfer: &Transfer, leader: Option<&Server>) -> String {
         (Some(zxid), Some(newest), _) => format!(", up to zxid {} of {newest}", zxid.0),
         (Some(zxid), None, _) => format!(", up to zxid {}", zxid.0),
         (None, _, Some(all)) if snapshot => {
-            format!(" of a snapshot with {} of data", short_size(all))
+            format!(" of a snapshot with {} of data", size(all))
         }
         (None, ..) if snapshot => " of a snapshot".to_owned(),
         (None, ..) => String::new(),
@@ -28,7 +28,7 @@ pub fn progress(transfer: &Transfer, leader: Option<&Server>) -> String {
             format!("Nothing has arrived for {}, so check its disk and its link", duration(idle_ms))
         }
     };
-    format!("It has received {}{extent}. {movement}", short_size(bytes))
+    format!("It has received {}{extent}. {movement}", size(bytes))
 }
 
 #[cfg(test)]

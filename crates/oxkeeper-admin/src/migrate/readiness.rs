@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use oxkeeper_config::ServerConfig;
 use oxkeeper_config::properties::{self, Property};
-use oxkeeper_host::units::{plain_count, short_size};
+use oxkeeper_host::units::{plain_count, size};
 
 use super::versions;
 use crate::answers::Mode;
@@ -164,7 +164,7 @@ pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Ve
     if let Some(znodes) = znodes {
         let bytes = bytes.max().map(|bytes| match bytes {
             0..1024 => format!(", {bytes} bytes of data"),
-            _ => format!(", {} of data", short_size(bytes)),
+            _ => format!(", {} of data", size(bytes)),
         });
         found.push(Finding::ok("data", format!("{znodes} znodes{}", bytes.unwrap_or_default())));
     }

@@ -7,7 +7,6 @@ use oxkeeper_admin::controls::{Control, RateLimit};
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, block_on, output, terminal};
 use oxkeeper_config::rate_limits::parse_target;
-use oxkeeper_host::units::short_size;
 use oxkeeper_proto::ServerId;
 use serde::Serialize;
 
@@ -67,7 +66,7 @@ fn text(rows: &[Row]) -> String {
             row.server.to_string(),
             row.client.clone(),
             output::or_dash(row.requests_per_second),
-            output::or_dash(row.bytes_per_second.map(|bytes| short_size(bytes.get()))),
+            output::or_dash(row.bytes_per_second.map(|bytes| output::size(bytes.get()))),
             row.delayed_requests.to_string(),
             if row.is_configured { "setting" } else { "command" }.to_owned(),
         ]
