@@ -1,15 +1,29 @@
-//! The summaries: the first table of the README, and the bar chart of the performance page.
+//! The summaries: the table of the README, and the bar chart of the performance page.
 
 use serde_json::{Value, json};
 
 use super::servers::Kind;
-use super::table::{Samples, cell, number};
+use super::table::{Samples, number};
 use super::{load, outage, page, volume};
 use crate::install;
 use crate::tools::{Outcome, command, output, root};
 
 const PICTURE: &str = "docs/performance.svg";
 const KINDS: [Kind; 2] = [Kind::Apache, Kind::Oxkeeper];
+const MEMORY: &str = "Resident memory with 1 M znodes, from a snapshot";
+const RESTART: &str = "Restart with 1 M znodes, from a snapshot";
+
+/// The rows of the README: the disk, the label, the unit, and the name of the measure.
+const ROWS: [(&str, &str, &str, &str); 8] = [
+    ("Slow volumes", "Writes of one client", "/s", volume::ONE_WRITER),
+    ("", "Writes of 256 clients", "/s", volume::MANY_WRITERS),
+    ("", "One session that mixes writes and multiReads", "/s", volume::MULTI_READS),
+    ("", "Pause of writes when the leader is killed", " ms", volume::FAILOVER),
+    ("Fast local disk", "Pipelined writes", "/s", load::WRITES),
+    ("", "Pipelined reads", "/s", load::READS),
+    ("", "Memory of one server with a million znodes", " MiB", MEMORY),
+    ("", "Its restart", " s", RESTART),
+];
 
 /// Writes the README's table, if this run has measured all of its figures. The sentence `volumes`
 /// describes the conditions.
@@ -19,17 +33,13 @@ pub fn write_table(samples: &Samples, volumes: &str) -> Outcome {
 
 fn table(samples: &Samples, volumes: &str) -> Option<String> {
     let [apache, ours] = KINDS.map(Kind::title);
-    let mut text = format!("{volumes}\n\n| on slow volumes | {apache} | {ours} |\n|---|--:|--:|\n");
-    for load in volume::headline_loads() {
-        let [apache, ours] = KINDS.map(|kind| samples.median(load, kind).map(number));
-        text += &format!("| {load} | {}/s | {}/s |\n", apache?, ours?);
+    let mut text =
+        format!("{volumes}\n\n| disk | measure | {apache} | {ours} |\n|---|---|--:|--:|\n");
+    for (disk, label, unit, measure) in ROWS {
+        let [apache, ours] = KINDS.map(|kind| samples.median(measure, kind).map(number));
+        text += &format!("| {disk} | {label} | {}{unit} | {}{unit} |\n", apache?, ours?);
     }
-    let [apache, ours] = KINDS.map(|kind| {
-        let pauses = samples.values(volume::FAILOVER, kind);
-        (!pauses.is_empty()).then(|| cell(pauses, "ms"))
-    });
-    let words = "Pause of writes when the leader is killed, and its range";
-    Some(text + &format!("| {words} | {} | {} |\n", apache?, ours?))
+    Some(text)
 }
 
 /// Writes the chart, if this run has measured all of its figures.
@@ -46,12 +56,8 @@ fn charts(samples: &Samples) -> Option<Value> {
         ("Reads per second", "", load::READS),
         ("Lock operations per second", "", load::LOCKS),
         ("Pause after the leader is killed", " ms", outage::FAILOVER),
-        (
-            "Memory with a million znodes",
-            " MiB",
-            "Resident memory with 1 M znodes, from a snapshot",
-        ),
-        ("Restart with a million znodes", " s", "Restart with 1 M znodes, from a snapshot"),
+        ("Memory with a million znodes", " MiB", MEMORY),
+        ("Restart with a million znodes", " s", RESTART),
     ];
     let chart = |(label, unit, measure): (&str, &str, &str)| {
         let [apache, ours] = KINDS.map(|kind| {
@@ -70,16 +76,16 @@ mod tests {
     use crate::compare::table::{Goal, Measure};
 
     #[test]
-    fn the_table_needs_the_loads_and_the_failover_of_both_kinds() {
+    fn the_table_needs_all_rows_of_both_kinds() {
         let mut samples = Samples::default();
-        for words in volume::headline_loads().chain([volume::FAILOVER]) {
+        for (.., words) in ROWS {
             for (kind, value) in KINDS.into_iter().zip([1000.0, 2000.0]) {
                 assert_eq!(table(&samples, "Slow."), None);
                 samples.add(kind, Measure::new(words, "", Goal::None), value);
             }
         }
         let table = table(&samples, "Slow.").unwrap();
-        assert!(table.contains("| 1 writer | 1,000/s | 2,000/s |\n"));
-        assert!(table.ends_with("| 1,000 ms | 2,000 ms |\n"));
+        assert!(table.contains("| Writes of one client | 1,000/s | 2,000/s |\n"));
+        assert!(table.ends_with("| 1,000 s | 2,000 s |\n"));
     }
 }

@@ -10,6 +10,11 @@ use crate::tools::Outcome;
 /// The size of a write of the import, in bytes.
 const IMPORT_SIZE: usize = 10_000;
 
+/// The names of the loads that the README shows.
+pub const ONE_WRITER: &str = "1 writer";
+pub const MANY_WRITERS: &str = "256 writers";
+pub const MULTI_READS: &str = "One session that mixes writes and multiReads";
+
 #[derive(Clone, Copy)]
 enum Load {
     /// Clients that wait for each reply.
@@ -25,20 +30,15 @@ enum Load {
 
 /// Each load with its line in the table, and its goal.
 const LOADS: [(&str, Load, Goal); 8] = [
-    ("1 writer", Load::Writers { count: 1, size: 100 }, Goal::TimesMore(0.95, 1.0)),
+    (ONE_WRITER, Load::Writers { count: 1, size: 100 }, Goal::TimesMore(0.95, 1.0)),
     ("16 writers", Load::Writers { count: 16, size: 100 }, Goal::TimesMore(1.5, 2.0)),
-    ("256 writers", Load::Writers { count: 256, size: 100 }, Goal::TimesMore(2.0, 4.0)),
+    (MANY_WRITERS, Load::Writers { count: 256, size: 100 }, Goal::TimesMore(2.0, 4.0)),
     ("32 writers of 4 KiB", Load::Writers { count: 32, size: 4096 }, Goal::TimesMore(2.0, 3.0)),
-    ("One session that mixes writes and multiReads", Load::MultiReads, Goal::TimesMore(2.0, 3.0)),
+    (MULTI_READS, Load::MultiReads, Goal::TimesMore(2.0, 3.0)),
     ("Four sessions with deep, mixed pipelines", Load::Mixed, Goal::TimesMore(2.0, 3.0)),
     ("An import alone", Load::Import, Goal::None),
     ("An import beside a health check", Load::ImportBesideHealthCheck, Goal::TimesMore(2.0, 3.0)),
 ];
-
-/// The lines that the README shows.
-pub fn headline_loads() -> impl Iterator<Item = &'static str> {
-    LOADS.into_iter().filter(|(_, load, _)| !matches!(load, Load::Import)).map(|(words, ..)| words)
-}
 
 /// Measures each load in all its rounds.
 pub fn measure(ensembles: &mut Ensembles, effort: &Effort, samples: &mut Samples) -> Outcome {

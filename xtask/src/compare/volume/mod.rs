@@ -10,7 +10,7 @@ mod pipelines;
 use std::time::Duration;
 
 pub use self::failover::FAILOVER;
-pub use self::loads::headline_loads;
+pub use self::loads::{MANY_WRITERS, MULTI_READS, ONE_WRITER};
 use self::pipelines::Pipelines;
 use super::servers::{Ensemble, Kind};
 use super::table::Samples;
@@ -20,8 +20,8 @@ use crate::tools::{Failure, Outcome};
 
 /// The start of each run, which is not measured.
 const WARM_UP: Duration = Duration::from_millis(400);
-/// The measured time of each run. The volume sets the pace, so short runs vary little.
-const MEASURED: Duration = Duration::from_secs(2);
+/// The measured time of each run. Shorter runs of an import vary too much.
+const MEASURED: Duration = Duration::from_secs(5);
 
 /// An ensemble of each kind, which is started when a row needs it.
 pub struct Ensembles {
