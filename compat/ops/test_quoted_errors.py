@@ -91,3 +91,31 @@ def test_a_reply_above_the_limit_is_logged(server):
     assert not client.call(*rawclient.create("/large", b"x" * 99_940)).err
     assert not client.call(*rawclient.get_data("/large")).err
     until(lambda: re.search(r"exceeds jute.maxbuffer=100000.*/large", server.log_text()), 20, "the log names the znode")
+
+
+def test_an_error_with_quotes_reaches_status(run, tmp_path):
+    settings = {"quorum.auth.enableSasl": "true", "quorum.auth.learnerRequireSasl": "true"}
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, settings | {"quorum.auth.serverRequireSasl": "true"})
+    module = "org.apache.zookeeper.server.auth.DigestLoginModule required"
+    for server in group:
+        password = "wrong-secret" if server.sid == 3 else "right-secret"
+        jaas = server.settings["java.security.auth.login.config"] = server.directory / "jaas.conf"
+        jaas.write_text(
+            f'QuorumServer {{ {module} user_peer="{password}"; }};\n'
+            f'QuorumLearner {{ {module} username="peer" password="{password}"; }};\n'
+        )
+        server.start()
+    until(lambda: "user 'peer'" in run("status", "--connect", group.hosts).text, 60, "the refusal is quoted")
+    assert "-secret" not in run("status", "--connect", group.hosts, "-o", "json").output
+
+
+def test_a_member_that_lacks_the_line_of_a_voter_is_not_counted_on(run, tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 5, tmp_path)
+    for server in group.servers[1:]:
+        server.start()
+    leader = until(group.leader, 40, "a leader is elected")
+    missing = next(it for it in group.servers[:0:-1] if it is not leader)
+    group[0].members = [it for it in group if it is not missing]
+    group[0].start().wait_serving()
+    text = " ".join(run("status", "--connect", group.hosts).text.split())
+    assert f"server 1 has no server.N line for server {missing.sid}" in text and "any two" not in text, text

@@ -116,3 +116,23 @@ def test_the_out_file_stays_small_after_copytruncate(tmp_path):
     finally:
         oxkeeper("control", "--config", tmp_path, "stop", variables=variables).ok()
     assert out.stat().st_size > 0 and b"\0" not in out.read_bytes()
+
+
+@needs_root
+def test_root_finds_a_further_file_that_the_server_may_not_read(public):
+    jaas = public / "jaas.conf"
+    jaas.write_text('Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_a="b"; };')
+    jaas.chmod(0o600)
+    config = configure(public, f"java.security.auth.login.config={jaas}\n")
+    os.chown(public / "data", SERVER_USER, SERVER_USER)
+    for command in (["check"], ["migrate", "check"]):
+        checked = oxkeeper(*command, config)
+        assert checked.code == 2 and str(jaas) in checked.text, checked
+
+
+def test_the_log_file_that_a_start_script_chooses_is_a_warning(tmp_path):
+    (tmp_path / "zookeeper-env.sh").write_text("ZOO_LOG4J_PROP=INFO,ROLLINGFILE\n")
+    (tmp_path / "log4j.properties").write_text(
+        "log4j.rootLogger=${zookeeper.root.logger}\nlog4j.appender.ROLLINGFILE=org.apache.log4j.RollingFileAppender\n"
+    )
+    assert len(topic(oxkeeper("migrate", "check", configure(tmp_path), "-o", "json"), "logging")) == 1

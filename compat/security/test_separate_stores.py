@@ -89,3 +89,15 @@ def test_check_loads_the_key_store_for_dialing(tmp_path, authority):
     server.write_config()
     checked = oxkeeper("check", server.config)
     assert checked.code == 2 and "missing.pem" in checked.output, checked
+
+
+def test_check_compares_the_certificate_for_dialing_with_the_host(tmp_path, authority):
+    settings = {
+        "sslQuorum": "true",
+        **authority.settings("ssl.quorum", authority.issue("accepting")),
+        "ssl.quorum.hostnameVerification": "true",
+        "ssl.quorum.client.keyStore.location": authority.issue("elsewhere", hosts=("other.example",)),
+    }
+    server = harness.Ensemble(["oxkeeper"] * 3, tmp_path, settings)[0]
+    server.write_config()
+    assert "ssl.quorum.client.keyStore.location is for" in oxkeeper("check", server.config).text

@@ -26,6 +26,7 @@ mod resources;
 mod transfer;
 mod waits;
 
+pub use agreement::unlisted_voters;
 pub use identity::ensembles;
 pub(crate) use identity::ensembles_among;
 pub use links::{broken_links, link_problems};
@@ -61,6 +62,7 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
     );
     found.extend(identity::digests(ensemble));
     found.extend(outlook(servers));
+    found.extend(agreement::problems(ensemble.config.as_ref(), servers));
     // Only a situation that may put data at risk comes before the errors that members quote.
     found[usize::from(is_grave)..]
         .sort_by_key(|it| !matches!(it.kind, Kind::BrokenLink | Kind::JoinFailed));
@@ -83,7 +85,6 @@ pub fn outlook(servers: &[Server]) -> Vec<Problem> {
     }
     found.extend(bursts::expired_sessions(servers));
     found.extend(limits::problems(servers));
-    found.extend(agreement::problems(servers));
     found
 }
 

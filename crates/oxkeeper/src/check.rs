@@ -176,7 +176,7 @@ fn examine(
     findings.extend(source.findings.iter().cloned());
     if let Some(Loaded { config, outgoing, .. }) = loaded.filter(|_| !config_only) {
         let file = std::path::absolute(&source.path).unwrap_or_else(|_| source.path.clone());
-        findings.extend(rights::judge(&file, &config, || {
+        findings.extend(rights::judge(&file, &source.properties, &config, || {
             let mut found = Vec::from_iter(keys(&config, &outgoing));
             found.extend(certificates(&config, &outgoing));
             activity.set_message("Measuring fsync latency");

@@ -10,6 +10,7 @@ use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use rustix::process::geteuid;
 
+use super::settings;
 use crate::{Finding, Level};
 
 const OF: &str = "rights";
@@ -101,9 +102,10 @@ pub(super) fn is_denied(file: &Path) -> bool {
 }
 
 /// Runs `examine`, under root with the rights of the server's user, and says whose rights it had.
-/// `file` is the absolute path of the configuration.
+/// `file` is the absolute path of the configuration, which was loaded with `properties`.
 pub fn judge(
     file: &Path,
+    properties: &[String],
     config: &ServerConfig,
     examine: impl Fn() -> Vec<Finding> + Sync,
 ) -> Vec<Finding> {
@@ -135,11 +137,8 @@ pub fn judge(
         let (user, reason) = (current_user(), &server.reason);
         let note = format!("the files were checked with the rights of {user}, {reason}");
         let mut found = vec![Finding::ok(OF, note)];
-        let myid = config.data.data_dir.join("myid");
-        for file in [file, &myid].into_iter().filter(|file| is_denied(file)) {
-            let what = format!("{user} may not read {}", file.display());
-            let remedy = "check the owner and the permissions of the file and of its parents";
-            found.push(Finding::problem(OF, what, remedy));
+        if let (None, refusal) = settings::check(file, properties, false) {
+            found.extend(refusal);
         }
         found.extend(examine());
         io::Result::Ok(found)

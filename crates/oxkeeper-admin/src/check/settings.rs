@@ -83,9 +83,9 @@ fn load(
             | LoadError::Setting { place: Place::File(file), .. },
         ) if rights::is_denied(Path::new(&file)) => {
             let user = rights::current_user();
-            let what = format!("{user} may not read {file}, so nothing was checked");
-            let remedy = "run this command with sudo, or as the user that runs the server. If this \
-                          is that user, correct the owner and the permissions of the file";
+            let what = format!("{user} may not read {file}, so the configuration cannot be loaded");
+            let remedy = "if that user runs the server, correct the owner and the permissions. \
+                          Otherwise run this command with sudo, or as the user that does";
             return Err(Finding::problem(OF, what, remedy));
         }
         Err(error @ LoadError::NotAMember { .. }) => {

@@ -2,19 +2,36 @@
 //!
 //! These are warnings, because every rolling change of a setting passes through such a state.
 
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::EnsembleConfig;
+
 use crate::ensemble::Server;
 use crate::problem::{Kind, Problem, Severity};
 use crate::settings::{self, Difference, Differences};
-use crate::text::name_list;
+use crate::text::{name_list, server_list};
 
-pub(super) fn problems(servers: &[Server]) -> Vec<Problem> {
+/// Returns the voters for which `server` has no `server.N` line. It cannot elect a leader with them.
+pub fn unlisted_voters(config: &EnsembleConfig, server: &Server) -> Vec<ServerId> {
+    let settings = server.evidence().map(|it| &it.settings);
+    let settings = settings.filter(|it| it.keys().any(|name| name.starts_with("server.")));
+    let lacks =
+        |id: &ServerId| settings.is_some_and(|it| !it.contains_key(&format!("server.{id}")));
+    config.servers.keys().copied().filter(|id| config.is_voter(*id)).filter(lacks).collect()
+}
+
+pub(super) fn problems(config: Option<&EnsembleConfig>, servers: &[Server]) -> Vec<Problem> {
     let all = Vec::from_iter(servers.iter().map(|it| (it.name(), settings::shared(it))));
     let describe = |Difference { name, values }| {
         let values = Vec::from_iter(values.iter().map(|(of, value)| format!("{value} on {of}")));
         format!("the setting {name} differs between the members: {}", values.join(", "))
     };
     let texts = Differences::of(&all).settings.into_iter().map(describe).chain(super_user(servers));
-    texts
+    let lists = servers.iter().filter_map(|server| {
+        let missing = Some(unlisted_voters(config?, server)).filter(|ids| !ids.is_empty())?;
+        Some(format!("{} has no server.N line for {}", server.name(), server_list(&missing)))
+    });
+    lists
+        .chain(texts)
         .map(|text| Problem::of_ensemble(Kind::SettingsDiffer, text).rated(Severity::Warning))
         .collect()
 }

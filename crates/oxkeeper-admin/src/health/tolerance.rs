@@ -6,7 +6,7 @@
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
-use crate::diagnosis::{broken_links, bursts, threats};
+use crate::diagnosis::{broken_links, bursts, threats, unlisted_voters};
 use crate::ensemble::Server;
 use crate::problem::Problem;
 use crate::text::server_list;
@@ -18,7 +18,10 @@ pub(super) fn describe(config: &EnsembleConfig, servers: &[Server], up: &[Server
     }
     let is_at_risk = |id: &ServerId| {
         let member = servers.iter().find(|server| server.id == Some(*id));
-        member.is_some_and(|member| threats(member).iter().any(Problem::is_urgent))
+        member.is_some_and(|member| {
+            threats(member).iter().any(Problem::is_urgent)
+                || !unlisted_voters(config, member).is_empty()
+        })
     };
     let (at_risk, sound): (Vec<_>, Vec<_>) = up.iter().copied().partition(is_at_risk);
     let mut broken = broken_links(servers);

@@ -29,8 +29,13 @@ pub fn changes() -> impl Iterator<Item = Finding> {
 }
 
 /// Warns about each file that Java's logging writes today, and that Oxkeeper will not write.
-/// `file` is the zoo.cfg, next to which the logging configuration is.
-pub fn abandoned_logs(file: &Path, config: &ServerConfig) -> Vec<Finding> {
+/// `file` is the zoo.cfg, next to which the logging configuration is. `root_logger` is the value
+/// that the start scripts give the property `zookeeper.root.logger`.
+pub fn abandoned_logs(
+    file: &Path,
+    config: &ServerConfig,
+    root_logger: Option<String>,
+) -> Vec<Finding> {
     let read = |name| {
         let path = file.with_file_name(name);
         Some((oxkeeper_files::text::read(&path).ok()?, path))
@@ -40,6 +45,7 @@ pub fn abandoned_logs(file: &Path, config: &ServerConfig) -> Vec<Finding> {
     let log4j = || read("log4j.properties").map(|(text, path)| (Logging::of_log4j(&text), path));
     let Some((mut logging, path)) = logback().or_else(log4j) else { return Vec::new() };
     logging.variables.extend(config.properties.clone());
+    logging.variables.extend(root_logger.map(|value| ("zookeeper.root.logger".to_owned(), value)));
     let warning = |log, appender: String, remedy| {
         let what = format!(
             "{} sends {log} to the file of the appender {appender}, which Oxkeeper does not write",
@@ -56,7 +62,7 @@ pub fn abandoned_logs(file: &Path, config: &ServerConfig) -> Vec<Finding> {
     }
     let remedy = "point log shippers to journald, or to the .out file of zkServer.sh, and rotate \
                   that file with logrotate's copytruncate";
-    let appender = logging.file_appender(|logger| logger == ROOT);
+    let appender = logging.file_appender(|logger| [ROOT, "org.apache.zookeeper"].contains(&logger));
     found.extend(appender.map(|name| warning("the server's log", name, remedy)));
     found
 }
@@ -126,14 +132,20 @@ impl Logging {
     /// Returns the appenders that the matching loggers, or wrapping appenders, refer to.
     fn appenders(&self, matches: impl Fn(&str) -> bool) -> Vec<String> {
         let lists = self.references.iter().filter(|(owner, _)| matches(owner));
-        let expanded = lists.map(|(_, list)| {
-            let replace = |list: String, (name, value): (&String, &String)| {
-                list.replace(&format!("${{{name}}}"), value)
-            };
-            self.variables.iter().fold(list.clone(), replace)
-        });
         let names = |list: String| Vec::from_iter(list.split(',').map(|it| it.trim().to_owned()));
-        expanded.flat_map(names).collect()
+        lists.map(|(_, list)| self.expand(list)).flat_map(names).collect()
+    }
+
+    /// Replaces each `${name}` and `${name:-default}`.
+    fn expand(&self, text: &str) -> String {
+        let mut parts = text.split("${");
+        let mut expanded = parts.next().unwrap_or_default().to_owned();
+        for (variable, rest) in parts.filter_map(|part| part.split_once('}')) {
+            let (name, default) = variable.split_once(":-").unwrap_or((variable, ""));
+            expanded += self.variables.get(name).map_or(default, String::as_str);
+            expanded += rest;
+        }
+        expanded
     }
 
     /// Returns an appender with a file that a matching logger uses, directly or asynchronously.
@@ -161,6 +173,7 @@ mod tests {
         assert_eq!(with("<appender-ref ref='OUT'/><!-- <appender-ref ref='ROLL'/> -->"), None);
         assert_eq!(with("<appender-ref ref='ROLL'/>").as_deref(), Some("ROLL"));
         assert_eq!(with("<appender-ref ref='ASYNC'/>").as_deref(), Some("ROLL"));
+        assert_eq!(with("<appender-ref ref='${unset:-ROLL}'/>").as_deref(), Some("ROLL"));
         assert_eq!(root("<root><appender-ref ref="), None);
     }
 

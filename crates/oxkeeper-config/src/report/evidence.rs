@@ -121,7 +121,7 @@ pub struct LinkError {
     pub port: String,
     /// The address that was dialed, or from which a refused connection came. It may be empty.
     pub address: String,
-    /// The error, as the log has it. It may quote the other side, so it is escaped and shortened.
+    /// The error, as the log has it. It may quote the other side, so it is cleaned and shortened.
     pub error: String,
     /// The time since the first failure in a row.
     pub failing_ms: u64,

@@ -20,6 +20,16 @@ pub fn running_unit(path: &Path) -> Option<String> {
     running::unit(Path::new("/proc"), path)
 }
 
+/// Returns the value of `zookeeper.root.logger` in the JVM that runs with the zoo.cfg `path`, or
+/// else the one that Apache ZooKeeper's scripts would pass.
+pub fn root_logger(path: &Path) -> Option<String> {
+    running::property(Path::new("/proc"), path, "zookeeper.root.logger").or_else(|| {
+        let mut env = ScriptEnv::default();
+        script_env::read_files(path.parent()?, &mut env);
+        env.get("ZOO_LOG4J_PROP")
+    })
+}
+
 /// Examines the flags of the server whose zoo.cfg has the absolute path `path`. Also returns its
 /// properties as arguments `-Dname=value`.
 pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {

@@ -76,6 +76,13 @@ fn jvms(proc: &Path, config: &Path) -> impl Iterator<Item = Jvm> {
     processes.filter_map(|process| Jvm::read(process.path())).filter(|jvm| jvm.uses(config))
 }
 
+/// Returns a system property of the JVM under `proc` that runs with the file `config`.
+pub fn property(proc: &Path, config: &Path, name: &str) -> Option<String> {
+    let prefix = format!("-D{name}=");
+    let options = jvms(proc, config).find_map(|jvm| jvm.options.ok())?;
+    options.iter().rev().find_map(|flag| flag.text.strip_prefix(&prefix)).map(str::to_owned)
+}
+
 /// Returns the systemd unit of the JVM under `proc` that runs with the file `config`.
 pub fn unit(proc: &Path, config: &Path) -> Option<String> {
     jvms(proc, config).find_map(|jvm| unit_of(&fs::read_to_string(jvm.dir.join("cgroup")).ok()?))

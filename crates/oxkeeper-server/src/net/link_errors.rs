@@ -39,9 +39,7 @@ impl Failure {
     pub fn after(earlier: Option<&Failure>, address: String, error: &dyn Display) -> Failure {
         let last = Instant::now();
         let since = earlier.filter(|it| it.last.elapsed() < MAX_AGE).map_or(last, |it| it.since);
-        let error = error.to_string();
-        let error = oxkeeper_files::escape::field(&error).chars().take(MAX_CHARS).collect();
-        Failure { address, error, since, last }
+        Failure { address: plain(&address), error: plain(&error.to_string()), since, last }
     }
 
     /// Returns its form in `oxst`.
@@ -55,6 +53,17 @@ impl Failure {
         report.age_ms = self.last.elapsed().as_millis() as u64;
         report
     }
+}
+
+/// Shortens `text`, and replaces the characters that JSON or a terminal would need to escape.
+/// Readers of `oxst` refuse a whole report that contains a backslash.
+fn plain(text: &str) -> String {
+    let replace = |c: char| match c {
+        '"' => '\'',
+        _ if c == '\\' || c.is_control() || oxkeeper_files::escape::is_unsafe(c) => '?',
+        _ => c,
+    };
+    text.chars().take(MAX_CHARS).map(replace).collect()
 }
 
 /// Joins the addresses of one port, as a `server.N` line does.
@@ -106,6 +115,11 @@ impl LinkErrors {
     /// Notes how the connection to a leader has ended, or why there was none.
     pub fn leader_failed(&self, addresses: &[HostPort], error: &dyn Display) {
         self.0.lock().leader = Some(Failure::after(None, address_list(addresses), error));
+    }
+
+    /// Forgets that error, because this server has closed a connection that had none.
+    pub fn leader_left(&self) {
+        self.0.lock().leader = None;
     }
 
     /// Notes why the quorum port could not be opened, or with `None` that it is open.

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
-use oxkeeper_admin::check::{data, disk, settings};
+use oxkeeper_admin::check::{data, disk, rights, settings};
 use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::migrate::plan::Plan;
 use oxkeeper_admin::migrate::readiness::{self, connect_string, examine_live, features};
@@ -175,14 +175,13 @@ fn examine_file(path: &Path) -> (Option<Loaded>, Vec<Finding>) {
     let config = &loaded.config;
     findings.extend(features(path));
     findings.extend(tools::findings(config));
-    findings.extend(surroundings::abandoned_logs(path, config));
+    findings.extend(surroundings::abandoned_logs(path, config, migration::root_logger(path)));
     let data = &config.data.data_dir;
     match data.is_dir() {
-        true => {
-            findings.extend(keys(config, &loaded.outgoing));
-            findings.extend(disk::look(config));
-            findings.extend(data::check(config));
-        }
+        true => findings.extend(rights::judge(path, &properties, config, || {
+            let keys = keys(config, &loaded.outgoing).into_iter();
+            keys.chain(disk::look(config)).chain(data::check(config)).collect()
+        })),
         false => findings.push(Finding::ok(
             "dataDir",
             format!(

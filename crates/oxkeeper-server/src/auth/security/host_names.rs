@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_security::certificate::Certificate;
-use oxkeeper_security::tls::{ClientNames, ServerTls};
+use oxkeeper_security::tls::{ClientNames, ServerTls, TlsSettings};
 use tokio::time::timeout;
 
-use crate::config::ServerConfig;
+use crate::config::{Outgoing, ServerConfig};
 use oxkeeper_names as names;
 
 /// Maximum time for a reverse lookup and its confirmation.
@@ -62,9 +62,18 @@ async fn addresses_of(host: &str) -> Vec<IpAddr> {
 /// not checked, or if the key store cannot be read, which [`super::check`] reports.
 pub fn own_certificate_mismatch(config: &ServerConfig) -> Option<String> {
     let settings = config.security.peers.as_ref()?;
-    if !settings.check_server_name && settings.client_names == ClientNames::Any {
+    let checks_clients = settings.client_names != ClientNames::Any;
+    if !settings.check_server_name && !checks_clients {
         return None;
     }
+    mismatch(config, settings, "ssl.quorum.keyStore.location").or_else(|| {
+        let dialing = Outgoing::of(config).ok()?.peers.filter(|_| checks_clients)?;
+        mismatch(config, &dialing, "ssl.quorum.client.keyStore.location")
+    })
+}
+
+/// Judges the certificate of `settings`, whose key store the setting `key` names.
+fn mismatch(config: &ServerConfig, settings: &TlsSettings, key: &str) -> Option<String> {
     let quorum = config.quorum.as_ref()?;
     let me = quorum.members.committed().servers.get(&quorum.me)?;
     // A server that binds a wildcard does not know the name by which the others reach it.
@@ -96,7 +105,7 @@ pub fn own_certificate_mismatch(config: &ServerConfig) -> Option<String> {
     let host = std::thread::scope(|scope| scope.spawn(first_mismatch).join()).ok()??;
     let certified: Vec<_> = own.iter().map(Certificate::describe_hosts).collect();
     Some(format!(
-        "the certificate in ssl.quorum.keyStore.location is for {}, not for {host}, the host of \
+        "the certificate in {key} is for {}, not for {host}, the host of \
          server.{}. Servers that verify host names will reject it",
         certified.join(", "),
         quorum.me

@@ -22,10 +22,8 @@ impl Inspector {
         evidence.refused_peer = checks.errors().last_refusal();
         let Some(join) = join else { return };
         // Zab knows only that a socket has failed, and not why.
-        let of_socket = match join.lost {
-            Lost::LeaderClosed(_) | Lost::SteppedDown => checks.errors().of_role(join.leader),
-            _ => None,
-        };
+        let has_socket = join.leader.is_some() || join.lost == Lost::SteppedDown;
+        let of_socket = checks.errors().of_role(join.leader).filter(|_| has_socket);
         let of_zab = || Failure::after(None, String::new(), &join.lost).report(join.leader, QUORUM);
         let mut error = of_socket.unwrap_or_else(of_zab);
         let now_ms = self.clock.mono_ms();

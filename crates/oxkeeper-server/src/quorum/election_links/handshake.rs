@@ -18,6 +18,9 @@ use crate::net::stream::Stream;
 use crate::quorum::sockets;
 use oxkeeper_names as names;
 
+/// How long to wait for a TLS alert on a connection that the peer has closed already.
+const ALERT_LIMIT: Duration = Duration::from_millis(10);
+
 /// Longest initial message, in bytes.
 const MAX_MESSAGE: usize = 8 + 8 + 4 + InitialMessage::MAX_ADDRESSES;
 
@@ -52,7 +55,11 @@ pub(super) async fn call(
     if peer < config.me {
         return Ok(Outcome::Linked(stream));
     }
-    stream.shutdown().await?;
+    if let Err(error) = stream.shutdown().await {
+        // A peer that refuses this server's certificate has sent an alert before it closed.
+        let alert = timeout(ALERT_LIMIT, stream.read(&mut [0])).await.ok().and_then(Result::err);
+        return Err(alert.unwrap_or(error));
+    }
     Ok(Outcome::Knocked)
 }
 

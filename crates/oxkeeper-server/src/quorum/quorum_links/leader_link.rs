@@ -22,6 +22,7 @@ use super::packets::PacketReader;
 use super::received::Received;
 use crate::auth::peer_access::PeerAccess;
 use crate::base::memory::MemoryMeter;
+use crate::net::link_errors::LinkErrors;
 use crate::net::stream::Stream;
 use crate::quorum::election_log;
 use crate::quorum::heartbeats::Heartbeats;
@@ -87,6 +88,9 @@ pub enum LeaderEvent<S> {
 pub struct LeaderLink {
     slot: Arc<Mutex<Slot>>,
     task: AbortHandle,
+    errors: Arc<LinkErrors>,
+    addresses: Vec<HostPort>,
+    begun: Instant,
 }
 
 /// The sending side and the progress of the current attempt.
@@ -97,6 +101,8 @@ struct Slot {
     /// before the leader has answered.
     introduction: Option<Bytes>,
     closed_by_owner: bool,
+    /// Whether the attempt has failed by itself, and its error is noted.
+    has_failed: bool,
     received: Received,
 }
 
@@ -121,17 +127,26 @@ impl LeaderLink {
     ) -> LeaderLink {
         let slot = Arc::<Mutex<Slot>>::default();
         let own = slot.clone();
+        let errors = config.access.errors.clone();
+        let addresses = config.addresses.clone();
         let task = runtime.spawn(async move {
             let reason = run(&config, &slot, &new_sink, &events).await;
             // `close` aborts this task, but the connection may have ended at the same moment.
             if !slot.lock().closed_by_owner {
                 // Log alerts match this line of Apache ZooKeeper, and "Disconnected from leader".
                 warn!("Exception when following the leader: {reason}");
+                slot.lock().has_failed = true;
                 config.access.errors.leader_failed(&config.addresses, &reason);
                 events(LeaderEvent::Closed { reason });
             }
         });
-        LeaderLink { slot: own, task: task.abort_handle() }
+        LeaderLink {
+            slot: own,
+            task: task.abort_handle(),
+            errors,
+            addresses,
+            begun: Instant::now(),
+        }
     }
 
     /// Sends encoded packets. Without connection they are dropped.
@@ -154,6 +169,19 @@ impl LeaderLink {
     pub fn close(&self) {
         self.task.abort();
         let mut slot = self.slot.lock();
+        if !slot.closed_by_owner && !slot.has_failed {
+            // Zab gives up sooner than a connection whose packets a firewall drops.
+            match self.begun.elapsed().as_secs() {
+                waited @ 1.. if slot.outbox.is_none() => {
+                    let error = format!(
+                        "no connection to its quorum port was established in \
+                                         {waited} s"
+                    );
+                    self.errors.leader_failed(&self.addresses, &error);
+                }
+                _ => self.errors.leader_left(),
+            }
+        }
         slot.closed_by_owner = true;
         if let Some(outbox) = &slot.outbox {
             outbox.close(None);
