@@ -212,7 +212,7 @@ otherwise. `oxkeeper config explain KEY` prints one entry, and `oxkeeper check -
 A change takes effect when the server restarts, unless [a reload](reload.md#what-a-reload-applies) applies it.
 [Configuration files](configuration-files.md) describes the syntax.
 
-Many settings can also be given as a `-D` flag, either to `oxkeeper server` or in [`SERVER_JVMFLAGS`](jvm-flags.md). If a
+Many settings can also be given as a `-D` flag, either to `oxkeeper server` or in [`SERVER_JVMFLAGS`](configuration-files.md#jvm-flags). If a
 setting is given in both places, `zoo.cfg` wins. The column Flag shows what to put in front of the key:
 
 | Flag | Meaning |
