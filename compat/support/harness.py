@@ -112,6 +112,10 @@ def _reserved(port):
     """Takes this port for the life of this process, against other test runs: by a lock on a file of its name."""
     directory = Path(tempfile.gettempdir()) / "oxkeeper-test-ports"
     directory.mkdir(exist_ok=True)
+    if directory.stat().st_uid != os.geteuid():
+        # Another user has run tests here, and owns the lock files.
+        directory = directory.with_name(f"{directory.name}-{os.geteuid()}")
+        directory.mkdir(exist_ok=True)
     lock = (directory / str(port)).open("w")
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
