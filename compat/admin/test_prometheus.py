@@ -13,6 +13,7 @@ from kazoo.client import KazooClient
 
 from compat.admin.servers import open_ports
 from compat.support import harness
+from compat.support.needs import needs
 
 FILES = Path(__file__).resolve().parents[2] / "deploy/helm/oxkeeper/files"
 #: What others tell, and what is there only with TLS.
@@ -25,6 +26,7 @@ MAY_FIRE += "|disk_free_bytes"
 
 
 @pytest.fixture
+@needs("Prometheus")
 def query(tmp_path):
     """Asks a Prometheus that has seen an ensemble at work."""
     backup = {"oxkeeper.backup.url": str(tmp_path / "backup"), "oxkeeper.backup.interval": "500ms"}

@@ -12,7 +12,11 @@ from compat.support import commands, harness
 from compat.support import rawclient as wire
 from compat.support.servers import APACHE, LIMIT_S, connect, production
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.external("root"),
+    pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root"),
+]
 PURGING = {"autopurge.purgeInterval": 1}
 REFUSED = -8
 REFUSALS = "zk_guard_refused_writes_total"

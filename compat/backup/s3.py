@@ -21,6 +21,7 @@ from urllib.parse import quote
 from xml.etree import ElementTree
 
 from compat.support import harness
+from compat.support.needs import needs
 
 PROGRAM = harness.CACHE / "bin/minio"
 ACCESS_KEY = "backup-tests"
@@ -30,6 +31,7 @@ CREDENTIALS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_
 _LIMIT_S = 60
 
 
+@needs("MinIO")
 def unavailable() -> str | None:
     """Why the S3 server cannot be started here, or None."""
     return None if PROGRAM.exists() else f"{PROGRAM} is missing; `cargo xtask install` installs it with micromamba"
@@ -89,6 +91,7 @@ class Bucket:
                 return keys
 
 
+@needs("MinIO")
 class S3Server:
     """MinIO with one empty bucket. It runs inside a `with` block."""
 

@@ -3,7 +3,6 @@
 Only the relative times are replaced, because no test can wait for an hour.
 """
 
-import shutil
 import subprocess
 import time
 from datetime import UTC, datetime
@@ -18,6 +17,7 @@ from compat.support.commands import environment
 from compat.support.manual import blocks
 from compat.support.rawclient import ops
 from compat.support.sessions import connect
+from compat.support.skips import without_program
 
 PAGE = "backup.md"
 
@@ -112,7 +112,7 @@ def finished(tmp_path_factory):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("jq"), reason="jq is not installed")
+@without_program("jq")
 def test_apache_zookeeper_starts_from_files_that_were_unpacked_without_oxkeeper(finished, apache, tmp_path):
     backup, tree = finished
     (script,) = blocks("spec/backup-format.md", "11. Reading a backup without Oxkeeper")

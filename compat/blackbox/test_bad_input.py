@@ -1,6 +1,5 @@
 """Bad configuration, bad bytes and bad peers: a clear error or a closed connection, nothing lost, the server alive."""
 
-import os
 import resource
 import select
 import socket
@@ -14,6 +13,7 @@ from compat.support import rawclient
 from compat.support.harness import Ensemble, Server, standalone, until
 from compat.support.measure import memory_mib
 from compat.support.sessions import connect
+from compat.support.skips import without_root
 from compat.support.writers import Writers
 
 EXIT_LIMIT_S = 25
@@ -171,7 +171,7 @@ class TestConfiguration:
 
 
 class TestDiskFull:
-    @pytest.mark.skipif(os.geteuid() != 0, reason="mounting a tmpfs needs root")
+    @without_root("mounting a tmpfs needs root")
     def test_a_full_disk_ends_the_server_and_loses_nothing(self, kind, tmp_path):
         server = standalone(kind, tmp_path, preAllocSize=64, snapCount=1000000)
         # With the guard, the writes are refused before the disk is full.

@@ -74,7 +74,7 @@ def start(server):
 def test_a_damaged_directory_is_treated_as_recorded(kind, name, tmp_path):
     server = standalone(kind, tmp_path)
     build(CASES[name], server.data)
-    recorded = load("outcomes.json")[name]["3.8.0" if kind == "apache-3.8.0" else "3.9.5"]
+    recorded = load("outcomes.json")[name]["3.8.0" if kind.endswith("3.8.0") else "3.9.5"]
     expected = recorded["starts"] or (kind == "oxkeeper" and name in READABLE_BY_LENGTH)
     status, shown = start(server)
     if kind == "oxkeeper" and name in LOST_TAIL:

@@ -9,10 +9,12 @@ from pathlib import Path
 
 from compat.data_files.plan import TOOLS, Tool
 from compat.support import harness
+from compat.support.needs import needs
 
 _AT_FDCWD, _RENAME_EXCHANGE = -100, 2
 
 
+@needs("rsync")
 def unavailable() -> str | None:
     """Why the campaign cannot run here, or None."""
     return next((f"{tool} is not installed" for tool in TOOLS if not shutil.which(tool)), None)

@@ -8,6 +8,7 @@ from pathlib import Path
 from compat.membership.group import Group
 from compat.security.certificates import Authority
 from compat.security.guarded import JAAS
+from compat.support.needs import needs
 
 RELEASES = ("3.7.1", "3.8.0", "3.8.6", "3.9.5", "3.9.7", "3.10.0")
 #: Whether the leader is replaced after all others, so that Apache's leads as long as possible, or before them.
@@ -36,6 +37,7 @@ class Cell:
         return "/".join((self.release, self.order, self.size, self.peers))
 
     @property
+    @needs("Apache ZooKeeper")
     def kind(self):
         return f"apache-{self.release}"
 

@@ -6,8 +6,10 @@ import subprocess
 import pytest
 
 from compat.support import harness
+from compat.support.needs import needs
 
 
+@needs("root")
 def test_the_ports_of_a_leader_move_with_its_name(tmp_path):
     if subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0:
         pytest.skip("a private hosts file needs root")

@@ -14,6 +14,7 @@ from kazoo.security import make_digest_acl_credential
 from compat.support import harness, rawclient
 from compat.support.commands import oxkeeper
 from compat.support.harness import Ensemble, Server, four_letter_word, until
+from compat.support.needs import needs
 from compat.support.sessions import connect
 
 JAAS = "java.security.auth.login.config"
@@ -42,7 +43,8 @@ def answers_ruok(server):
     return four_letter_word(server.client_port, "ruok") == "imok"
 
 
-def needs(*probe):
+@needs("root")
+def skip_unless_permitted(*probe):
     """Skips the test unless this wrapper can run a command."""
     if subprocess.run([*probe, "true"], capture_output=True, check=False).returncode:
         pytest.skip(f"needs root, to run {probe[0]}")
@@ -208,7 +210,7 @@ def test_only_root_and_the_servers_user_may_reload(public):
         command = [*as_user(uid), harness.binary(), "reload", server.config]
         return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
 
-    needs(*as_user(4001))
+    skip_unless_permitted(*as_user(4001))
     server = Server("oxkeeper", public)
     shutil.chown(server.data, 4001)
     server.wrapper = as_user(4001)
@@ -224,7 +226,7 @@ def test_only_root_and_the_servers_user_may_reload(public):
 
 def test_the_only_server_needs_no_argument(tmp_path):
     # A network namespace hides all other servers of this machine.
-    needs("unshare", "--net")
+    skip_unless_permitted("unshare", "--net")
     first, second = (Server("oxkeeper", tmp_path / name) for name in "ab")
 
     def reload_after_starting(server, wrapper):

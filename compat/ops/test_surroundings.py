@@ -12,8 +12,9 @@ import pytest
 
 from compat.support import harness
 from compat.support.commands import oxkeeper
+from compat.support.skips import without_root
 
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as other users")
+needs_root = without_root("only root can act as other users")
 SERVER_USER, OTHER_USER = 54321, 54322
 
 

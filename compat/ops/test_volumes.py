@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from compat.support import harness
+from compat.support.needs import needs
 
 EARLIER, LATER = 61001, 61002
 SYSTEM_CALLS = {
@@ -63,6 +64,7 @@ def assert_second_server_is_refused(server, **popen):
 
 
 @pytest.fixture
+@needs("root")
 def shared(monkeypatch):
     """A directory that other users can reach, with the executable in it."""
     if os.geteuid() != 0:

@@ -4,7 +4,6 @@ Both are those of `oxkeeper ensemble`, and are used as it says.
 """
 
 import contextlib
-import os
 import re
 import signal
 import socket
@@ -16,6 +15,7 @@ import threading
 import pytest
 
 from compat.support.harness import binary
+from compat.support.skips import without_root
 
 #: From a server's port for clients to those for servers.
 QUORUM, ELECTION = 707, 1707
@@ -108,7 +108,7 @@ def listen(directory, base, *words):
     return [b"".join(bytes(tap.seen[port]) for port in ports) for ports in (clients, peers)]
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="listening needs root")
+@without_root("listening needs root")
 def test_who_listens_learns_nothing_from_an_ensemble_with_tls(kind, tmp_path):
     if kind != "oxkeeper":
         pytest.skip("it is our command")

@@ -9,11 +9,13 @@ import pytest
 from compat.security.certificates import listening
 from compat.security.test_clients import single
 from compat.support.harness import Server, free_port
+from compat.support.needs import needs
 
 EC = "ec -pkeyopt ec_paramgen_curve:P-256"
 LEGACY = "-provider legacy -provider default"
 
 
+@needs("openssl and keytool")
 class Workshop:
     """Runs openssl and keytool in a directory with an authority and the certificates `server` and `ann`."""
 

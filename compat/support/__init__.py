@@ -8,6 +8,7 @@
     servers, checks                servers with production settings, and checks of their failover
     links, slow_fsync              proxies that delay or cut the links between members, and delayed disks
     memory_limit, bulk             a cgroup for each server, and requests in great numbers
+    pytest_plugin, needs, skips    time limits, and the selection of tests by tier and by what they need
     manual                         the code blocks of the docs
     runner, measure, report        the frame, the measurements and the tables of the benchmarks
 """

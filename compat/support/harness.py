@@ -20,6 +20,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from compat.support.needs import needs
+
 COMPAT = Path(__file__).resolve().parents[1]
 CACHE = COMPAT / ".cache"
 DEBIAN_JARS = CACHE / "zookeeper-3.8.0"
@@ -59,6 +61,7 @@ def binary(kind="oxkeeper"):
     return Path(target) / ("previous" if kind == PREVIOUS else "release") / "oxkeeper"
 
 
+@needs("Apache ZooKeeper")
 def classpath(kind):
     """The class path of an Apache kind, with a log configuration at level INFO."""
     if kind in JARS:
@@ -79,7 +82,7 @@ def unavailable(kind):
     }
     if kind not in needed:
         return f"unknown kind {kind!r}, known are {', '.join(KINDS)}"
-    return None if needed[kind].exists() else f"{needed[kind]} is missing; `cargo xtask test` installs it"
+    return None if needed[kind].exists() else f"{needed[kind]} is missing; `cargo xtask test --external` installs it"
 
 
 def command(kind, config, jvm_flags=()):
@@ -403,6 +406,7 @@ def end_all(except_for=()):
         server._reaped(20)
 
 
+@needs("Apache ZooKeeper")
 def zkcli(address, *words, script=None, seconds=40):
     """Runs Debian's zkCli.sh with a one-shot command or with a script on its input."""
     return subprocess.run(

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from compat.support import harness
 from compat.support.measure import memory_mib
+from compat.support.needs import needs
 
 #: The root of cgroup v2, and the memory controller of cgroup v1.
 ROOT = Path("/sys/fs/cgroup")
@@ -14,6 +15,7 @@ CONTROLLER = ROOT / "memory"
 NEEDS_CGROUP = "a memory limit needs root and a memory controller of cgroups"
 
 
+@needs("root")
 def own_cgroup() -> Path | None:
     """A cgroup of this process below which it may create cgroups with a memory limit."""
     for line in Path("/proc/self/cgroup").read_text().splitlines():

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from compat.support import harness
+from compat.support.needs import needs
 
 FILE_SYSTEMS = ("ext4", "xfs")
 EXIT_LIMIT_S = 60
@@ -26,6 +27,7 @@ def program() -> Path:
     return Path(os.environ.get("OXKEEPER_TESTBED", target / "quick/oxkeeper-testbed"))
 
 
+@needs("root")
 def unavailable(file_system: str) -> str | None:
     """Returns why this machine cannot have a slow volume with this file system, or None."""
     capabilities = int(Path("/proc/self/status").read_text().split("CapEff:")[1].split()[0], 16)
@@ -115,6 +117,7 @@ class Link(_Process):
         super().__init__("link", "--round-trip-us", round(round_trip_ms * 1000), *pairs)
 
 
+@needs("root")
 class Volume(_Process):
     """A new file system with a journal, mounted on `path`. Its device has no latency until `set_speed`."""
 

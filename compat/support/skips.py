@@ -1,0 +1,24 @@
+"""Decorators that skip a test on a machine that lacks something. They also make the test external; see `needs`."""
+
+import os
+import shutil
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from compat.support.needs import needs
+
+Test = Callable[..., Any]
+
+
+def without_root(reason: str) -> Callable[[Test], Test]:
+    return _skip_if(os.geteuid() != 0, "root", reason)
+
+
+def without_program(name: str) -> Callable[[Test], Test]:
+    return _skip_if(not shutil.which(name), name, f"{name} is not installed")
+
+
+def _skip_if(is_missing: bool, what: str, reason: str) -> Callable[[Test], Test]:
+    return lambda test: pytest.mark.skipif(is_missing, reason=reason)(needs(what)(test))
