@@ -16,13 +16,15 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      # The tests install Debian's packages.
+      # `cargo xtask test --external` installs Debian's packages.
       image: rust:1-bookworm
-      # They create namespaces, containers, cgroups and loop devices, and mount XFS.
+      # Its tests create namespaces, containers, cgroups and loop devices, and mount XFS.
       options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/set-up
+      # `cargo xtask test` installs no system package, and this image's Python lacks venv.
+      - run: apt-get update -qq && apt-get install -qq -y --no-install-recommends python3-venv
       - run: .ci/run
       - uses: actions/upload-artifact@v4
         if: failure()

@@ -1,4 +1,4 @@
-//! Chores of the workspace: `cargo xtask test` is what CI runs, the others are its parts and the measurements.
+//! Chores of the workspace: the tests, their parts, the measurements and the release.
 
 mod arm64;
 mod binary;
@@ -36,7 +36,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Chore {
-    /// Install the tools and run the first tier of tests, as CI does; `--all` runs every test
+    /// Run the tests that need only Rust and Python; CI adds `--external`, and `--all` runs every test
     Test(test::TestArgs),
     /// Test the arm64 build under emulation, alone and in an ensemble with x86-64 members
     Arm64(arm64::Arm64Args),

@@ -16,12 +16,13 @@
 //! | crates.io | cargo-semver-checks and cargo-fuzz, for the second tier | `<package>-<version>` |
 //!
 //! Only compilers, libraries, command-line tools and Chromium are installed system-wide. No service
-//! is.
+//! is. `cargo xtask test` without arguments installs only `venv`.
 
 mod browser;
 mod clients;
 mod debian;
 mod prebuilt;
+mod venv;
 
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt;
@@ -34,6 +35,7 @@ pub use self::debian::{as_root, download_sources, guest, kerberos, registry};
 pub use self::prebuilt::{
     actionlint, cargo_deny, cargo_fuzz, cargo_semver_checks, kubernetes_tools, lychee, mdbook,
 };
+pub use self::venv::{interpreter, python_packages};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 
 /// The versions of Apache ZooKeeper that come from Maven Central, newest first.
@@ -111,18 +113,6 @@ fn once(stamp: &Path, wanted: &str, install: impl FnOnce() -> Outcome) -> Outcom
         fs::write(stamp, wanted)?;
     }
     Ok(())
-}
-
-fn python_packages() -> Outcome {
-    let wanted = fs::read_to_string(root().join("compat/requirements.txt"))?;
-    once(&compat_cache().join("venv/installed.txt"), &wanted, || {
-        if !compat_cache().join("venv/bin/pip").exists() {
-            // Debian's python3-kerberos is compiled for Debian's Python.
-            tools::run(&mut command("/usr/bin/python3", &["-m", "venv", "compat/.cache/venv"]))?;
-        }
-        let pip = ["-m", "pip", "install", "-q", "--disable-pip-version-check", "-r"];
-        tools::run(command(python(), &pip).arg("compat/requirements.txt"))
-    })
 }
 
 /// Installs each release of chDB, without the data frame libraries that it can use.

@@ -3,7 +3,7 @@
 use super::job::{self, Job};
 use super::lists::LeftOut;
 use super::rust;
-use super::stages::Stage;
+use super::stages::{Scope, Stage};
 use super::suites::{CLICKHOUSE_TESTS, FOLDERS, KERBEROS_TESTS, Suites};
 use crate::tools::{Failure, Outcome};
 use crate::{image, install};
@@ -22,7 +22,7 @@ pub fn run(word: &str, suites: &Suites<'_>, workers: usize) -> Outcome {
     report.step(Stage::Image, "the images", || image::build_for_tests(&rust::server()));
 
     let rust_tests = report.step(Stage::Test, "find the tests", || {
-        let mut tests = rust::tests(&binaries, &LeftOut::default(), true)?;
+        let mut tests = rust::tests(&binaries, &LeftOut::default(), Scope::Whole)?;
         tests.retain(|test| test.stage() == Stage::Test && test.name().contains(word));
         if tests.is_empty() { Err(Failure(format!("no test matches {word}"))) } else { Ok(tests) }
     });

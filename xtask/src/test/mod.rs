@@ -1,7 +1,8 @@
 //! `cargo xtask test`: installs the tools, builds the workspace once, and runs checks and tests.
 //!
-//! Without arguments it runs the first tier, as CI does. `--all` adds the second tier. The run has
-//! three phases, and each keeps all cores busy:
+//! Without arguments it runs the basic part of the first tier, which needs only Rust and Python.
+//! `--external` runs the rest of that tier on the same build, and CI runs one after the other.
+//! `--all` runs both tiers. A run has three phases, and each keeps all cores busy:
 //!
 //! 1. The build, in parallel with the downloads and the quick checks.
 //! 2. The tests, several at a time. Most of them wait for servers, so Clippy, rustdoc, the
@@ -28,7 +29,7 @@ use self::job::Job;
 use self::lists::{AllowedSkips, LeftOut};
 use self::report::Report;
 use self::rust::TestBinary;
-use self::stages::{Selection, Stage};
+use self::stages::{Scope, Selection, Stage};
 use self::suites::Suites;
 use crate::tools::{self, Outcome, cargo, command, target_dir};
 use crate::{image, install, manual};
@@ -37,15 +38,17 @@ use crate::{image, install, manual};
 /// failure belongs to the change under test. `cargo xtask sim --fresh` tries new ones.
 const SHORT_SIM_SEEDS: &str = "0..50";
 const WHOLE_SIM_SEEDS: &str = "0..1000";
-const FIRST_TIER_TIME: &str =
-    "On two cores, the first tier takes 15 to 45 minutes, or half of that if it is already built.";
 const BUILD_TIME: &str = "The build is running. The first one takes about 10 minutes on two cores.";
 
 #[derive(Args)]
 pub struct TestArgs {
     /// Run only these stages, whole, after the stages that they need
-    #[arg(conflicts_with = "all")]
+    #[arg(conflicts_with_all = ["all", "external"])]
     stages: Vec<Stage>,
+    /// Run the rest of the first tier instead: the linters, and the tests that need root, Java or
+    /// other programs. It installs those, with `apt-get` if necessary
+    #[arg(long, conflicts_with = "all")]
+    external: bool,
     /// Run both tiers: whole suites, more seeds, Kerberos, applications, upgrades and campaigns
     #[arg(long)]
     all: bool,
@@ -67,17 +70,30 @@ pub struct TestArgs {
     kinds: String,
 }
 
+impl TestArgs {
+    fn selection(&self) -> Selection {
+        let scope = match (self.all, self.external) {
+            (true, _) => Scope::Whole,
+            (false, true) => Scope::External,
+            (false, false) => Scope::Basic,
+        };
+        Selection::new(&self.stages, scope).without(&self.except)
+    }
+}
+
 /// Runs the selected stages and prints the summary.
 pub fn run(args: &TestArgs) -> Outcome {
-    let selection = Selection::new(&args.stages, args.all).without(&args.except);
-    let left_out = if selection.whole { LeftOut::default() } else { LeftOut::second_tier()? };
+    let selection = args.selection();
+    if selection.scope == Scope::Basic {
+        // Other runs install a missing Python. This one must not fail for it after the build.
+        install::interpreter()?;
+    }
+    let left_out = if selection.is_whole() { LeftOut::default() } else { LeftOut::second_tier()? };
     let allowed = AllowedSkips::read()?;
-    let logs = target_dir().join("test-logs");
+    // Both parts have jobs of the same names, and CI keeps the logs of both.
+    let logs = target_dir().join(if args.external { "test-logs/external" } else { "test-logs" });
     fs::create_dir_all(&logs)?;
     eprintln!("The output of each job goes to a file in {}.", logs.display());
-    if !selection.whole {
-        eprintln!("{FIRST_TIER_TIME}");
-    }
     let report = Report::new(selection, logs);
     let suites = Suites { args, report: &report, left_out: &left_out };
     let cores = thread::available_parallelism().map_or(1, usize::from);
@@ -114,7 +130,10 @@ fn install_and_build(report: &Report) -> Vec<TestBinary> {
     thread::scope(|scope| {
         scope.spawn(|| {
             checks::fmt().run(report);
-            report.step(Stage::Install, "tools", install::run);
+            match report.selection.scope {
+                Scope::Basic => report.step(Stage::Install, "pytest", install::python_packages),
+                _ => report.step(Stage::Install, "tools", install::run),
+            };
             checks::python(report);
             checks::deny(report);
             checks::workflows(report);
@@ -125,24 +144,27 @@ fn install_and_build(report: &Report) -> Vec<TestBinary> {
 }
 
 fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Outcome {
-    let (report, whole) = (suites.report, suites.report.selection.whole);
-    let seeds = if whole { WHOLE_SIM_SEEDS } else { SHORT_SIM_SEEDS };
+    let report = suites.report;
+    let scope = report.selection.scope;
+    let seeds = if scope == Scope::Whole { WHOLE_SIM_SEEDS } else { SHORT_SIM_SEEDS };
     let sim = command(rust::program("oxkeeper-sim"), &["--seeds", seeds]);
     let explore = command(rust::program("oxkeeper-explore"), &["--short"]);
     let background = checks::compiler_checks().into_iter().chain([
         Job::new(Stage::Sim, format!("seeds {seeds}"), sim),
         Job::new(Stage::Explore, "short run", explore),
     ]);
-    thread::scope(|scope| {
-        scope.spawn(|| {
+    thread::scope(|threads| {
+        threads.spawn(|| {
             // Cargo locks the target directory, so its commands take turns on this thread.
-            rust::doctests().run(report);
+            if scope != Scope::External {
+                rust::doctests().run(report);
+            }
             job::run_all(background.map(Job::in_background).collect(), 1, report);
         });
         report.step(Stage::Image, "the images", || image::build_for_tests(&rust::server()));
         let mut jobs = Vec::new();
         if report.may_run(Stage::Test) || report.may_run(Stage::Java) {
-            jobs = rust::tests(binaries, suites.left_out, whole)?;
+            jobs = rust::tests(binaries, suites.left_out, scope)?;
         }
         jobs.extend(suites.jobs()?);
         progress::run_all(jobs, workers, report);

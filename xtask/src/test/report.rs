@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::lists::AllowedSkips;
-use super::stages::{Selection, Stage};
+use super::stages::{Scope, Selection, Stage};
 use crate::tools::{Failure, Outcome};
 
 /// A test or stage that did not run.
@@ -129,8 +129,16 @@ impl Report {
         let line =
             |record: &Record| format!("{:>8.2} {}\n", record.took.as_secs_f64(), record.name);
         fs::write(self.logs.join("durations.txt"), records.iter().map(line).collect::<String>())?;
-        if !self.selection.whole {
-            println!("This was the first tier. `cargo xtask test --all` runs every test.");
+        match self.selection.scope {
+            Scope::Basic => println!(
+                "This run left out the tests that need root, Java or other programs. \
+                 `cargo xtask test --external` runs them."
+            ),
+            Scope::External => println!(
+                "This run left out the tests of `cargo xtask test`, and the second tier. \
+                 `cargo xtask test --all` runs every test."
+            ),
+            Scope::Whole => {}
         }
         if failed > 0 {
             return Err(Failure(format!("{failed} of {} jobs failed", records.len())));
@@ -181,7 +189,7 @@ mod tests {
 
     fn report(stage: Stage) -> (Report, tempfile::TempDir) {
         let logs = tempfile::tempdir().unwrap();
-        (Report::new(Selection::new(&[stage], false), logs.path().to_owned()), logs)
+        (Report::new(Selection::new(&[stage], Scope::Whole), logs.path().to_owned()), logs)
     }
 
     #[test]

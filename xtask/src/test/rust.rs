@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::job::Job;
 use super::lists::LeftOut;
 use super::report::Report;
-use super::stages::Stage;
+use super::stages::{Scope, Stage};
 use crate::tools::{self, Failure, Outcome, command, output, root, target_dir};
 
 /// The Cargo profile of everything that is tested.
@@ -113,7 +113,8 @@ pub fn build_server_with_kerberos(stage: Stage, report: &Report) -> Option<PathB
 /// Builds the operator, and returns its Rust tests.
 pub fn build_operator(report: &Report) -> Option<Vec<Job>> {
     let binaries = build_targets(Stage::Operator, &["--bins", "--tests"], report)?;
-    report.step(Stage::Operator, "list the tests", || tests(&binaries, &LeftOut::default(), true))
+    let list = || tests(&binaries, &LeftOut::default(), Scope::Whole);
+    report.step(Stage::Operator, "list the tests", list)
 }
 
 fn build_targets(stage: Stage, targets: &[&str], report: &Report) -> Option<Vec<TestBinary>> {
@@ -141,28 +142,40 @@ pub fn doctests() -> Job {
 }
 
 /// One job for each Rust test. A process for each test gives it a time limit and its own log.
-pub fn tests(binaries: &[TestBinary], left_out: &LeftOut, whole: bool) -> Outcome<Vec<Job>> {
+///
+/// A test with `#[ignore = "needs ..."]` is external, and runs although it is ignored.
+pub fn tests(binaries: &[TestBinary], left_out: &LeftOut, scope: Scope) -> Outcome<Vec<Job>> {
     let mut jobs = Vec::new();
     for binary in binaries {
-        let list = output(&mut command(&binary.executable, &["--list", "--format", "terse"]))?;
-        for test in list.lines().filter_map(|line| line.strip_suffix(": test")) {
-            if left_out.contains(&binary.name_of(test)) {
+        let with_needs = binary.tests_with_needs()?;
+        for test in binary.list(&[])? {
+            let stage = match binary.package() {
+                SECURITY if test.starts_with("java::") => Stage::Java,
+                OPERATOR => Stage::Operator,
+                _ => Stage::Test,
+            };
+            let is_external = stage == Stage::Java || with_needs.contains(&test);
+            if left_out.contains(&binary.name_of(&test)) || !scope.includes_test(is_external) {
                 continue;
             }
-            if binary.package() == SECURITY && test.starts_with("java::") {
-                jobs.push(binary.job(Stage::Java, test, |test| _ = test.arg("--include-ignored")));
-            } else if binary.package() == OPERATOR {
-                jobs.push(binary.job(Stage::Operator, test, |_| {}));
-            } else {
-                jobs.push(binary.job(Stage::Test, test, |test| {
-                    if !whole {
-                        test.env("SEEDS", SHORT_ZAB_SEEDS);
-                    }
-                }));
-            }
+            jobs.push(binary.job(stage, &test, |test| {
+                if is_external {
+                    test.arg("--include-ignored");
+                }
+                if stage == Stage::Test && scope != Scope::Whole {
+                    test.env("SEEDS", SHORT_ZAB_SEEDS);
+                }
+            }));
         }
     }
     if jobs.is_empty() { Err(Failure::from("the build contains no test")) } else { Ok(jobs) }
+}
+
+/// Finds the tests that the harness reports as ignored because they need something.
+fn ignored_for_needs(output: &str) -> Vec<String> {
+    let lines = output.lines().filter_map(|line| line.strip_prefix("test "));
+    let tests = lines.filter_map(|line| line.split_once(" ... ignored, needs "));
+    tests.map(|(test, _)| test.to_owned()).collect()
 }
 
 impl TestBinary {
@@ -176,6 +189,24 @@ impl TestBinary {
             directory: Path::new(message["manifest_path"].as_str()?).parent()?.to_owned(),
             executable: message["executable"].as_str()?.into(),
         })
+    }
+
+    /// The names of the tests that the harness lists with these options.
+    fn list(&self, options: &[&str]) -> Outcome<Vec<String>> {
+        let mut list = command(&self.executable, &["--list", "--format", "terse"]);
+        let list = output(list.args(options))?;
+        Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect())
+    }
+
+    /// The names of the tests with `#[ignore = "needs ..."]`.
+    fn tests_with_needs(&self) -> Outcome<Vec<String>> {
+        let ignored = self.list(&["--ignored"])?;
+        if ignored.is_empty() {
+            return Ok(ignored);
+        }
+        // A list has no reasons. A run of only the ignored tests prints them, and runs nothing.
+        let mut run = command(&self.executable, &["--format", "pretty", "--exact"]);
+        Ok(ignored_for_needs(&output(run.args(ignored))?))
     }
 
     fn package(&self) -> &str {
@@ -194,5 +225,17 @@ impl TestBinary {
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
         adjust(&mut command);
         Job::rust_test(stage, self.name_of(test), command, TEST_LIMIT)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_test_that_is_ignored_for_a_need_is_external() {
+        let output = "running 3 tests\ntest a::b ... ignored, needs promtool\n\
+                      test c ... ignored, a measurement\ntest d ... ignored\n";
+        assert_eq!(ignored_for_needs(output), ["a::b"]);
     }
 }

@@ -109,6 +109,19 @@ impl Stage {
         matches!(self, Stage::Doc | Stage::Fuzz) || Stage::Kerberos <= self
     }
 
+    /// Whether every job of this first-tier stage needs only Rust and Python.
+    fn is_only_basic(self) -> bool {
+        matches!(self, Stage::Fmt | Stage::Sim | Stage::Explore)
+    }
+
+    /// Whether every job of this first-tier stage needs a program that the stage `install` adds,
+    /// or root. In the remaining stages, each test belongs to the part that its needs decide.
+    pub fn is_only_external(self) -> bool {
+        use Stage::*;
+        let is_check = matches!(self, Python | Deny | Workflows | Manual | Clippy);
+        is_check || matches!(self, Java | Image | Deploy | Pod | Differential)
+    }
+
     /// Whether this stage cannot run without the stage `other`.
     pub fn needs(self, other: Stage) -> bool {
         use Stage::*;
@@ -126,23 +139,54 @@ impl Stage {
     }
 }
 
+/// How much of each stage runs. The first tier consists of the basic and the external part.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// The first tier's tests that need only Rust and Python.
+    Basic,
+    /// The rest of the first tier.
+    External,
+    /// Both tiers.
+    Whole,
+}
+
+impl Scope {
+    fn includes(self, stage: Stage) -> bool {
+        match self {
+            Scope::Basic => !stage.is_second_tier() && !stage.is_only_external(),
+            Scope::External => !stage.is_second_tier() && !stage.is_only_basic(),
+            Scope::Whole => true,
+        }
+    }
+
+    /// Whether a test runs in this scope, if the scope includes its stage and its tier.
+    pub fn includes_test(self, is_external: bool) -> bool {
+        self != if is_external { Scope::Basic } else { Scope::External }
+    }
+}
+
 /// The stages to run, with everything that they need.
 pub struct Selection {
     stages: Vec<Stage>,
-    /// Whether the stages run whole. Otherwise they run their first tier.
-    pub whole: bool,
+    pub scope: Scope,
 }
 
 impl Selection {
-    /// Named stages run whole. Without names, `all` chooses between both tiers and the first.
-    pub fn new(named: &[Stage], all: bool) -> Selection {
+    /// Named stages run whole. Without names, `scope` chooses the stages.
+    pub fn new(named: &[Stage], scope: Scope) -> Selection {
         let every = || Stage::value_variants().iter().copied();
         let asked: Vec<Stage> = match named {
-            [] => every().filter(|stage| all || !stage.is_second_tier()).collect(),
+            [] => every().filter(|stage| scope.includes(*stage)).collect(),
             named => named.to_vec(),
         };
         let needed = |stage: &Stage| asked.iter().any(|one| one == stage || one.needs(*stage));
-        Selection { stages: every().filter(needed).collect(), whole: all || !named.is_empty() }
+        let scope = if named.is_empty() { scope } else { Scope::Whole };
+        Selection { stages: every().filter(needed).collect(), scope }
+    }
+
+    /// Whether the stages run whole. Otherwise they run a part of their first tier.
+    pub fn is_whole(&self) -> bool {
+        self.scope == Scope::Whole
     }
 
     /// Leaves out these stages.
@@ -167,21 +211,37 @@ mod tests {
 
     #[test]
     fn the_second_tier_runs_only_with_all_or_by_name() {
-        let first = Selection::new(&[], false);
-        assert!(first.has(Stage::Migration) && !first.has(Stage::Upgrade) && !first.whole);
+        let first = Selection::new(&[], Scope::External);
+        assert!(first.has(Stage::Migration) && !first.has(Stage::Upgrade) && !first.is_whole());
         assert!(!first.has(Stage::Console));
-        let all = Selection::new(&[], true);
-        assert!(all.stages() == Stage::value_variants() && all.whole);
+        let all = Selection::new(&[], Scope::Whole);
+        assert!(all.stages() == Stage::value_variants() && all.is_whole());
         let rest = all.without(&[Stage::Packages]);
         assert!(rest.has(Stage::Upgrade) && !rest.has(Stage::Packages));
     }
 
     #[test]
+    fn the_two_parts_cover_the_first_tier() {
+        let basic = Selection::new(&[], Scope::Basic);
+        let external = Selection::new(&[], Scope::External);
+        for &stage in Stage::value_variants() {
+            assert_eq!(basic.has(stage) || external.has(stage), !stage.is_second_tier());
+            assert!(!(basic.has(stage) && stage.is_only_external()), "{stage:?}");
+            assert!(!(external.has(stage) && stage.is_only_basic()), "{stage:?}");
+        }
+        for is_external in [false, true] {
+            assert_eq!(Scope::Basic.includes_test(is_external), !is_external);
+            assert_eq!(Scope::External.includes_test(is_external), is_external);
+            assert!(Scope::Whole.includes_test(is_external));
+        }
+    }
+
+    #[test]
     fn a_named_stage_runs_whole_after_the_stages_that_it_needs() {
-        let pod = Selection::new(&[Stage::Pod], false);
+        let pod = Selection::new(&[Stage::Pod], Scope::Basic);
         assert_eq!(pod.stages(), [Stage::Install, Stage::Build, Stage::Image, Stage::Pod]);
-        assert!(pod.whole);
-        assert_eq!(Selection::new(&[Stage::Fmt], false).stages(), [Stage::Fmt]);
+        assert!(pod.is_whole());
+        assert_eq!(Selection::new(&[Stage::Fmt], Scope::Basic).stages(), [Stage::Fmt]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::job::Job;
 use super::lists::LeftOut;
 use super::report::Report;
 use super::rust;
-use super::stages::Stage;
+use super::stages::{Scope, Stage};
 use crate::binary::{Kind, Target};
 use crate::tools::{self, Outcome, command, root};
 use crate::{dist, earlier, image, install};
@@ -104,7 +104,7 @@ impl Suites<'_> {
     pub fn jobs(&self) -> Outcome<Vec<Job>> {
         self.probe_containers();
         let mut jobs = Vec::new();
-        let whole = self.report.selection.whole;
+        let whole = self.report.selection.is_whole();
         for args in if whole { WHOLE_DIFFERENTIAL } else { SHORT_DIFFERENTIAL } {
             // Shrinking a difference takes minutes, so it is shown as it was found.
             let mut run = python(&["compat.differential", "--no-shrink", "--target", "oxkeeper"]);
@@ -134,13 +134,16 @@ impl Suites<'_> {
         Ok(jobs)
     }
 
-    /// The job that runs the tests of a file, or only those of the first tier.
+    /// The job that runs the tests of a file, or only those of one part of the first tier.
     fn file(&self, stage: Stage, file: &str) -> Job {
         let mut pytest = self.pytest(stage);
         pytest.arg(file);
-        if !self.report.selection.whole {
-            pytest.arg("--first-tier");
-        }
+        pytest.args(match self.report.selection.scope {
+            Scope::Basic => &["--first-tier", "--part=basic"][..],
+            Scope::External if stage.is_only_external() => &["--first-tier"],
+            Scope::External => &["--first-tier", "--part=external"],
+            Scope::Whole => &[],
+        });
         Job::new(stage, file, pytest)
     }
 
@@ -151,7 +154,7 @@ impl Suites<'_> {
             pytest.arg(format!("--kinds={}", self.args.kinds));
         }
         if stage == Stage::Blackbox {
-            let default = if self.report.selection.whole { 3 } else { 1 };
+            let default = if self.report.selection.is_whole() { 3 } else { 1 };
             pytest.env("ROUNDS", self.args.rounds.unwrap_or(default).to_string());
         }
         pytest.env("OXKEEPER_IMAGES", image::images());

@@ -195,6 +195,7 @@ fn check_with_promtool(text: &str) {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn leader_follower_and_observer_export_valid_metrics() {
     let port = |id: u16, offset: u16| 21600 + 10 * id + offset;
     let members: String = [(1, "participant"), (2, "participant"), (3, "observer")]
