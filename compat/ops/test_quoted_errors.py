@@ -95,7 +95,8 @@ def test_a_reply_above_the_limit_is_logged(server):
 
 def test_an_error_with_quotes_reaches_status(run, tmp_path):
     settings = {"quorum.auth.enableSasl": "true", "quorum.auth.learnerRequireSasl": "true"}
-    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, settings | {"quorum.auth.serverRequireSasl": "true"})
+    settings |= {"quorum.auth.serverRequireSasl": "true", "fips-mode": "false"}
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path, settings)
     module = "org.apache.zookeeper.server.auth.DigestLoginModule required"
     for server in group:
         password = "wrong-secret" if server.sid == 3 else "right-secret"

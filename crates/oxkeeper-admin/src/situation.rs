@@ -305,7 +305,8 @@ fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<
             "no member that answers reports any data".to_owned(),
             format!(
                 "A new ensemble forms as soon as a majority of its members run and reach each \
-                 other. If it is not new, start the members that have data first. {SEE_MAJORITY}"
+                 other, which `oxkeeper check` tests. If it is not new, start the members that \
+                 have data first. {SEE_MAJORITY}"
             ),
         ),
     };

@@ -13,7 +13,8 @@ use crate::catalog::{KEYS, Key, Kind, State};
 pub(super) fn fingerprint(config: ServerConfig) -> String {
     let (level, ipv4) = (config.log_level(), config.prefers_ipv4_stack());
     format!(
-        "{level:?} {ipv4} {:?} {:?} {} {:?} {:?}",
+        "{level:?} {ipv4} {:?} {:?} {:?} {} {:?} {:?}",
+        crate::Outgoing::of(&config),
         config.network_threads(),
         crate::rate_limits::of(&config),
         config.guard(),
@@ -38,6 +39,11 @@ const STORES: &str = "\
     ssl.trustStore.location=/t.jks\nssl.quorum.keyStore.location=/k.jks\n\
     ssl.quorum.trustStore.location=/t.jks\nssl.x509.clientCertIdType=SAN\n\
     ssl.x509.clientCertIdSanMatchType=2\n";
+
+/// The stores of Apache ZooKeeper 3.10 for one direction.
+const SEPARATE_STORES: &str = "\
+    ssl.server.trustStore.location=/st.jks\nssl.client.keyStore.location=/ck.jks\n\
+    ssl.quorum.server.trustStore.location=/st.jks\nssl.quorum.client.keyStore.location=/ck.jks\n";
 
 /// Settings whose only effect is that a wrong value stops the start.
 const ONLY_VALIDATED: [&str; 3] = ["electionAlg", "peerType", "audit.impl.class"];
@@ -96,6 +102,7 @@ pub(super) fn bases() -> Vec<String> {
         format!("{THREE}secureClientPort=2281\nsslQuorum=true\n"),
         format!("{MINIMAL}secureClientPort=2281\nssl.clientHostnameVerification=true\n"),
         format!("{THREE}{STORES}"),
+        format!("{THREE}{STORES}{SEPARATE_STORES}"),
         format!("{THREE}{STORES}ssl.ocsp=true\n"),
         format!("{THREE}{STORES}ssl.quorum.ocsp=true\n"),
     ]
@@ -167,8 +174,11 @@ fn the_catalog_has_the_tls_keys_that_are_read_and_their_defaults() {
             read.borrow_mut().insert(key.to_owned());
             more.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned())
         };
-        let [clients, servers] =
-            [Scope::Client, Scope::Quorum].map(|scope| TlsSettings::read(scope, lookup));
+        let [clients, servers] = [Scope::Client, Scope::Quorum].map(|scope| {
+            let common = TlsSettings::read(scope, lookup)?;
+            let accepting = common.for_accepting(lookup)?;
+            accepting.clone().for_connecting(lookup).map(|dialing| (accepting, dialing))
+        });
         format!("{clients:?} {servers:?} {:?}", ClientId::read(lookup))
     };
     let rows = KEYS.iter().filter(|key| is_tls_key(key));
