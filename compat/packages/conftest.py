@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from compat.packages import machines
+from compat.packages import machines, registries
 from compat.pod import pods
 
 
@@ -21,6 +21,13 @@ def release():
     directory = Path(os.environ.get("OXKEEPER_PACKAGES", pods.COMPAT.parent / "target/packages")).resolve()
     assert (directory / "SHA256SUMS").exists(), f"{directory} has no release; run `cargo xtask dist`"
     return directory
+
+
+@pytest.fixture
+def registry(tmp_path):
+    """The address of an empty registry."""
+    with registries.serve(tmp_path) as address:
+        yield address
 
 
 @pytest.fixture

@@ -4,42 +4,10 @@ import json
 import os
 import subprocess
 import tarfile
-import warnings
 
-import pytest
-import yaml
-
+from compat.packages.registries import PASSWORD, USER
 from compat.packages.test_files import only
 from compat.pod import pods
-from compat.support.harness import free_port, until
-
-with warnings.catch_warnings(action="ignore"):
-    import crypt
-
-USER, PASSWORD = "maintainer", "its-password"
-
-
-@pytest.fixture
-def registry(tmp_path):
-    """The address of an empty registry."""
-    address = f"127.0.0.1:{free_port()}"
-    (tmp_path / "users").write_text(f"{USER}:{crypt.crypt(PASSWORD, crypt.METHOD_BLOWFISH)}\n")
-    config = {
-        "version": 0.1,
-        "storage": {"filesystem": {"rootdirectory": str(tmp_path / "registry")}},
-        "http": {"addr": address},
-        "auth": {"htpasswd": {"realm": "test", "path": str(tmp_path / "users")}},
-    }
-    (tmp_path / "registry.yaml").write_text(yaml.safe_dump(config))
-    log = tmp_path / "registry.log"
-    with log.open("wb") as out:
-        server = subprocess.Popen(["docker-registry", "serve", tmp_path / "registry.yaml"], stdout=out, stderr=out)
-    try:
-        until(lambda: "listening on" in log.read_text(), 20, log.read_text)
-        yield address
-    finally:
-        server.kill()
-        server.wait()
 
 
 def publish(release, registry, password):
