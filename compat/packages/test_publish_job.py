@@ -145,3 +145,9 @@ def test_the_job_installs_its_tools_and_publishes_everything(job, registry):
     job.do("files")
     assert job.gh_calls() == ["view", "create", "upload", "edit"]
     assert "published already" in job.run("files").stderr
+
+
+def test_no_image_is_pushed_without_helm(job, registry):
+    (job.programs / "micromamba").unlink()
+    assert "cannot install Helm" in job.run("images", f"{registry}/owner").stderr
+    assert not job.pushed()

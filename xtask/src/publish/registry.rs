@@ -65,7 +65,7 @@ impl Registry {
             return Err(Failure(format!("{name} is not among the files of the release")));
         }
         dist::debian_packages(&["skopeo"])?;
-        install::kubernetes_tools()?;
+        install_helm()?;
         let logins = tempfile::tempdir()?;
         let tool = |program: &str, args: &[&str], plain_http: &str| {
             let mut tool = command(program, args);
@@ -101,6 +101,22 @@ impl Registry {
         login.args(["--username", &user, "--password-stdin", self.host()]);
         tools::run(login.stdin(File::open(file)?))
     }
+}
+
+/// Installs Helm, unless it is on the path.
+///
+/// # Errors
+///
+/// Helm cannot be installed. The tests would skip it, but images without charts are no release.
+fn install_helm() -> Outcome {
+    // A fresh checkout lacks the directory of the installed programs.
+    let programs = tools::compat_cache().join("bin");
+    fs::create_dir_all(&programs)?;
+    install::kubernetes_tools()?;
+    if tools::on_path("helm") || programs.join("helm").exists() {
+        return Ok(());
+    }
+    Err("cannot install Helm; put helm, micromamba or go on the path".into())
 }
 
 #[cfg(test)]
