@@ -1,15 +1,18 @@
 # Publishes a release. docs/internals/releasing.md explains it, and `cargo xtask publish --help` lists its steps.
+# A manual start is a rehearsal: it runs every job, but publishes nothing.
 name: Release
 
 on:
   push:
     tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 env:
   REGISTRY: ghcr.io/${{ github.repository_owner }}
+  DRY_RUN: ${{ github.event_name != 'push' && '--dry-run' || '' }}
 
 jobs:
   check:
@@ -22,7 +25,7 @@ jobs:
         with:
           fetch-depth: 0
       - uses: ./.github/actions/set-up
-      - run: cargo xtask publish check "$GITHUB_REF_NAME"
+      - run: cargo xtask publish check "$GITHUB_REF_NAME" ${{ env.DRY_RUN }}
         env:
           GH_TOKEN: ${{ github.token }}
           HAS_CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN != '' }}
@@ -115,12 +118,12 @@ jobs:
         with:
           name: packages
           path: target/packages
-      - run: cargo xtask publish images "$REGISTRY"
+      - run: cargo xtask publish images "$REGISTRY" ${{ env.DRY_RUN }}
         env:
           REGISTRY_USER: ${{ github.actor }}
           REGISTRY_PASSWORD: ${{ github.token }}
           GH_TOKEN: ${{ github.token }}
-      - run: cargo xtask publish files
+      - run: cargo xtask publish files ${{ env.DRY_RUN }}
         env:
           GH_TOKEN: ${{ github.token }}
 
@@ -133,6 +136,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/set-up
-      - run: cargo xtask publish crates
+      - run: cargo xtask publish crates ${{ env.DRY_RUN }}
         env:
-          CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
+          CARGO_REGISTRY_TOKEN: ${{ github.event_name == 'push' && secrets.CARGO_REGISTRY_TOKEN || '' }}

@@ -151,3 +151,20 @@ def test_no_image_is_pushed_without_helm(job, registry):
     (job.programs / "micromamba").unlink()
     assert "cannot install Helm" in job.run("images", f"{registry}/owner").stderr
     assert not job.pushed()
+
+
+def test_a_rehearsal_uploads_nothing_even_if_the_version_is_published(job, registry):
+    job.do("images", f"{registry}/owner", "--dry-run")
+    assert f"oxkeeper-{VERSION}.tgz" in job.do("files", "--dry-run").stdout
+    (job.programs / "gh.draft").write_text("false\n")
+    assert "published already" in job.do("files", "--dry-run").stdout
+    assert not job.pushed() and set(job.gh_calls()) == {"view"}
+
+
+def test_a_rehearsal_finds_a_wrong_login_and_unreadable_files(job, registry):
+    step = ["images", f"{registry}/owner", "--dry-run"]
+    assert "`skopeo login" in job.run(*step, password="another-password").stderr
+    for name, tool in [(f"oxkeeper-{VERSION}.tgz", "helm show"), (f"{IMAGES[0]}.image.tar.gz", "skopeo copy")]:
+        (job.packages / name).write_text("no archive")
+        job.write_checksums()
+        assert f"error: `{tool}" in job.run(*step).stderr

@@ -4,15 +4,22 @@ use std::env;
 use std::path::Path;
 use std::process::Command;
 
+use super::refuse;
 use crate::dist::{self, CHECKSUMS};
 use crate::tools::{self, Failure, Outcome, VERSION, command, read_text, root};
 
 /// Attaches the files to the release of the tag. The release is a draft until it has all of them,
-/// and a second attempt continues with that draft.
-pub fn release(packages: &Path, files: &[String]) -> Outcome {
+/// and a second attempt continues with that draft. A dry run only looks for the release.
+pub fn release(packages: &Path, files: &[String], dry_run: bool) -> Outcome {
     let sources = format!("{}/blob/v{VERSION}", repository()?);
     let notes = with_absolute_links(&release_notes()?, &sources);
-    if !has_draft()? {
+    let has_draft = has_draft(dry_run)?;
+    if dry_run {
+        println!("Dry run: these files are not attached to v{VERSION}:\n{CHECKSUMS}");
+        println!("{}\n\n{notes}", files.join("\n"));
+        return Ok(());
+    }
+    if !has_draft {
         let title = format!("Oxkeeper {VERSION}");
         tools::run(&mut gh("create", &["--draft", "--title", &title, "--notes", &notes])?)?;
     }
@@ -25,12 +32,16 @@ pub fn release(packages: &Path, files: &[String]) -> Outcome {
 /// # Errors
 ///
 /// The release is public already. Its files must never change, and no two optimized builds are equal.
-pub fn has_draft() -> Outcome<bool> {
+/// A dry run only warns of that.
+pub fn has_draft(dry_run: bool) -> Outcome<bool> {
     let shown = gh("view", &["--json=isDraft", "--jq=.isDraft"])?.output()?;
     let error = String::from_utf8_lossy(&shown.stderr);
     match shown.stdout.trim_ascii() {
         b"true" => Ok(true),
-        b"false" => Err(Failure(format!("{VERSION} is published already; release a new version"))),
+        b"false" => {
+            let published = format!("{VERSION} is published already; release a new version");
+            refuse(Failure(published), dry_run).map(|()| false)
+        }
         _ if error.contains("release not found") => Ok(false),
         _ => Err(Failure(format!("cannot look for the release v{VERSION}: {}", error.trim()))),
     }

@@ -1,4 +1,5 @@
 //! `cargo xtask publish`: the steps of `.github/workflows/release.yml`, which a tag starts.
+//! A manual start of the workflow is a rehearsal, which runs the same steps with `--dry-run`.
 //!
 //! The steps pass the files of the release on in `target/packages`. No step after `build` changes
 //! them, so the files that are tested are those that are published.
@@ -24,13 +25,16 @@ pub struct PublishArgs {
     /// The directory with the files of the release [default: target/packages]
     #[arg(long, value_name = "DIR", global = true)]
     packages: Option<PathBuf>,
+    /// Do everything but the uploads. Only warn if the commit is not ready for a tag
+    #[arg(long, global = true)]
+    dry_run: bool,
 }
 
 #[derive(Subcommand)]
 enum Step {
     /// Check the tag, the release notes, the crates and the advisories before anything is built
     Check {
-        /// The name of the tag
+        /// The name of the tag. A dry run ignores it
         tag: String,
     },
     /// Build the optimized files for both processors, and collect the sources that go with them
@@ -65,8 +69,9 @@ struct Targets {
 /// Runs one step.
 pub fn run(args: &PublishArgs) -> Outcome {
     let packages = std::path::absolute(args.packages.clone().unwrap_or_else(dist::packages))?;
+    let dry_run = args.dry_run;
     match &args.step {
-        Step::Check { tag } => check(tag),
+        Step::Check { tag } => check(tag, dry_run),
         Step::Build { registry } => build(registry, &packages),
         Step::Sources(Targets { target }) => sources::write(
             target.as_ref().map_or(Target::value_variants(), std::slice::from_ref),
@@ -76,12 +81,12 @@ pub fn run(args: &PublishArgs) -> Outcome {
         Step::Images { registry, targets } => {
             // A job that runs again after `build` would replace the images of a published release.
             if is_on_github() && !registry.is_on_loopback() {
-                github::has_draft()?;
+                github::has_draft(dry_run)?;
             }
-            registry.push(&packages, &verified_files(&packages)?, targets.target)
+            registry.push(&packages, &verified_files(&packages)?, targets.target, dry_run)
         }
-        Step::Files => github::release(&packages, &verified_files(&packages)?),
-        Step::Crates => tools::run(&mut cargo(&["publish", "--workspace", "--locked"])),
+        Step::Files => github::release(&packages, &verified_files(&packages)?, dry_run),
+        Step::Crates => publish_crates(dry_run),
     }
 }
 
@@ -89,22 +94,39 @@ fn is_on_github() -> bool {
     env::var_os("GITHUB_ACTIONS").is_some()
 }
 
-fn check(tag: &str) -> Outcome {
-    if tag != format!("v{VERSION}") {
+/// Fails for a reason that forbids a release of this commit. A dry run only warns, so that a
+/// commit between two releases can be rehearsed.
+fn refuse(reason: Failure, dry_run: bool) -> Outcome {
+    if !dry_run {
+        return Err(reason);
+    }
+    // GitHub shows a line with this prefix in the summary of the run.
+    let prefix = if is_on_github() { "::warning::" } else { "warning: " };
+    println!("{prefix}a tag on this commit would fail: {reason}");
+    Ok(())
+}
+
+fn publish_crates(dry_run: bool) -> Outcome {
+    let mut publish = cargo(&["publish", "--workspace", "--locked"]);
+    tools::run(publish.args(dry_run.then_some("--dry-run")))
+}
+
+fn check(tag: &str, dry_run: bool) -> Outcome {
+    if !dry_run && tag != format!("v{VERSION}") {
         return Err(Failure(format!(
             "the tag is {tag}, but the commit has the version {VERSION}. Run `cargo xtask release`, \
              commit, and tag that commit"
         )));
     }
     github::release_notes()?;
-    check_previous_release()?;
+    check_previous_release().or_else(|reason| refuse(reason, dry_run))?;
     if is_on_github() {
-        github::has_draft()?;
+        github::has_draft(dry_run)?;
         if env::var("HAS_CARGO_REGISTRY_TOKEN").is_ok_and(|has| has != "true") {
-            return Err("the repository has no secret CARGO_REGISTRY_TOKEN".into());
+            refuse("the repository has no secret CARGO_REGISTRY_TOKEN".into(), dry_run)?;
         }
     }
-    tools::run(&mut cargo(&["publish", "--workspace", "--locked", "--dry-run"]))?;
+    publish_crates(true)?;
     tools::run(&mut command(install::cargo_deny()?, &["--locked", "check", "advisories"]))
 }
 
@@ -160,11 +182,58 @@ fn verified_files(packages: &Path) -> Outcome<Vec<String>> {
 mod tests {
     use std::fs;
 
+    use clap::Parser;
+
     use super::*;
+    use crate::{Chore, Cli};
+
+    fn workflow() -> String {
+        tools::read_text(&tools::root().join(".github/workflows/release.yml")).unwrap()
+    }
+
+    /// Parses the arguments of `cargo xtask` in a line of the workflow.
+    fn parse(args: &str) -> Chore {
+        let args = args.replace("\"$REGISTRY\"", "registry.invalid/owner");
+        let words = ["xtask"].into_iter().chain(args.split_whitespace());
+        Cli::try_parse_from(words).unwrap_or_else(|error| panic!("{args}: {error}")).chore
+    }
+
+    #[test]
+    fn the_workflow_uploads_only_after_a_pushed_tag() {
+        let workflow = workflow();
+        let flag = "\n  DRY_RUN: ${{ github.event_name != 'push' && '--dry-run' || '' }}\n";
+        assert!(workflow.contains(flag));
+        let steps = workflow.lines().filter_map(|line| line.split_once("run: cargo xtask publish"));
+        let steps: Vec<&str> = steps.map(|(_, args)| args).collect();
+        assert_eq!(steps.len(), 6);
+        for step in steps {
+            let line = format!("publish {}", step.replace("${{ env.DRY_RUN }}", "--dry-run"));
+            let Chore::Publish(args) = parse(&line) else { unreachable!() };
+            assert!(args.dry_run || matches!(args.step, Step::Build { .. } | Step::Test), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_workflow_runs_each_stage_that_its_first_entry_leaves_out() {
+        let workflow = workflow();
+        let (_, matrix) = workflow.split_once(" stages:\n").unwrap();
+        let entries: Vec<&str> =
+            matrix.lines().map_while(|line| line.trim().strip_prefix("- ")).collect();
+        for entry in &entries {
+            parse(&format!("test {entry}"));
+        }
+        let left_out = entries[0].strip_prefix("--all --except ").unwrap();
+        let mut left_out: Vec<&str> = left_out.split(',').collect();
+        let named = entries[1..].iter().flat_map(|entry| entry.split(' '));
+        let mut named: Vec<&str> = named.chain(["packages", "pairs"]).collect();
+        left_out.sort_unstable();
+        named.sort_unstable();
+        assert_eq!(left_out, named);
+    }
 
     #[test]
     fn a_tag_of_another_version_is_refused() {
-        assert!(check("v0.0.1").unwrap_err().0.contains(VERSION));
+        assert!(check("v0.0.1", false).unwrap_err().0.contains(VERSION));
     }
 
     #[test]

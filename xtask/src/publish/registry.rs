@@ -57,7 +57,15 @@ impl Registry {
 
     /// Pushes the images for `target`, or for both processors, and then the charts that use them.
     /// It pushes nothing unless all of them are among the `verified` files.
-    pub fn push(&self, packages: &Path, verified: &[String], target: Option<Target>) -> Outcome {
+    ///
+    /// A dry run logs in, and lets skopeo and Helm read each file instead of pushing it.
+    pub fn push(
+        &self,
+        packages: &Path,
+        verified: &[String],
+        target: Option<Target>,
+        dry_run: bool,
+    ) -> Outcome {
         let machine = target.map_or("multiarch", Target::machine);
         let images = IMAGES.map(|(image, kind)| dist::image_name(image, kind, machine));
         let charts = CHARTS.map(|kind| format!("{}-{VERSION}.tgz", kind.program()));
@@ -81,14 +89,26 @@ impl Registry {
         for ((image, kind), file) in IMAGES.into_iter().zip(images) {
             let tag = format!("{VERSION}{}{}", kind.suffix(), image.suffix());
             let from = format!("oci-archive:{file}");
-            let to = format!("docker://{}/{}:{tag}", self.0, kind.program());
+            let mut to = format!("docker://{}/{}:{tag}", self.0, kind.program());
+            let unpacked = tempfile::tempdir()?;
+            if dry_run {
+                println!("Dry run: {file} is not pushed to {to}.");
+                to = format!("oci:{}", unpacked.path().display());
+            }
             let copy = ["copy", "--quiet", "--all", "--retry-times=3", &from, &to];
             tools::run(&mut tool("skopeo", &copy, "--dest-tls-verify=false"))?;
         }
         let to = format!("oci://{}/charts", self.0);
-        charts.iter().try_for_each(|file| {
-            tools::run(&mut tool("helm", &["push", file, &to], "--plain-http"))
-        })
+        for file in &charts {
+            let args = if dry_run {
+                println!("Dry run: {file} is not pushed to {to}.");
+                ["show", "chart", file]
+            } else {
+                ["push", file, &to]
+            };
+            tools::run(&mut tool("helm", &args, "--plain-http"))?;
+        }
+        Ok(())
     }
 
     /// Runs a login command, if there is a password. It is passed on standard input, where other
