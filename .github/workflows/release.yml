@@ -21,7 +21,7 @@ jobs:
     # All jobs run on Debian 12, the oldest system that the deb supports.
     container: rust:1-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - uses: ./.github/actions/set-up
@@ -50,13 +50,13 @@ jobs:
       # The tests create namespaces, containers, cgroups and loop devices, and mount XFS.
       options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The tests build the earlier releases from the history.
           fetch-depth: 0
       - uses: ./.github/actions/set-up
       - run: cargo xtask test ${{ matrix.stages }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: test-logs-${{ strategy.job-index }}-${{ github.run_attempt }}
@@ -70,10 +70,10 @@ jobs:
       image: rust:1-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/set-up
       - run: cargo xtask publish build "$REGISTRY"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: packages
           path: target/packages
@@ -88,16 +88,16 @@ jobs:
       image: rust:1-bookworm
       options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - uses: ./.github/actions/set-up
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: packages
           path: target/packages
       - run: cargo xtask publish test
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: test-logs-packages-${{ github.run_attempt }}
@@ -112,9 +112,9 @@ jobs:
       contents: write
       packages: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/set-up
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: packages
           path: target/packages
@@ -134,7 +134,7 @@ jobs:
     timeout-minutes: 60
     container: rust:1-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/set-up
       - run: cargo xtask publish crates ${{ env.DRY_RUN }}
         env:

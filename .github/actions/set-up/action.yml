@@ -7,7 +7,7 @@ runs:
     - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       shell: sh
     # kubectl, MinIO and actionlint come from conda-forge, and CI fails if their tests are skipped.
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
     - run: rustup toolchain install
