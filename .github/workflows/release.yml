@@ -49,6 +49,8 @@ jobs:
       image: rust:1-bookworm
       # The tests create namespaces, containers, cgroups and loop devices, and mount XFS.
       options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
+      # The action set-up deletes the SDK in this directory, to free disk space.
+      volumes: ["/usr/local/lib/android:/runner/android"]
     steps:
       - uses: actions/checkout@v7
         with:
@@ -56,6 +58,8 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/set-up
       - run: cargo xtask test ${{ matrix.stages }}
+      - run: df -h .
+        if: always()
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
@@ -69,14 +73,18 @@ jobs:
     container:
       image: rust:1-bookworm
       options: --privileged --init
+      volumes: ["/usr/local/lib/android:/runner/android"]
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/set-up
       - run: cargo xtask publish build "$REGISTRY"
+      - run: df -h .
+        if: always()
       - uses: actions/upload-artifact@v7
         with:
           name: packages
           path: target/packages
+          if-no-files-found: error
           compression-level: 0
           overwrite: true
 
@@ -87,6 +95,7 @@ jobs:
     container:
       image: rust:1-bookworm
       options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
+      volumes: ["/usr/local/lib/android:/runner/android"]
     steps:
       - uses: actions/checkout@v7
         with:
@@ -97,6 +106,8 @@ jobs:
           name: packages
           path: target/packages
       - run: cargo xtask publish test
+      - run: df -h .
+        if: always()
       - uses: actions/upload-artifact@v7
         if: failure()
         with:

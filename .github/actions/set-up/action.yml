@@ -4,6 +4,11 @@ description: Prepares a container that has Debian and Rust for `cargo xtask`.
 runs:
   using: composite
   steps:
+    # GitHub promises only 14 GB of free disk space. A job that may need more mounts the runner's
+    # /usr/local/lib/android at /runner/android. In other jobs, this deletes nothing.
+    - if: runner.environment == 'github-hosted'
+      run: rm -rf /runner/android/sdk && df -h .
+      shell: sh
     - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       shell: sh
     # kubectl, MinIO and actionlint come from conda-forge, and CI fails if their tests are skipped.
