@@ -222,7 +222,9 @@ class Pod:
         self.node, self.name, self.image = node, name, image
         self.full_name = f"{name}.{domain}" if domain else name
         self.user = user or image.config["User"]
-        self.command = (image.config.get("Entrypoint") or []) + list(command or image.config["Cmd"])
+        # The machines of compat/packages use only a pod's network, and have no image.
+        entrypoint = image.config.get("Entrypoint") if image else None
+        self.command = (entrypoint or []) + list(command or image.config["Cmd"])
         self.read_only, self.env, self.empty_dirs = read_only, env or {}, empty_dirs
         self.directory = node.directory / node.next_name(name)
         self.directory.mkdir()
