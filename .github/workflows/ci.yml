@@ -21,12 +21,12 @@ jobs:
       # Its tests create namespaces, containers, cgroups and loop devices, and mount XFS.
       options: --privileged --init --cgroupns=host -v /dev:/dev -v /lib/modules:/lib/modules:ro
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/set-up
       # `cargo xtask test` installs no system package, and this image's Python lacks venv.
       - run: apt-get update -qq && apt-get install -qq -y --no-install-recommends python3-venv
       - run: .ci/run
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: test-logs
@@ -36,7 +36,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install
       - run: cargo install --locked --debug cargo-deny
       - run: cargo deny check advisories
@@ -45,7 +45,7 @@ jobs:
     runs-on: macos-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install
       # These are the publishable crates. The server runs only on Linux.
       - run: >-

@@ -101,6 +101,7 @@ fn jars(version: &str) -> PathBuf {
 
 /// Adds a program that is a shell script. The script finds the cache directory in `$cache`.
 fn add_program(name: &str, script: &str) -> Outcome {
+    fs::create_dir_all(programs())?;
     let path = programs().join(name);
     fs::write(&path, format!("#!/bin/sh\ncache=\"${{0%/*}}/..\"\n{script}\n"))?;
     Ok(fs::set_permissions(path, fs::Permissions::from_mode(0o755))?)

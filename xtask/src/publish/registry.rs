@@ -129,11 +129,8 @@ impl Registry {
 ///
 /// Helm cannot be installed. The tests would skip it, but images without charts are no release.
 fn install_helm() -> Outcome {
-    // A fresh checkout lacks the directory of the installed programs.
-    let programs = tools::compat_cache().join("bin");
-    fs::create_dir_all(&programs)?;
     install::kubernetes_tools()?;
-    if tools::on_path("helm") || programs.join("helm").exists() {
+    if tools::on_path("helm") || tools::compat_cache().join("bin/helm").exists() {
         return Ok(());
     }
     Err("cannot install Helm; put helm, micromamba or go on the path".into())
