@@ -165,7 +165,6 @@ OxkeeperZnode:
   - [acl entries must, {acl: ["auth::cdrwa"]}]
   - [acl entries must, {acl: ["sasl:solr:rwx"]}]
   - [acl entries must, {acl: ["digest:solr:password:r"]}]
-  - [inheritAcl needs entries, {inheritAcl: true, acl: []}]
   - ["spec.quota.count: Invalid", {quota: {count: 0}}]
   updates:
   - [cluster cannot change, {}, {cluster: other}]

@@ -144,9 +144,6 @@ spec:
                 self.acl.all(entry, entry.matches(
                 '^(world:anyone|digest:[^:]+:[A-Za-z0-9+/=]{28,}|ip:[0-9a-fA-F.:]+(/[0-9]+)?|(sasl|x509):.+):[cdrwa]{1,5}$'))
               fieldPath: .acl
-            - message: inheritAcl needs entries in acl
-              rule: "!self.inheritAcl || size(self.acl) > 0"
-              fieldPath: .inheritAcl
           status:
             type: object
             properties:

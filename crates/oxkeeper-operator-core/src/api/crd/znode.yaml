@@ -32,5 +32,3 @@ rules:
   acl entries must be world:anyone, digest:USER:HASH, ip:ADDRESS, sasl:NAME or x509:SUBJECT, then a colon and letters of cdrwa:
     self.acl.all(entry, entry.matches(
     '^(world:anyone|digest:[^:]+:[A-Za-z0-9+/=]{28,}|ip:[0-9a-fA-F.:]+(/[0-9]+)?|(sasl|x509):.+):[cdrwa]{1,5}$'))
-  inheritAcl needs entries in acl:
-    "!self.inheritAcl || size(self.acl) > 0"
