@@ -78,6 +78,13 @@ def test_replies_and_notifications_are_equal(connections, seed):
     assert sorted(ours.ok(whole_tree)) == sorted(theirs.ok(whole_tree))
 
 
+def test_only_oxkeeper_removes_a_childless_znode_with_the_limit_0(connections):
+    """A deliberate difference, which the generator leaves out."""
+    for connection, error in zip(connections, (ops.NOT_EMPTY, ops.OK), strict=True):
+        connection.create(ROOT)
+        assert connection.call(*wire.remove_recursive(ROOT, 0)).err == error
+
+
 def bits(flags):
     return {bit for bit in range(8 * len(flags)) if flags[bit // 8] & 0x80 >> bit % 8}
 

@@ -121,13 +121,17 @@ def test_writes_after_the_snapshot_are_lost_only_on_request(tmp_path, settings):
 
 
 @pytest.mark.parametrize("settings", CHANGELOGS.values(), ids=CHANGELOGS)
-def test_the_end_of_a_session_after_the_snapshot_is_no_write(tmp_path, settings):
+def test_the_end_of_a_session_after_the_snapshot_is_no_write_unless_it_is_in_a_batch(tmp_path, settings):
     with real.Keeper(tmp_path / "keeper", settings) as keeper, connect(keeper) as client:
         client.create("/early")
         # Keeper takes the snapshot, and then closes the session.
         keeper.stop()
     done = migrate("convert", keeper.snapshots, "--to", tmp_path / "data")
-    assert done.returncode == 0 and "warning" not in done.stderr, done
+    if settings == CHANGELOGS["batched"]:
+        # The converter does not look into a batch, so it must assume a write.
+        assert done.returncode == 1 and "--allow-lost-writes" in done.stderr, done
+    else:
+        assert done.returncode == 0 and "warning" not in done.stderr, done
 
 
 def test_an_import_copies_keepers_tree_and_follows_its_changes(tmp_path):

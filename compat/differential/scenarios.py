@@ -3,6 +3,7 @@
 from collections import namedtuple
 
 from compat.differential.generate import BAD_LISTS, BAD_PATHS, BEN, SCHEME_LISTS, TTLS, UNKNOWN_OPS
+from compat.differential.run import REFERENCE
 from compat.support.rawclient import ops
 from compat.support.rawclient.client import connect_request, frame, request
 from compat.support.rawclient.jute import Out
@@ -824,7 +825,8 @@ def s2_raw_bytes():
     yield ("raw", good[:10], True)
 
 
-@scenario
+# Release 3.10 has renamed the memory in `envi`, which Oxkeeper follows only on request.
+@scenario(**({"oxkeeper.compat": "3.10"} if REFERENCE.startswith("apache-3.10") else {}))
 def s2_words():
     # Of `mntr` only the base block is compared: see BASE_METRICS in normal.py. The counters and
     # summaries after it (zk_commit_count, zk_avg_*, zk_p99_* and so on) are not compared yet.

@@ -57,7 +57,7 @@ class Generator:
                 lambda: wire.check_not_exists(path, version): 2,
                 lambda: wire.check_stat(path, version, stat): 2,
                 lambda: wire.try_remove(path, version): 2,
-                lambda: wire.remove_recursive(path, pick((0, 1, 2, 3, 5, wire.NO_LIMIT))): 2,
+                lambda: wire.remove_recursive(path, pick((1, 1, 2, 3, 5, wire.NO_LIMIT))): 2,
                 lambda: ops.create(path, data, acl, flags): 1,
                 lambda: ops.set_data(path, data, version): 2,
                 lambda: ops.delete(path, version): 1,

@@ -214,6 +214,14 @@ impl Run<'_> {
         match created {
             Ok(path) => self.show(Answer::Created { path }),
             Err(fail) if fail.is(ErrorCode::NoNode) => Err(Fail::NoParent(path.to_owned())),
+            Err(Fail::Refused(lost @ Error::ConnectionLoss(_), path))
+                if p.has("c") || p.has("t") =>
+            {
+                let what = format!("{lost} ({path})");
+                let hint = "Check whether the znode was created. ClickHouse Keeper closes the \
+                            connection if container or TTL znodes are turned off there.";
+                Err(Fail::Refused(lost, path).reworded(what, hint))
+            }
             Err(fail) => Err(fail),
         }
     }

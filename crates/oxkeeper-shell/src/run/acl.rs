@@ -17,6 +17,9 @@ impl Run<'_> {
     pub async fn get_acl(&self) -> Done {
         let path = self.p.path();
         let (acl, stat) = self.wait(path, self.client_for(path)?.get_acl(path)).await?;
+        // ClickHouse Keeper sends the open ACL as an empty list.
+        let acl =
+            if acl.is_empty() && self.dialect == Dialect::Plain { Acl::open_unsafe() } else { acl };
         let is_inherited = has_marker(&acl);
         self.show(Answer::Acl { path, acl, stat })?;
         if is_inherited && self.dialect == Dialect::Plain && !self.show.is_json() {
