@@ -19,8 +19,8 @@ const ROWS: [(&str, &str, &str, &str); 8] = [
     ("", "Writes of 256 clients", "/s", volume::MANY_WRITERS),
     ("", "One session that mixes writes and multiReads", "/s", volume::MULTI_READS),
     ("", "Pause of writes when the leader is killed", " ms", volume::FAILOVER),
-    ("Fast local disk", "Pipelined writes", "/s", load::WRITES),
-    ("", "Pipelined reads", "/s", load::READS),
+    ("Fast local disk", "Pipelined writes per second", "", load::WRITES),
+    ("", "Pipelined reads per second", "", load::READS),
     ("", "Memory of one server with a million znodes", " MiB", MEMORY),
     ("", "Its restart", " s", RESTART),
 ];
