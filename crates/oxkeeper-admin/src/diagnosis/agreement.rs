@@ -2,6 +2,8 @@
 //!
 //! These are warnings, because every rolling change of a setting passes through such a state.
 
+use std::collections::BTreeSet;
+
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
@@ -10,13 +12,24 @@ use crate::problem::{Kind, Problem, Severity};
 use crate::settings::{self, Difference, Differences};
 use crate::text::{name_list, server_list};
 
-/// Returns the voters for which `server` has no `server.N` line. It cannot elect a leader with them.
-pub fn unlisted_voters(config: &EnsembleConfig, server: &Server) -> Vec<ServerId> {
-    let settings = server.evidence().map(|it| &it.settings);
-    let settings = settings.filter(|it| it.keys().any(|name| name.starts_with("server.")));
-    let lacks =
-        |id: &ServerId| settings.is_some_and(|it| !it.contains_key(&format!("server.{id}")));
-    config.servers.keys().copied().filter(|id| config.is_voter(*id)).filter(lacks).collect()
+/// Returns the ids in the `server.N` lines of `server`, if it reports them.
+fn listed(server: &Server) -> BTreeSet<ServerId> {
+    let names = server.evidence().into_iter().flat_map(|it| it.settings.keys());
+    names.filter_map(|name| name.strip_prefix("server.")?.parse().ok()).collect()
+}
+
+/// Returns the servers that a voter lists and `server` does not, except known observers. `config`
+/// comes from one member, and may be the incomplete list itself.
+pub fn unlisted_voters(
+    config: &EnsembleConfig,
+    servers: &[Server],
+    server: &Server,
+) -> Vec<ServerId> {
+    let own = listed(server);
+    let voters = servers.iter().filter(|it| it.id.is_some_and(|id| config.is_voter(id)));
+    let all: BTreeSet<_> = voters.flat_map(listed).chain(config.voters()).collect();
+    let may_vote = |id: &ServerId| config.is_voter(*id) || !config.servers.contains_key(id);
+    all.difference(&own).copied().filter(|id| !own.is_empty() && may_vote(id)).collect()
 }
 
 pub(super) fn problems(config: Option<&EnsembleConfig>, servers: &[Server]) -> Vec<Problem> {
@@ -27,7 +40,8 @@ pub(super) fn problems(config: Option<&EnsembleConfig>, servers: &[Server]) -> V
     };
     let texts = Differences::of(&all).settings.into_iter().map(describe).chain(super_user(servers));
     let lists = servers.iter().filter_map(|server| {
-        let missing = Some(unlisted_voters(config?, server)).filter(|ids| !ids.is_empty())?;
+        let missing =
+            Some(unlisted_voters(config?, servers, server)).filter(|ids| !ids.is_empty())?;
         Some(format!("{} has no server.N line for {}", server.name(), server_list(&missing)))
     });
     lists

@@ -20,7 +20,7 @@ pub(super) fn describe(config: &EnsembleConfig, servers: &[Server], up: &[Server
         let member = servers.iter().find(|server| server.id == Some(*id));
         member.is_some_and(|member| {
             threats(member).iter().any(Problem::is_urgent)
-                || !unlisted_voters(config, member).is_empty()
+                || !unlisted_voters(config, servers, member).is_empty()
         })
     };
     let (at_risk, sound): (Vec<_>, Vec<_>) = up.iter().copied().partition(is_at_risk);
