@@ -8,9 +8,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -49,9 +49,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -134,9 +134,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -155,9 +155,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/services.yaml
@@ -170,9 +170,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -201,9 +201,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -224,9 +224,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -251,9 +251,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -306,7 +306,7 @@ spec:
             app: zk
       initContainers:
       - name: restore
-        image: oxkeeper:0.5.0
+        image: oxkeeper:0.6.0
         imagePullPolicy: IfNotPresent
         command:
         - oxkeeper
@@ -361,7 +361,7 @@ spec:
           readOnly: true
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.5.0
+        image: oxkeeper:0.6.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
@@ -506,9 +506,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   schedule: "17 */6 * * *"
   concurrencyPolicy: Forbid
@@ -538,7 +538,7 @@ spec:
               type: RuntimeDefault
           containers:
           - name: verify
-            image: oxkeeper:0.5.0
+            image: oxkeeper:0.6.0
             imagePullPolicy: IfNotPresent
             command: [oxkeeper, backup, verify]
             env:

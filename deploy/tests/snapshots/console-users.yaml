@@ -9,9 +9,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -71,9 +71,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -171,9 +171,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -192,9 +192,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/podcount.yaml
@@ -208,9 +208,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 data:
   count: "5"
 ---
@@ -223,9 +223,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
   annotations:
     example.com/internal: "true"
 spec:
@@ -248,9 +248,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -279,9 +279,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -302,9 +302,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -329,9 +329,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   # Logins are kept in memory, so there is never a second pod.
   replicas: 1
@@ -360,7 +360,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: console
-        image: oxkeeper:0.5.0
+        image: oxkeeper:0.6.0
         imagePullPolicy: IfNotPresent
         command:
         - "oxkeeper"
@@ -535,9 +535,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   serviceName: zk-hs
   # After more, and before fewer: oxkeeper members scale N, in a pod.
@@ -588,7 +588,7 @@ spec:
             app: zk
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.5.0
+        image: oxkeeper:0.6.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper

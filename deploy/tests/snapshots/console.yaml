@@ -9,9 +9,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -59,9 +59,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   podSelector:
     matchLabels:
@@ -153,9 +153,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -174,9 +174,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 automountServiceAccountToken: false
 ---
 # Source: oxkeeper/templates/services.yaml
@@ -189,9 +189,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -220,9 +220,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   type: ClusterIP
   selector:
@@ -243,9 +243,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
     monitoring: zk
 spec:
   clusterIP: None
@@ -270,9 +270,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   # Logins are kept in memory, so there is never a second pod.
   replicas: 1
@@ -301,7 +301,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: console
-        image: oxkeeper:0.5.0
+        image: oxkeeper:0.6.0
         imagePullPolicy: IfNotPresent
         command:
         - "oxkeeper"
@@ -352,9 +352,9 @@ metadata:
     app: zk
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.5.0
+    helm.sh/chart: oxkeeper-0.6.0
 spec:
   serviceName: zk-hs
   # Never change this number alone: --servers below names the members.
@@ -405,7 +405,7 @@ spec:
             app: zk
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.5.0
+        image: oxkeeper:0.6.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper

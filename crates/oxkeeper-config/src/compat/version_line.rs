@@ -6,7 +6,7 @@
 
 /// The current release, and the start of its day in Unix time. `cargo xtask release` sets both.
 /// A test fails if the version of the package changes and this does not.
-const RELEASE: (&str, u64) = ("0.5.0", 1_798_934_400);
+const RELEASE: (&str, u64) = ("0.6.0", 1_799_107_200);
 
 /// The time that the version line shows, in Unix time.
 pub(super) const BUILD_TIME_S: u64 = build_time_s(option_env!("SOURCE_DATE_EPOCH"));
