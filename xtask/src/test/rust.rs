@@ -85,7 +85,10 @@ pub fn build_incrementally(report: &Report) -> Vec<TestBinary> {
     // One small example turns on the features of dev-dependencies, as in `build`.
     let more = if report.selection.has(Stage::Test) { "--tests" } else { "--example=greeting" };
     let incremental = "--config=profile.quick.incremental=true";
-    build_server_and(&[incremental, "--bin=oxkeeper", "--bin=oxkeeper-testbed", more], report)
+    // The cache works by codegen units, so with one unit each change would compile a whole crate.
+    let units = "--config=profile.quick.codegen-units=256";
+    let args = [incremental, units, "--bin=oxkeeper", "--bin=oxkeeper-testbed", more];
+    build_server_and(&args, report)
 }
 
 fn build_server_and(targets: &[&str], report: &Report) -> Vec<TestBinary> {
