@@ -36,7 +36,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Chore {
-    /// Run the tests that need only Rust and Python; CI adds `--external`, and `--all` runs every test
+    /// Run the basic tests, which need only Rust and Python; CI adds `--external`, and `--all` runs every test
     Test(test::TestArgs),
     /// Test the arm64 build under emulation, alone and in an ensemble with x86-64 members
     Arm64(arm64::Arm64Args),

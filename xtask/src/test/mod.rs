@@ -38,15 +38,16 @@ use crate::{image, install, manual};
 /// failure belongs to the change under test. `cargo xtask sim --fresh` tries new ones.
 const SHORT_SIM_SEEDS: &str = "0..50";
 const WHOLE_SIM_SEEDS: &str = "0..1000";
-const BUILD_TIME: &str = "The build is running. The first one takes about 10 minutes on two cores.";
+const BUILD_TIME: &str = "The build is running. The first one takes about 7 minutes on two cores.";
 
 #[derive(Args)]
 pub struct TestArgs {
     /// Run only these stages, whole, after the stages that they need
     #[arg(conflicts_with_all = ["all", "external"])]
     stages: Vec<Stage>,
-    /// Run the rest of the first tier instead: the linters, and the tests that need root, Java or
-    /// other programs. It installs those, with `apt-get` if necessary
+    /// Run the rest of the first tier instead: the linters, the Rust tests of the tools' libraries,
+    /// and the tests that need root, Java or other programs. It installs those, with `apt-get` if
+    /// necessary
     #[arg(long, conflicts_with = "all")]
     external: bool,
     /// Run both tiers: whole suites, more seeds, Kerberos, applications, upgrades and campaigns

@@ -131,8 +131,8 @@ impl Report {
         fs::write(self.logs.join("durations.txt"), records.iter().map(line).collect::<String>())?;
         match self.selection.scope {
             Scope::Basic => println!(
-                "This run left out the tests that need root, Java or other programs. \
-                 `cargo xtask test --external` runs them."
+                "This run left out the tests that need root, Java or other programs, and the Rust \
+                 tests of the tools' libraries. `cargo xtask test --external` runs them."
             ),
             Scope::External => println!(
                 "This run left out the tests of `cargo xtask test`, and the second tier. \

@@ -21,6 +21,20 @@ const SHORT_ZAB_SEEDS: &str = "300";
 const SECURITY: &str = "oxkeeper-security";
 /// The package that only the stage `operator` builds, because its dependencies take minutes.
 const OPERATOR: &str = "oxkeeper-operator";
+/// The libraries of the tools. The basic part leaves their Rust tests to the external part, so
+/// that its first build is shorter. Its tests of the commands still run their code.
+const TOOLS: [&str; 10] = [
+    "oxkeeper-admin",
+    "oxkeeper-backup-cli",
+    "oxkeeper-bench",
+    "oxkeeper-cli-common",
+    "oxkeeper-client",
+    "oxkeeper-console",
+    "oxkeeper-data-files",
+    "oxkeeper-live-tree",
+    "oxkeeper-scripts",
+    "oxkeeper-shell",
+];
 /// The arguments of the build with Kerberos.
 const KERBEROS_TARGETS: [&str; 6] =
     ["--features", "oxkeeper/gssapi", "--bin", "oxkeeper", "--test", "it"];
@@ -75,8 +89,16 @@ pub struct TestBinary {
 pub fn build(report: &Report) -> Vec<TestBinary> {
     let with_tests = report.selection.has(Stage::Test) || report.selection.has(Stage::Java);
     // Examples also turn on the features of dev-dependencies, so both builds share all libraries.
-    let targets = ["--bins", if with_tests { "--tests" } else { "--examples" }];
+    let mut targets = vec!["--bins", if with_tests { "--tests" } else { "--examples" }];
+    if report.selection.scope == Scope::Basic {
+        targets.extend(without_tools());
+    }
     build_server_and(&targets, report)
+}
+
+/// Cargo's arguments that leave the [`TOOLS`] out of a selection of the whole workspace.
+fn without_tools() -> impl Iterator<Item = &'static str> {
+    TOOLS.into_iter().flat_map(|package| ["--exclude", package])
 }
 
 /// Builds the server, the testbed, and the Rust tests if they are selected, with the compiler's
@@ -157,12 +179,13 @@ pub fn tests(binaries: &[TestBinary], left_out: &LeftOut, scope: Scope) -> Outco
                 OPERATOR => Stage::Operator,
                 _ => Stage::Test,
             };
-            let is_external = stage == Stage::Java || with_needs.contains(&test);
+            let has_needs = stage == Stage::Java || with_needs.contains(&test);
+            let is_external = has_needs || TOOLS.contains(&binary.package());
             if left_out.contains(&binary.name_of(&test)) || !scope.includes_test(is_external) {
                 continue;
             }
             jobs.push(binary.job(stage, &test, |test| {
-                if is_external {
+                if has_needs {
                     test.arg("--include-ignored");
                 }
                 if stage == Stage::Test && scope != Scope::Whole {
@@ -240,5 +263,21 @@ mod tests {
         let output = "running 3 tests\ntest a::b ... ignored, needs promtool\n\
                       test c ... ignored, a measurement\ntest d ... ignored\n";
         assert_eq!(ignored_for_needs(output), ["a::b"]);
+    }
+
+    /// With other features, the external part would build a dependency and its users again.
+    #[test]
+    fn both_parts_build_the_dependencies_with_the_same_features() {
+        let features = |excluded: Vec<&str>| {
+            let mut tree = tools::cargo(&["tree", "--frozen", "--workspace"]);
+            tree.args(["--prefix=none", "--format={p} {f}", "--exclude", OPERATOR]);
+            let text = output(tree.args(excluded)).unwrap();
+            let packages = text.lines().map(|line| line.trim_end_matches(" (*)").to_owned());
+            packages.collect::<std::collections::BTreeSet<_>>()
+        };
+        let whole = features(Vec::new());
+        let basic = features(without_tools().collect());
+        assert!(basic.len() > 100);
+        assert_eq!(basic.difference(&whole).collect::<Vec<_>>(), [""; 0]);
     }
 }

@@ -142,7 +142,8 @@ impl Stage {
 /// How much of each stage runs. The first tier consists of the basic and the external part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// The first tier's tests that need only Rust and Python.
+    /// The first tier's tests that need only Rust and Python, except for the Rust tests of the
+    /// tools' libraries.
     Basic,
     /// The rest of the first tier.
     External,
