@@ -33,13 +33,12 @@ pub fn write_table(samples: &Samples, volumes: &str) -> Outcome {
 
 fn table(samples: &Samples, volumes: &str) -> Option<String> {
     let [apache, ours] = KINDS.map(Kind::title);
-    let mut text =
-        format!("{volumes}\n\n| disk | measure | {apache} | {ours} |\n|---|---|--:|--:|\n");
+    let mut text = format!("| disk | measure | {apache} | {ours} |\n|---|---|--:|--:|\n");
     for (disk, label, unit, measure) in ROWS {
         let [apache, ours] = KINDS.map(|kind| samples.median(measure, kind).map(number));
         text += &format!("| {disk} | {label} | {}{unit} | {}{unit} |\n", apache?, ours?);
     }
-    Some(text)
+    Some(format!("{text}\nThe first four rows use slow volumes. {volumes}\n"))
 }
 
 /// Writes the chart, if this run has measured all of its figures.
@@ -86,6 +85,6 @@ mod tests {
         }
         let table = table(&samples, "Slow.").unwrap();
         assert!(table.contains("| Writes of one client | 1,000/s | 2,000/s |\n"));
-        assert!(table.ends_with("| 1,000 s | 2,000 s |\n"));
+        assert!(table.ends_with("| 2,000 s |\n\nThe first four rows use slow volumes. Slow.\n"));
     }
 }
