@@ -5,9 +5,9 @@ use oxkeeper_cli_common::{OutputArgs, output};
 use serde_json::json;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-const CLIENTS: &str = "ZooKeeper 3.4 to 3.9 (client protocol 0)";
+const CLIENTS: &str = "ZooKeeper 3.4 to 3.10 (client protocol 0)";
 const ENSEMBLE: &str = "Apache ZooKeeper 3.7.1 to 3.10 (quorum protocol 0x10000, election 2)";
-const DATA_DIRECTORY: &str = "Apache ZooKeeper 3.4 to 3.9 (log and snapshot version 2)";
+const DATA_DIRECTORY: &str = "Apache ZooKeeper 3.4 to 3.10 (log and snapshot version 2)";
 
 /// Show the version, and the compatible ZooKeeper releases
 #[derive(Args, Debug)]

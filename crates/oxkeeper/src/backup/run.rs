@@ -33,7 +33,7 @@ use self::source::LiveServer;
 const LOG_TARGET: &str = "oxkeeper_backup_cli::run";
 
 const AFTER_HELP: &str = "\
-Runs on the host of a live Apache ZooKeeper 3.6 to 3.9 or Oxkeeper server, and uploads its \
+Runs on the host of a live Apache ZooKeeper 3.6 to 3.10 or Oxkeeper server, and uploads its \
 committed transactions and its snapshots until it is stopped. It only reads the data directory, \
 takes no lock, and asks the server with srvr what is committed. An Oxkeeper server does the same \
 by itself if its zoo.cfg sets oxkeeper.backup.url.
