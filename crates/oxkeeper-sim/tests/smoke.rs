@@ -1,16 +1,34 @@
 //! A few seeds, and that a seed is a run.
 
+use std::ops::Range;
+
 use oxkeeper_sim::features::Feature;
-use oxkeeper_sim::{Wishes, run_seed};
+use oxkeeper_sim::{Summary, Wishes, run_seed};
 
 /// For a seed that was chosen for its faults, which grey faults would replace.
 fn without_grey_faults() -> Wishes {
     Wishes { no_grey_faults: true, ..Wishes::default() }
 }
 
+/// Runs these seeds, and up to 100 more until each of the events has occurred. Any change of the
+/// protocol changes the course of a seed, so a rare event can leave a fixed range.
+fn run_until_events(seeds: Range<u64>, wishes: &Wishes, events: &[&str]) -> Summary {
+    let mut all = Summary::default();
+    let mut missing = events.to_vec();
+    for seed in seeds.start..seeds.end + 100 {
+        if seeds.end <= seed && missing.is_empty() {
+            break;
+        }
+        all += &run_seed(seed, wishes, false).map_err(|it| (seed, it.violation)).unwrap();
+        missing.retain(|event| !all.events.contains_key(event));
+    }
+    assert!(missing.is_empty(), "no run had the events: {missing:?}");
+    all
+}
+
 /// Runs a seed with one fault after another left out, until a run has the wanted situation. Any
 /// change of the protocol changes the course of a seed, but not its settings.
-fn vary_until(seed: u64, wishes: &Wishes, is_wanted: impl Fn(&oxkeeper_sim::Summary) -> bool) {
+fn vary_until(seed: u64, wishes: &Wishes, is_wanted: impl Fn(&Summary) -> bool) {
     let found = (0..20).any(|fault| {
         let wishes = Wishes { without: [fault].into(), ..wishes.clone() };
         is_wanted(
@@ -24,7 +42,7 @@ fn vary_until(seed: u64, wishes: &Wishes, is_wanted: impl Fn(&oxkeeper_sim::Summ
 
 #[test]
 fn twenty_seeds_break_no_rule() {
-    let mut all = oxkeeper_sim::Summary::default();
+    let mut all = Summary::default();
     for seed in 0..20 {
         match run_seed(seed, &Wishes::default(), false) {
             Ok(run) => all += &run,
@@ -41,70 +59,43 @@ fn twenty_seeds_break_no_rule() {
 #[test]
 fn applications_take_locks_and_items_through_faults() {
     let wishes = Wishes { features: [Feature::Recipes].into(), ..Wishes::default() };
-    let mut all = oxkeeper_sim::Summary::default();
-    for seed in 0..8 {
-        all +=
-            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
-    }
-    for event in ["lock or leadership acquired", "queue item taken", "lease ended"] {
-        assert!(all.events.contains_key(event), "no run had the event: {event}");
-    }
+    let events = ["lock or leadership acquired", "queue item taken", "lease ended"];
+    run_until_events(0..8, &wishes, &events);
 }
 
 #[test]
 fn an_operator_closes_sessions_and_limits_rates_through_faults() {
     let features = [Feature::Controls, Feature::Recipes].into();
     let wishes = Wishes { features, ..without_grey_faults() };
-    let mut all = oxkeeper_sim::Summary::default();
-    for seed in 0..6 {
-        all += &run_seed(seed, &wishes, false).map_err(|it| (seed, it.violation)).unwrap();
-    }
-    for event in ["banned session ended early", "ping answered under a rate limit"] {
-        assert!(all.events.contains_key(event), "no run had the event: {event}");
-    }
+    let events = ["banned session ended early", "ping answered under a rate limit"];
+    run_until_events(0..6, &wishes, &events);
 }
 
 #[test]
 fn shared_notifications_and_short_pipelines_keep_every_order() {
     let wishes = Wishes { features: [Feature::Flow].into(), ..Wishes::default() };
-    let mut all = oxkeeper_sim::Summary::default();
-    for seed in 32..38 {
-        all +=
-            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
-    }
-    for event in [
+    let events = [
         "output taken in parts",
         "pipeline filled the fair window",
         "read pinned before a write",
         "connection queued for a full turn",
-    ] {
-        assert!(all.events.contains_key(event), "no run had the event: {event}");
-    }
+    ];
+    run_until_events(0..6, &wishes, &events);
 }
 
 #[test]
 fn small_disks_are_reclaimed_and_lose_nothing() {
     let wishes = Wishes { features: [Feature::SmallDisks].into(), ..without_grey_faults() };
-    let mut all = oxkeeper_sim::Summary::default();
-    for seed in 0..6 {
-        all +=
-            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
-    }
-    assert!(all.events.contains_key("disk space reclaimed down to one snapshot"));
+    let events = ["disk space reclaimed down to one snapshot"];
+    run_until_events(0..6, &wishes, &events);
 }
 
 #[test]
 fn grey_faults_end_no_live_session_and_keep_no_dead_one() {
     let features = [Feature::LongInitLimit, Feature::ChangedTimeouts].into();
     let wishes = Wishes { features, ..Wishes::default() };
-    let mut all = oxkeeper_sim::Summary::default();
-    for seed in 1_000..1_015 {
-        all +=
-            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
-    }
-    for event in ["session timeout renegotiated", "session deadlines passed on"] {
-        assert!(all.events.contains_key(event), "no run had the event: {event}");
-    }
+    let events = ["session timeout renegotiated", "session deadlines passed on"];
+    let all = run_until_events(1_000..1_015, &wishes, &events);
     for fault in ["packet loss", "bulk upload on a narrow link", "stalled synchronization"] {
         assert!(all.faults.contains_key(fault), "no run had the fault: {fault}");
     }
@@ -113,17 +104,11 @@ fn grey_faults_end_no_live_session_and_keep_no_dead_one() {
 #[test]
 fn installations_that_grow_and_lose_volumes_keep_one_history() {
     let wishes = Wishes { features: [Feature::Scaling].into(), ..Wishes::default() };
-    let mut all = oxkeeper_sim::Summary::default();
-    for seed in 0..16 {
-        all +=
-            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
-    }
-    for event in [
+    let events = [
         "former standalone server refused its new members",
         "quorum of the first members emptied after growth",
-    ] {
-        assert!(all.events.contains_key(event), "no run had the event: {event}");
-    }
+    ];
+    run_until_events(0..16, &wishes, &events);
 }
 
 #[test]
@@ -137,16 +122,12 @@ fn the_same_seed_gives_the_same_run_and_another_seed_another() {
 #[test]
 fn a_backup_stays_restorable_through_clones_and_faults_of_its_store() {
     let wishes = Wishes { features: [Feature::BackupFaults].into(), ..Wishes::default() };
-    let mut all = oxkeeper_sim::Summary::default();
-    for seed in 0..10 {
-        all +=
-            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
-    }
-    for event in
-        ["restorable time restored", "fork reported on both sides", "prune compared with true time"]
-    {
-        assert!(all.events.contains_key(event), "no run had the event: {event}");
-    }
+    let events = [
+        "restorable time restored",
+        "fork reported on both sides",
+        "prune compared with true time",
+    ];
+    run_until_events(0..10, &wishes, &events);
 }
 
 #[test]
@@ -212,7 +193,7 @@ fn an_observer_master_reports_a_session_whose_creation_is_not_committed_yet() {
 /// A rule that is never armed passes every run. Each floor is about half of the usual share.
 #[test]
 fn every_liveness_rule_is_armed_for_a_share_of_the_time_with_faults() {
-    let mut all = oxkeeper_sim::Summary::default();
+    let mut all = Summary::default();
     for seed in 0..60 {
         all +=
             &run_seed(seed, &Wishes::default(), false).map_err(|it| (seed, it.violation)).unwrap();
