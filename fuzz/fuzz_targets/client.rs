@@ -83,7 +83,7 @@ impl Server {
                 }
                 // A standalone server has no peers, and nothing else for the disk.
                 Output::Disk(_) | Output::Election(_) | Output::Port(_) | Output::ReadLog(_) => {}
-                Output::Members(_) => {}
+                Output::Members(_) | Output::Refused(_) => {}
             }
             waiting.extend(more);
         }
