@@ -39,6 +39,8 @@ pub(super) struct Schedule {
     next: Option<Cause>,
     /// Whether the transactions that the start has replayed still await their snapshot.
     is_due_after_start: bool,
+    /// The last zxid before the log was rolled for a snapshot that has not begun yet.
+    rolled_at: Option<Zxid>,
 }
 
 impl Schedule {
@@ -54,7 +56,8 @@ impl<D: Disk> Store<D> {
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
         let has_tree = !self.replacing && !self.reloaded;
-        let decision = match self.space.wants_snapshot() && has_tree {
+        let needs_space = self.space.wants_snapshot() && has_tree;
+        let decision = match needs_space {
             true => Roll::LogAndSnapshot,
             false => self.roll.decide(self.log.file_len()),
         };
@@ -65,8 +68,13 @@ impl<D: Disk> Store<D> {
             self.restart_interval();
         }
         if self.space.running.is_some() {
-            Ok(())
-        } else if decision == Roll::LogAndSnapshot {
+            return Ok(());
+        }
+        if decision == Roll::LogAndSnapshot {
+            self.schedule.rolled_at.get_or_insert(self.log.appended());
+        }
+        if needs_space || has_tree && self.has_applied_rolled_log() {
+            self.schedule.rolled_at = None;
             self.begin_snapshot(Cause::Growth, done)
         } else if self.schedule.is_due_after_start && has_tree && self.shared.has_role() {
             // The log is not rolled. It began at or before this snapshot, so the two are a whole
@@ -76,6 +84,16 @@ impl<D: Disk> Store<D> {
         } else {
             Ok(())
         }
+    }
+
+    /// Whether the log was rolled for a snapshot, and the tree has all transactions before the roll.
+    ///
+    /// The last of them are not committed yet at the roll. Scripts back up only the newest snapshot
+    /// and the newest log, and a snapshot that began earlier would leave a gap between the two.
+    fn has_applied_rolled_log(&self) -> bool {
+        // A truncation may have removed the end of the rolled log.
+        let end = self.schedule.rolled_at.map(|zxid| zxid.min(self.log.appended()));
+        end.is_some_and(|end| end <= self.shared.state.read().last_zxid())
     }
 
     /// Begins a snapshot now, or when the running one has ended.
@@ -227,6 +245,7 @@ impl<D: Disk> Store<D> {
     ) -> Result<(), StorageError> {
         log_published(zxid, &name);
         self.schedule.is_due_after_start = false;
+        self.schedule.rolled_at.take_if(|rolled_at| *rolled_at <= zxid);
         self.space.published(&name, done);
         // An operator who waits for the snapshot then finds the state that it has led to.
         if self.schedule.running == Cause::Operator || self.log.file_state() != FileState::Intact {

@@ -74,6 +74,8 @@ impl Server {
         let all = self.execute(Op::Request(append));
         self.started.shared.state.write().apply(&payload, &mut (), false);
         self.handle(all);
+        let all = self.poll();
+        self.handle(all);
     }
 
     fn check(&mut self) {

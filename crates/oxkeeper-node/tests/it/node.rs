@@ -45,6 +45,50 @@ fn run(
     Ok((texts, jobs))
 }
 
+/// Appends and applies enough transactions for a snapshot, up to `last`, and returns that snapshot.
+fn grow_to(server: &mut Started<MemDisk>, last: u32) -> oxkeeper_node::SnapshotJob<MemDisk> {
+    run(server, (last - 3..=last).map(append).collect()).unwrap();
+    server.shared.state.write().set_last_zxid(Zxid::new(0, last));
+    run(server, Vec::new()).unwrap().1.pop().expect("snapCount is reached")
+}
+
+fn publish(server: &mut Started<MemDisk>, job: oxkeeper_node::SnapshotJob<MemDisk>) {
+    let history = job.history();
+    let SnapshotStep::Complete(complete) = job.run().unwrap() else { panic!("not complete") };
+    run(server, vec![Op::Publish { history, complete: Some(complete) }]).unwrap();
+}
+
+#[test]
+fn the_newest_snapshot_reaches_the_newest_log_however_late_the_commits_are() {
+    for lag in 0..8 {
+        let disk = MemDisk::new("d");
+        let mut server = standalone(&disk);
+        let mut counter = 0;
+        let job = loop {
+            counter += 1;
+            assert!(counter < 20, "no snapshot begins with a lag of {lag}");
+            let applied = u32::saturating_sub(counter - 1, lag);
+            server.shared.state.write().set_last_zxid(Zxid::new(0, applied));
+            if let Some(job) = run(&mut server, vec![append(counter)]).unwrap().1.pop() {
+                break job;
+            }
+        };
+        publish(&mut server, job);
+        assert_eq!(names(&disk, "snapshot."), ["snapshot.0", "snapshot.3"], "lag {lag}");
+        assert_eq!(names(&disk, "log.")[..2], ["log.1", "log.4"]);
+    }
+}
+
+#[test]
+fn a_snapshot_does_not_wait_for_transactions_that_were_truncated() {
+    let mut server = standalone(&MemDisk::new("d"));
+    assert!(run(&mut server, (1..=4).map(append).collect()).unwrap().1.is_empty());
+    run(&mut server, vec![Op::Request(DiskRequest::Truncate(Zxid::new(0, 2)))]).unwrap();
+    server.shared.state.write().set_last_zxid(Zxid::new(0, 2));
+    let epoch = Op::Request(DiskRequest::SaveCurrentEpoch(1));
+    assert_eq!(run(&mut server, vec![epoch]).unwrap().1.len(), 1);
+}
+
 #[test]
 fn appends_are_durable_before_a_later_operation_begins() {
     let mut server = standalone(&MemDisk::new("d"));
@@ -57,9 +101,7 @@ fn appends_are_durable_before_a_later_operation_begins() {
 fn a_snapshot_of_a_replaced_history_is_not_published() {
     let disk = MemDisk::new("d");
     let mut server = standalone(&disk);
-    let (_, mut jobs) = run(&mut server, (1..=4).map(append).collect()).unwrap();
-    server.shared.state.write().set_last_zxid(Zxid::new(0, 4));
-    let job = jobs.pop().expect("snapCount is reached");
+    let job = grow_to(&mut server, 4);
     let history = job.history();
     let SnapshotStep::Complete(complete) = job.run().unwrap() else { panic!("not complete") };
     let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 2)));
@@ -73,8 +115,7 @@ fn a_snapshot_of_a_replaced_history_is_not_published() {
 fn a_snapshot_whose_tree_is_replaced_under_it_is_given_up() {
     let disk = MemDisk::new("d");
     let mut server = standalone(&disk);
-    let (_, mut jobs) = run(&mut server, (1..=4).map(append).collect()).unwrap();
-    let mut job = jobs.pop().expect("snapCount is reached");
+    let mut job = grow_to(&mut server, 4);
     let small = StepSize { nodes: 1, bytes: 1, chunk: 1 };
     assert!(matches!(job.step(small).unwrap(), SnapshotStep::More));
     replace_tree(&mut server);
@@ -166,15 +207,9 @@ fn a_snapshot_does_not_pause_while_it_has_a_backlog() {
 /// A server with 24 transactions, and a snapshot every few of them.
 fn with_snapshots(disk: &MemDisk) -> Started<MemDisk> {
     let mut server = standalone(disk);
-    for round in 0..6 {
-        let appends = (1..=4).map(|n| append(round * 4 + n)).collect();
-        let (_, jobs) = run(&mut server, appends).unwrap();
-        server.shared.state.write().set_last_zxid(Zxid::new(0, round * 4 + 4));
-        for job in jobs {
-            let history = job.history();
-            let SnapshotStep::Complete(complete) = job.run().unwrap() else { panic!() };
-            run(&mut server, vec![Op::Publish { history, complete: Some(complete) }]).unwrap();
-        }
+    for round in 1..=6 {
+        let job = grow_to(&mut server, round * 4);
+        publish(&mut server, job);
     }
     server
 }
