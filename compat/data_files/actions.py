@@ -28,6 +28,9 @@ from compat.data_files.plan import (
 from compat.data_files.site import APACHE, LIMIT_S, OURS, Member, Site, wait
 from compat.support import harness
 
+#: Longer than an idle server needs to begin a snapshot that is due.
+SNAPSHOT_POLL_S = 0.8
+
 
 @dataclass(frozen=True)
 class Archive:
@@ -231,6 +234,10 @@ class Run:
         self._settle()
         if action.is_new or not action.is_running:
             self.site.stop(members, action.is_kill)
+        else:
+            # A snapshot that begins in the middle of a restore undoes it, in both products. The one that the last
+            # write has made due begins with the server's next poll, so it must come first.
+            time.sleep(SNAPSHOT_POLL_S)
         if action.is_new:
             self._install_new_servers(members, is_whole, action.is_running)
         if action.deletes_first:
