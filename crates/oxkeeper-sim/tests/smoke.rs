@@ -19,7 +19,8 @@ fn run_until_events(seeds: Range<u64>, wishes: &Wishes, events: &[&str]) -> Summ
         if seeds.end <= seed && missing.is_empty() {
             break;
         }
-        all += &run_seed(seed, wishes, false).map_err(|it| (seed, it.violation)).unwrap();
+        let run = run_seed(seed, wishes, false).map_err(|it| (seed, it.violation));
+        all += &run.expect("no rule is broken");
         missing.retain(|event| !all.events.contains_key(event));
     }
     assert!(missing.is_empty(), "no run had the events: {missing:?}");
