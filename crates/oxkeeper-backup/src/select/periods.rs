@@ -60,6 +60,10 @@ pub(super) fn read(
     };
     scan.segments(&range.logs, i64::MAX);
     scan.pass_jumps(Zxid(i64::MAX));
+    if scan.unread.is_some() {
+        // Only a later reading reports the failure. Without one, the range would seem idle.
+        scan.reading(range.end.through, range.clock.latest_ms.unwrap_or(range.to_ms()));
+    }
     scan.finished.push(scan.current);
     scan.finished
 }

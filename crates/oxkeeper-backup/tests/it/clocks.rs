@@ -460,3 +460,28 @@ fn a_member_that_replaces_an_uploader_whose_clock_is_behind_doubts_the_skipped_t
         assert_eq!(range.clock.doubt(moments[9].0, range.end.last).is_some(), error_ms != 0);
     }
 }
+
+#[test]
+fn a_missing_log_with_a_jump_does_not_make_a_time_mean_another_state() {
+    // With few writes after the jump, it lies in the range's last log or index.
+    for ((errors, restarts), count) in faults(MONTH_MS).flat_map(|it| [(it, 2), (it, 3), (it, 8)]) {
+        let (case, mut run) = (format!("{errors:?} {restarts} {count}"), Run::new());
+        let mut moments = run.work(6);
+        run.set_clocks(errors, restarts);
+        moments.extend(run.work(count).iter().map(|(at_ms, zxid)| (at_ms + errors.1, *zxid)));
+        run.idle(2_000);
+        let catalog = Catalog::read(&run.store).unwrap();
+        let select = |time_ms| catalog.select(&run.store, None, Until::Time(time_ms));
+        let answers = || moments.iter().map(|it| select(it.0).ok().map(|point| point.zxid));
+        let whole: Vec<_> = answers().collect();
+        assert!(whole.iter().any(Option::is_some), "{case}");
+        let names: Vec<_> = run.store.objects.borrow().keys().cloned().collect();
+        for name in names {
+            let bytes = run.store.objects.borrow_mut().remove(&name).unwrap();
+            for (answer, whole) in answers().zip(&whole) {
+                assert!(answer.is_none() || answer == *whole, "{case} {name}: {answer:?}");
+            }
+            run.store.objects.borrow_mut().insert(name, bytes);
+        }
+    }
+}
