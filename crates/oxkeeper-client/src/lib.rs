@@ -1,4 +1,4 @@
-//! An asynchronous client for Apache ZooKeeper 3.4 to 3.9 and for Oxkeeper, built on Tokio.
+//! An asynchronous client for Apache ZooKeeper 3.4 to 3.10 and for Oxkeeper, built on Tokio.
 //!
 //! A [`Client`] represents one session. It reconnects by itself, and restores its watches and its
 //! credentials on each new connection. It needs a Tokio runtime with I/O and timers enabled. A
