@@ -295,6 +295,13 @@ mod tests {
     }
 
     #[test]
+    fn an_unrecoverable_error_names_its_harmless_cause_and_the_way_out() {
+        let server = server(2, "follower", Zxid::new(5, 0x800), "zk_unrecoverable_error_count 1");
+        let [problem] = &metrics::problems(&server)[..] else { panic!("one problem is expected") };
+        assert!(problem.advice.contains("Socket closed") && problem.advice.contains("restart"));
+    }
+
+    #[test]
     fn who_does_not_answer_is_told_of_once() {
         let unreachable = Some(Unreachable::Refused);
         let summary = Summary::default();

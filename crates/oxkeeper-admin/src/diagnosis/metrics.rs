@@ -50,11 +50,13 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
             SEE_DIGESTS,
         );
     }
+    // Only Apache's servers survive one. They also count a write that they could not forward.
     if let Some(times) = count("unrecoverable_error_count") {
         add(
             Kind::UnrecoverableError,
             format!("has had {}", plain_count(times as usize, "unrecoverable error")),
-            "Read its log",
+            "Read its log. `Socket closed` at a leader change is harmless, and a restart of this \
+             member resets the count",
         );
     }
     let open = metrics.number("open_file_descriptor_count");
