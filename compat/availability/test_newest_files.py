@@ -1,0 +1,55 @@
+"""A script that copies only the newest snapshot and the newest log gets a whole history."""
+
+import shutil
+
+from compat.support import harness
+from compat.support.checks import PATIENT
+from compat.support.rawclient import ops
+from compat.support.servers import LIMIT_S, connect, leader_of
+
+SNAP_COUNT = 200
+#: Two snapshots are at least half of `snapCount` apart, so a step never makes a server skip one.
+STEP = 40
+
+
+def counter(file):
+    """The counter in a file's name. All files are of the first epoch."""
+    return int(file.suffix[1:], 16) & 0xFFFF_FFFF
+
+
+def newest_files(server):
+    """Returns the newest snapshot and log, once that snapshot reaches that log."""
+
+    def newest(prefix):
+        return max((server.data / "version-2").glob(f"{prefix}.*"), key=counter)
+
+    def pair():
+        snapshot, log = newest("snapshot"), newest("log")
+        return (snapshot, log) if counter(log) - 1 <= counter(snapshot) else None
+
+    return harness.until(pair, LIMIT_S, f"the newest snapshot of server {server.sid} reaches its newest log")
+
+
+def test_the_newest_snapshot_and_log_of_each_role_hold_all_writes(tmp_path):
+    group = harness.Ensemble(["oxkeeper"] * 4, tmp_path, PATIENT | {"snapCount": SNAP_COUNT})
+    group[3].role = "observer"
+    names = [f"n{number}" for number in range(3 * SNAP_COUNT)]
+    with connect(leader_of(group.start(LIMIT_S))) as client:
+        for first in range(0, len(names), STEP):
+            for reply in client.call_all([ops.create(f"/{name}") for name in names[first : first + STEP]]):
+                reply.ok()
+            for server in group:
+                # A write through the member waits until it has all earlier ones.
+                with connect(server) as reader:
+                    reader.call(*ops.set_data("/n0")).ok()
+                newest_files(server)
+    for server in group:
+        copy = harness.standalone("oxkeeper", tmp_path / f"copy{server.sid}")
+        (copy.data / "version-2").mkdir(parents=True)
+        snapshot, log = newest_files(server)
+        assert counter(snapshot) > SNAP_COUNT
+        for file in (snapshot, log):
+            shutil.copy(file, copy.data / "version-2")
+        with connect(copy.start().wait_serving(LIMIT_S)) as client:
+            assert set(client.call(*ops.get_children("/")).ok()) == {*names, "zookeeper"}
+        copy.stop()
