@@ -28,6 +28,8 @@ def restart_broker(kafka, broker):
     broker.end(signal.SIGTERM)
     until(lambda: not kafka.session(broker), STEP_LIMIT_S, f"the session of {broker.name} ends")
     kafka.wait_registered(broker.start())
+    # A new topic needs both brokers, and Kafka knows a broker only some time after its registration.
+    until(kafka.in_sync, STEP_LIMIT_S, f"the replicas of {broker.name} are in sync")
 
 
 def test_kafka(launch, group, clients, tmp_path):
