@@ -82,6 +82,10 @@ impl Checks {
             // What it has proposed in this very step.
             for payload in checks.history.logged_in(epoch) {
                 checks.session_proposed(server, now_ms, &payload)?;
+                if !cluster.plan.features.has_extensions(server) {
+                    let zxid = Payload::decode(&payload).map(|it| it.header.zxid);
+                    checks.prepared_without_extensions.extend(zxid);
+                }
             }
             // Another may have led since without its knowing.
             if checks.history.between(begin, i64::MAX).is_empty() {
