@@ -1,4 +1,4 @@
-"""A script that copies only the newest snapshot and the newest log gets a whole history."""
+"""The newest snapshot and the newest log are a whole history, unless a snapshot was skipped."""
 
 import shutil
 
@@ -39,9 +39,9 @@ def test_the_newest_snapshot_and_log_of_each_role_hold_all_writes(tmp_path):
             for reply in client.call_all([ops.create(f"/{name}") for name in names[first : first + STEP]]):
                 reply.ok()
             for server in group:
-                # A write through the member waits until it has all earlier ones.
-                with connect(server) as reader:
-                    reader.call(*ops.set_data("/n0")).ok()
+                # A member answers a write only after it has applied all earlier writes.
+                with connect(server) as writer:
+                    writer.call(*ops.set_data("/n0")).ok()
                 newest_files(server)
     for server in group:
         copy = harness.standalone("oxkeeper", tmp_path / f"copy{server.sid}")

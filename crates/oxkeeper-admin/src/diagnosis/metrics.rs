@@ -50,7 +50,8 @@ pub(super) fn problems(server: &Server) -> Vec<Problem> {
             SEE_DIGESTS,
         );
     }
-    // Only Apache's servers survive one. They also count a write that they could not forward.
+    // Oxkeeper exits after such an error. Apache ZooKeeper goes on, and also counts a write that
+    // it could not forward to a stopping leader.
     if let Some(times) = count("unrecoverable_error_count") {
         add(
             Kind::UnrecoverableError,

@@ -61,7 +61,8 @@ pub(super) fn read(
     scan.segments(&range.logs, i64::MAX);
     scan.pass_jumps(Zxid(i64::MAX));
     if scan.unread.is_some() {
-        // Only a later reading reports the failure. Without one, the range would seem idle.
+        // An unreadable segment is reported with the next reading of the clock. The last segment
+        // has none, so the range's end stands in for it.
         scan.reading(range.end.through, range.clock.latest_ms.unwrap_or(range.to_ms()));
     }
     scan.finished.push(scan.current);
