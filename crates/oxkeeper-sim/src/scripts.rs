@@ -203,6 +203,21 @@ fn a_leader_that_freezes_after_slow_fsyncs_costs_no_session() {
 }
 
 #[test]
+fn a_frozen_leader_costs_short_sessions_if_the_election_needs_a_busy_disk() {
+    let play = |world: &mut World<'_>| {
+        let busy = (world.leader() + 1) % 3;
+        world.cluster.servers[busy].slow_fsync_us = 8 * SECOND;
+        while world.cluster.servers[busy].slow_operation_until < world.cluster.now + SECOND {
+            world.step()?;
+        }
+        world.cluster.servers[busy].slow_fsync_us = 0;
+        world.suffer(pause_leader(12 * SECOND), 0)
+    };
+    Script { voters: 3, features: FAILOVER, tick_ms: 2_000, adjust: |_| {}, play }
+        .needs(Excuse::BusyDisk, Rule::ReachableQuorum);
+}
+
+#[test]
 fn a_frozen_leader_costs_short_sessions_if_the_followers_wait_for_sync_limit() {
     let play = |world: &mut World<'_>| world.suffer(pause_leader(12 * SECOND), 0);
     let features = &[Feature::GreyFaults, Feature::ElectionHold];

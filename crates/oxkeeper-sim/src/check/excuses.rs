@@ -62,6 +62,8 @@ excuses! {
         "If the leader's disk takes longer than five times `initLimit` to write the tree";
     SlowDisk("slow-disk") for ShortPause, ReachableQuorum in "limits.md":
         "both the election and the old leader's return wait for the disks";
+    BusyDisk("busy-disk") for ReachableQuorum in "failover.md":
+        "The election needs a follower whose disk is still busy";
     ForceSyncOff("force-sync-off") for ShortPause in "spec/failover.md":
         "With `forceSync=no`, appends do not reveal slow fsyncs.";
     HoldOff("hold-off") for ShortPause in "failover.md":
@@ -115,6 +117,8 @@ excuses! {
         "Its `status` may then name that timeline for a few more intervals";
     LostProof("lost-proof") for FalseAlarm in "backup.md":
         "no member's log reaches back to the last upload";
+    DamagedProof("damaged-proof") for FalseAlarm in "backup.md":
+        "The only log that reaches back to the last upload is damaged, and the store fails";
     UnnoticedDeletion("unnoticed-deletion") for Restorable in "spec/backup-format.md":
         "long chains are audited less often";
     RepeatedGeneration("repeated-generation") for Retention, Uploaded in "spec/backup-format.md":

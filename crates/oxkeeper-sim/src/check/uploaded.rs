@@ -93,8 +93,8 @@ pub struct BackupChecks {
     clock_errors_ms: BTreeSet<i64>,
     /// The timeline to which production uploads over a healthy store, and since when it has.
     steady: Option<(u32, u64)>,
-    /// Whether a member has left a timeline that no member could prove to be production's.
-    has_lost_proof: bool,
+    /// Why no member could continue the first timeline, if one has left it for that reason.
+    lost_proof: Option<Excuse>,
     /// The sides that have reported another history.
     reported_fork: BTreeSet<Side>,
 }

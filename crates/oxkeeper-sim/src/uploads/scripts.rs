@@ -7,7 +7,8 @@ use super::faults::UploadFault;
 use super::faulty_store::Condition;
 use super::{Actor, UploadEvent, Uploads};
 use crate::check::excuses::Excuse;
-use crate::faults::{Fault, NetworkFault};
+use crate::disk::rot::{Damage, Rot, Target};
+use crate::faults::{DiskFault, Fault, NetworkFault};
 use crate::features::Feature;
 use crate::plan::Plan;
 use crate::scripts::{SECOND, Script};
@@ -64,6 +65,34 @@ fn the_proof_of_a_replaced_leader_does_not_prevent_a_second_timeline() {
     let features = &[Feature::Uploads, Feature::LeaderTimeout];
     Script { voters: 3, features, tick_ms: 5_000, adjust, play }
         .needs(Excuse::LostProof, Rule::FalseAlarm);
+}
+
+#[test]
+fn a_failing_store_and_damage_in_the_only_log_with_proof_cause_a_second_timeline() {
+    let play = |world: &mut World<'_>| {
+        world.pass_with_store(Condition::Healthy, 2 * SECOND)?;
+        let leader = world.leader();
+        // The followers get snapshots from the leader, so their logs lack the last upload.
+        for server in (0..3).filter(|it| *it != leader) {
+            world.pass_with_store(Condition::Gone, 4 * SECOND)?;
+            world.suffer(Fault::Disk(DiskFault::Replace { server }), 0)?;
+        }
+        world.pass_with_store(Condition::Gone, 4 * SECOND)?;
+        let place = world.rng.any();
+        let rot = Rot { target: Target::NewestLog, damage: Damage::Flip, place, len: 1 };
+        world.suffer(Fault::Disk(DiskFault::Rot { server: leader, rot, killed: false }), 0)?;
+        // The leader's wait for its log begins again after the outage, and so outlasts the others'.
+        let interval_us = world.backup().interval_us();
+        world.pass_with_store(Condition::Healthy, 4 * interval_us)?;
+        world.pass_with_store(Condition::Gone, interval_us)?;
+        world.pass_with_store(Condition::Healthy, 20 * interval_us)
+    };
+    let adjust = |plan: &mut Plan| {
+        (plan.snap_count, plan.faults_end, plan.work_end) = (100_000, 28 * SECOND, 29 * SECOND);
+        (plan.disk.may_corrupt, plan.shape.force_snapshot_sync) = (true, true);
+    };
+    Script { voters: 3, features: &[Feature::Uploads], tick_ms: 500, adjust, play }
+        .needs(Excuse::DamagedProof, Rule::FalseAlarm);
 }
 
 #[test]

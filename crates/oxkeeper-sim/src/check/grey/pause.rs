@@ -25,6 +25,8 @@ use crate::violation::{Rule, Violation};
 const TIMEOUT_PER_PAUSE: u64 = 4;
 /// A client with at least this session timeout outlasts the wait for a frozen leader, in µs.
 const SAFE_TIMEOUT: u64 = 4_000_000;
+/// Followers with slow fsyncs wait this long for a frozen leader, in µs.
+const SLOW_FSYNCS_WAIT: u64 = 3_000_000;
 
 /// The observations for this rule.
 #[derive(Debug, Default)]
@@ -61,6 +63,10 @@ impl Pauses {
             .collect();
         let mut pause = Pause { since: cluster.now, us, leader, slow, hung, ..Pause::default() };
         pause.stays_slow = hung.is_some() || cluster.servers.iter().any(|it| it.slow_fsync_us > 0);
+        let is_idle_in_time =
+            |at: usize| cluster.servers[at].slow_operation_until <= cluster.now + SLOW_FSYNCS_WAIT;
+        pause.needs_busy_disk =
+            !ledger.is_quorum(cluster, |server| server != leader && is_idle_in_time(server));
         pause.returns_slowly =
             (1..leader_timeout_us(cluster) / 10).contains(&cluster.servers[leader].slow_fsync_us);
         // Apache ZooKeeper's leader also gives up if a proposal waits for syncLimit.
@@ -152,6 +158,8 @@ struct Pause {
     hung: Option<usize>,
     /// Whether more than the operation in progress is slow.
     stays_slow: bool,
+    /// Whether an election needs a member whose slow operation outlasts the wait for the leader.
+    needs_busy_disk: bool,
     /// Whether the leader's fsyncs are slow, but not slow enough for it to ask for a longer wait.
     returns_slowly: bool,
     /// The clients that must keep their connections.
@@ -202,6 +210,7 @@ impl Pause {
             () if ledger.have_pauses_overlapped => Some(Excuse::OverlappingPauses),
             () if ledger.has_had_full_queue(self.since) => Some(Excuse::FullQueue),
             () if self.stays_slow => Some(Excuse::SlowDisk),
+            () if self.needs_busy_disk => Some(Excuse::BusyDisk),
             () => is_short.then_some(Excuse::VeryShortSession),
         }
     }

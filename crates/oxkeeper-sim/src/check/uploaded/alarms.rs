@@ -37,6 +37,19 @@ fn has_logged(agent: &Agent, end: End) -> Option<bool> {
     Some(has_last && log.next_record().ok().flatten().is_none_or(|next| end.through < next.zxid))
 }
 
+/// Whether the log of an uploader's server has a damaged record after the end of a range.
+fn is_damaged_after(agent: &Agent, end: End) -> bool {
+    let disk = agent.window.borrow().disk.copy();
+    let Ok(mut log) = LogReader::new(disk, end.last, usize::MAX >> 1) else { return true };
+    loop {
+        match log.next_record() {
+            Ok(Some(_)) => {}
+            Ok(None) => return false,
+            Err(_) => return true,
+        }
+    }
+}
+
 impl BackupChecks {
     /// Whether the run has a second history, or one that its files cannot connect with the first.
     fn has_other_history(&self, cluster: &Cluster, ledger: &Ledger, uploads: &Uploads) -> bool {
@@ -44,11 +57,12 @@ impl BackupChecks {
             || cluster.disaster.is_some()
             || !ledger.clients.restores.is_empty()
             || uploads.has_unproven_source && ledger.excuses.accept(Excuse::UnprovenApacheLog)
-            || self.has_lost_proof && ledger.excuses.accept(Excuse::LostProof)
+            || ledger.excuses.accept(self.lost_proof)
     }
 
     /// Accepts that a member leaves the first timeline if no member that has served for a while can
     /// continue it: snapshots from leaders and purges may have removed its last transaction.
+    /// A member with a damaged log continues it in time only if the store works meanwhile.
     fn note_lost_proof(&mut self, cluster: &Cluster, ledger: &Ledger, uploads: &Uploads) {
         if self.has_other_history(cluster, ledger, uploads) {
             return;
@@ -63,8 +77,15 @@ impl BackupChecks {
                         end.fingerprint.is_some() && has_logged(agent, end) == Some(true)
                     }))
         };
-        if !uploads.servers().filter_map(|actor| uploads.agent(actor)).any(has_proof) {
-            self.has_lost_proof = true;
+        let is_delayed = |agent: &Agent| {
+            !is_long_ago(uploads.troubled_at) && end.is_some_and(|end| is_damaged_after(agent, end))
+        };
+        let agents = uploads.servers().filter_map(|actor| uploads.agent(actor));
+        let with_proof: Vec<_> = agents.filter(|agent| has_proof(agent)).collect();
+        if with_proof.is_empty() {
+            self.lost_proof = Some(Excuse::LostProof);
+        } else if with_proof.into_iter().all(is_delayed) {
+            self.lost_proof = Some(Excuse::DamagedProof);
         }
     }
 
