@@ -569,6 +569,19 @@ impl World {
     // ---- clients
 
     pub fn connect(&mut self, name: &str, server: ServerId, resume: bool, timeout_ms: i32) {
+        self.send_handshake(name, server, resume, timeout_ms);
+        self.deliver_late_inputs();
+    }
+
+    /// The client asks for its session, and closes the connection before the replica sees that.
+    pub fn abandon_handshake(&mut self, name: &str, server: ServerId, timeout_ms: i32) {
+        self.delay_inputs(name);
+        self.send_handshake(name, server, true, timeout_ms);
+        self.vanish_unnoticed(name);
+        self.deliver_late_inputs();
+    }
+
+    fn send_handshake(&mut self, name: &str, server: ServerId, resume: bool, timeout_ms: i32) {
         let peer = SocketAddr::from(([127, 0, 0, 1], 1));
         let (id, now_ms) = (self.next_client, self.now_ms);
         self.next_client += 1;
@@ -579,7 +592,6 @@ impl World {
         // The client has a new connection; the server still has the old one.
         drop(old);
         self.task(name);
-        self.deliver_late_inputs();
     }
 
     pub fn send(&mut self, name: &str, requests: &str) {
