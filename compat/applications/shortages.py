@@ -121,14 +121,19 @@ def survive(
     waiting: Callable[[], str] = lambda: "as a whole",
 ) -> Outcome:
     """Calls `strike` during a shortage, which makes an application fail over or start, and waits until it `works`."""
+
+    def is_short() -> bool:
+        # A member that restarts or purges has some disk space until the other program takes it.
+        return min(_levels(group, resource)) >= _FULL - 1
+
     with {"memory": _full_memory, "disk": full_disks}[resource](group):
         strike()
         end = time.monotonic() + SHORTAGE_S
-        while not (worked := bool(works())) and time.monotonic() < end:
+        while not (worked := bool(works()) and is_short()) and time.monotonic() < end:
             time.sleep(0.5)
         parts = waiting()
         assert all(server.alive() for server in group), "a member has ended"
-        assert min(_levels(group, resource)) >= _FULL - 1, f"the shortage of {resource} has ended by itself"
+        harness.until(is_short, LIMIT_S, f"the shortage of {resource} still lasts")
     began = time.monotonic()
     harness.until(works, RECOVERY_S, f"the application works after the shortage of {resource}")
     outcome = Outcome(worked, time.monotonic() - began, parts)
