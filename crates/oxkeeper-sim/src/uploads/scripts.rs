@@ -81,7 +81,7 @@ fn a_failing_store_and_damage_in_the_only_log_with_proof_cause_a_second_timeline
         let place = world.rng.any();
         let rot = Rot { target: Target::NewestLog, damage: Damage::Flip, place, len: 1 };
         world.suffer(Fault::Disk(DiskFault::Rot { server: leader, rot, killed: false }), 0)?;
-        // The leader's wait for its log begins again after the outage, and so outlasts the others'.
+        // The outage restarts the leader's wait for its damaged log, so a follower acts first.
         let interval_us = world.backup().interval_us();
         world.pass_with_store(Condition::Healthy, 4 * interval_us)?;
         world.pass_with_store(Condition::Gone, interval_us)?;

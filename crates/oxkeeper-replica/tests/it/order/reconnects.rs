@@ -110,7 +110,7 @@ fn a_connection_that_ends_during_its_handshake_does_not_shorten_the_session() {
     run(&mut world, "A connects 1 1000 | mute 2 | A resumes 2 1000");
     world.vanish_unnoticed("A");
     run(&mut world, "unmute 2 | pass 700");
-    // This heartbeat does not move the session, so it uses the timeout from server 2.
+    // An abandoned handshake extends the session by the timeout that server 2 has reported.
     world.abandon_handshake("A", 3, 1000);
     run(&mut world, "pass 700 | A resumes 3 1000");
     for _ in 0..10 {

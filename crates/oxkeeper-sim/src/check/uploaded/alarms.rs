@@ -40,7 +40,7 @@ fn has_logged(agent: &Agent, end: End) -> Option<bool> {
 /// Whether the log of an uploader's server has a damaged record after the end of a range.
 fn is_damaged_after(agent: &Agent, end: End) -> bool {
     let disk = agent.window.borrow().disk.copy();
-    let Ok(mut log) = LogReader::new(disk, end.last, usize::MAX >> 1) else { return true };
+    let Ok(mut log) = LogReader::new(disk, end.last, usize::MAX >> 1) else { return false };
     loop {
         match log.next_record() {
             Ok(Some(_)) => {}
