@@ -147,7 +147,16 @@ impl<'a> Server<'a> {
 
     fn propose(&mut self, op: i32, body: &'a [u8], context: &ReadContext<'_>) {
         let (session, ids, zxid) = (context.session, context.ids, Zxid(self.zxid + 1));
-        let request = WriteRequest { session, cxid: 1, op, body, ids, zxid, time_ms: zxid.0 };
+        let request = WriteRequest {
+            session,
+            cxid: 1,
+            op,
+            body,
+            ids,
+            zxid,
+            time_ms: zxid.0,
+            reads_root_checks: true,
+        };
         if let Prepared::Txn(payload) = self.prepare.prepare(&self.state, &request) {
             self.zxid += 1;
             self.proposed.push_back((op, body, payload.to_vec()));

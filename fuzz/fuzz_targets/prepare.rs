@@ -43,6 +43,7 @@ fuzz_target!(|data: &[u8]| {
             ids: &ids,
             zxid: Zxid(zxid + 1),
             time_ms: i64::from(time) << 8,
+            reads_root_checks: time % 2 == 0,
         };
         match prepare.prepare(&state, &request) {
             Prepared::Txn(payload) => {

@@ -11,6 +11,7 @@
 //! | notification state | 101 | [`GRANTING`] |
 //! | session id of a REVALIDATE | -2^63 | [`PROBE_SESSION`] |
 //! | zxid of a learner's PING | -1 | [`UNSOLICITED`] |
+//! | zxid of a REQUEST | 1 | [`READS_ROOT_CHECKS`] |
 //! | zxid of a HEARTBEAT | 1 | [`NOT_HEARD`] from a leader, [`PROTECTS_SESSIONS`] from a learner |
 //!
 //! [`PacketKind`]: crate::quorum::PacketKind
@@ -38,6 +39,9 @@ pub const GRANTING: i32 = 101;
 pub const PROBE_SESSION: SessionId = i64::MIN;
 /// The zxid of a PING by which a learner reports its sessions without having been pinged.
 pub const UNSOLICITED: Zxid = Zxid(-1);
+/// A learner puts this zxid in a REQUEST with ClickHouse Keeper's writes if it can answer its client
+/// from a check of `/`, which stands for a write without effect on an absent znode.
+pub const READS_ROOT_CHECKS: Zxid = Zxid(1);
 /// A leader puts this zxid in a HEARTBEAT if the learner has been silent for the leader timeout.
 pub const NOT_HEARD: Zxid = Zxid(1);
 /// A learner puts this zxid in its answer to a HEARTBEAT if it has the lease and the expiry delay.

@@ -114,6 +114,9 @@ pub struct WriteRequest<'a> {
     pub zxid: Zxid,
     /// The leader's wall clock, in ms since 1970.
     pub time_ms: i64,
+    /// Whether the server that has the client understands a check of `/` as the record of a Keeper
+    /// write without effect. Release 0.6.0 expects the request's own path there.
+    pub reads_root_checks: bool,
 }
 
 /// The session tracker's verdict on the requester. It is consulted at the same point in the order

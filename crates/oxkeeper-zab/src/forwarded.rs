@@ -2,6 +2,7 @@
 
 use oxkeeper_proto::SessionId;
 use oxkeeper_proto::client::Id;
+use oxkeeper_proto::extensions::READS_ROOT_CHECKS;
 use oxkeeper_proto::quorum::{Packet, Request};
 
 use crate::{LinkId, Misbehaved};
@@ -47,6 +48,11 @@ impl Forwarded {
     /// The encoded request without its header.
     pub fn body(&self) -> &[u8] {
         &self.data()[HEADER_BYTES..]
+    }
+
+    /// Whether the server that has the client has sent [`READS_ROOT_CHECKS`].
+    pub fn reads_root_checks(&self) -> bool {
+        self.packet.zxid == READS_ROOT_CHECKS
     }
 
     /// The client's identities.

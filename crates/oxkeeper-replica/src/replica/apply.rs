@@ -43,7 +43,7 @@ fn slices(mut proposals: &[Proposal]) -> impl Iterator<Item = &[Proposal]> {
     })
 }
 
-fn is_keeper_write(op: i32) -> bool {
+pub(super) fn is_keeper_write(op: i32) -> bool {
     OpCode::from_code(op).is_some_and(OpCode::is_keeper_extension)
 }
 

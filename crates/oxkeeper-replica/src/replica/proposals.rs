@@ -29,12 +29,19 @@ pub(super) struct Requester<'a> {
     pub cxid: i32,
     pub ids: &'a [Id],
     pub check: SessionCheck,
+    /// See [`WriteRequest::reads_root_checks`].
+    pub reads_root_checks: bool,
 }
 
 impl Requester<'_> {
     /// The sender of the requests that the server makes itself.
-    pub const SERVER: Requester<'static> =
-        Requester { session: 0, cxid: 0, ids: &[], check: SessionCheck::LIVE };
+    pub const SERVER: Requester<'static> = Requester {
+        session: 0,
+        cxid: 0,
+        ids: &[],
+        check: SessionCheck::LIVE,
+        reads_root_checks: true,
+    };
 }
 
 impl Replica {
@@ -75,7 +82,7 @@ impl Replica {
             leading.tracker.set_closing(session);
         }
         let check = if is_local { LOCAL_SESSION } else { SessionCheck::LIVE };
-        let from = Requester { session, cxid: xid, ids: &request.ids, check };
+        let from = Requester { session, cxid: xid, ids: &request.ids, check, ..Requester::SERVER };
         match self.prepare(now, from, request.op, &request.body, out) {
             Ok(Some(proposal)) => {
                 // The write is queued first, because submitting the proposal may end the role.
@@ -125,7 +132,8 @@ impl Replica {
             // write with the same xid on the session's current connection.
             return self.refuse_as_moved(now, request.link, session, cxid, out);
         }
-        let mut from = Requester { session, cxid, ids: request.ids(), check };
+        let reads_root_checks = request.reads_root_checks();
+        let mut from = Requester { session, cxid, ids: request.ids(), check, reads_root_checks };
         // The learner may have no guard, or may not have applied the latest writes yet.
         if check.any.is_ok()
             && self.guard_verdict(now, from, None, request.op, request.body()).is_some()
@@ -200,7 +208,7 @@ impl Replica {
     fn prepare(
         &mut self,
         now: Now,
-        Requester { session, cxid, ids, check }: Requester<'_>,
+        Requester { session, cxid, ids, check, reads_root_checks }: Requester<'_>,
         op: i32,
         body: &[u8],
         out: &mut Vec<Output>,
@@ -208,7 +216,9 @@ impl Replica {
         let (Some(zxid), Some(leading)) = (self.next_zxid(now, out), &mut self.leading) else {
             return Ok(None);
         };
-        let request = WriteRequest { session, cxid, op, body, ids, zxid, time_ms: now.wall_ms };
+        let time_ms = now.wall_ms;
+        let request =
+            WriteRequest { session, cxid, op, body, ids, zxid, time_ms, reads_root_checks };
         let zab = self.sequencer.zab();
         let prepared =
             leading.prepare_request(&request, check, &self.shared, zab, &self.config.ensemble);

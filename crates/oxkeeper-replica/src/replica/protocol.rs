@@ -6,11 +6,12 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::client::Id;
-use oxkeeper_proto::extensions::Grant;
+use oxkeeper_proto::extensions::{Grant, READS_ROOT_CHECKS};
 use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
 use oxkeeper_state::State;
 use oxkeeper_zab::{DiskRequest, Effect, HistoryRelation, Input, PortRequest, Zab};
 
+use super::apply::is_keeper_write;
 use super::roles::LeaderChange;
 use super::{Now, Output, Replica, Sequencer};
 use crate::session::Owner;
@@ -18,7 +19,8 @@ use crate::session::Owner;
 pub(super) fn request_packet(request: Request<'_>, ids: Option<Arc<Vec<Id>>>) -> Packet {
     let mut data = Vec::with_capacity(16 + request.body.len());
     request.encode(&mut data);
-    Packet { kind: PacketKind::Request as i32, zxid: Zxid(-1), data: Some(data.into()), auth: ids }
+    let zxid = if is_keeper_write(request.op) { READS_ROOT_CHECKS } else { Zxid(-1) };
+    Packet { kind: PacketKind::Request as i32, zxid, data: Some(data.into()), auth: ids }
 }
 
 pub(super) fn revalidate_packet(data: impl Into<Bytes>) -> Packet {

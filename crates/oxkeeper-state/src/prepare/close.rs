@@ -231,7 +231,16 @@ impl Prepare {
             }
         }
         let op = OpCode::Multi.code();
-        let request = WriteRequest { session: 0, cxid: 0, op, body: &[], ids: &[], zxid, time_ms };
+        let request = WriteRequest {
+            session: 0,
+            cxid: 0,
+            op,
+            body: &[],
+            ids: &[],
+            zxid,
+            time_ms,
+            reads_root_checks: true,
+        };
         self.payload(state, &request, Txn::Multi(deletes), &size)
     }
 }

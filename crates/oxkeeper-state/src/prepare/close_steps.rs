@@ -32,7 +32,16 @@ pub struct CloseCursor {
 }
 
 fn own_request(session: SessionId, op: OpCode, zxid: Zxid, time_ms: i64) -> WriteRequest<'static> {
-    WriteRequest { session, cxid: SERVER_CXID, op: op.code(), body: &[], ids: &[], zxid, time_ms }
+    WriteRequest {
+        session,
+        cxid: SERVER_CXID,
+        op: op.code(),
+        body: &[],
+        ids: &[],
+        zxid,
+        time_ms,
+        reads_root_checks: true,
+    }
 }
 
 impl Prepare {

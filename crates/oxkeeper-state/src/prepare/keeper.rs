@@ -62,10 +62,21 @@ impl Attempt<'_> {
             }
         }
         if records.len() == before {
-            self.size.reserve(size::string(&path) + size::INT)?;
-            records.push(Txn::Check { path, version: -1 });
+            records.push(self.without_effect(path)?);
         }
         Ok(())
+    }
+
+    /// Returns the record of a write without effect, which is a check that always holds.
+    ///
+    /// ClickHouse's converter repeats each logged multi as a request, with the versions lowered by
+    /// one, and silently drops it if a check fails. So the check needs a znode that exists, and the
+    /// version 0, which becomes "any version".
+    fn without_effect<'b>(&mut self, path: Cow<'b, str>) -> Result<Txn<'b>, ErrorCode> {
+        let uses_root = self.request.reads_root_checks && !self.overlay.exists(self.state, &path);
+        let path = if uses_root { Cow::Borrowed("/") } else { path };
+        self.size.reserve(size::string(&path) + size::INT)?;
+        Ok(Txn::Check { path, version: 0 })
     }
 
     fn check_not_exists(&self, check: &CheckRequest<'_>) -> Result<(), ErrorCode> {

@@ -31,22 +31,24 @@ pub fn keeper_outcome(op: i32, body: &[u8], txn: &Txn<'_>, applied: Outcome) -> 
     records.next().is_none().then_some(outcome)
 }
 
-/// Consumes the records of one write. The last of them is the one that has its path.
+/// Consumes the records of one write. The last of them has its path, or is a check of `/`.
 fn take<'a, 'b: 'a>(
     write: &KeeperWrite<'_>,
     records: impl Iterator<Item = &'a Txn<'b>>,
 ) -> Option<Outcome> {
     let mut changed = Vec::new();
     for record in records {
-        let path = match record {
-            Txn::Check { path, .. } => path,
-            _ => {
-                changed.push(record.path()?.to_owned());
-                record.path()?
-            }
-        };
-        if path == write.path() {
-            return Some(Outcome::Keeper { op: write.op(), path: path.to_owned(), changed });
+        let path = record.path()?;
+        let is_check = matches!(record, Txn::Check { .. });
+        if !is_check {
+            changed.push(path.to_owned());
+        }
+        if (is_check && path == "/") || path == write.path() {
+            return Some(Outcome::Keeper {
+                op: write.op(),
+                path: write.path().to_string(),
+                changed,
+            });
         }
     }
     None

@@ -77,7 +77,8 @@ impl Attempt<'_> {
             },
         }
         if records.is_empty() {
-            records.push(Txn::Check { path: write.path().into(), version: -1 });
+            let path = if self.model.get(write.path()).is_some() { write.path() } else { "/" };
+            records.push(Txn::Check { path: path.into(), version: 0 });
         }
         Ok((records, body))
     }

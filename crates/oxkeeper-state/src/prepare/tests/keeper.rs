@@ -1,11 +1,13 @@
 //! ClickHouse Keeper's writes, their records and their results.
 
-use oxkeeper_proto::txn::Payload;
-use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Stat};
+use oxkeeper_proto::txn::{Payload, Txn};
+use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Stat, Zxid};
 
 use super::world::*;
 use crate::Outcome;
-use crate::prepare::{PrepareSettings, Prepared, WriteCost, audit_records, keeper_outcome};
+use crate::prepare::{
+    PrepareSettings, Prepared, WriteCost, WriteRequest, audit_records, keeper_outcome,
+};
 
 type Request = (OpCode, Vec<u8>);
 
@@ -90,6 +92,38 @@ fn a_write_without_effect_succeeds_and_changes_nothing() {
         assert_eq!(world.keeper((op, body)), failed(code), "{op:?}");
     }
     assert_eq!(world.state.digest(), digest);
+}
+
+#[test]
+fn a_write_without_effect_logs_a_check_that_holds_and_that_its_server_can_read() {
+    for (reads_root_checks, for_absent) in [(true, "/"), (false, "/absent")] {
+        let mut world = World::with_paths(&["/a"]);
+        let parts = [
+            (OpCode::CreateIfNotExists, create("/a", None, 0)),
+            (OpCode::CheckNotExists, check("/absent", -1)),
+        ];
+        let (op, body) = (OpCode::KeeperMulti.code(), &multi(&parts));
+        let zxid = Zxid(world.state.last_zxid().0 + 1);
+        let request = WriteRequest {
+            session: SESSION,
+            cxid: 1,
+            op,
+            body,
+            ids: &[],
+            zxid,
+            time_ms: 1,
+            reads_root_checks,
+        };
+        let Prepared::Txn(payload) = world.prepare.prepare(&world.state, &request) else {
+            panic!("the multi was refused");
+        };
+        let txn = Payload::decode(&payload).unwrap().txn;
+        let checks = ["/a", for_absent].map(|path| Txn::Check { path: path.into(), version: 0 });
+        assert_eq!(txn, Txn::Multi(checks.into()));
+        let results = vec![done(parts[0].0, "/a", &[]), done(parts[1].0, "/absent", &[])];
+        let outcome = keeper_outcome(op, body, &txn, world.apply(&payload));
+        assert_eq!(outcome, Some(Outcome::Multi(results)));
+    }
 }
 
 #[test]

@@ -128,8 +128,16 @@ fn a_configuration_must_fit_into_a_transaction_and_into_a_vote() {
         let body =
             ReconfigRequest { joining, leaving: None, members: None, version: -1 }.to_bytes();
         let (op, zxid) = (OpCode::Reconfig.code(), Zxid(1));
-        let request =
-            WriteRequest { session: SESSION, cxid: 1, op, body: &body, ids: &[], zxid, time_ms: 0 };
+        let request = WriteRequest {
+            reads_root_checks: true,
+            session: SESSION,
+            cxid: 1,
+            op,
+            body: &body,
+            ids: &[],
+            zxid,
+            time_ms: 0,
+        };
         let prepared =
             world.prepare.prepare_reconfig(&world.state, &request, SessionCheck::LIVE, &members);
         let Prepared::Txn(payload) = prepared else { panic!("{prepared:?}") };

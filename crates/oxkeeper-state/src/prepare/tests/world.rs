@@ -98,7 +98,16 @@ impl World {
     ) -> Prepared {
         self.time_ms += 10;
         let (zxid, time_ms, ids) = (Zxid(self.zxid + 1), self.time_ms, &self.ids);
-        let request = WriteRequest { session, cxid: 1, op, body, ids, zxid, time_ms };
+        let request = WriteRequest {
+            session,
+            cxid: 1,
+            op,
+            body,
+            ids,
+            zxid,
+            time_ms,
+            reads_root_checks: true,
+        };
         let prepared = self.prepare.prepare_checked(&self.state, &request, check);
         if matches!(prepared, Prepared::Txn(_)) {
             self.zxid += 1;
