@@ -123,11 +123,13 @@ def test_an_incomplete_changelog_is_refused(snapshots, tmp_path, rest):
     assert done.returncode == 1 and "may have writes after the snapshot" in done.stderr, done
 
 
-def test_a_missing_changelog_is_reported(snapshots, tmp_path):
+def test_a_missing_changelog_is_refused(snapshots, tmp_path):
     shutil.rmtree(snapshots.parent / "log")
     assert convert(snapshots, tmp_path / "data", "--changelog-dir", snapshots).returncode == 2
     done = convert(snapshots, tmp_path / "data")
-    assert done.returncode == 0 and "No changelog was found" in done.stderr, done
+    assert done.returncode == 1 and "no changelog was found" in done.stderr, done
+    assert "--changelog-dir" in done.stderr and not (tmp_path / "data").exists()
+    assert convert(snapshots, tmp_path / "data", "--allow-lost-writes").returncode == 0
 
 
 def test_existing_data_is_never_overwritten(snapshots, tmp_path):

@@ -21,8 +21,9 @@ znodes. It leaves out /keeper, sessions and ephemeral znodes. New zxids are abov
 
 Only the snapshot is converted, so it must be newer than the last write. Stop the clients, send \
 the four-letter command csnp to Keeper's leader, and stop Keeper when the snapshot is finished. \
-The command refuses a snapshot if Keeper's changelog has later writes. It changes none of Keeper's \
-files, never writes into a directory that holds data, and leaves nothing behind after a failure.
+The command refuses a snapshot if Keeper's changelog has later writes or is not found. It \
+changes none of Keeper's files, never writes into a directory that holds data, and leaves nothing \
+behind after a failure.
 
 Exit codes: 0 success; 1 nothing was converted; 2 wrong arguments, or SNAPSHOT cannot be opened.
 
@@ -49,7 +50,7 @@ pub struct ConvertArgs {
     /// directory, and `log` and `logs` next to it]
     #[arg(long, value_name = "DIR")]
     changelog_dir: Option<PathBuf>,
-    /// Convert the snapshot even if Keeper has later writes, which are then lost
+    /// Convert the snapshot even if Keeper may have later writes, which are then lost
     #[arg(long)]
     allow_lost_writes: bool,
     /// Refuse a snapshot that may need more memory than this [default: the available memory]
@@ -125,26 +126,25 @@ fn check_changelog(
         return Err(Failure::usage(format!("{} has no changelog files", directory.display()))
             .hint("Give --changelog-dir the log_storage_path of Keeper's configuration."));
     }
-    let Some(log_index) = log_index.filter(|_| !changelogs.is_empty()) else {
-        warnings.push(
-            "No changelog was found for the snapshot, so it may lack Keeper's last writes. To \
-             check that, name Keeper's log_storage_path with --changelog-dir."
-                .to_owned(),
-        );
-        return Ok(None);
-    };
-    let mut later = LaterWrites::after(log_index);
-    later.search(&changelogs, activity);
+    let mut later = LaterWrites::after(log_index.unwrap_or(0));
+    let mut remedy = TAKE_SNAPSHOT;
+    if log_index.is_none() || changelogs.is_empty() {
+        later.unknown = Some("no changelog was found for it".to_owned());
+        remedy = "Keep the snapshot's file name, and name Keeper's log_storage_path with \
+                  --changelog-dir.";
+    } else {
+        later.search(&changelogs, activity);
+    }
     match later.loss() {
         Some(loss) if args.allow_lost_writes => {
-            warnings.push(format!("{loss}. The new directory lacks them."));
+            warnings.push(format!("{loss}. The new directory has only the snapshot."));
         }
         Some(loss) => {
             return Err(Failure::new(format!(
                 "cannot convert {}: {loss}",
                 snapshot.path.display()
             ))
-            .hint(format!("{TAKE_SNAPSHOT} To accept the loss, add --allow-lost-writes.")));
+            .hint(format!("{remedy} To accept the loss, add --allow-lost-writes.")));
         }
         None => {}
     }
