@@ -25,6 +25,12 @@ pub fn are_of_one_server(a: SessionId, b: SessionId) -> bool {
     a >> 56 == b >> 56 && distance_ms < BORROWED_CLOCK_OFFSET_MS / 2
 }
 
+/// Whether an owner field is a TTL in either format, whatever the settings are. Few session ids
+/// have this form, and only those of the servers 128 and 255.
+pub(crate) fn has_ttl_form(owner: i64) -> bool {
+    [EXTENDED as i64, i64::MIN].contains(&(owner & !MAX_TTL_MS))
+}
+
 /// The kind of znode that an owner field stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OwnerKind {

@@ -13,7 +13,7 @@ use crate::cow_map::CowMap;
 use crate::ending::Ending;
 use crate::exactness::Trust;
 use crate::memory::Ledger;
-use crate::owner::{OwnerKind, OwnerRules};
+use crate::owner::{OwnerKind, OwnerRules, has_ttl_form};
 use crate::quota::Quotas;
 use crate::tree::{NewNode, NodeId, Tree};
 use crate::zxid_times::ZxidTimes;
@@ -389,9 +389,19 @@ impl State {
     /// Deletes the ephemerals of sessions that are not in the session table: what a standalone
     /// server or a new leader does after loading. A local effect
     /// (`docs/spec/storage-formats.md` 7.6).
+    ///
+    /// A server that lacks the settings for its TTL znodes takes them for such ephemerals. They
+    /// are kept, so that a forgotten setting loses no data.
     pub fn remove_orphan_ephemerals(&mut self) {
-        let orphans: Vec<SessionId> =
-            self.ephemerals.keys().filter(|id| !self.sessions.contains_key(id)).copied().collect();
+        let owners = self.ephemerals.keys().filter(|id| !self.sessions.contains_key(id)).copied();
+        let (ttls, orphans): (Vec<SessionId>, Vec<SessionId>) =
+            owners.partition(|owner| !self.infers_settings && has_ttl_form(*owner));
+        if !ttls.is_empty() {
+            tracing::warn!(
+                "This server has TTL znodes that cannot expire with its settings. Give all members \
+                 the extendedTypesEnabled and emulate353TTLNodes with which the znodes were created"
+            );
+        }
         for session in orphans {
             for path in self.ephemerals(session) {
                 self.delete(self.last_zxid, &path, &mut ());

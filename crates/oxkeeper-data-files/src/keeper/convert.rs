@@ -253,7 +253,7 @@ impl Conversion {
         if self.summary.ttl_znodes > 0 {
             warnings.push(format!(
                 "The snapshot has {}. Set extendedTypesEnabled=true on every server before its \
-                 first start, or it deletes them as ephemeral znodes.",
+                 first start, so that they expire.",
                 count(self.summary.ttl_znodes, "TTL znode")
             ));
         }

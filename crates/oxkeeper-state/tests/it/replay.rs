@@ -172,18 +172,18 @@ fn ephemerals_of_unknown_sessions_are_removed_when_asked() {
 }
 
 #[test]
-fn a_ttl_node_is_an_orphan_without_extended_types() {
+fn a_ttl_node_is_kept_but_cannot_expire_without_extended_types() {
     let ttl = |path: &'static str| {
         let Txn::Create(txn) = create(OpCode::CreateTtl, path, 1) else { unreachable!() };
         Txn::Create(CreateTxn { mode: CreateMode::Ttl { ttl_ms: 10 }, ..txn })
     };
     let off = OwnerRules { extended_types: false, emulate_353_ttl: false };
-    for (owners, left) in [(off, 0), (OwnerRules::default(), 1)] {
+    for (owners, expiring) in [(off, 0), (OwnerRules::default(), 1)] {
         let mut state = State::with_options(1, Options { digests: true, owners });
         apply(&mut state, 1, ttl("/t"));
         state.remove_orphan_ephemerals();
-        assert_eq!(state.ttl_nodes().len(), left);
-        assert_eq!(state.tree.len(), 4 + left);
+        assert_eq!(state.ttl_nodes().len(), expiring);
+        assert!(state.tree.lookup("/t").is_some());
     }
 }
 
