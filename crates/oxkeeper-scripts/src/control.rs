@@ -2,6 +2,8 @@
 //!
 //! Source: `docs/spec/operations.md` 6.1.
 
+mod pid_file;
+
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
@@ -15,9 +17,9 @@ use oxkeeper_admin::four_letter;
 use oxkeeper_cli_common::{Failure, errln, out, outln};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_config::properties::{self, Property};
-use rustix::io::Errno;
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use rustix::process::Pid;
 
+use self::pid_file::{is_server, read_pid, terminate, write_pid};
 use crate::fatal::fatal;
 use crate::flags::Flags;
 use crate::script::{self, Script};
@@ -151,7 +153,9 @@ pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
         "start-foreground" => control.foreground(),
         "stop" => control.stop(),
         "restart" => {
-            control.stop();
+            if control.stop() != ExitCode::SUCCESS {
+                return ExitCode::FAILURE;
+            }
             std::thread::sleep(PAUSE);
             control.start()
         }
@@ -235,30 +239,13 @@ impl Control {
     fn pid_file(&self) -> PathBuf {
         match self.script.env.get("ZOOPIDFILE") {
             Some(path) => PathBuf::from(path),
-            None => self.default_pid_file(),
+            None => Path::new(&self.data_dir()).join("zookeeper_server.pid"),
         }
     }
 
-    fn default_pid_file(&self) -> PathBuf {
-        Path::new(&self.data_dir()).join("zookeeper_server.pid")
-    }
-
-    /// The pid file that names the running server. Oxkeeper 0.2.0 ignored a `ZOOPIDFILE` that needs
-    /// a shell, so the default file counts too if its process runs with this configuration.
-    fn pid_file_in_use(&self) -> PathBuf {
-        let (configured, default) = (self.pid_file(), self.default_pid_file());
-        let runs_this_server = || {
-            let command = fs::read_to_string(format!(
-                "/proc/{}/cmdline",
-                read_pid(&default)?.as_raw_nonzero()
-            ))
-            .ok()?;
-            let file = fs::canonicalize(&self.file).ok()?;
-            let is_file = |word| fs::canonicalize(word).is_ok_and(|it| it == file);
-            Some(command.split('\0').skip_while(|word| *word != "server").any(is_file))
-        };
-        let is_running = read_pid(&configured).is_some_and(is_alive);
-        if !is_running && runs_this_server() == Some(true) { default } else { configured }
+    /// The process in the pid file, if it is the server of this data directory.
+    fn running(&self) -> Option<Pid> {
+        read_pid(&self.pid_file()).filter(|pid| is_server(*pid, Path::new(&self.data_dir())))
     }
 
     /// Where the output of a server in the background goes.
@@ -284,7 +271,10 @@ impl Control {
     fn start(&self) -> ExitCode {
         out!("Starting zookeeper ... ");
         let pid_file = self.pid_file();
-        if let Some(pid) = read_pid(&self.pid_file_in_use()).filter(|pid| is_alive(*pid)) {
+        // Of two starts at once, the one that fails must not replace the pid of the other. If the
+        // file cannot be opened, the server reports that.
+        let _lock = fs::File::open(&self.file).and_then(|file| file.lock().map(|()| file));
+        if let Some(pid) = self.running() {
             outln!("already running as process {}.", pid.as_raw_nonzero());
             return ExitCode::FAILURE;
         }
@@ -308,6 +298,7 @@ impl Control {
                 ExitCode::SUCCESS
             }
             _ => {
+                let _ = fs::remove_file(&pid_file);
                 outln!("FAILED TO START");
                 errln!("The server exited during startup. Its log is {}", self.output().display());
                 ExitCode::FAILURE
@@ -357,7 +348,7 @@ impl Control {
 
     fn stop(&self) -> ExitCode {
         out!("Stopping zookeeper ... ");
-        let pid_file = self.pid_file_in_use();
+        let pid_file = self.pid_file();
         if !pid_file.is_file() {
             outln!("no zookeeper to stop (could not find file {})", pid_file.display());
             if script::is_of_package(&self.script.conf_dir) {
@@ -365,16 +356,19 @@ impl Control {
             }
             return ExitCode::SUCCESS;
         }
-        if let Some(pid) = read_pid(&pid_file)
-            && let Err(error) = kill_process(pid, Signal::TERM)
-        {
-            errln!("warning: cannot send SIGTERM to process {}: {error}", pid.as_raw_nonzero());
+        let running = self.running();
+        if let Some(Err(why)) = running.map(|pid| terminate(pid, Path::new(&self.data_dir()))) {
+            outln!("FAILED TO STOP");
+            errln!("error: {why}");
+            return ExitCode::FAILURE;
         }
         if let Err(error) = fs::remove_file(&pid_file) {
             errln!("warning: cannot remove the pid file {}: {error}", pid_file.display());
         }
-        std::thread::sleep(SETTLE);
-        outln!("STOPPED");
+        match running {
+            Some(_) => outln!("STOPPED"),
+            None => outln!("no zookeeper to stop ({} names no running server)", pid_file.display()),
+        }
         ExitCode::SUCCESS
     }
 
@@ -508,26 +502,6 @@ pub(crate) fn create_output(path: &Path) -> std::io::Result<fs::File> {
     fs::File::options().write(true).create(true).truncate(true).custom_flags(append).open(path)
 }
 
-fn read_pid(file: &Path) -> Option<Pid> {
-    // 0 and negative numbers mean groups of processes.
-    Pid::from_raw(fs::read_to_string(file).ok()?.trim().parse().ok().filter(|pid| *pid > 0)?)
-}
-
-fn is_alive(pid: Pid) -> bool {
-    matches!(test_kill_process(pid), Ok(()) | Err(Errno::PERM))
-}
-
-fn write_pid(file: &Path, pid: u32) -> std::io::Result<()> {
-    if let Some(dir) = file.parent() {
-        fs::create_dir_all(dir)?;
-    }
-    fs::write(file, pid.to_string()).or_else(|error| {
-        // The file of an earlier user can only be replaced.
-        let access = oxkeeper_files::Access::Keep(0o666);
-        oxkeeper_files::replace(file, pid.to_string().as_bytes(), access).map_err(|_| error)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -575,17 +549,6 @@ mod tests {
         assert!(control.why_no_port().contains("the file is empty"));
         fs::write(&control.file, b"a\0\0\0").unwrap();
         assert!(control.why_no_port().contains("UTF-32"));
-    }
-
-    #[test]
-    fn a_pid_file_that_names_no_process_is_none() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        for text in ["", "x", "0", "-1"] {
-            fs::write(file.path(), text).unwrap();
-            assert_eq!(read_pid(file.path()), None, "{text}");
-        }
-        fs::write(file.path(), "42\n").unwrap();
-        assert_eq!(read_pid(file.path()), Pid::from_raw(42));
     }
 
     #[test]

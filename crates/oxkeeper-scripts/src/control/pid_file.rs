@@ -1,0 +1,121 @@
+//! The pid file of `zkServer.sh`, and the process that it names.
+//!
+//! The file survives a power failure, after which its number can belong to any process.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{DETACHED, read, value};
+
+/// Maximum time that `stop` waits for the server to end.
+const STOP_LIMIT: Duration = Duration::from_secs(60);
+/// The main classes of Apache ZooKeeper, whose JVM the file names during a migration.
+const MAIN_CLASSES: [&str; 2] = [
+    "org.apache.zookeeper.server.quorum.QuorumPeerMain",
+    "org.apache.zookeeper.server.ZooKeeperServerMain",
+];
+
+/// Returns the number in `file`, if it can name a process.
+pub fn read_pid(file: &Path) -> Option<Pid> {
+    // 0 and negative numbers mean groups of processes.
+    Pid::from_raw(fs::read_to_string(file).ok()?.trim().parse().ok().filter(|pid| *pid > 0)?)
+}
+
+/// Creates or replaces `file`.
+pub fn write_pid(file: &Path, pid: u32) -> std::io::Result<()> {
+    if let Some(dir) = file.parent() {
+        fs::create_dir_all(dir)?;
+    }
+    fs::write(file, pid.to_string()).or_else(|error| {
+        // The file of an earlier user can only be replaced.
+        let access = oxkeeper_files::Access::Keep(0o666);
+        oxkeeper_files::replace(file, pid.to_string().as_bytes(), access).map_err(|_| error)
+    })
+}
+
+/// Whether `pid` is a running server, and not that of another data directory than `data_dir`.
+pub fn is_server(pid: Pid, data_dir: &Path) -> bool {
+    let process = PathBuf::from(format!("/proc/{}", pid.as_raw_nonzero()));
+    let command = fs::read(process.join("cmdline")).unwrap_or_default();
+    let command = String::from_utf8_lossy(&command);
+    let words: Vec<_> = command.split_terminator('\0').collect();
+    let is_a_server = match words[..] {
+        [program, "server", ..] | [program, "control", DETACHED, ..] => {
+            program.contains("oxkeeper")
+        }
+        _ => words.iter().any(|word| MAIN_CLASSES.contains(word)),
+    };
+    let Some(file) = words.last().filter(|_| is_a_server) else { return false };
+    let cwd = process.join("cwd");
+    let entries = read(&cwd.join(file));
+    let theirs = value(&entries, "dataDir").and_then(|dir| fs::canonicalize(cwd.join(dir)).ok());
+    theirs.is_none_or(|theirs| fs::canonicalize(data_dir).is_ok_and(|ours| ours == theirs))
+}
+
+/// Sends SIGTERM to the server `pid`, and waits until it has ended.
+pub fn terminate(pid: Pid, data_dir: &Path) -> Result<(), String> {
+    let number = pid.as_raw_nonzero();
+    if let Err(error) = kill_process(pid, Signal::TERM)
+        && is_server(pid, data_dir)
+    {
+        return Err(format!("cannot send SIGTERM to process {number}: {error}"));
+    }
+    let started = Instant::now();
+    while has_threads(pid) {
+        if STOP_LIMIT < started.elapsed() {
+            let seconds = STOP_LIMIT.as_secs();
+            return Err(format!("process {number} still runs {seconds} seconds after SIGTERM"));
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    Ok(())
+}
+
+/// Whether a thread of the process is alive, and so may still hold the ports and the files.
+fn has_threads(pid: Pid) -> bool {
+    let threads = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero()));
+    threads.into_iter().flatten().flatten().any(|thread| {
+        let status = fs::read_to_string(thread.path().join("status"));
+        status.is_ok_and(|status| !status.contains("\nState:\tZ"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn a_pid_file_that_names_no_process_is_none() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for text in ["", "x", "0", "-1"] {
+            fs::write(file.path(), text).unwrap();
+            assert_eq!(read_pid(file.path()), None, "{text}");
+        }
+        fs::write(file.path(), "42\n").unwrap();
+        assert_eq!(read_pid(file.path()), Pid::from_raw(42));
+    }
+
+    #[test]
+    fn only_the_server_of_this_data_directory_is_a_server() {
+        let (ours, theirs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let file = ours.path().join("zoo.cfg");
+        fs::write(&file, format!("dataDir={}\n", ours.path().display())).unwrap();
+        for (name, is_zookeeper) in [(MAIN_CLASSES[0], true), ("another-program", false)] {
+            let mut command = Command::new("sh");
+            command.args(["-c", "echo; read line", name]).arg(&file);
+            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+            child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+            let pid = Pid::from_child(&child);
+            assert_eq!(is_server(pid, ours.path()), is_zookeeper);
+            assert!(!is_server(pid, theirs.path()));
+            assert_eq!(terminate(pid, ours.path()), Ok(()));
+            assert!(!child.wait().unwrap().success());
+        }
+    }
+}
