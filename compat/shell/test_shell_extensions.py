@@ -137,7 +137,7 @@ def test_deleteall_deletes_a_subtree_that_exceeds_a_transaction(pair):
 
 def test_deleteall_of_the_root_keeps_the_chroot(pair):
     pair.create("/jail", TREE, {"/c/z": "r"})
-    deleted = pair.counts("deleteall", "/", chroot="/jail")
+    deleted = pair.counts("deleteall", "-y", "/", chroot="/jail")
     assert (deleted["remove_recursive"], deleted["delete"]) == (2, 3)
     assert pair.run("tree", "/jail").stdout == "/jail\n"
     assert pair.run("deleteall", "/zookeeper").returncode == 1

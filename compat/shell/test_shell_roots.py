@@ -30,7 +30,7 @@ def test_below_a_chroot_zookeeper_is_an_ordinary_znode(own):
     for command in ("tree /", "find /", "du -L 2 /", "export /"):
         assert "mine" in app.ok(*command.split()), command
     assert app.ok("diff", "/", f"{own.address}/app/") == ""
-    app.ok("deleteall", "/")
+    app.ok("deleteall", "-y", "/")
     assert own.ok("ls", "/app") == ""
 
 

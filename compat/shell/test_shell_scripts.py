@@ -15,14 +15,33 @@ from dataclasses import replace
 import pytest
 
 
-def test_a_script_stops_at_the_first_error_only_if_asked(own):
+def test_a_script_stops_at_the_first_error_unless_it_is_asked_to_go_on(own):
     script = "create /a 1\nget /nope\ncreate /b 2\n"
-    stopped = own.run("--stop-on-error", script=script)
+    stopped = own.run(script=script)
     assert stopped.returncode == 1 and "line 2" in stopped.stderr
     assert own.ok("ls", "/") == "a\nzookeeper\n"
     assert own.run("-e", script="nonsense\nls /\n").returncode == 127
-    own.ok(script=script)
+    assert own.run("--keep-going", script=script).returncode == 1
     assert own.ok("get", "/b") == "2\n"
+
+
+def test_deleting_the_root_needs_consent_without_a_terminal(own):
+    own.ok("create", "/kept")
+    for refused in (own.run("deleteall", "/"), own.run(script="cd /kept\ndeleteall ..\n")):
+        assert refused.returncode == 1 and "deleteall -y /" in refused.stderr
+    own.ok("stat", "/kept")
+
+
+def test_binary_data_gets_no_line_feed(own):
+    own.ok("create", "/binary", "-b", "AAEC")
+    assert own.ok("get", "/binary") == "\0\1\2"
+
+
+def test_an_acl_with_a_fault_changes_nothing(own):
+    own.ok("create", "/a")
+    for acl in ("world:anyone:read", "sasl:app,world:anyone:r", "digest:app:secret:cdrwa"):
+        assert own.run("setAcl", "/a", acl).returncode == own.run("create", "/b", "x", acl).returncode == 1
+    assert own.ok("getAcl", "/a") == "world:anyone:cdrwa\n" and own.ok("ls", "/") == "a\nzookeeper\n"
 
 
 def test_exit_ends_a_script_with_the_code_of_the_last_command(own):
@@ -49,7 +68,7 @@ def test_a_mistyped_path_in_a_script_never_means_the_root(own):
         assert own.run("deleteall", path).returncode == 1, path
     assert own.run(script="cd /\ndeleteall ''\n").returncode == 1
     own.ok("stat", "/kept")
-    own.ok("deleteall", "/")
+    own.ok("deleteall", "-y", "/")
     assert own.ok("ls", "/") == "zookeeper\n"
 
 

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use oxkeeper_client::{Acl, Id, perms};
 use oxkeeper_proto::client::OPEN_UNSAFE;
 
@@ -13,6 +15,9 @@ const LETTERS: [(char, i32); 5] = [
     ('w', perms::WRITE),
     ('a', perms::ADMIN),
 ];
+
+/// The lengths in bytes of the hashes that the scheme `digest` can use, from MD5 to SHA-512.
+const HASH_LENGTHS: [usize; 6] = [16, 20, 28, 32, 48, 64];
 
 /// Formats permissions as letters, such as `cdrwa`.
 pub fn letters(perms: i32) -> String {
@@ -38,6 +43,71 @@ pub fn parse_entry(entry: &str, complaints: &mut Vec<String>) -> Option<Acl> {
         }
     }
     Some(Acl::new(bits, scheme, id))
+}
+
+/// Parses the entries of an ACL that a person has typed, separated by commas or line breaks.
+///
+/// # Errors
+///
+/// Fails with the first fault, because a part of an ACL grants other rights than were meant.
+pub fn parse_typed(text: &str) -> Result<Vec<Acl>, String> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    lines.flat_map(split_entries).map(parse_typed_entry).collect()
+}
+
+/// Parses one entry that a person has typed. Its id may have commas.
+///
+/// # Errors
+///
+/// Fails if any part is not understood, or if no password could match a `digest` entry.
+pub fn parse_typed_entry(text: &str) -> Result<Acl, String> {
+    let mut complaints = Vec::new();
+    let Some(entry) = parse_entry(text, &mut complaints) else { return Err(complaints.remove(0)) };
+    if hides_digest(&entry) {
+        return Err("The server has replaced a password hash by x, because you lack the \
+                    permission admin"
+            .to_owned());
+    }
+    if !complaints.is_empty() {
+        return Err(format!("{}. The permissions are the letters c, d, r, w and a", complaints[0]));
+    }
+    if entry.id.scheme == "digest" && !is_user_and_hash(&entry.id.id) {
+        // The id is not repeated, because it probably holds a password.
+        return Err("A digest entry needs the user and the hash of the password, as `oxkeeper \
+                    digest` prints them"
+            .to_owned());
+    }
+    Ok(entry)
+}
+
+fn is_user_and_hash(id: &str) -> bool {
+    let hash = id.split_once(':').and_then(|(_, hash)| BASE64_STANDARD.decode(hash).ok());
+    hash.is_some_and(|hash| HASH_LENGTHS.contains(&hash.len()))
+}
+
+/// Splits a line at the commas that do not belong to the subject of an `x509` entry.
+fn split_entries(line: &str) -> Vec<&str> {
+    let (mut entries, mut start, mut piece) = (Vec::new(), 0, 0);
+    for (comma, _) in line.match_indices(',') {
+        let is_x509 = line[start..].starts_with("x509:");
+        if !(is_x509 && continues_subject(&line[piece..comma], &line[comma + 1..])) {
+            entries.push(&line[start..comma]);
+            start = comma + 1;
+        }
+        piece = comma + 1;
+    }
+    entries.push(&line[start..]);
+    entries
+}
+
+/// Whether the comma between `before` and `after` is part of a subject. It is if it is escaped, or
+/// if no permissions precede it and an attribute such as `OU=` follows.
+fn continues_subject(before: &str, after: &str) -> bool {
+    let is_letter = |c| LETTERS.iter().any(|(letter, _)| *letter == c);
+    let has_permissions = before.trim_end_matches(is_letter).ends_with(':');
+    let rest = after.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '.');
+    before.ends_with('\\')
+        || (!has_permissions && rest.len() < after.len() && rest.starts_with('='))
 }
 
 /// Formats an entry in the form that [`parse_entry`] reads.
@@ -112,4 +182,56 @@ pub fn open_below_marker(paths: &[String]) -> Option<String> {
          `setAcl --inherit -R` protects such znodes.",
         paths[0]
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    #[test]
+    fn an_acl_that_is_not_understood_in_full_is_refused() {
+        for text in [
+            "world:anyone:read",
+            "sasl:app,world:anyone:r",
+            "x509:CN=app,world:anyone:r",
+            "x509:CN=app:r,OU=ops:r",
+            "x509:CN=app, OU=ops:r",
+            "world:anyone:r,",
+            "digest:app:secret:cdrwa",
+            "digest:app:x:cdrwa",
+            "digest:app:cdrwa",
+        ] {
+            let complaint = parse_typed(text).unwrap_err();
+            assert!(!complaint.contains("secret"), "{complaint}");
+        }
+    }
+
+    #[test]
+    fn printed_entries_are_read_back_and_any_text_gets_an_answer() {
+        let ids = [
+            ("world", "anyone"),
+            ("auth", ""),
+            ("ip", "::1/128"),
+            ("sasl", "app/host@REALM"),
+            ("digest", "bob:Kd3fbFlnPUNuVSLLSbAu0K7IbCE="),
+            ("x509", "CN=app,OU=ops,O=Example"),
+            ("x509", r"CN=Doe\, Jane,1.2.840.113549.1.9.1=#1603,O=ü"),
+        ];
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        for _ in 0..2000 {
+            let mut acl = Vec::new();
+            for _ in 0..rng.random_range(1..5) {
+                let (scheme, id) = ids[rng.random_range(0..ids.len())];
+                acl.push(Acl::new(rng.random_range(0..32), scheme, id));
+            }
+            let texts: Vec<_> = acl.iter().map(entry_text).collect();
+            let text = texts.join([",", "\n", "\r\n"][rng.random_range(0..3)]);
+            assert_eq!(parse_typed(&text).as_ref(), Ok(&acl), "{text}");
+            let start: String = text.chars().take(rng.random_range(0..text.len())).collect();
+            assert!(parse_typed(&start).map_or(true, |part| part.len() <= acl.len()));
+        }
+    }
 }

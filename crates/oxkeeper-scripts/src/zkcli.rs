@@ -27,7 +27,8 @@ pub fn run(words: Vec<String>) -> ExitCode {
     let typed = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
     if command.is_empty() && typed {
         let version = Settings::new("").version;
-        return plain::run(Settings { version, ..settings }, false, &command).into();
+        return plain::run_with(Settings { version, ..settings }, Default::default(), &command)
+            .into();
     }
     oxkeeper_shell::zkcli::run(settings, &command, is_old()).into()
 }

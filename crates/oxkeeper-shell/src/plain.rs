@@ -36,15 +36,10 @@ use crate::{Dialect, Settings, command, line};
 pub struct Options {
     /// Print results and errors as JSON, unless a command has `-o text`.
     pub json: bool,
-    /// End a script from standard input at the first command that fails.
-    pub stop_on_error: bool,
+    /// Go on with a script or with pasted lines after a command has failed.
+    pub keep_going: bool,
     /// Do not ask for confirmation.
     pub yes: bool,
-}
-
-/// Like [`run_with`], with the default options except for [`Options::json`].
-pub fn run(settings: Settings, json: bool, command: &[String]) -> u8 {
-    run_with(settings, Options { json, ..Options::default() }, command)
 }
 
 /// Prints a failure that kept the shell from starting, in the format that `options` or `command`
@@ -58,7 +53,7 @@ pub fn report(failure: &Failure, options: Options, command: &[String]) -> u8 {
 }
 
 /// Runs `command`. If that is empty, runs the commands from standard input, interactively in a
-/// terminal. Returns the exit code of the last command.
+/// terminal. A script returns the exit code of its last failure, or 0.
 pub fn run_with(settings: Settings, options: Options, command: &[String]) -> u8 {
     let typed = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
     let runtime = match runtime(command) {
@@ -154,14 +149,18 @@ fn pipe(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
             text.push('\n');
         } else {
             let command = std::mem::take(&mut text);
-            code = runtime.block_on(shell.line(&command)).unwrap_or(code);
-        }
-        if options.stop_on_error && code != 0 {
-            // A closed output pipe ends the shell quietly.
-            if code != 141 {
-                show.note(&format!("Stopped at line {number}, because of --stop-on-error."));
+            let result = runtime.block_on(shell.line(&command));
+            if let Some(failure) = result.filter(|result| *result != 0) {
+                code = failure;
+                // A closed output pipe ends the shell quietly.
+                if code == 141 {
+                    break;
+                }
+                if !may_go_on(&command, options) {
+                    show.note(&format!("The script has stopped at line {number}."));
+                    break;
+                }
             }
-            break;
         }
         if shell.quit {
             break;
@@ -169,7 +168,7 @@ fn pipe(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
     }
     if !text.is_empty() {
         // The closing quote never came.
-        code = runtime.block_on(shell.line(&text)).unwrap_or(code);
+        code = runtime.block_on(shell.line(&text)).unwrap_or(code).max(code);
     }
     runtime.block_on(shell.session.close());
     code
@@ -221,15 +220,20 @@ async fn run_input(shell: &mut Shell, text: &str, options: Options, show: &Plain
     while let Some(line) = commands.next().filter(|_| !shell.quit) {
         let Some(result) = shell.line(line).await else { continue };
         code = Some(result);
-        // After a failed `cd` or `connect`, the rest would change other znodes than were meant.
-        let name = line.split_whitespace().next().unwrap_or_default();
-        let moves = ["cd", "connect"].iter().any(|known| name.eq_ignore_ascii_case(known));
-        if result != 0 && (moves || options.stop_on_error) && commands.peek().is_some() {
+        if result != 0 && !may_go_on(line, options) && commands.peek().is_some() {
+            let name = line.split_whitespace().next().unwrap_or_default();
             show.note(&format!("The remaining lines were not run, because {name} failed."));
             break;
         }
     }
     code
+}
+
+/// Whether the commands after the failed `line` may run. After a failed `cd` or `connect`, they
+/// would change other znodes than were meant.
+fn may_go_on(line: &str, options: Options) -> bool {
+    let name = line.split_whitespace().next().unwrap_or_default();
+    options.keep_going && !["cd", "connect"].iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
 #[cfg(test)]

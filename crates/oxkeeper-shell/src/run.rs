@@ -190,7 +190,7 @@ impl Run<'_> {
         let p = self.p;
         let (path, mode) = (p.path(), create_mode(p)?);
         let acl = match p.args.get(2) {
-            Some(acl) => self.acl(acl),
+            Some(acl) => self.acl(acl)?,
             None => Acl::open_unsafe(),
         };
         // The number of a sequential znode is part of its name.

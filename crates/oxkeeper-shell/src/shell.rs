@@ -37,9 +37,6 @@ pub struct Shell {
     pub assumes_yes: bool,
     /// The znode that `cd` has selected, if any.
     directory: Option<String>,
-    /// Whether the last `cd` of a script has failed. Relative paths are then refused, because they
-    /// would name other znodes than the script's author meant.
-    has_failed_cd: bool,
 }
 
 impl Shell {
@@ -56,7 +53,6 @@ impl Shell {
             is_single_command: false,
             assumes_yes: false,
             directory: None,
-            has_failed_cd: false,
         }
     }
 
@@ -78,7 +74,6 @@ impl Shell {
             Ok(words) if words.is_empty() => return None,
             Ok(words) => words,
             Err(wrong) => {
-                self.note_failure(line.split_whitespace().next().unwrap_or_default());
                 return Some(self.show.failed("", &wrong.into()));
             }
         };
@@ -108,17 +103,8 @@ impl Shell {
         self.show.end_progress();
         match done {
             Ok(()) => 0,
-            Err(fail) => {
-                self.note_failure(name);
-                self.show.failed(name, &self.without_chroot(fail))
-            }
+            Err(fail) => self.show.failed(name, &self.without_chroot(fail)),
         }
-    }
-
-    /// Records that the command `name` has failed, which matters if it is a script's `cd`.
-    fn note_failure(&mut self, name: &str) {
-        let is_cd = command::find(name, self.dialect).is_some_and(|spec| spec.name == "cd");
-        self.has_failed_cd |= is_cd && !self.is_interactive;
     }
 
     /// The znode that the connect string ends with; of most, none.
@@ -166,16 +152,7 @@ impl Shell {
             self.show.note(note);
         }
         // In a script without `cd`, a path that lacks its slash is more likely a mistake.
-        if self.has_failed_cd {
-            let given = parsed.args.clone();
-            parsed.resolve_paths(self.directory());
-            if parsed.args != given || spec.name == "pwd" {
-                return Err(Fail::advice(
-                    "there is no working directory, because the last cd failed",
-                    "Use an absolute path, or cd to one first.",
-                ));
-            }
-        } else if self.is_interactive || self.directory.is_some() || spec.name == "cd" {
+        if self.is_interactive || self.directory.is_some() || spec.name == "cd" {
             parsed.resolve_paths(self.directory());
         }
         // In a script, `deleteall /app/$name` with an empty variable must remain an error.
@@ -291,12 +268,18 @@ impl Shell {
         }
     }
 
-    /// Asks before `deleteall` empties the whole tree, if a person can answer. Relative paths are
-    /// resolved by now, and every other spelling of the root is an invalid path.
+    /// Asks before `deleteall` empties the whole tree, and fails if nobody can answer. Relative
+    /// paths are resolved by now, and every other spelling of the root is an invalid path.
     async fn confirm_deletion(&self, p: &Parsed) -> Done {
         let is_confirmed = self.assumes_yes || p.has("y") || self.dialect == Dialect::ZkCli;
-        if is_confirmed || p.path() != "/" || !confirm::is_possible() {
+        if is_confirmed || p.path() != "/" {
             return Ok(());
+        }
+        if !confirm::is_possible() {
+            return Err(Fail::advice(
+                "nothing was deleted, because deleting all znodes below / needs consent",
+                "If you mean it, use `deleteall -y /`.",
+            ));
         }
         let server = &self.session.settings.server;
         let question = format!("Delete ALL znodes below / on {server}? This cannot be undone.");
@@ -314,7 +297,6 @@ impl Shell {
         let client = self.session.client().await?;
         self.with(client, p).existing(directory, false).await?;
         self.directory = Some(directory.to_owned());
-        self.has_failed_cd = false;
         Ok(())
     }
 

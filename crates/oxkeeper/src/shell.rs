@@ -31,7 +31,7 @@ Examples:
   oxkeeper shell get -o json /jobs | jq .data
   oxkeeper shell watch /jobs
   oxkeeper shell --ca ca.crt -c zk-1:2281 get /jobs
-  printf 'create /a 1\\nget /a\\n' | oxkeeper shell --stop-on-error";
+  printf 'create /a 1\\nget /a\\n' | oxkeeper shell";
 
 /// Read and change znodes, interactively or from a script
 #[derive(Args, Debug)]
@@ -46,10 +46,14 @@ pub struct ShellArgs {
     /// Keep trying to connect until the timeout, even if every server refuses
     #[arg(long)]
     wait: bool,
-    /// Stop a script from standard input at the first command that fails, and exit with its code
+    /// Stop a script at the first command that fails, and exit with its code. This is the default
     #[arg(long, short = 'e')]
     stop_on_error: bool,
-    /// Do not ask for confirmation before `deleteall /`
+    /// Go on with a script after a command other than `cd` and `connect` has failed, and exit with
+    /// the code of the last failure
+    #[arg(long, conflicts_with = "stop_on_error")]
+    keep_going: bool,
+    /// Consent to `deleteall /`, which otherwise asks, or fails without a terminal
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
@@ -65,7 +69,7 @@ pub struct ShellArgs {
 pub fn run(args: ShellArgs) -> ExitCode {
     let mut options = plain::Options::default();
     options.json = args.output.is_json();
-    options.stop_on_error = args.stop_on_error;
+    options.keep_going = args.keep_going;
     options.yes = args.yes;
     let settings = args.servers.chosen().and_then(|(name, servers)| {
         oxkeeper_cli_common::servers::parse(&servers.connect)?;

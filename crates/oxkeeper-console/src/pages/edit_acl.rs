@@ -2,7 +2,7 @@
 
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
 use oxkeeper_files::escape::is_unsafe;
-use oxkeeper_live_tree::acl::{entry_text, hides_digest, parse_entry};
+use oxkeeper_live_tree::acl::{entry_text, hides_digest, parse_typed};
 
 use super::write::{Basis, WRITE_LIMIT, conflict, difference, done, finish, form_page};
 use crate::request::{Answer, Outcome, Problem, Request};
@@ -146,19 +146,12 @@ pub fn parse_acl(text: &str) -> Result<Vec<Acl>, Problem> {
     if text.len() > MAX_ACL_BYTES {
         return Err(Problem::bad_request(format!("The ACL is longer than {MAX_ACL_BYTES} bytes.")));
     }
-    let mut complaints = Vec::new();
-    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let acl: Vec<_> =
-        lines.filter_map(|line| parse_entry(&unescape(line), &mut complaints)).collect();
-    if acl.iter().any(hides_digest) {
-        complaints.push(
-            "The server has replaced a password hash by x, because you lack the permission admin"
-                .into(),
-        );
+    let mut acl = parse_typed(text).map_err(|why| Problem::bad_request(format!("{why}.")))?;
+    if acl.is_empty() {
+        return Err(Problem::bad_request("An ACL needs at least one entry."));
     }
-    match complaints.first() {
-        Some(complaint) => Err(Problem::bad_request(format!("{complaint}."))),
-        None if acl.is_empty() => Err(Problem::bad_request("An ACL needs at least one entry.")),
-        None => Ok(acl),
+    for Acl { id, .. } in &mut acl {
+        (id.scheme, id.id) = (unescape(&id.scheme).into(), unescape(&id.id).into());
     }
+    Ok(acl)
 }

@@ -84,20 +84,24 @@ impl Plain {
         self.out(format!("{}\n", escape::lines(text)).as_bytes())
     }
 
+    /// Formats the output of `get`. It ends with a line feed, unless it is only binary data.
     fn data(&self, command: &Parsed, data: &[u8]) -> Vec<u8> {
         let is_text = std::str::from_utf8(data).is_ok_and(|text| escape::lines(text) == text);
-        if command.has("b") {
-            return BASE64_STANDARD.encode(data).into_bytes();
-        }
-        // Control characters would command the terminal.
-        let is_hidden = self.is_terminal && !is_text;
-        if is_hidden && !command.has("x") {
+        let mut shown = if command.has("b") {
+            BASE64_STANDARD.encode(data).into_bytes()
+        } else if command.has("x") {
+            format::hex_dump(data).into_bytes()
+        } else if self.is_terminal && !is_text {
+            // Control characters would command the terminal.
             self.note("Binary data is shown as a hex dump. A file or a pipe gets the raw bytes.");
-        }
-        match is_hidden || command.has("x") {
-            true => format::hex_dump(data).into_bytes(),
-            false => data.to_vec(),
-        }
+            format::hex_dump(data).into_bytes()
+        } else if is_text || command.has("s") {
+            data.to_vec()
+        } else {
+            return data.to_vec();
+        };
+        shown.push(b'\n');
+        shown
     }
 
     fn text(&self, command: &Parsed, answer: Answer<'_>) -> Done {
@@ -108,7 +112,6 @@ impl Plain {
         match answer {
             Answer::Data { data, stat, .. } => {
                 let mut shown = self.data(command, &data.unwrap_or_default());
-                shown.push(b'\n');
                 shown.extend(stat_if(&stat).into_bytes());
                 self.out(&shown)
             }

@@ -2,7 +2,7 @@
 
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_live_tree::acl::{granted_to, has_marker, is_open};
+use oxkeeper_live_tree::acl::{granted_to, has_marker, is_open, parse_typed};
 use oxkeeper_live_tree::bulk::Protected;
 use oxkeeper_live_tree::path::join;
 use serde_json::json;
@@ -12,6 +12,9 @@ use crate::answer::Answer;
 use crate::fail::{Done, Fail, unless};
 use crate::format::{check_path, parse_acl};
 use crate::{Dialect, Settings, servers};
+
+const ACL_HINT: &str = "Write each entry as scheme:id:permissions, such as world:anyone:cdrwa. If \
+                        this argument is part of the data, put the data in quotes.";
 
 impl Run<'_> {
     pub async fn get_acl(&self) -> Done {
@@ -34,12 +37,7 @@ impl Run<'_> {
     pub async fn set_acl(&self, settings: &Settings) -> Done {
         let path = self.p.path();
         let inherits = self.p.has("-inherit");
-        // A part of an ACL could lock the application out of its whole subtree.
-        if let Some(complaint) = parse_acl(&self.p.args[1]).1.first().filter(|_| inherits) {
-            let hint = "Write each entry as scheme:id:permissions, such as sasl:app:cdrwa.";
-            return Err(Fail::advice(format!("nothing was changed: {complaint}"), hint));
-        }
-        let mut acl = self.acl(&self.p.args[1]);
+        let mut acl = self.acl(&self.p.args[1])?;
         let version = self.version()?;
         check_path(path)?;
         if acl.is_empty() {
@@ -172,24 +170,21 @@ impl Run<'_> {
         }
     }
 
-    /// Reads `scheme:id:perms,…`; what cannot be read is told and left out.
-    pub(super) fn acl(&self, text: &str) -> Vec<Acl> {
-        let (acl, complaints) = parse_acl(text);
-        for complaint in complaints {
-            self.show.note(&match self.dialect {
-                Dialect::Plain => format!("warning: part of the ACL is ignored: {complaint}"),
-                Dialect::ZkCli => complaint,
-            });
+    /// Parses `scheme:id:perms,…`. Like the original, `zkCli.sh` reports each part that it cannot
+    /// parse and goes on without it.
+    pub(super) fn acl(&self, text: &str) -> Result<Vec<Acl>, Fail> {
+        if self.dialect == Dialect::Plain {
+            let advice = |why| Fail::advice(format!("the ACL is not valid: {why}"), ACL_HINT);
+            return parse_typed(text).map_err(advice);
         }
-        acl
+        let (acl, complaints) = parse_acl(text);
+        complaints.iter().for_each(|complaint| self.show.note(complaint));
+        Ok(acl)
     }
 }
 
 /// The failure for an ACL argument without a valid entry.
 pub(super) fn empty_acl() -> Fail {
-    Fail::Refused(Error::Refused(ErrorCode::InvalidAcl), "null".to_owned()).reworded(
-        "the ACL has no valid entry",
-        "Write each entry as scheme:id:permissions, such as world:anyone:cdrwa. If this argument \
-         is part of the data, put the data in quotes.",
-    )
+    Fail::Refused(Error::Refused(ErrorCode::InvalidAcl), "null".to_owned())
+        .reworded("the ACL has no valid entry", ACL_HINT)
 }
