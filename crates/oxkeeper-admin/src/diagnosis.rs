@@ -44,7 +44,8 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<Problem> {
     let mut found = Vec::from_iter(
         situation.map(|it| Problem::of_ensemble(it.kind, it.evidence).advise(it.advice)),
     );
-    // A lost tail explains why members do not serve, so it comes before them.
+    // These explain why members do not serve, so they come before them.
+    found.extend(servers.iter().filter_map(identity::awaited_backup));
     found.extend(servers.iter().filter(|server| server.is_known()).filter_map(metrics::lost_tail));
     for server in servers.iter().filter(|server| server.is_known()) {
         found.extend(why_unavailable(server, servers));

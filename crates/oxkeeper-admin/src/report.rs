@@ -42,6 +42,7 @@ pub struct Report {
     pub backup_problems: Option<Vec<String>>,
     pub transfer: Option<Transfer>,
     pub recovery_dropped: bool,
+    pub awaits_backup: Option<wire::BackupWait>,
     /// By how many ms the server's clock was ahead of this machine's when the answer was read.
     pub clock_ahead_ms: Option<i64>,
 }
@@ -80,6 +81,7 @@ impl Report {
             backup_problems: details.backup_problems,
             transfer: details.transfer,
             recovery_dropped: details.recovery_dropped,
+            awaits_backup: details.awaits_backup,
         })
     }
 

@@ -58,7 +58,8 @@ directory TMPDIR selects.
 succeeds without a change if DIR or the log directory holds data, or if one of --peers serves or has \
 been part of an ensemble. A replaced member then gets the current data from the leader. Nothing is \
 restored either while the file in OXKEEPER_MEMBERS_FILE records an ensemble, unless \
-OXKEEPER_REPLACES_ENSEMBLE has that ensemble's id.
+OXKEEPER_REPLACES_ENSEMBLE has that ensemble's id. A timeline that a later one has replaced is \
+refused, unless you add --epoch.
 
 Examples:
   oxkeeper backup restore --config zoo.cfg --to /var/lib/oxkeeper
@@ -139,9 +140,9 @@ fn restore_into(args: &RestoreArgs) -> Outcome {
 
 /// Restores to `target`. The inner error says why `--bootstrap` has nothing to do.
 fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipped>, Failure> {
-    // Under the operator, an empty member runs while it waits for a restore, and so leaves files.
+    // An empty server runs while it waits for a restore, and so leaves files.
     let permits_restore = |file: MembersFile| file.read().is_ok_and(|it| it.ensemble_id.is_none());
-    if args.bootstrap && MembersFile::from_env().is_some_and(permits_restore) {
+    if MembersFile::from_env().filter(|_| args.bootstrap).is_none_or(permits_restore) {
         target.clear_if_blank()?;
     }
     // A member with data must start even if the store is gone, so this comes first.
@@ -152,12 +153,9 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
     let until = args.point.resolve();
     let catalog = catalog(&backup)?;
     let point = backup.select(&catalog, until)?;
-    let epoch = epoch(args, &catalog, point)?;
-    // With `--bootstrap`, all members must get the same tree, however late they are restored.
-    let later = match args.bootstrap {
-        true => Vec::new(),
-        false => restore::restored_later(&catalog.timelines, point),
-    };
+    let later = restore::restored_later(&catalog.timelines, point);
+    refuse_replaced_timeline(args, &catalog, point, &later)?;
+    let epoch = epoch(args, &catalog, point, &later)?;
     refuse_running_ensemble(args, target, &backup, epoch)?;
     refuse_late_member(args, target, &later)?;
     signals::remove_scratch_first();
@@ -339,12 +337,44 @@ fn refuse_late_member(
     )))
 }
 
+/// Refuses to let `--bootstrap` restore a timeline whose data has been restored before, because the
+/// command stays in an init container. `--epoch` consents, and is too low at any later loss.
+fn refuse_replaced_timeline(
+    args: &RestoreArgs,
+    catalog: &Catalog,
+    point: Point<'_>,
+    later: &[&Manifest],
+) -> Result<(), Failure> {
+    if !args.bootstrap || args.epoch.is_some() {
+        return Ok(());
+    }
+    let number = point.manifest.timeline;
+    let unreadable = catalog.unreadable.iter().rfind(|(other, _)| number < *other);
+    let what = match (later.last(), unreadable) {
+        (Some(newer), _) => format!("timeline {} has replaced timeline {number}", newer.timeline),
+        (None, Some((other, error))) => {
+            format!("timeline {other} may have replaced timeline {number} ({error})")
+        }
+        (None, None) => return Ok(()),
+    };
+    let epoch = restore::next_epoch(&catalog.timelines).unwrap_or(MAX_EPOCH);
+    Err(Failure::new(format!("{what}, so nothing was restored")).hint(format!(
+        "Restore the later timeline, which has the later writes. To go back to timeline {number} \
+         on purpose, add --epoch {epoch}. In the chart that is backup.restore.epoch, and for the \
+         operator the field `epoch` next to `timeline`."
+    )))
+}
+
 /// Chooses the epoch of the new ensemble.
-fn epoch(args: &RestoreArgs, catalog: &Catalog, point: Point<'_>) -> Result<Epoch, Failure> {
-    // With `--bootstrap`, a later timeline may be that of the living ensemble, against which a
-    // member that is restored late must not win an election.
+fn epoch(
+    args: &RestoreArgs,
+    catalog: &Catalog,
+    point: Point<'_>,
+    later: &[&Manifest],
+) -> Result<Epoch, Failure> {
+    // With `--bootstrap`, all members must get the same epoch, whatever other ensembles upload.
     let lowest = match args.bootstrap {
-        true => restore::next_epoch([point.manifest]),
+        true => restore::next_epoch(later.iter().copied().chain([point.manifest])),
         false => restore::next_epoch(&catalog.timelines),
     };
     let lowest = lowest.ok_or_else(|| {

@@ -129,6 +129,13 @@ impl SourceArgs {
                 .hint("Leave out --timeline, or name the folder that has the timelines."));
         }
         let files = Files::find(source, request.log_dir)?;
+        if files.lacks_logs() && !self.no_log {
+            return Err(Failure::usage(format!(
+                "{} has no transaction logs, so its snapshot may lack the latest writes",
+                source.display()
+            ))
+            .hint("Name the server's dataLogDir with --log-dir, or read only the snapshot with --no-log."));
+        }
         let snapshot = files.newest_snapshot();
         let is_named = snapshot == source;
         if request.until.is_none() {
@@ -137,7 +144,7 @@ impl SourceArgs {
             }
             let log = files.log_after();
             if !log.has_more {
-                let note = match is_named || files.has_logs() {
+                let note = match files.has_logs() || !is_named {
                     true => "which no logged transaction follows.",
                     false => "which has no log next to it. For a dataLogDir, pass --log-dir.",
                 };

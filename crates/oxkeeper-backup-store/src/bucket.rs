@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use object_store::client::{HttpError, HttpErrorKind};
 use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, PutPayload};
@@ -45,7 +46,14 @@ impl Bucket {
     }
 
     fn explain(&self, error: &Error, is_conditional: bool) -> RequestError {
-        RequestError::Failed(explain::of_bucket(error, is_conditional, &self.secrets))
+        let cause = explain::of_bucket(error, is_conditional, &self.secrets);
+        match Answer::of(error) {
+            Some(answer) if answer.is_transient() => RequestError::Busy(cause),
+            Some(answer) if answer.rejects_credentials() => RequestError::NotLoggedIn(cause),
+            Some(_) => RequestError::Failed(cause),
+            None if has_no_connection(error) => RequestError::Unreachable(cause),
+            None => RequestError::Busy(cause),
+        }
     }
 
     /// Fetches the credentials first, so that a refusal by a token service is not taken for an
@@ -55,7 +63,8 @@ impl Bucket {
             return Ok(());
         }
         let fetched = within(BASE_TIMEOUT, self.clients.main.fetch_credentials()).await;
-        fetched.map_err(|error| RequestError::Failed(explain::of_identity(&error, &self.secrets)))
+        fetched
+            .map_err(|error| RequestError::NotLoggedIn(explain::of_identity(&error, &self.secrets)))
     }
 
     async fn exists(&self, path: &Path) -> Result<bool, Error> {
@@ -242,6 +251,13 @@ impl Bucket {
         }
         Ok(())
     }
+}
+
+/// Whether the name, the connection or the TLS handshake has failed.
+fn has_no_connection(error: &(dyn std::error::Error + 'static)) -> bool {
+    let chain = std::iter::successors(Some(error), |error| error.source());
+    let mut failures = chain.filter_map(|error| error.downcast_ref::<HttpError>());
+    failures.any(|failure| failure.kind() == HttpErrorKind::Connect)
 }
 
 /// Gives a request a time limit. The client's own limits cannot depend on the size of an object.

@@ -210,7 +210,7 @@ fn certificates(path: &Path) -> Result<Vec<Certificate>, OpenError> {
     })
 }
 
-/// A few quick retries. The uploader repeats a failed round by itself.
+/// A few quick retries. The uploader repeats a failed round, and a command a failed read.
 fn retries() -> RetryConfig {
     let max_backoff = Duration::from_secs(1);
     RetryConfig {

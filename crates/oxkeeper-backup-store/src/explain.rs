@@ -56,6 +56,21 @@ impl Answer {
         )
     }
 
+    /// Whether the store is overloaded or failing, so that the answer says nothing about the object.
+    pub fn is_transient(&self) -> bool {
+        matches!(self.status, 408 | 429 | 500 | 502..) || self.code() == "RequestTimeout"
+    }
+
+    /// Whether the store refuses the credentials themselves, for example because they have expired.
+    pub fn rejects_credentials(&self) -> bool {
+        matches!(
+            (self.status, self.code()),
+            (401 | 407, _)
+                | (_, "ExpiredToken" | "InvalidToken" | "InvalidAccessKeyId")
+                | (_, "SignatureDoesNotMatch" | "RequestTimeTooSkewed" | "AuthenticationFailed")
+        )
+    }
+
     pub fn is_missing_bucket(&self) -> bool {
         matches!(self.code.as_deref(), Some("NoSuchBucket" | "ContainerNotFound"))
     }

@@ -91,7 +91,7 @@ impl Folder {
                 Err(error) => Err(error),
             })
         });
-        match result.await.map_err(RequestError::Failed)? {
+        match result.await.map_err(RequestError::Busy)? {
             Ok(result) => result.map_err(RequestError::FolderGone),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                 Err(RequestError::AlreadyExists)

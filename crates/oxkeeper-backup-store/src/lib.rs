@@ -17,6 +17,7 @@
 //! | `encryption` | encrypts and decrypts objects with age |
 //! | `features` | refuses cloud stores and keys in a build without their Cargo features |
 //! | `service` | runs the uploader, pruning and verification as a [`Service`] |
+//! | `earlier` | tells a server without data whether there is something to restore |
 //! | `site` | tells a data directory from its copy, and a mounted folder from its mount point |
 //!
 //! This crate is internal to Oxkeeper, and its API may change in any release.
@@ -31,6 +32,7 @@ mod bucket;
 #[cfg(feature = "cloud-stores")]
 mod cloud;
 mod credentials;
+mod earlier;
 #[cfg_attr(not(feature = "encryption"), path = "no_encryption.rs")]
 mod encryption;
 mod explain;
@@ -47,6 +49,7 @@ mod sovereign;
 #[cfg(all(feature = "cloud-stores", feature = "encryption"))]
 mod tests;
 
+pub use earlier::newest_timeline;
 pub use features::check_features;
 pub use folder::is_backup_folder;
 pub use read_only::{Opener, ReadOnly};

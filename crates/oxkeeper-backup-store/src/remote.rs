@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, stream};
 use oxkeeper_backup::store::{Listing, Pending};
@@ -26,6 +26,13 @@ use crate::request::{RequestError, WriteMode, object_path};
 
 /// How long closing a store waits for file operations, which may hang on a network file system.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a command repeats a read while the store is unavailable.
+const RETRY_TIME: Duration = Duration::from_secs(60);
+/// The first pause before a command repeats a read. It doubles up to [`MAX_RETRY_PAUSE`].
+const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// The longest pause before a command repeats a read.
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(8);
 
 /// A folder or a bucket, with the keys for it. Clones share their connections.
 ///
@@ -99,9 +106,17 @@ impl Remote {
             BackupLocation::Bucket { .. } => unreachable!("check_features refuses buckets"),
         };
         let (url, conditional_put) = (config.url.clone(), config.conditional_put);
-        let found_no_bucket = AtomicBool::new(false);
-        let backend =
-            Backend { objects, prefix, url, description, conditional_put, found_no_bucket };
+        let (found_no_bucket, has_answered, retries_reads) = Default::default();
+        let backend = Backend {
+            objects,
+            prefix,
+            url,
+            description,
+            conditional_put,
+            found_no_bucket,
+            has_answered,
+            retries_reads,
+        };
         Ok(Remote {
             backend: Arc::new(backend),
             keys: Arc::new(keys),
@@ -115,10 +130,15 @@ impl Remote {
         &self.backend.url
     }
 
-    /// Whether a listing has failed with the store's own code for a missing bucket. `StoreError`
-    /// cannot say so, because it is part of the offered API.
+    /// Whether a listing has failed with the store's own code for a missing bucket.
     pub fn has_found_no_bucket(&self) -> bool {
         self.backend.found_no_bucket.load(Ordering::Relaxed)
+    }
+
+    /// Makes this store and its clones repeat reads and listings for about a minute while the store
+    /// is unavailable. Commands need this, because they do not repeat their work by themselves.
+    pub fn retry_reads(&self) {
+        self.backend.retries_reads.store(true, Ordering::Relaxed);
     }
 
     /// Whether new objects are encrypted.
@@ -163,7 +183,7 @@ impl Remote {
             let answer = (&mut task.0).await;
             drop(task);
             answer.unwrap_or_else(|_| {
-                Err(StoreError::Failed(format!(
+                Err(StoreError::Unavailable(format!(
                     "a request to the backup store {} ended in an internal error. Check the \
                      credentials and the endpoint for invalid characters",
                     store.backend.description
@@ -261,6 +281,10 @@ struct Backend {
     description: String,
     conditional_put: bool,
     found_no_bucket: AtomicBool,
+    /// Whether a read or a listing has succeeded.
+    has_answered: AtomicBool,
+    /// See [`Remote::retry_reads`].
+    retries_reads: AtomicBool,
 }
 
 impl Backend {
@@ -269,28 +293,59 @@ impl Backend {
             "" => name.to_owned(),
             prefix => format!("{prefix}/{name}"),
         };
-        object_path(&whole).ok_or_else(|| self.failed("use", name, "it is not a valid object name"))
+        object_path(&whole).ok_or_else(|| {
+            StoreError::Failed(self.message("use", name, "it is not a valid object name"))
+        })
     }
 
-    fn failed(&self, verb: &str, name: &str, cause: &str) -> StoreError {
+    fn message(&self, verb: &str, name: &str, cause: &str) -> String {
         let object = match name {
             "" => String::new(),
             name => format!("{} in ", escape::field(name)),
         };
         let store = &self.description;
-        StoreError::Failed(format!("cannot {verb} {object}the backup store {store}: {cause}"))
+        format!("cannot {verb} {object}the backup store {store}: {cause}")
     }
 
     fn explain(&self, verb: &str, name: &str, error: RequestError) -> StoreError {
         match error {
             RequestError::NotFound => StoreError::NotFound(name.to_owned()),
             RequestError::AlreadyExists => StoreError::AlreadyExists(name.to_owned()),
-            RequestError::FolderGone(message) => StoreError::Failed(message),
+            RequestError::FolderGone(message) => StoreError::Unavailable(message),
             RequestError::NoBucket(cause) => {
                 self.found_no_bucket.store(true, Ordering::Relaxed);
-                self.failed(verb, name, &cause)
+                StoreError::Unavailable(self.message(verb, name, &cause))
             }
-            RequestError::Failed(cause) => self.failed(verb, name, &cause),
+            RequestError::Busy(cause)
+            | RequestError::Unreachable(cause)
+            | RequestError::NotLoggedIn(cause) => {
+                StoreError::Unavailable(self.message(verb, name, &cause))
+            }
+            RequestError::Failed(cause) => StoreError::Failed(self.message(verb, name, &cause)),
+        }
+    }
+
+    /// Sends a request that changes nothing, and repeats it as [`Remote::retry_reads`] describes.
+    async fn with_retries<T, F>(&self, send: impl Fn() -> F) -> Result<T, RequestError>
+    where
+        F: Future<Output = Result<T, RequestError>>,
+    {
+        let (started, mut pause) = (Instant::now(), FIRST_RETRY_PAUSE);
+        loop {
+            let result = send().await;
+            let has_answered = self.has_answered.fetch_or(result.is_ok(), Ordering::Relaxed);
+            let may_pass = match result {
+                Err(RequestError::Busy(_)) => true,
+                Err(RequestError::Unreachable(_)) => has_answered,
+                _ => false,
+            };
+            let is_due =
+                self.retries_reads.load(Ordering::Relaxed) && started.elapsed() < RETRY_TIME;
+            if !(may_pass && is_due) {
+                return result;
+            }
+            tokio::time::sleep(pause).await;
+            pause = MAX_RETRY_PAUSE.min(pause * 2);
         }
     }
 
@@ -314,12 +369,14 @@ impl Backend {
 
     async fn read(self: Arc<Self>, name: String) -> Result<Vec<u8>, StoreError> {
         let path = self.path(&name)?;
-        let bytes = match &self.objects {
-            Objects::Folder(folder) => folder.read(path).await,
-            #[cfg(feature = "cloud-stores")]
-            Objects::Bucket(bucket) => bucket.read(&path).await,
+        let send = || async {
+            match &self.objects {
+                Objects::Folder(folder) => folder.read(path.clone()).await,
+                #[cfg(feature = "cloud-stores")]
+                Objects::Bucket(bucket) => bucket.read(&path).await,
+            }
         };
-        bytes.map_err(|error| self.explain("read", &name, error))
+        self.with_retries(send).await.map_err(|error| self.explain("read", &name, error))
     }
 
     async fn list(
@@ -328,11 +385,14 @@ impl Backend {
         after: Option<String>,
     ) -> Result<Listing, StoreError> {
         let path = self.path(&name)?;
-        let listed = match &self.objects {
-            Objects::Folder(folder) => folder.list(path).await,
-            #[cfg(feature = "cloud-stores")]
-            Objects::Bucket(bucket) => bucket.list(&path, after.as_deref()).await,
+        let send = || async {
+            match &self.objects {
+                Objects::Folder(folder) => folder.list(path.clone()).await,
+                #[cfg(feature = "cloud-stores")]
+                Objects::Bucket(bucket) => bucket.list(&path, after.as_deref()).await,
+            }
         };
+        let listed = self.with_retries(send).await;
         let mut listing = listed.map_err(|error| self.explain("list", &name, error))?;
         if let Some(after) = after {
             listing.objects.retain(|name| after < *name);

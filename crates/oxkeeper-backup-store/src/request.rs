@@ -48,6 +48,12 @@ pub(crate) enum RequestError {
     FolderGone(String),
     /// A listing has found no bucket. This holds the cause and a hint.
     NoBucket(String),
+    /// The store has not answered, or has answered with 408, 429 or 5xx. Waiting may help.
+    Busy(String),
+    /// No connection could be made. If the store has never answered, the endpoint may be wrong.
+    Unreachable(String),
+    /// The store does not accept this client's credentials, whatever it asks for.
+    NotLoggedIn(String),
     /// Any other failure, as a cause and a hint without secrets.
     Failed(String),
 }

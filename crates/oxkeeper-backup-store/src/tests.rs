@@ -66,7 +66,9 @@ fn connect(config: &BackupStoreConfig, variables: &[(&str, &str)]) -> Result<Rem
 }
 
 fn failure<T: std::fmt::Debug>(result: Result<T, StoreError>) -> String {
-    let Err(StoreError::Failed(text)) = result else { panic!("not a failure: {result:?}") };
+    let Err(StoreError::Failed(text) | StoreError::Unavailable(text)) = result else {
+        panic!("not a failure: {result:?}")
+    };
     assert!(!text.contains("hunter2") && !text.contains('\n'), "{text}");
     text
 }

@@ -8,7 +8,6 @@ use oxkeeper_state::{State, StateDatabase};
 use crate::abridge::{self, Abridger, Summarize};
 use crate::manifest::{Range, Recorded, Snapshot};
 use crate::read::Reader;
-use crate::tolerant::Tolerant;
 use crate::{Error, Point, Store};
 
 /// Names the digest of a tree with non-ASCII paths in [`Error::Mismatch`].
@@ -103,10 +102,8 @@ fn build(
                 replay.advance(point.zxid, &mut |_, _| {})?;
                 return Ok(replay.finish());
             }
-            // If the whole store is down, each further snapshot would only add a timeout.
-            Err(error @ Error::Store(_)) if Tolerant::new(store).check_is_up().is_err() => {
-                return Err(error);
-            }
+            // If the store is unavailable, each further snapshot would only add a timeout.
+            Err(error @ Error::Store(crate::StoreError::Unavailable(_))) => return Err(error),
             Err(error) => unreadable.push(error),
         }
     }

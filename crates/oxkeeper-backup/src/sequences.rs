@@ -8,7 +8,7 @@ use crate::manifest::{Range, Segment};
 use crate::object::generation_of;
 use crate::read::Reader;
 use crate::restore::EPOCH_MARGIN;
-use crate::tolerant::Tolerant;
+use crate::tolerant::as_damage;
 use crate::{Error, Manifest, Point, Store};
 
 /// The number of digits that a sequential create appends to a name.
@@ -22,9 +22,9 @@ const SEQUENCE_DIGITS: usize = 10;
 ///
 /// # Errors
 ///
-/// If [`Error::is_damage`], the error names the first object that is unreadable, for any reason,
-/// and the numbers in all readable objects have been reported. Otherwise the whole store has
-/// stopped answering, and the caller must not use the numbers.
+/// If [`Error::is_damage`], the error names the first object that is damaged or refused,
+/// and the numbers in all readable objects have been reported. Otherwise the store is
+/// unavailable, and the caller must not use the numbers.
 pub fn later_sequence_numbers(
     store: &dyn Store,
     point: Point<'_>,
@@ -32,10 +32,9 @@ pub fn later_sequence_numbers(
     progress: &dyn Fn(u64),
     raise: &mut dyn FnMut(&str, i32),
 ) -> Result<(), Error> {
-    let store = Tolerant::new(store);
     let mut unread = None;
     for manifest in [point.manifest].into_iter().chain(restored.iter().copied()) {
-        let reader = Reader::new(store.inner, manifest).with_progress(progress);
+        let reader = Reader::new(store, manifest).with_progress(progress);
         for range in manifest.ranges.iter().filter(|range| point.zxid < range.end.through) {
             let first = range.first();
             // The first snapshot of a restored ensemble is the restored tree, which has issued
@@ -44,20 +43,18 @@ pub fn later_sequence_numbers(
                 && first.zxid.epoch() >= point.zxid.epoch().saturating_add(EPOCH_MARGIN);
             if point.zxid < first.zxid && !is_restored_tree {
                 // The transactions before this range are missing, so only its counters tell.
-                let mut read = || reader.snapshot(first, &mut Counters(raise));
-                if let Err(error) = read().or_else(|_| read()) {
-                    unread.get_or_insert(store.skip(&first.index.path(manifest), error)?);
+                if let Err(error) = reader.snapshot(first, &mut Counters(raise)) {
+                    unread.get_or_insert(as_damage(&first.index.path(manifest), error)?);
                 }
             }
-            unread = unread.or(read_logs(&store, reader, range, point.zxid, raise)?);
+            unread = unread.or(read_logs(reader, range, point.zxid, raise)?);
         }
     }
-    unread.map_or(Ok(()), |error| store.check_is_up().and(Err(error)))
+    unread.map_or(Ok(()), Err)
 }
 
 /// Reports the numbers in the logs of `range` after `zxid`. Returns the first unreadable object.
 fn read_logs(
-    store: &Tolerant<'_>,
     reader: Reader<'_>,
     range: &Range,
     zxid: Zxid,
@@ -78,13 +75,14 @@ fn read_logs(
         log.object.summary.is_none_or(|it| it.sequences)
             || unindexed.is_some_and(|first| first.after <= log.after)
     };
-    if read(&is_wanted, &mut |_, error| Err(error)).is_ok() {
-        return Ok(None);
-    }
-    // The failure may have been transient. If not, superseded logs have the next best numbers.
+    match read(&is_wanted, &mut |_, error| Err(error)) {
+        Ok(_) => return Ok(None),
+        Err(error) => as_damage("", error)?,
+    };
+    // Superseded logs have the next best numbers.
     let mut unread = None;
     read(&|_| true, &mut |name, error| {
-        unread.get_or_insert(store.skip(name, error)?);
+        unread.get_or_insert(as_damage(name, error)?);
         Ok(())
     })?;
     Ok(unread)

@@ -24,7 +24,11 @@ pub enum StoreError {
     /// [`Store::create`] has found an object with this name.
     #[error("the object {0} exists already")]
     AlreadyExists(String),
-    /// Any other failure, as a whole message without secrets. A write may have taken effect.
+    /// The store has not answered, is overloaded, or does not accept this client at all, which says
+    /// nothing about the object. A write may have taken effect.
+    #[error("{0}")]
+    Unavailable(String),
+    /// Any other failure, such as a definite refusal, as a whole message without secrets.
     #[error("{0}")]
     Failed(String),
 }

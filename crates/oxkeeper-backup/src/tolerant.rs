@@ -3,7 +3,7 @@
 //! An archived object, a missing permission or a lost key is the same for every member that is
 //! restored. An outage is not, so it must fail the restore instead of changing its result.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::future::ready;
 
@@ -12,24 +12,17 @@ use pollster::block_on;
 use crate::store::{Listing, Pending};
 use crate::{Catalog, Error, Store, StoreError};
 
-/// The store is checked for an outage at the first of every this many refused objects.
-const REFUSALS_PER_CHECK: u32 = 16;
-
 /// Reads the manifests like [`Catalog::read`], but treats one that the store refuses as damaged:
 /// its copy replaces it, or else its timeline is listed as unreadable. The result is only for
 /// reading.
 ///
 /// # Errors
 ///
-/// Fails if the store cannot be listed.
+/// Fails if the store cannot be listed, or is unavailable for any request.
 pub fn readable_catalog(store: &dyn Store) -> Result<Catalog, Error> {
-    let store = Tolerant::new(store);
+    let store = Tolerant { inner: store, refused: RefCell::default() };
     let mut catalog = Catalog::read(&store)?;
     let refused = store.refused.take();
-    if refused.is_empty() {
-        return Ok(catalog);
-    }
-    store.check_is_up()?;
     for error in
         catalog.warnings.iter_mut().chain(catalog.unreadable.iter_mut().map(|it| &mut it.1))
     {
@@ -62,43 +55,29 @@ fn unreadable(name: &str, cause: &StoreError) -> Error {
     }
 }
 
-/// A store in which objects and subfolders that are refused twice appear to be missing.
-pub(crate) struct Tolerant<'a> {
-    /// The real store.
-    pub inner: &'a dyn Store,
-    refused: RefCell<BTreeMap<String, StoreError>>,
-    skipped: Cell<u32>,
+/// Returns the `error` of the object `name` as damage, or fails if the store is unavailable.
+pub(crate) fn as_damage(name: &str, error: Error) -> Result<Error, Error> {
+    match error {
+        Error::Store(StoreError::Unavailable(_)) => Err(error),
+        Error::Store(cause) => Ok(unreadable(name, &cause)),
+        damage => Ok(damage),
+    }
 }
 
-impl<'a> Tolerant<'a> {
-    pub fn new(inner: &'a dyn Store) -> Tolerant<'a> {
-        Tolerant { inner, refused: RefCell::default(), skipped: Cell::new(0) }
-    }
+/// A store in which refused objects and subfolders appear to be missing.
+struct Tolerant<'a> {
+    inner: &'a dyn Store,
+    refused: RefCell<BTreeMap<String, StoreError>>,
+}
 
-    /// Fails if the store answers no request at the moment.
-    pub fn check_is_up(&self) -> Result<(), Error> {
-        block_on(self.inner.list("")).map(drop).map_err(Error::Store)
-    }
-
-    /// Returns the `error` of the object `name` as damage, or fails if the store is down.
-    pub fn skip(&self, name: &str, error: Error) -> Result<Error, Error> {
-        let Error::Store(cause) = error else { return Ok(error) };
-        if self.skipped.replace((self.skipped.get() + 1) % REFUSALS_PER_CHECK) == 0 {
-            self.check_is_up()?;
-        }
-        Ok(unreadable(name, &cause))
-    }
-
+impl Tolerant<'_> {
     fn request<T: 'static>(
         &self,
         name: &str,
-        send: impl Fn() -> Pending<T>,
+        answer: Pending<T>,
         missing: Result<T, StoreError>,
     ) -> Pending<T> {
-        let mut answer = block_on(send());
-        if matches!(answer, Err(StoreError::Failed(_))) {
-            answer = block_on(send());
-        }
+        let mut answer = block_on(answer);
         if let Err(cause @ StoreError::Failed(_)) = &answer {
             self.refused.borrow_mut().insert(name.to_owned(), cause.clone());
             answer = missing;
@@ -109,18 +88,18 @@ impl<'a> Tolerant<'a> {
 
 impl Store for Tolerant<'_> {
     fn get(&self, name: &str) -> Pending<Vec<u8>> {
-        self.request(name, || self.inner.get(name), Err(StoreError::NotFound(name.to_owned())))
+        self.request(name, self.inner.get(name), Err(StoreError::NotFound(name.to_owned())))
     }
 
     fn list(&self, folder: &str) -> Pending<Listing> {
         match folder {
             "" => self.inner.list(folder),
-            _ => self.request(folder, || self.inner.list(folder), Ok(Listing::default())),
+            _ => self.request(folder, self.inner.list(folder), Ok(Listing::default())),
         }
     }
 
     fn list_after(&self, folder: &str, after: &str) -> Pending<Vec<String>> {
-        self.request(folder, || self.inner.list_after(folder, after), Ok(Vec::new()))
+        self.request(folder, self.inner.list_after(folder, after), Ok(Vec::new()))
     }
 
     fn put(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {

@@ -317,3 +317,13 @@ fn read_tick(settings: &Settings) -> Result<u64, LoadError> {
         _ => Err(settings.about("tickTime", "tickTime is negative", hint)),
     }
 }
+
+/// Whether the environment variable `name` is `yes`, `true` or `1`, in any case.
+pub fn is_consented(name: &str) -> bool {
+    std::env::var(name).is_ok_and(|value| is_yes(&value))
+}
+
+/// Whether the value of a variable switches something on.
+pub fn is_yes(value: &str) -> bool {
+    ["yes", "true", "1"].iter().any(|yes| value.eq_ignore_ascii_case(yes))
+}

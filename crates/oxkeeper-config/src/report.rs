@@ -93,6 +93,40 @@ pub struct Details {
     /// Whether a request of `oxkeeper recover` has ended without a recovery since the start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub recovery_dropped: bool,
+    /// Set while a server without data does not serve because of its backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaits_backup: Option<BackupWait>,
+}
+
+/// Why a server without data does not begin with an empty tree.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupWait {
+    /// The newest timeline of the backup, or `None` if the backup could not be read yet.
+    pub timeline: Option<u32>,
+}
+
+impl BackupWait {
+    /// The state, as a sentence without its subject.
+    pub fn reason(self) -> String {
+        match self.timeline {
+            Some(number) => format!("has no data, but its backup has some in timeline {number}"),
+            None => "has no data, and has not been able to read its backup yet".to_owned(),
+        }
+    }
+
+    /// The next steps, as sentences without the last full stop.
+    pub fn advice(self) -> String {
+        let step = match self.timeline {
+            Some(_) => {
+                "If no member has the data, stop all servers and run `oxkeeper backup restore`"
+            }
+            None => "Run `oxkeeper backup list` with its configuration to see the cause",
+        };
+        format!(
+            "It can still join a leader. {step}. To begin with an empty tree, start it once with OXKEEPER_ALLOW_NEW_ENSEMBLE=yes"
+        )
+    }
 }
 
 /// How far a member has come with its synchronization.

@@ -39,3 +39,19 @@ pub fn read(data_dir: &Path) -> Result<BTreeSet<ServerId>, VotersError> {
     let lines = text.lines().map(str::trim);
     lines.map(|line| line.parse().map_err(|_| VotersError::NotAnId(line.to_owned()))).collect()
 }
+
+/// Refuses a standalone server on the data directory of an ensemble member, unless
+/// `OXKEEPER_ALLOW_STANDALONE` consents. The ensemble would never see its writes.
+pub fn check_standalone(data_dir: &Path) -> Result<(), crate::LoadError> {
+    let voters = read(data_dir).map_or(0, |ids| ids.len());
+    if voters < 2 || crate::is_consented("OXKEEPER_ALLOW_STANDALONE") {
+        return Ok(());
+    }
+    let message = format!(
+        "this data directory belongs to an ensemble of {voters} servers, but the configuration is \
+         that of a standalone server, whose writes the ensemble would never see"
+    );
+    let hint = "Restore the member's configuration. To serve a copy, or to shrink the ensemble to \
+                this server after stopping all others for good, set OXKEEPER_ALLOW_STANDALONE=yes";
+    Err(crate::LoadError::of_file(&path(data_dir).display().to_string(), message, hint))
+}

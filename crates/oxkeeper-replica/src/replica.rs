@@ -138,7 +138,8 @@ struct Statistics {
 }
 
 impl Replica {
-    /// Creates a standalone server on the state in `shared`. It serves at once.
+    /// Creates a standalone server on the state in `shared`. It serves at once, unless
+    /// [`ReplicaConfig::awaits_founding`] is set.
     pub fn standalone(
         shared: Arc<Shared>,
         config: ReplicaConfig,
@@ -147,7 +148,9 @@ impl Replica {
     ) -> Replica {
         let standalone = Standalone::new(shared.state.read().last_zxid());
         let mut replica = Replica::new(shared, config, Sequencer::Standalone(standalone), now);
-        replica.start_serving(now, None, true);
+        if !replica.config.awaits_founding {
+            replica.start_serving(now, None, true);
+        }
         replica.finish(now, out);
         replica
     }

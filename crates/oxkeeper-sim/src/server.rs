@@ -329,6 +329,7 @@ impl World<'_> {
             store: self.cluster.store_settings(),
             clients: self.cluster.client_port_settings(server),
             replica: ReplicaConfig {
+                awaits_founding: false,
                 prepare: PrepareSettings {
                     extended_types: self.cluster.plan.work.rules.extended_types,
                     enforce_quota: self.cluster.plan.work.rules.enforce_quota,

@@ -689,10 +689,10 @@ impl Election {
         let waits = awaited.iter().any(is_absent) && members.is_quorum(|id| !awaited.contains(&id));
         if waits && self.logged_awaited != awaited {
             tracing::warn!(
-                "Not founding a new ensemble: this server is empty, but has heard that a member \
-                 has data. Start the servers that are missing: {awaited:?}. Start them empty only \
-                 if no member or observer has data any more. See \"A majority has lost its data\" \
-                 in the manual"
+                "Not founding a new ensemble: this server is empty, but has served before, or has \
+                 heard that a member has data. Start the servers that are missing: {awaited:?}. \
+                 Start them empty only if no member or observer has data any more. See \"A \
+                 majority has lost its data\" in the manual"
             );
             self.logged_awaited = awaited;
         }

@@ -1,4 +1,4 @@
-//! Keeps an empty server that has heard of data from founding an ensemble without that data.
+//! Keeps an empty server that has evidence of data from founding an ensemble without that data.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 4.2.
 
@@ -37,8 +37,8 @@ impl Founding {
     /// The voters that may have the data, and must answer before the server `me` may found an
     /// ensemble.
     pub fn awaited(&self, me: ServerId, members: &Membership) -> Vec<ServerId> {
-        let may_have_data =
-            |id: &ServerId| self.has_heard_of_data && *id != me && !self.empty.contains(id);
+        let has_evidence = self.has_heard_of_data || members.has_served();
+        let may_have_data = |id: &ServerId| has_evidence && *id != me && !self.empty.contains(id);
         members.voters().filter(may_have_data).collect()
     }
 }

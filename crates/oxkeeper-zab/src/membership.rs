@@ -94,6 +94,12 @@ impl Membership {
         }
     }
 
+    /// Whether the files of this server show that it has served before, even if its data is gone:
+    /// it knows of voters, or an ensemble has given its member list a version.
+    pub fn has_served(&self) -> bool {
+        !self.voted.is_lenient() && (!self.voted.ids().is_empty() || 0 < self.committed.version)
+    }
+
     /// The active configuration.
     pub fn committed(&self) -> &Arc<EnsembleConfig> {
         &self.committed

@@ -37,6 +37,11 @@ impl Voted {
         Voted { ids, empty: BTreeMap::new(), lenient, recovery: false }
     }
 
+    /// Whether the operator has accepted that members without their data vote.
+    pub fn is_lenient(&self) -> bool {
+        self.lenient
+    }
+
     /// The members that may have voted. The driver stores them for the next start.
     pub fn ids(&self) -> &BTreeSet<ServerId> {
         &self.ids

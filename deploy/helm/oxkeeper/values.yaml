@@ -111,6 +111,7 @@ backup:
     timeline: 0            # A timeline from `oxkeeper backup list`. 0 restores nothing.
     time: ""               # A time with its offset, such as "2026-03-01T09:30:00Z". The default is the latest point.
     zxid: ""               # Instead of time, a zxid in quotes, such as "0x200000a3c".
+    epoch: 0               # Consents to restore a timeline that a later one has replaced. The refusal names the number.
     url: ""                # The backup to restore, if it is not the one in backup.url. It must be in the same store.
 
 # The web console, as the Deployment NAME-console. No change of these values restarts a member. Without usersSecret or

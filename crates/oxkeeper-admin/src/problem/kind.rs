@@ -85,6 +85,7 @@ kinds! {
     RefusedLeader       "refused-leader"        BLOCKS Situation "A member refuses the leader" EVENTS "Members belong to different ensembles";
     LostMajority        "lost-majority"         BLOCKS Situation "A majority has lost its data" CHECK "A majority has lost its data";
     EmptyMembers        "empty-members"         BLOCKS Cause     "Members are empty" CHECK "A majority has lost its data";
+    AwaitsRestore       "awaits-restore"        BLOCKS Situation "An empty server waits for its backup" CHECK "All disks are lost";
     RecoveryPending     "recovery-pending"      BLOCKS Situation "A recovery is pending" EVENTS "A majority has lost its data";
     RecoveryDropped     "recovery-dropped"      ALLOWS Cause     "A recovery was dropped" EVENTS "A recovery was dropped";
     LostTail            "lost-tail"             BLOCKS Cause     "The end of a log is missing" CHECK "A member does not come back";

@@ -93,6 +93,7 @@ impl StoreArgs {
             OpenError::NoFolder(message) => Failure::no_backup_location(message),
             OpenError::Unavailable(message) => Failure::new(message),
         })?;
+        store.retry_reads();
         Ok(Backup {
             name: store.url().to_owned(),
             store: Box::new(store.clone()),

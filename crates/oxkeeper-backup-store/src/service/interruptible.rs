@@ -22,7 +22,7 @@ pub(super) struct Interruptible {
 
 impl Interruptible {
     pub fn send<T: 'static>(&self, request: impl FnOnce(&Remote) -> Pending<T>) -> Pending<T> {
-        let stopped = || Err(StoreError::Failed("the backup is stopping".to_owned()));
+        let stopped = || Err(StoreError::Unavailable("the backup is stopping".to_owned()));
         let mut stop = self.stop.clone();
         if *stop.borrow() {
             return Box::pin(ready(stopped()));

@@ -18,6 +18,34 @@ use crate::member::*;
 /// A read-only store that fails each request for whose name the function returns true.
 struct Refusing<'a>(&'a MemoryStore, &'a dyn Fn(&str) -> bool);
 
+/// A store that is unavailable for the first request of the objects whose names contain the text.
+struct Throttled<'a>(&'a MemoryStore, &'a str, Cell<bool>);
+
+impl Store for Throttled<'_> {
+    fn get(&self, name: &str) -> Pending<Vec<u8>> {
+        if name.contains(self.1) && !self.2.replace(true) {
+            return Box::pin(ready(Err(StoreError::Unavailable("503 SlowDown".to_owned()))));
+        }
+        self.0.get(name)
+    }
+
+    fn list(&self, folder: &str) -> Pending<Listing> {
+        self.0.list(folder)
+    }
+
+    fn put(&self, _: &str, _: Vec<u8>) -> Pending<()> {
+        forbidden()
+    }
+
+    fn create(&self, _: &str, _: Vec<u8>) -> Pending<()> {
+        forbidden()
+    }
+
+    fn delete(&self, _: Vec<String>) -> Pending<()> {
+        forbidden()
+    }
+}
+
 fn forbidden<T: 'static>() -> Pending<T> {
     Box::pin(ready(Err(StoreError::Failed("403 Forbidden".to_owned()))))
 }
@@ -128,16 +156,14 @@ fn members_that_miss_different_logs_get_different_and_lower_zxids() {
 }
 
 #[test]
-fn a_transient_error_changes_nothing_and_an_outage_fails_the_restore() {
+fn an_unavailable_object_fails_the_restore() {
     let (store, mut member, point) = queues();
     let log = issue(&store, &mut member, "/a");
-    let has_failed = Cell::new(false);
-    let once = |name: &str| name.contains(&log) && !has_failed.replace(true);
-    let (_, prepared) = restore(&Refusing(&store, &once), point).unwrap();
-    assert!(has_failed.take() && prepared.unread.is_none());
-    assert_eq!(prepared.zxid, restore(&store, point).unwrap().1.zxid);
-    let from_then_on = |name: &str| once(name) || has_failed.get();
-    assert!(matches!(restore(&Refusing(&store, &from_then_on), point), Err(Error::Store(_))));
+    Member::new(2, 2).work(&store, 5, 1);
+    for name in [&*log, "timeline-2/manifest"] {
+        let result = restore(&Throttled(&store, name, Cell::new(false)), point);
+        assert!(matches!(result, Err(Error::Store(StoreError::Unavailable(_)))), "{name}");
+    }
 }
 
 #[test]

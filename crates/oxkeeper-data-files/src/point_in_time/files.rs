@@ -7,6 +7,7 @@ use std::time::UNIX_EPOCH;
 use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Zxid};
 use oxkeeper_storage::log_file::{LogFile, Step};
+use oxkeeper_storage::pairing::DATA_MARKER;
 use oxkeeper_storage::read_only_disk::ReadListener;
 use oxkeeper_storage::{LogReader, ReadOnlyDisk, StorageError};
 
@@ -69,6 +70,18 @@ impl Files {
     /// Whether there is any transaction log.
     pub fn has_logs(&self) -> bool {
         !self.logs.is_empty()
+    }
+
+    /// Whether the source is a directory whose logs may be elsewhere, so that its newest snapshot
+    /// may be out of date. Only a restore and a conversion write a complete directory without a log:
+    /// one snapshot, its epoch, and no sign that a server has logged anything since.
+    pub fn lacks_logs(&self) -> bool {
+        let directory = directory_of(self.newest_snapshot());
+        let epoch = std::fs::read_to_string(directory.join("currentEpoch")).unwrap_or_default();
+        let is_new = matches!(self.snapshots[..], [(zxid, _)]
+            if 0 < zxid.epoch() && epoch.trim().parse() == Ok(zxid.epoch()))
+            && !directory.join(DATA_MARKER).exists();
+        self.source.is_dir() && !self.has_logs() && !is_new
     }
 
     /// Looks whether the logs add anything to the newest snapshot. If they do not, the snapshot

@@ -116,6 +116,8 @@ pub struct ReplicaConfig {
     pub reap_per_minute: u32,
     /// `leaderServes`: whether a leader accepts clients.
     pub leader_serves: bool,
+    /// Whether a standalone server waits for [`oxkeeper_zab::Input::MayFound`] before it serves.
+    pub awaits_founding: bool,
     /// The settings that a standalone server does not use.
     pub ensemble: EnsembleRules,
     /// The audit log, if there is one.

@@ -36,11 +36,14 @@ impl Replica {
             return self.on_grant(*from, grant);
         }
         match &mut self.sequencer {
-            Sequencer::Standalone(standalone) => {
-                if let Input::Flushed(zxid) = input {
-                    self.to_apply.extend(standalone.flushed(zxid));
+            Sequencer::Standalone(standalone) => match input {
+                Input::Flushed(zxid) => self.to_apply.extend(standalone.flushed(zxid)),
+                Input::MayFound(true) if self.config.awaits_founding => {
+                    self.config.awaits_founding = false;
+                    self.start_serving(now, None, true);
                 }
-            }
+                _ => {}
+            },
             Sequencer::Ensemble(zab) => {
                 let (sample, metrics) = (&mut self.statistics.ack_sample, &self.shared.metrics);
                 if let Input::FromLeader(packet) = &input

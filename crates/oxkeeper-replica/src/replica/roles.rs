@@ -339,7 +339,13 @@ impl Replica {
     /// example because the tree is still fuzzy.
     pub(super) fn read_only_from_ms(&self) -> Option<u64> {
         let waits = self.config.ensemble.read_only_mode && matches!(self.serving, Serving::No);
-        let since_ms = self.times.looking_since_ms.filter(|_| waits && self.has_exact_tree())?;
+        // An empty tree must not be shown in place of data that may exist elsewhere.
+        let lacks_data = |zab: &Zab| {
+            let members = zab.members();
+            zab.applied() <= Zxid::ZERO && (members.has_served() || !members.may_found)
+        };
+        let may_serve = waits && self.has_exact_tree() && !self.zab().is_some_and(lacks_data);
+        let since_ms = self.times.looking_since_ms.filter(|_| may_serve)?;
         Some(since_ms + READ_ONLY_AFTER_MS.max(self.shared.settings.tick_ms))
     }
 

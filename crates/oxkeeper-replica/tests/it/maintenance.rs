@@ -41,6 +41,7 @@ impl Server {
             ..Default::default()
         };
         let config = ReplicaConfig {
+            awaits_founding: false,
             prepare: PrepareSettings { extended_types: true, ..Default::default() },
             reap_interval_ms: INTERVAL_MS,
             reap_per_minute,

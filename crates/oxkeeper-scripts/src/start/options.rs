@@ -344,7 +344,8 @@ Other environment variables:
   OXKEEPER_POD_COUNT_FILE    A file with the current number of pods. A pod without data starts a
                              new ensemble only if most of these pods report that they are empty.
   OXKEEPER_ALLOW_NEW_ENSEMBLE
-                             With \"yes\", a pod without data does not ask the other pods first.
+                             With \"yes\", a pod without data asks neither the other pods nor
+                             its backup first.
   OXKEEPER_MEMBERS_FILE      The operator's members file. While it records an ensemble, a pod
                              without data starts no new one.
   OXKEEPER_REPLACES_ENSEMBLE

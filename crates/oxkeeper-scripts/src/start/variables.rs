@@ -33,8 +33,7 @@ impl Variables {
 
     /// Is the variable `yes`, `true` or `1`?
     pub fn is_on(&self, name: &str) -> bool {
-        let yes = |value: &str| ["yes", "true", "1"].iter().any(|y| value.eq_ignore_ascii_case(y));
-        self.get(name).is_some_and(yes)
+        self.get(name).is_some_and(oxkeeper_config::is_yes)
     }
 
     /// Returns the names of all variables, in alphabetical order.

@@ -16,18 +16,20 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
+pub use self::backup::BackupCheck;
 use self::pods::{Pods, Probe};
 use self::survey::Survey;
 use crate::base::mailbox::Mailbox;
 use crate::config::members_file::MembersFile;
-use crate::config::{POD_CONFIG_HEADER, ServerConfig};
+use crate::config::{POD_CONFIG_HEADER, ServerConfig, is_consented};
 use crate::driver::task::Event;
 use crate::quorum::election_links::{ElectionEvent, ElectionLinks};
 
+mod backup;
 mod pods;
 mod survey;
 
-/// The variable that lets an empty pod found an ensemble without asking the other pods.
+/// The variable that lets an empty server begin without asking the other pods or its backup.
 const ALLOW_NEW_ENSEMBLE: &str = "OXKEEPER_ALLOW_NEW_ENSEMBLE";
 /// The time between two decisions.
 const DECISION_INTERVAL: Duration = Duration::from_millis(100);
@@ -43,16 +45,19 @@ pub struct Founding {
     pods: Pods,
     members_file: Option<MembersFile>,
     survey: Mutex<Survey>,
+    backup: Option<Arc<BackupCheck>>,
 }
 
 impl Founding {
     /// Returns `None` unless the server is a member with the generated configuration of a pod.
-    pub fn of_pod(config: &ServerConfig) -> Option<Arc<Founding>> {
+    pub fn of_pod(
+        config: &ServerConfig,
+        backup: Option<Arc<BackupCheck>>,
+    ) -> Option<Arc<Founding>> {
         let quorum =
             config.quorum.as_ref().filter(|_| config.text.starts_with(POD_CONFIG_HEADER))?;
         let members_file = MembersFile::from_env();
-        let is_allowed =
-            std::env::var(ALLOW_NEW_ENSEMBLE).is_ok_and(|it| matches!(&*it, "yes" | "true"));
+        let is_allowed = is_consented(ALLOW_NEW_ENSEMBLE);
         if is_allowed && members_file.is_some() {
             tracing::warn!("{ALLOW_NEW_ENSEMBLE} is ignored, because this pod has a members file");
         } else if is_allowed {
@@ -65,7 +70,7 @@ impl Founding {
         let client = config.client.as_ref().or(config.secure_client.as_ref())?;
         let pods = Pods::new(quorum.me, &quorum.members, client.port)?;
         let survey = Survey::new(quorum.me, pods.first_count(), quorum.members.is_dynamic());
-        Some(Arc::new(Founding { pods, members_file, survey: Mutex::new(survey) }))
+        Some(Arc::new(Founding { pods, members_file, survey: Mutex::new(survey), backup }))
     }
 
     /// Records an event of the election port.
@@ -93,7 +98,8 @@ impl Founding {
             let (decision, unanswered) = {
                 let mut survey = self.survey.lock();
                 let decision = survey.decide(waited.as_millis() as u64);
-                if may_found != (decision == Decision::Found) {
+                let awaits_backup = self.backup.as_ref().is_some_and(|it| it.wait().is_some());
+                if may_found != (decision == Decision::Found && !awaits_backup) {
                     may_found = !may_found;
                     give(mailbox, ZabInput::MayFound(may_found));
                     survey.ask_again();
@@ -186,8 +192,14 @@ fn give(mailbox: &Mailbox<Event>, input: ZabInput) {
     mailbox.push(Event::input(Input::Zab(input)));
 }
 
+/// Whether the server still has no data. A standalone server gets none while it waits.
 async fn is_empty(mailbox: &Mailbox<Event>) -> bool {
-    inspect(mailbox, |zab, _| zab.epoch() == 0 && zab.applied() <= Zxid::ZERO).await == Some(true)
+    let (sender, answer) = oneshot::channel();
+    mailbox.push(Event::Query(Box::new(move |replica, _| {
+        let is_empty = |zab: &Zab| zab.epoch() == 0 && zab.applied() <= Zxid::ZERO;
+        let _ = sender.send(replica.zab().is_none_or(is_empty));
+    })));
+    answer.await == Ok(true)
 }
 
 /// Runs `look` on the replica task. Returns `None` if the server has ended.

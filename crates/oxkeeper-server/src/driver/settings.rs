@@ -103,6 +103,7 @@ fn zab_config(
 fn replica_config(config: &ServerConfig, audit: Option<Arc<dyn Audit>>) -> ReplicaConfig {
     let (rules, quorum) = (&config.rules, config.quorum.as_ref());
     ReplicaConfig {
+        awaits_founding: false,
         prepare: PrepareSettings {
             inherits_acls: true,
             auth: config.security.auth.clone(),

@@ -34,6 +34,7 @@ use crate::base::memory::MemoryMeter;
 use crate::client::port::{ClientPort, FourLetterCommands, PendingQuery};
 use crate::config::ServerConfig;
 use crate::driver::disk::DiskStats;
+use crate::driver::founding::BackupCheck;
 use crate::driver::settings::new_sessions;
 use crate::driver::task::{Event, IoHandles};
 use crate::monitor::admin_stats::AdminStats;
@@ -97,6 +98,7 @@ pub struct Inspector {
     peer_checks: Option<Arc<PeerChecks>>,
     pub(super) windows: Windows,
     restarts: Restarts,
+    backup_check: Option<Arc<BackupCheck>>,
     pub(super) memory: Arc<MemoryMeter>,
     /// The loopback address that keeps the other members from connecting to this one.
     pub(super) loopback_address: Mutex<Option<std::net::IpAddr>>,
@@ -187,12 +189,18 @@ impl Inspector {
             peer_checks: None,
             windows: Windows::default(),
             restarts: Restarts::default(),
+            backup_check: None,
         }
     }
 
     /// Also shows the state of this backup.
     pub fn with_backup(self, backup: Option<Monitor>) -> Inspector {
         Inspector { backup, ..self }
+    }
+
+    /// Also shows why a server without data waits for its backup.
+    pub fn with_backup_check(self, backup_check: Option<Arc<BackupCheck>>) -> Inspector {
+        Inspector { backup_check, ..self }
     }
 
     /// Also shows these unplanned restarts.
@@ -267,6 +275,10 @@ impl Inspector {
             self.add_link_errors(join.as_ref(), &mut evidence);
             evidence.first_error().map_or(state.clone(), |error| format!("{error}; {state}"))
         };
+        if let Some(wait) = self.backup_check.as_ref().and_then(|it| it.wait()).filter(|_| !serving)
+        {
+            return Some(Err(format!("this server {}. Run `oxkeeper status`", wait.reason())));
+        }
         Some(match (serving, mode) {
             (true, Some(mode)) if port.shared.service() == Service::Full => Ok(mode),
             (true, _) => Err("this leader does not serve clients (leaderServes=no)".to_owned()),

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use oxkeeper_backup_store::{Service, check_features};
 use oxkeeper_node::{LoadSettings, LoadedState, Started, StoreSettings, load_at_start};
+use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::HostPort;
-use oxkeeper_replica::{Audit, Input, Shared};
+use oxkeeper_replica::{Audit, Input, Shared, has_client_znodes};
 use oxkeeper_storage::RealDisk;
 use tokio::net::TcpListener;
 
@@ -23,7 +24,7 @@ use crate::config::{LoadError, Outgoing, ServerConfig};
 use crate::driver::backup::{self, Hold};
 use crate::driver::buffers::Memory;
 use crate::driver::disk::{DiskEvents, DiskStats, DiskThread, LoadTimer, Saver};
-use crate::driver::founding::{Founding, connect_to_earlier_members};
+use crate::driver::founding::{BackupCheck, Founding, connect_to_earlier_members};
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
 use crate::driver::writers::Writers;
 use crate::driver::{memory, settings};
@@ -143,6 +144,9 @@ impl Prepared {
             check_features(&backup.store)
                 .map_err(|error| LoadError::Security(error.to_string()))?;
         }
+        if config.quorum.is_none() {
+            crate::config::voters::check_standalone(&config.data.data_dir)?;
+        }
         config.data.prepare()?;
         let disk = RealDisk::open(&config.data.data_dir, &config.data.log_dir, config.data.create)?;
         let transports = Transports::open(&config.security, outgoing)?;
@@ -201,14 +205,20 @@ impl Prepared {
         let load = store.load;
         let audit = resources.audit.clone().map(|audit| audit as Arc<dyn Audit>);
         let mut node_settings = settings::node_settings(&config, memory.buffers, store, audit);
-        let founding = Founding::of_pod(&config);
-        if let Some(zab) = &mut node_settings.zab {
-            zab.members.may_found = founding.is_none();
+        let has_data = Zxid::ZERO < loaded.history.last_zxid || has_client_znodes(&loaded.state);
+        let backup_check = BackupCheck::of(&config).filter(|_| !has_data);
+        let founding = Founding::of_pod(&config, backup_check.clone());
+        match &mut node_settings.zab {
+            Some(zab) => zab.members.may_found = founding.is_none() && backup_check.is_none(),
+            None => node_settings.replica.awaits_founding = backup_check.is_some(),
         }
         let Started { shared, node, store, .. } =
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
         shared.rate_limits.configure(crate::config::rate_limits::of(&config).unwrap_or_default());
         let mailbox = Arc::new(Mailbox::default());
+        if let Some(check) = backup_check.clone() {
+            runtime.spawn(check.run(mailbox.clone(), founding.is_none()));
+        }
         let meter = memory.meter.clone();
         // Loading the data may have taken minutes.
         meter.read_limits();
@@ -241,6 +251,7 @@ impl Prepared {
                 lifecycle.clone(),
             )
             .with_backup(backup.as_ref().map(Service::monitor))
+            .with_backup_check(backup_check)
             .with_memory(meter.clone())
             .with_restarts(runs.restarts())
             .with_sources(node.replica(), election.as_ref().map(ElectionLinks::checks)),

@@ -132,9 +132,10 @@ impl Request {
         let fail = self.fail.take().expect("a request is answered once");
         match self.deliver.take().filter(|_| !self.loses_reply) {
             Some(deliver) => deliver(),
-            None => fail(StoreError::Failed(
-                self.refusal.unwrap_or("the request has timed out").to_owned(),
-            )),
+            None => fail(match self.refusal {
+                Some(refusal) => StoreError::Failed(refusal.to_owned()),
+                None => StoreError::Unavailable("the request has timed out".to_owned()),
+            }),
         }
     }
 

@@ -3,7 +3,7 @@
 
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ServerId, Zxid};
-use oxkeeper_zab::{Config, Input};
+use oxkeeper_zab::{Config, Input, Voted};
 
 use crate::common::alone::{Alone, config, vote};
 use crate::common::{Settings, World};
@@ -25,6 +25,20 @@ fn empty_servers_elect_no_leader_until_they_may() {
         (1..=voters).for_each(|id| world.input(id, Input::MayFound(true)));
         assert!(world.settle(LONG_MS, World::all_serve));
     }
+}
+
+#[test]
+fn emptied_servers_that_know_their_voters_wait_for_all_of_them() {
+    let mut world = World::new(&Settings::default());
+    for id in [1, 2] {
+        world.servers.get_mut(&id).unwrap().config.members.voted =
+            Voted::new([1, 2, 3].into(), false);
+        world.start(id);
+    }
+    world.pass(LONG_MS);
+    assert_eq!(world.leader(), None);
+    world.start(3);
+    assert!(world.settle(LONG_MS, World::all_serve));
 }
 
 #[test]

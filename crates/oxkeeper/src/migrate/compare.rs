@@ -9,7 +9,8 @@ use oxkeeper_cli_common::output;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
 use oxkeeper_client::{Client, Settings};
 use oxkeeper_data_files::directory;
-use oxkeeper_data_files::files::{self, Kind};
+use oxkeeper_data_files::files;
+use oxkeeper_data_files::point_in_time::Files;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::compare::{self, Compared, Depth, Difference, Hasher, Side};
 use serde_json::json;
@@ -23,7 +24,8 @@ a znode is ephemeral. It changes nothing, and clients may keep writing. ClickHou
 A line that starts with - is a znode that only A has, + one that only B has, and ~ one that \
 differs. The credentials and TLS flags apply to both sides.
 
-Exit codes: 0 no differences; 1 differences, or a side could not be read; 2 wrong arguments.
+Exit codes: 0 no differences; 1 differences, or a znode or a side could not be read; \
+2 wrong arguments.
 
 Examples:
   oxkeeper migrate compare old:2181 new:2181
@@ -65,7 +67,8 @@ pub fn run(args: &CompareArgs) -> Result<ExitCode, Failure> {
         true => print_json(&compared),
         false => print_text(&compared, &args.a),
     }
-    Ok(u8::from(!compared.differences.is_empty()).into())
+    let is_whole = compared.hidden == 0 && compared.busy.is_empty();
+    Ok(u8::from(!(is_whole && compared.differences.is_empty())).into())
 }
 
 /// The kind of a difference: its sign in text, and its name in JSON as `snapshot compare` has it.
@@ -116,6 +119,11 @@ async fn open(word: &str, servers: &ServersArgs) -> Result<Side, Failure> {
     // `zk1:2181` names a server, even if there is a directory `zk1`.
     let has_port = log.starts_with(|c: char| c.is_ascii_digit()) && !Path::new(log).is_dir();
     if Path::new(data).is_dir() && !has_port {
+        if data == word && Files::find(Path::new(data), None).is_ok_and(|it| it.lacks_logs()) {
+            return Err(Failure::usage(format!("{data} has no transaction logs")).hint(
+                "Write DATADIR:DATALOGDIR. To compare only the snapshot, write DATADIR:DATADIR.",
+            ));
+        }
         return load(files::configured_dir(Path::new(data)), files::configured_dir(Path::new(log)));
     }
     if word.starts_with(['/', '.']) {
@@ -164,13 +172,6 @@ fn load(data: &Path, log: &Path) -> Result<Side, Failure> {
     // To the loader, records that are appended meanwhile look like a damaged end of the log.
     for warning in loaded.warnings.iter().filter(|_| !is_live) {
         errln!("warning: {}: {warning}", data.display());
-    }
-    if files::all(Kind::Log, &[log.to_owned()]).is_err() {
-        errln!(
-            "warning: {} has no transaction logs, so only the snapshot is compared. If the server \
-             has a dataLogDir, write DATADIR:DATALOGDIR.",
-            log.display()
-        );
     }
     Ok(Side::Offline(Arc::new(loaded.state)))
 }

@@ -225,6 +225,9 @@ names pods that may be added later, and the client Service leads to any further 
   {{- with $restore.zxid }}
   - --zxid={{ . }}
   {{- end }}
+  {{- with $restore.epoch }}
+  - --epoch={{ int64 . }}
+  {{- end }}
   - --bootstrap
   - --peers={{ join "," $peers }}
   {{- if $tls }}

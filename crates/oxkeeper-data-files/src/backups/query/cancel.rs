@@ -57,7 +57,9 @@ impl Ending {
     pub(crate) fn of(error: Option<Error>) -> Ending {
         match error {
             None => Ending::Complete,
-            Some(Error::Store(StoreError::Failed(text))) if text == CANCELLED => Ending::Cancelled,
+            Some(Error::Store(StoreError::Unavailable(text))) if text == CANCELLED => {
+                Ending::Cancelled
+            }
             Some(error) => Ending::Failed(error),
         }
     }
@@ -74,7 +76,7 @@ impl Store for Guarded<'_> {
         // Objects are requested ahead, so the flag is checked when the answer is needed.
         Box::pin(async move {
             match cancel.is_cancelled() {
-                true => Err(StoreError::Failed(CANCELLED.to_owned())),
+                true => Err(StoreError::Unavailable(CANCELLED.to_owned())),
                 false => answer.await,
             }
         })

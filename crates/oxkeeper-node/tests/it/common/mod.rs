@@ -56,6 +56,7 @@ pub fn server_with(
         store,
         clients: oxkeeper_replica::ClientPortSettings::default(),
         replica: oxkeeper_replica::ReplicaConfig {
+            awaits_founding: false,
             prepare: PrepareSettings::default(),
             reap_interval_ms: 60_000,
             reap_per_minute: 10_000,

@@ -192,6 +192,7 @@ impl World {
             ..Default::default()
         };
         let mut config = ReplicaConfig {
+            awaits_founding: false,
             prepare: Default::default(),
             reap_interval_ms: 60_000,
             reap_per_minute: 60,

@@ -16,6 +16,7 @@ use crate::net::stream::Stream;
 fn client_with_output() -> Arc<Client> {
     let shared = Arc::new(Shared::new(State::new(1), ClientPortSettings::default(), 1));
     let config = ReplicaConfig {
+        awaits_founding: false,
         prepare: Default::default(),
         reap_interval_ms: 60_000,
         reap_per_minute: 1,

@@ -130,6 +130,8 @@ impl View<'_> {
             .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
         details.transfer.clone_from(&role.transfer);
         details.recovery_dropped = role.identity.recovery_dropped;
+        let check = inspector.backup_check.as_ref().filter(|_| !role.in_quorum);
+        details.awaits_backup = check.and_then(|check| check.wait());
         details.evidence = Some(self.gather_evidence());
         details
     }

@@ -1,0 +1,29 @@
+//! Tells a server without data whether its backup holds the data of an earlier server.
+
+use oxkeeper_backup::Catalog;
+use oxkeeper_config::BackupStoreConfig;
+use oxkeeper_proto::Zxid;
+
+use crate::{OpenError, open};
+
+/// Returns the number of the newest timeline with any transaction. A folder or a bucket that does
+/// not exist yet has none. It blocks until the store answers.
+///
+/// # Errors
+///
+/// Fails if the store or one of its timelines cannot be read.
+pub fn newest_timeline(config: &BackupStoreConfig) -> Result<Option<u32>, String> {
+    let store = match open(config) {
+        Err(OpenError::NoFolder(_)) => return Ok(None),
+        opened => opened.map_err(|error| error.to_string())?,
+    };
+    let catalog = match Catalog::read(&store) {
+        Err(_) if store.has_found_no_bucket() => return Ok(None),
+        read => read.map_err(|error| error.to_string())?,
+    };
+    let used = catalog.timelines.iter().filter(|manifest| Zxid::ZERO < manifest.highest_zxid());
+    match (used.map(|manifest| manifest.timeline).max(), catalog.unreadable.first()) {
+        (None, Some((_, error))) => Err(error.to_string()),
+        (newest, _) => Ok(newest),
+    }
+}
