@@ -9,7 +9,7 @@ from pathlib import Path
 
 from compat.data_files import files
 from compat.data_files.files import modified_ns, numbered
-from compat.data_files.history import History, Tree, read_tree
+from compat.data_files.history import History, Refused, Tree, read_tree
 from compat.data_files.judge import CHECK_S, CONNECTION_ERRORS, Ended, Judge, session
 from compat.data_files.plan import (
     Action,
@@ -107,7 +107,7 @@ class Run:
         """Returns whether all writes were acknowledged."""
         for member in self.site.members:
             if member.alive() and member.serving():
-                with contextlib.suppress(*CONNECTION_ERRORS), session(member) as client:
+                with contextlib.suppress(Refused, *CONNECTION_ERRORS), session(member) as client:
                     tree = read_tree(client)
                     self.judge.check({member: tree})
                     if tree not in self.history.wanted:

@@ -29,6 +29,10 @@ def read_tree(client: rawclient.Client) -> Tree:
     return Tree((data or b"").decode(), stat.version, frozenset(children.value) - {"zookeeper"})
 
 
+class Refused(Exception):
+    """The servers have refused a write."""
+
+
 class History:
     """The trees of one run. After a restore they form branches."""
 
@@ -54,7 +58,12 @@ class History:
     def write(self, client: rawclient.Client, tree: Tree) -> Tree:
         """Makes one write after `tree`. If the connection fails, both trees stay wanted."""
         following, request = self.propose(tree)
-        results = client.call(*request).ok()
+        reply = client.call(*request)
+        if reply.err == ops.BAD_ARGUMENTS or (not reply.err and reply.ok()[0].err == ops.BAD_ARGUMENTS):
+            self.trees.remove(following)
+            self.wanted.remove(following)
+            raise Refused
+        results = reply.ok()
         assert not any(result.err for result in results), f"a write after {tree} has failed: {results}"
         self.wanted = {following}
         return following

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from compat.data_files.files import numbered
-from compat.data_files.history import History, Tree, read_tree
+from compat.data_files.history import History, Refused, Tree, read_tree
 from compat.data_files.site import LIMIT_S, OURS, Finding, Member, Site, wait
 from compat.support import commands, rawclient, sessions
 from compat.support.rawclient import ops
@@ -29,6 +29,7 @@ class Fault(StrEnum):
     DIFFERENT = "members serve different trees"
     SILENTLY_OLDER = "an older tree without a finding"
     FALSE_ALARM = "a finding although no file was touched"
+    INTO_LOST_LOG = "a write was acknowledged after a quorum had noticed that its open logs were gone"
     NO_DATA = "the data is not served"
 
 
@@ -124,6 +125,8 @@ class Judge:
             findings = [finding for finding in self.site.findings() if finding.kind == "data-files-missing"]
             reported.update(finding.member for finding in findings)
             problems = [finding for finding in findings if finding.is_problem]
+            if not saved:
+                self._require_refusal({finding.member for finding in problems})
             for finding in problems:
                 if SAVE in finding.text and finding.member and finding.member not in saved:
                     saved.add(finding.member)
@@ -145,6 +148,22 @@ class Judge:
             time.sleep(max(0.0, max(it.serves_since or 0 for it in self.site.members) + CHECK_S - time.monotonic()))
             if alarms := [it.text for it in self.site.findings() if it.kind in ("data-files-missing", "lost-tail")]:
                 raise Ended(Fault.FALSE_ALARM, " ".join(alarms))
+
+    def _require_refusal(self, noticed: set[Member | None]) -> None:
+        """Tries a write if so many servers have noticed the loss of their open logs that the others are no quorum."""
+        members = self.site.members
+
+        def lacks_quorum() -> bool:
+            lost = [it for it in members if it in noticed and it.alive() and it.writes_to_lost_log()]
+            return 2 * len(lost) > len(members)
+
+        if any(member.kind != OURS for member in members) or not lacks_quorum():
+            return
+        member = next(it for it in members if it.alive())
+        with contextlib.suppress(Refused, *CONNECTION_ERRORS), session(member) as client:
+            self.history.write(client, read_tree(client))
+            if lacks_quorum():  # Otherwise a regular snapshot has saved the data meanwhile.
+                raise Ended(Fault.INTO_LOST_LOG, self._describe({}))
 
     def _has_data(self, trees: dict[Member, Tree]) -> bool:
         return len(trees) == len(self.site.members) and set(trees.values()) <= self.history.wanted

@@ -43,11 +43,11 @@ pub enum Op<D: Disk> {
         /// The finished snapshot, or `None` if it was abandoned.
         complete: Option<FinishedSnapshot<D>>,
     },
-    /// Starts a snapshot that an operator has asked for, as soon as no other snapshot is running.
+    /// Starts the snapshot of `oxkeeper save`, as soon as no other snapshot is running.
     /// It also makes up for files that were deleted, moved or replaced.
     Snapshot,
-    /// Starts a snapshot for the backup, as soon as no other snapshot is running. It is skipped if
-    /// files of the history were deleted, moved or replaced.
+    /// Starts a snapshot for the backup or a download, as soon as no other snapshot is running. It
+    /// is skipped if files of the history were deleted, moved or replaced.
     BackupSnapshot,
     /// Closes the open log, so that the next transaction begins a new file.
     RollLog,
@@ -144,6 +144,8 @@ pub struct Store<D: Disk> {
     relation: HistoryRelation,
     /// True while the history is being replaced, so the tree in memory may not match the files.
     replacing: bool,
+    /// The value of the last [`Input::OpenLogLost`].
+    has_lost_log: bool,
     /// The moving average of the durations of the log's fsyncs.
     recent_fsync: Duration,
     /// Randomizes the snapshot thresholds, so that members do not all take a snapshot at once.
@@ -184,6 +186,7 @@ impl<D: Disk> Store<D> {
             history: HistoryId::default(),
             relation: HistoryRelation::Unknown,
             replacing: false,
+            has_lost_log: false,
             recent_fsync: Duration::ZERO,
             random,
         })
@@ -282,9 +285,17 @@ impl<D: Disk> Store<D> {
         inventory: &Inventory,
         done: &mut impl FnMut(Done<D>),
     ) -> Result<(), StorageError> {
-        if !self.replacing
-            && let Some(state) = self.log.check_files(inventory)?
-        {
+        if self.replacing {
+            return Ok(());
+        }
+        let changed = self.log.check_files(inventory)?;
+        // A new log does not end the loss, because a start could not bridge the gap before it.
+        let is_lost = self.log.file_state() != FileState::Intact
+            && (self.has_lost_log || self.log.has_lost_open_log());
+        if std::mem::replace(&mut self.has_lost_log, is_lost) != is_lost {
+            done(Done::Input(Input::OpenLogLost(is_lost)));
+        }
+        if let Some(state) = changed {
             done(Done::Files(state));
         }
         Ok(())

@@ -28,6 +28,7 @@ mod deadlines;
 mod dispatch;
 mod guarding;
 mod leases;
+mod lost_logs;
 mod maintenance;
 mod moves;
 mod notifications;
@@ -107,6 +108,7 @@ pub struct Replica {
     loads: SessionLoads,
     leases: Leases,
     guarding: Guarding,
+    lost_logs: lost_logs::LostLogs,
     memory_pressure: Pressure,
     /// The proposals that are ready to be applied to the tree, in zxid order.
     to_apply: Vec<Proposal>,
@@ -198,6 +200,7 @@ impl Replica {
             loads: SessionLoads::default(),
             leases: Leases::default(),
             guarding: Guarding::default(),
+            lost_logs: Default::default(),
             memory_pressure: Pressure::default(),
             to_apply: Vec::new(),
             last_applied,

@@ -19,7 +19,8 @@ const SAVED_AGAIN_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The server cannot tell an accident from a restore, so the operator must choose.
 const SAVE_OR_RESTART: &str = "Keep it running, and run `oxkeeper save` on its host. If you are \
-                               restoring files or have mounted a volume late, restart it instead";
+                               restoring files or have mounted a volume late, restart it instead. \
+                               Writes are refused while no quorum has an intact open log";
 
 /// Reports memory and disks that are nearly full, a disk that does not answer, and deleted files.
 pub(super) fn problems(server: &Server) -> Vec<Problem> {

@@ -2,7 +2,7 @@
 
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
 use oxkeeper_files::escape::is_unsafe;
-use oxkeeper_live_tree::acl::{entry_text, hides_digest, parse_typed};
+use oxkeeper_live_tree::acl::{entry_text, parse_typed};
 
 use super::write::{Basis, WRITE_LIMIT, conflict, difference, done, finish, form_page};
 use crate::request::{Answer, Outcome, Problem, Request};

@@ -21,12 +21,12 @@ const INSTALL_ATTEMPTS: usize = 3;
 pub(super) enum Cause {
     /// The start has replayed transactions. It needs all files of the history.
     Start,
-    /// The backup needs a snapshot. It needs all files of the history.
+    /// The backup or a download needs a snapshot. It needs all files of the history.
     Backup,
     /// The log has grown. As in Apache ZooKeeper, this snapshot is also due after a deletion.
     #[default]
     Growth,
-    /// An operator has asked for it. It also makes up for replaced files.
+    /// `oxkeeper save` has asked for it. It also makes up for replaced files.
     Operator,
 }
 

@@ -35,6 +35,9 @@ pub struct Notice {
     pub local_bytes: i64,
     /// The live bytes when the sender's memory became full, while it is. Likewise sent with `machine`.
     pub full_since: Option<i64>,
+    /// From a learner: its open log was deleted or replaced. From a leader: no quorum has an intact
+    /// open log. It is sent as one last byte, and only if it is true.
+    pub lacks_log: bool,
 }
 
 fn put_list<T>(data: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
@@ -85,6 +88,9 @@ impl Notice {
                 number.encode(data);
             }
         }
+        if self.lacks_log {
+            data.push(1);
+        }
     }
 
     /// Decodes a notice. Returns `None` if it is missing, malformed or of another version.
@@ -102,6 +108,7 @@ impl Notice {
             machine: read_machine(r),
             local_bytes: read_size(r).unwrap_or(0),
             full_since: read_size(r),
+            lacks_log: r.bool().unwrap_or(false),
         })
     }
 }

@@ -73,6 +73,7 @@ impl Resources {
             machine: self.machine.map(|(member, it)| (member, it.full, it.margin)),
             local_bytes: self.local_bytes,
             full_since: self.full_since,
+            lacks_log: false,
             subtrees: subtrees.collect(),
             writers: ledger.map(|it| it.largest_writers(Notice::MAX_ACCOUNTS)).unwrap_or_default(),
         }

@@ -41,6 +41,7 @@ impl Replica {
             Input::SnapshotReceived(state) => return self.on_snapshot_received(now, state, out),
             Input::Control(request) => return self.on_control(now, *request, out),
             Input::DiskLevel(level) => return self.on_disk_level(now, level, out),
+            Input::OpenLogLost(is_lost) => return self.on_open_log(now, is_lost, out),
             Input::Memory(sample) => return self.on_memory(now, sample, out),
             Input::Handover(to) => return self.transfer_leadership(now, to, out),
             Input::Restore(state) => return self.restore(now, state, out),

@@ -6,7 +6,7 @@ use oxkeeper_proto::client::Id;
 use oxkeeper_proto::extensions::{Notice, UNSOLICITED};
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ServerId, SessionId};
-use oxkeeper_state::memory::rules::Verdict;
+use oxkeeper_state::memory::rules::{Resource, Verdict};
 use oxkeeper_state::memory::{Ledger, SESSION_BYTES};
 use oxkeeper_state::prepare::Growth;
 use oxkeeper_zab::Input::{ScarceMemory, SpareMemory};
@@ -181,7 +181,8 @@ impl Replica {
     pub(super) fn with_guard_notice(&self, mut data: Vec<u8>) -> Vec<u8> {
         let state = self.shared.state.read();
         let me = self.shared.settings.server;
-        self.guarding.notice(me, ensemble(self.zab()), state.ledger()).encode(&mut data);
+        let notice = self.guarding.notice(me, ensemble(self.zab()), state.ledger());
+        Notice { lacks_log: self.lacks_log(), ..notice }.encode(&mut data);
         data
     }
 
@@ -191,6 +192,10 @@ impl Replica {
         self.guarding.take_notice(learner, notice.as_ref(), now.mono_ms);
         self.update_guard(now);
         if let Some(notice) = notice {
+            if notice.lacks_log && learner.is_none() {
+                // The clients that the leader refuses must be disconnected here afterward.
+                self.guarding.recovery.note_shortage(now.mono_ms);
+            }
             self.adopt_accounts(learner, &notice);
         }
     }
@@ -220,6 +225,13 @@ impl Replica {
         op: i32,
         body: &[u8],
     ) -> Option<(Verdict, Growth)> {
+        if self.refuses_for_lost_logs(now, op) {
+            let (state, auth) = (self.shared.state.read(), &self.shared.settings.auth);
+            return Some((
+                Verdict::Refuse(Resource::Disk),
+                Growth::of(&state, auth, op, body, ids),
+            ));
+        }
         if !self.guarding.judges_writes() {
             return None;
         }

@@ -24,6 +24,8 @@ pub enum Input {
     SnapshotReceived(Box<State>),
     /// Says how short this server's disks are. The level holds until the next such input.
     DiskLevel(Level),
+    /// Says whether the open log was deleted or replaced. That holds until the next such input.
+    OpenLogLost(bool),
     /// A measurement of this server's memory. Without one, the memory is not guarded.
     Memory(MemorySample),
     /// A client's handshake.

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use oxkeeper_proto::extensions::{Grant, Probe, ProbeReply, UNSOLICITED};
+use oxkeeper_proto::extensions::{Grant, Notice, Probe, ProbeReply, UNSOLICITED};
 use oxkeeper_proto::quorum::PacketKind;
 use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_zab::{ElectionRequest, LinkId, Zab};
@@ -170,6 +170,10 @@ impl Replica {
         }
         if let Some(probe) = probe {
             self.note_member_serves(now, probe.server);
+            if probe.is_direct {
+                let notice = notice.and_then(Notice::of);
+                self.on_learners_log(link, notice.is_some_and(|notice| notice.lacks_log));
+            }
             self.on_guard_notice(now, Some(probe.server), notice.unwrap_or_default());
         }
         let reply = revalidate_packet(self.with_guard_notice(ProbeReply { age_ms }.to_bytes()));

@@ -146,8 +146,8 @@ pub type SnapshotAnswer = Box<dyn FnOnce(SnapshotResult) + Send>;
 pub enum Job {
     /// An operation of the store.
     Op(Op<RealDisk>),
-    /// Take a snapshot, and report its zxid and name.
-    Snapshot(SnapshotAnswer),
+    /// Take a snapshot with this operation, and report its zxid and name.
+    Snapshot(Op<RealDisk>, SnapshotAnswer),
     /// Persist a membership that is committed or proposed.
     Members(Box<Membership>),
     /// Check the free disk space. The value is that of the snapshot directory.
@@ -394,9 +394,9 @@ impl LogThread {
             });
             let ops = ops.filter_map(|job| match job {
                 Job::Op(op) => Some(op),
-                Job::Snapshot(answer) => {
+                Job::Snapshot(op, answer) => {
                     asked.lock().next.push(answer);
-                    Some(Op::Snapshot)
+                    Some(op)
                 }
                 Job::Members(members) => {
                     note_members(&members);

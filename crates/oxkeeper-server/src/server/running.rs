@@ -7,7 +7,8 @@ use oxkeeper_backup_store::{Service, check_features};
 use oxkeeper_node::{LoadSettings, LoadedState, Started, StoreSettings, load_at_start};
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::HostPort;
-use oxkeeper_replica::{Audit, Input, Shared, has_client_znodes};
+use oxkeeper_replica::lineage::has_client_znodes;
+use oxkeeper_replica::{Audit, Input, Shared};
 use oxkeeper_storage::RealDisk;
 use tokio::net::TcpListener;
 

@@ -106,6 +106,11 @@ impl<D: Disk> TxnLog<D> {
         [self.watermark_link(), self.log_link()] != [Link::Same; 2]
     }
 
+    /// Whether the open log was deleted or replaced, so that a start would not find its records.
+    pub fn has_lost_open_log(&self) -> bool {
+        self.log_link() != Link::Same
+    }
+
     /// Whether a start has found transactions missing, which no leader has sent again yet.
     pub fn has_lost_tail(&self) -> bool {
         self.synced < self.watermark.watermark().zxid

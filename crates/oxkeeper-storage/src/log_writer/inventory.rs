@@ -203,7 +203,8 @@ impl<D: Disk> TxnLog<D> {
 
 fn log_state(state: FileState, inventory: &Inventory) {
     const RUNBOOK: &str = "See \"Data files are missing\" in the manual";
-    const CHOICE: &str = "It keeps serving from memory. If you are restoring files or have mounted \
+    const CHOICE: &str = "It keeps serving from memory, but writes are refused while no quorum has \
+                          an intact open log. If you are restoring files or have mounted \
                           a volume late, restart the server when the files are in place. \
                           Otherwise run `oxkeeper save` on this host before the next restart";
     let error =

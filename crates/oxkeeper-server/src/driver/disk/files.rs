@@ -91,7 +91,8 @@ impl Saver {
             // Another program may have overwritten the open log in place, which leaves no trace.
             self.queue.push(Job::Op(Op::RollLog));
             let (answer, answered) = mpsc::channel();
-            self.queue.push(Job::Snapshot(Box::new(move |result| _ = answer.send(result))));
+            self.queue
+                .push(Job::Snapshot(Op::Snapshot, Box::new(move |result| _ = answer.send(result))));
             let result = answered.recv().map_err(|_| "the server is stopping")?;
             if let Some((_, name)) = result.map_err(|refusal| refusal.to_string())?
                 && self.stats.files.lock().state == FileState::Intact

@@ -89,10 +89,13 @@ async fn take_snapshot(running: &Running) -> io::Result<(Zxid, File, u64)> {
     for _ in 0..SNAPSHOT_ATTEMPTS {
         let exact = wait_until_exact(running).await?;
         let (answer, taken) = oneshot::channel();
-        running.disk.push(Job::Snapshot(Box::new(move |snapshot| {
-            // The asker may have gone.
-            let _ = answer.send(snapshot);
-        })));
+        running.disk.push(Job::Snapshot(
+            oxkeeper_node::Op::BackupSnapshot,
+            Box::new(move |snapshot| {
+                // The asker may have gone.
+                let _ = answer.send(snapshot);
+            }),
+        ));
         // If the state was replaced meanwhile, the file may hold the fuzzy tree of a SNAP.
         let taken = taken.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
         let taken = taken.filter(|_| shared.state_id() == exact);
@@ -104,7 +107,9 @@ async fn take_snapshot(running: &Running) -> io::Result<(Zxid, File, u64)> {
     }
     Err(io::Error::other(format!(
         "the snapshot was abandoned {SNAPSHOT_ATTEMPTS} times in a row, because this server was \
-         synchronizing or its znodes changed faster than its disk can write them. Try again later"
+         synchronizing, its znodes changed faster than its disk can write them, or its data files \
+         were deleted or replaced. If `oxkeeper status` reports such files, run `oxkeeper save` or \
+         finish the restore. Otherwise try again later"
     )))
 }
 
