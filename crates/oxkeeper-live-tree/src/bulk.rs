@@ -2,6 +2,7 @@
 //!
 //! A znode that the servers refuse is noted, and the work goes on. A reply that stays lost ends it.
 
+mod copying;
 mod delete;
 pub mod import;
 mod list;

@@ -17,6 +17,7 @@
 //! [`PacketKind`]: crate::quorum::PacketKind
 
 mod child_pages;
+pub mod copying;
 mod deadlines;
 pub mod frames;
 mod lease;

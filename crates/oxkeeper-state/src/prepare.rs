@@ -164,6 +164,8 @@ pub struct Prepare {
     exceeded: Option<Box<crate::quota::Exceeded>>,
     /// See [`Prepare::take_occupied`].
     occupied: Option<(String, SessionId)>,
+    /// See [`Prepare::take_exhausted`].
+    exhausted: Option<String>,
     /// Paths whose deletes are still to be repeated after the last closeSession.
     repeated: VecDeque<String>,
 }
@@ -178,6 +180,7 @@ impl Prepare {
             over_quota: None,
             exceeded: None,
             occupied: None,
+            exhausted: None,
             repeated: VecDeque::new(),
         }
     }
@@ -203,6 +206,13 @@ impl Prepare {
     #[inline]
     pub fn take_occupied(&mut self) -> Option<(String, SessionId)> {
         self.occupied.take()
+    }
+
+    /// Takes the path of the parent, if the last request has failed because its sequence counter is
+    /// at its end.
+    #[inline]
+    pub fn take_exhausted(&mut self) -> Option<String> {
+        self.exhausted.take()
     }
 
     /// Lets the caller change the settings for the requests that are prepared from now on.
@@ -264,13 +274,14 @@ impl Prepare {
         if self.has_repeated_deletes() {
             self.repeated = VecDeque::new();
         }
-        let Prepare { overlay, over_quota, exceeded, occupied, settings, .. } = self;
+        let Prepare { overlay, over_quota, exceeded, occupied, exhausted, settings, .. } = self;
         let size = Size::new(settings.max_txn_bytes);
         Attempt {
             overlay,
             over_quota,
             exceeded,
             occupied,
+            exhausted,
             state,
             request,
             settings,

@@ -22,7 +22,7 @@ use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 
 use oxkeeper_proto::client::{Id, ReadRequest, ReplyHeader, RequestHeader, XID_PING, perms};
-use oxkeeper_proto::extensions::PageRequest;
+use oxkeeper_proto::extensions::{PageRequest, copying};
 use oxkeeper_proto::jute::{put_buffer, put_int, put_string};
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader, SessionId, Stat, Zxid};
 use parking_lot::Mutex;
@@ -460,10 +460,20 @@ impl<'a> Read<'a> {
     }
 
     fn get_acl(&self, path: &str, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
-        let node = self.readable(path, perms::READ | perms::ADMIN)?;
+        let typed = copying::path_of_type_request(path);
+        let node = self.readable(typed.unwrap_or(path), perms::READ | perms::ADMIN)?;
         let acl = self.state.acls.get(self.state.tree.acl(node)).unwrap_or_default();
         acl::put_acl(out, self.context.settings, acl, self.context.ids);
         self.stat(node).encode(out);
+        if typed.is_some() {
+            let tree = &self.state.tree;
+            let kind = match tree.owner_rules().kind(tree.owner(node)) {
+                crate::OwnerKind::Container => copying::CONTAINER_TYPE,
+                crate::OwnerKind::Ttl { ttl_ms } => ttl_ms,
+                _ => 0,
+            };
+            kind.encode(out);
+        }
         self.reserve(out, 0)
     }
 

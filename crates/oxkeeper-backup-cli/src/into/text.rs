@@ -96,7 +96,8 @@ pub fn counter_warning(report: &Report<'_>) -> Option<String> {
         seconds => count(seconds / 3600, "hour"),
     };
     Some(format!(
-        "raising the sequence counters creates and deletes {}. At a cautious {} a second that \
+        "unless the leader runs Oxkeeper 0.7 or later and you have the permission ADMIN, \
+         raising the sequence counters creates and deletes {}. At a cautious {} a second that \
          takes {time}, and it adds about {} to each server's transaction log. The data is restored \
          first. Pass --skip-counters if your applications can accept sequence numbers that were \
          used before.",

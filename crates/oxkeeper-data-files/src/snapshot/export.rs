@@ -76,7 +76,7 @@ pub struct ExportedZnode<'a> {
     mtime_ms: i64,
     version: i32,
     /// Unlike the value that clients see, this counts only the creations of children.
-    cversion: i32,
+    pub cversion: i32,
     aversion: i32,
     /// True on the first line of an export of a subtree other than `/`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

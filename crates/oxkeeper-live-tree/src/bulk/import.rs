@@ -22,6 +22,8 @@ pub struct Znode {
     pub container: bool,
     /// Does it go when it was without children and change for so many ms? 0: no.
     pub ttl: i64,
+    /// The number that its next sequential child gets.
+    pub counter: u32,
 }
 
 impl Znode {

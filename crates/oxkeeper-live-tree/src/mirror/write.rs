@@ -8,7 +8,7 @@ use super::grant::is_temporary;
 use super::{Copy, WINDOW};
 use crate::acl::{exactly, has_marker, is_open};
 use crate::bulk::Bulk;
-use crate::counter::{increment, next_sequence};
+use crate::counter::{JUMP_GAP, increment, jump, next_sequence};
 use crate::path::{is_system, join, parent};
 use crate::request::{Content, is_disconnected, sent};
 
@@ -180,9 +180,11 @@ impl Copy<'_> {
         for some in parents.chunks(WINDOW) {
             for (parent, there, here) in Vec::from_iter(some.iter().map(String::as_str).map(ask)) {
                 let (Some(there), Some(here)) = (there.await?, here.await?) else { continue };
-                let missing =
-                    self.quirks.next_sequence(&there).saturating_sub(next_sequence(&here));
-                let child = join(parent, COUNTER);
+                let (next, child) = (self.quirks.next_sequence(&there), join(parent, COUNTER));
+                let mut missing = next.saturating_sub(next_sequence(&here));
+                if JUMP_GAP <= missing {
+                    missing = jump(target, (parent, &child), &acl, next).await?.unwrap_or(missing);
+                }
                 self.repeat(parent, &increment(&child, &acl), child.len(), missing as usize)
                     .await?;
             }

@@ -1,7 +1,7 @@
 //! Sends the writes of a plan.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Operation};
@@ -13,7 +13,7 @@ use super::problem::{Cause, Problem};
 use super::saved::{CLOSED_ACL, Subtree};
 use super::spool::Spool;
 use super::{Event, temporary};
-use crate::counter::increment;
+use crate::counter::{JUMP_GAP, increment, jump};
 use crate::path::join;
 use crate::request::{Sent, refusal, sent};
 
@@ -72,11 +72,23 @@ impl Sender<'_> {
         let mut progress = Progress::new(&self.plan.steps);
         let mut batches = self.plan.batches(self.diff, self.max_bytes);
         let (mut pending, mut problem) = (VecDeque::new(), None);
+        let mut jumped = BTreeMap::new();
         loop {
             while problem.is_none()
                 && pending.len() < MULTI_WINDOW
                 && let Some(batch) = batches.next()
             {
+                // The steps before a long count have been sent, so its znode exists by now.
+                if let [Step::Raise(at, times)] = batch[..]
+                    && JUMP_GAP <= times
+                    && !jumped.contains_key(&at)
+                {
+                    jumped.insert(at, self.jump(at).await?);
+                }
+                let batch = without_needless_raises(batch, &mut jumped);
+                if batch.is_empty() {
+                    continue;
+                }
                 match self.ask(&batch) {
                     Ok(answer) => pending.push_back((answer, batch)),
                     Err(unread) => problem = Some(unread),
@@ -96,6 +108,16 @@ impl Sender<'_> {
                 }
             }
         }
+    }
+
+    /// Tries to raise the counter of the entry `at` in one transaction. Returns the remaining gap.
+    async fn jump(&mut self, at: usize) -> Result<u32, Error> {
+        let Some(saved) = self.diff.saved(at) else { return Ok(u32::MAX) };
+        let path = self.diff.path(at);
+        let child = join(&path, COUNTER_CHILD);
+        let gap = jump(self.client, (&path, &child), &*CLOSED_ACL, saved.next_sequence).await?;
+        self.applied += usize::from(gap == Some(0));
+        Ok(gap.unwrap_or(u32::MAX))
     }
 
     fn ask(&self, batch: &[Step]) -> Result<Sent, Problem> {
@@ -155,6 +177,19 @@ impl Sender<'_> {
         let added = || temporary::added_to(self.diff.saved_acl(at), self.has_credentials);
         self.plan.temporary[at].then(added)
     }
+}
+
+/// Shortens the raises of `batch` to the `gaps` that are known to remain, and updates those.
+fn without_needless_raises(mut batch: Vec<Step>, gaps: &mut BTreeMap<usize, u32>) -> Vec<Step> {
+    batch.retain_mut(|step| {
+        let Step::Raise(at, times) = step else { return true };
+        if let Some(gap) = gaps.get_mut(at) {
+            *times = (*times).min(*gap);
+            *gap -= *times;
+        }
+        *times > 0
+    });
+    batch
 }
 
 /// Returns the entry that the operation with index `operation` of a batch is about.

@@ -76,3 +76,12 @@ fn only_a_whole_notice_is_decoded() {
     assert_eq!(Notice::of(&data), Some(notice));
     assert!((0..data.len()).all(|len| Notice::of(&data[..len]).is_none()));
 }
+
+#[test]
+fn a_notice_reports_a_lost_log_with_and_without_a_machine() {
+    let recorded = Notice::of(Probe::of(&bytes(PROBE)).unwrap().1).unwrap();
+    for machine in [None, Some((1, 2, 3))] {
+        let notice = Notice { machine, lacks_log: true, ..recorded.clone() };
+        assert_eq!(Notice::of(&with_notice(Vec::new(), &notice)), Some(notice));
+    }
+}

@@ -44,6 +44,8 @@ pub(super) struct Leading {
     pub reaper: Reaper,
     /// The zxid of this leader's newest proposal that logs a session's move to another server.
     pub last_move: Option<Zxid>,
+    /// Whether this leader has logged that a sequence counter is at its end.
+    has_logged_exhaustion: bool,
 }
 
 impl Leading {
@@ -77,6 +79,7 @@ impl Leading {
             closes,
             reaper: Reaper::starting_at(now_ms + config.reap_interval_ms),
             last_move: None,
+            has_logged_exhaustion: false,
         }
     }
 
@@ -119,6 +122,14 @@ impl Leading {
         drop(state);
         if let Some(path) = self.prepare.take_over_quota() {
             shared.activity.over_quota(&path);
+        }
+        if let Some(path) = self.prepare.take_exhausted()
+            && !std::mem::replace(&mut self.has_logged_exhaustion, true)
+        {
+            tracing::warn!(
+                "Refusing sequential creates below {path:?}, because its counter has reached \
+                 2147483647. Delete that znode while it has no children, and create it again"
+            );
         }
         match prepared {
             Prepared::Txn(payload) => Ok(Proposal { zxid: request.zxid, payload }),

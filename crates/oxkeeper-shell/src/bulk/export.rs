@@ -9,8 +9,9 @@ use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::acl::{hides_digest, or_open};
 use oxkeeper_live_tree::bulk::import::Znode;
 use oxkeeper_live_tree::bulk::{Prefetch, known};
-use oxkeeper_live_tree::keeper::is_ephemeral;
+use oxkeeper_live_tree::keeper::{Quirks, is_ephemeral};
 use oxkeeper_live_tree::path::contains;
+use oxkeeper_proto::extensions::copying::CONTAINER_TYPE;
 
 use super::file::Writer;
 use super::{Tally, note_ephemerals};
@@ -38,6 +39,12 @@ pub async fn run(run: &Run<'_>) -> Done {
         _ => Fail::Text(format!("cannot write the export to {about}: {error}")),
     };
     let ((paths, mut refused), sizes) = run.own_paths_and_sizes(top).await?;
+    let bulk = run.bulk();
+    let has_types = bulk.shows_types(top).await?;
+    let quirks = match has_types {
+        true => Quirks::default(),
+        false => Quirks::of_server(&run.client).await.map_err(|error| (top.to_owned(), error))?,
+    };
     let (target, out) = open(file).map_err(failed)?;
     let mut writer = Writer::new(out, run.p.has("b"), top).map_err(failed)?;
     let tally =
@@ -51,15 +58,17 @@ pub async fn run(run: &Run<'_>) -> Done {
     let prefetch = Prefetch::new(&run.client, &sizes);
     let ask = |path: &String| {
         // No list includes ACLs.
-        let (data, acl) = (prefetch.read(path), run.client.get_acl(path));
+        let (data, acl) = (prefetch.read(path), bulk.acl_and_type(path, has_types));
         async move {
-            let ((data, stat), (acl, _)) = (data.await?, acl.await?);
-            Ok((data, stat, acl))
+            let ((data, stat), (acl, _, kind)) = (data.await?, acl.await?);
+            Ok((data, stat, acl, kind))
         }
     };
-    let take = |path: String, answer: Result<(_, Stat, Vec<Acl>), _>| {
+    let take = |path: String, answer: Result<(_, Stat, Vec<Acl>, i64), _>| {
         tally.step();
-        let Some((data, stat, acl)) = known(&path, answer, &mut refused)? else { return Ok(()) };
+        let Some((data, stat, acl, kind)) = known(&path, answer, &mut refused)? else {
+            return Ok(());
+        };
         // ClickHouse Keeper has znodes of its own, an owner for containers, and an empty open ACL.
         if stat.czxid == 0 && contains("/keeper", &path) {
             return Ok(());
@@ -71,10 +80,26 @@ pub async fn run(run: &Run<'_>) -> Done {
         }
         hidden += usize::from(acl.iter().any(hides_digest));
         let path = path[top.trim_end_matches('/').len()..].to_owned();
-        writer.add(Znode { path, data, acl, container: false, ttl: 0 }).map_err(failed)
+        let (container, ttl) = (kind == CONTAINER_TYPE, kind.max(0));
+        let counter = quirks.next_sequence(&stat);
+        writer.add(Znode { path, data, acl, container, ttl, counter }).map_err(failed)
     };
-    run.bulk().each(verb, paths, ask, take).await?;
+    bulk.each(verb, paths, ask, take).await?;
     drop(tally);
+    // An incomplete export gets no end marker, and replaces no file.
+    if !refused.is_empty() {
+        run.show.note("Nothing was exported, because an export must be complete.");
+    }
+    run.unless_refused(refused)?;
+    if hidden > 0 {
+        return Err(Fail::advice(
+            format!(
+                "nothing was exported, because the server hid the password digests in the ACLs of {}",
+                plain_count(hidden, "znode")
+            ),
+            "Export as the super user, or with the ADMIN permission on those znodes.",
+        ));
+    }
     let count = writer.end().map_err(failed)?;
     target.map_or(Ok(()), Output::commit).map_err(failed)?;
     run.show.note(&format!(
@@ -82,12 +107,5 @@ pub async fn run(run: &Run<'_>) -> Done {
         plain_count(usize::try_from(count).unwrap_or(usize::MAX), "znode")
     ));
     note_ephemerals(run.show.as_ref(), ephemerals);
-    if hidden > 0 {
-        run.show.note(&format!(
-            "warning: the server hid the password digests in the ACLs of {hidden} znodes, so an \
-             import of this file would lock their users out. Export again as the super user, or \
-             with the ADMIN permission on those znodes."
-        ));
-    }
-    run.unless_refused(refused)
+    Ok(())
 }

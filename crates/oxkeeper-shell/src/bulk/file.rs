@@ -1,17 +1,18 @@
 //! The file of `export` and `import`: one subtree, parents before their children.
 //!
 //! ```text
-//! JSON lines:  {"subtree": "/app", "version": 1}     then a line for each znode:
+//! JSON lines:  {"subtree": "/app", "version": 2}     then a line for each znode:
 //!              {"path": "/x", "data": "text", "acl": ["world:anyone:cdrwa"]}
 //!              and as the last one {"end": 3}, the number of znodes
-//! binary:      gzip of: "OXKTREE1", then records of 4 bytes length and their bytes: first the path of the subtree,
+//! binary:      gzip of: "OXKTREE2", then records of 4 bytes length and their bytes: first the path of the subtree,
 //!              then znodes, last an empty record and the number of znodes (8 bytes)
 //! ```
 //!
 //! `path` is relative to the subtree. The subtree's top znode has an empty path, or `/` in an export
 //! of `/`. `data` holds UTF-8 text and `base64` any other data. Without either, the data is null,
-//! which differs from empty data. `container` and `ttl` (ms) give the type of the znode. A file
-//! without the end marker is incomplete and is refused.
+//! which differs from empty data. `container` and `ttl` (ms) give the type of the znode, and
+//! `counter` the number of its next sequential child, which version 1 lacks. A file without the end
+//! marker is incomplete and is refused.
 //!
 //! [`read`] also accepts the lines of `oxkeeper snapshot export` ([`ExportedZnode`]), whose paths are
 //! absolute. They are the subtree `/`, unless `--path` has marked the first znode as the top. If
@@ -37,8 +38,9 @@ use serde_json::Value;
 
 use crate::format::{acl_entry, parse_acl_entry};
 
-const VERSION: u32 = 1;
-const MAGIC: &[u8; 8] = b"OXKTREE1";
+const VERSION: u32 = 2;
+/// How the binary format begins. One digit with the version follows.
+const MAGIC: &[u8; 7] = b"OXKTREE";
 /// How gzip begins.
 const GZIP: &[u8; 2] = &[0x1f, 0x8b];
 /// Longest record that is read: the client's longest frame, and some more for the path and ACL.
@@ -68,10 +70,12 @@ struct Line {
     container: bool,
     #[serde(default, skip_serializing_if = "is_zero")]
     ttl: i64,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    counter: u32,
 }
 
-fn is_zero(number: &i64) -> bool {
-    *number == 0
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 impl Line {
@@ -82,7 +86,15 @@ impl Line {
             Some(Err(error)) => (None, Some(BASE64_STANDARD.encode(error.as_bytes()))),
         };
         let acl = znode.acl.iter().map(acl_entry).collect();
-        Line { path: znode.path, data, base64, acl, container: znode.container, ttl: znode.ttl }
+        Line {
+            path: znode.path,
+            data,
+            base64,
+            acl,
+            container: znode.container,
+            ttl: znode.ttl,
+            counter: znode.counter,
+        }
     }
 
     fn znode(self) -> Result<Znode, String> {
@@ -94,6 +106,7 @@ impl Line {
             data: data.or(base64.map_err(|error| error.to_string())?),
             container: self.container,
             ttl: self.ttl,
+            counter: self.counter,
         })
     }
 }
@@ -119,6 +132,7 @@ impl<W: Write> Writer<W> {
         if is_binary {
             let mut out = GzEncoder::new(out, Compression::default());
             out.write_all(MAGIC)?;
+            write!(out, "{VERSION}")?;
             put_record(&mut out, subtree.as_bytes())?;
             return Ok(Writer::Binary(Box::new(out), 0));
         }
@@ -141,6 +155,7 @@ impl<W: Write> Writer<W> {
                 put_vec(&mut record, &znode.acl);
                 put_bool(&mut record, znode.container);
                 put_long(&mut record, znode.ttl);
+                record.extend(znode.counter.to_be_bytes());
                 put_record(out, &record)
             }
         }
@@ -225,7 +240,7 @@ fn read_lines(mut source: impl Read) -> Result<Contents, String> {
     let begin: Begin = serde_json::from_slice(line).map_err(|_| {
         format!(r#"{FOREIGN}: line {at} is not of the form {{"subtree":"/path","version":1}}"#)
     })?;
-    if begin.version != VERSION {
+    if !(1..=VERSION).contains(&begin.version) {
         return Err(unknown_version(begin.version));
     }
     let mut znodes = Vec::new();
@@ -291,6 +306,7 @@ fn read_snapshot_export<'a>(
             acl: parse_entries(&acl).map_err(wrong)?,
             container: znode.kind == ZnodeKind::Container,
             ttl: znode.ttl_ms.unwrap_or(0),
+            counter: znode.cversion.try_into().unwrap_or(0),
         });
     }
     if lacks_end {
@@ -318,10 +334,12 @@ fn read_binary(mut source: impl Read) -> Result<Contents, String> {
         io::ErrorKind::UnexpectedEof => CUT.to_owned(),
         _ => error.to_string(),
     };
-    let mut magic = [0; MAGIC.len()];
-    source.read_exact(&mut magic).map_err(cut)?;
-    if magic != *MAGIC {
-        return Err(FOREIGN.to_owned());
+    let mut start = [0; MAGIC.len() + 1];
+    source.read_exact(&mut start).map_err(cut)?;
+    let [magic @ .., digit] = start;
+    let version = char::from(digit).to_digit(10).filter(|_| magic == *MAGIC).ok_or(FOREIGN)?;
+    if !(1..=VERSION).contains(&version) {
+        return Err(unknown_version(version));
     }
     let mut next = || {
         let mut len = [0; 4];
@@ -342,7 +360,7 @@ fn read_binary(mut source: impl Read) -> Result<Contents, String> {
         if record.is_empty() {
             break;
         }
-        znodes.push(znode(&record).map_err(|error| {
+        znodes.push(znode(&record, version).map_err(|error| {
             format!("the file is damaged at znode {}: {error}", znodes.len() + 1)
         })?);
     }
@@ -353,7 +371,7 @@ fn read_binary(mut source: impl Read) -> Result<Contents, String> {
     whole(subtree, znodes, u64::from_be_bytes(end))
 }
 
-fn znode(record: &[u8]) -> Result<Znode, DecodeError> {
+fn znode(record: &[u8], version: u32) -> Result<Znode, DecodeError> {
     let mut reader = Reader::new(record);
     Ok(Znode {
         path: reader.string()?.into_owned(),
@@ -361,6 +379,7 @@ fn znode(record: &[u8]) -> Result<Znode, DecodeError> {
         acl: reader.vec()?,
         container: reader.bool()?,
         ttl: reader.long()?,
+        counter: if version == 1 { 0 } else { reader.int()?.cast_unsigned() },
     })
 }
 
@@ -385,6 +404,7 @@ mod tests {
             acl: vec![Acl::new(31, "x509", "CN=ann,O=a:b"), Acl::new(1, "world", "anyone")],
             container: path == "/c",
             ttl: if path == "/t" { 5000 } else { 0 },
+            counter: if path == "/a" { 50_000_000 } else { 0 },
         };
         let datas =
             [("", None), ("/a", Some(&b"x\n"[..])), ("/a/b", Some(&[255, 0])), ("/c", None)];
@@ -415,7 +435,7 @@ mod tests {
         .join("\n");
         let znode = |path: &str, data, container, ttl| {
             let acl = vec![Acl::new(1, "ip", "::1")];
-            Znode { path: path.to_owned(), data, acl, container, ttl }
+            Znode { path: path.to_owned(), data, acl, container, ttl, counter: 0 }
         };
         let znodes = vec![
             znode("", Some(vec![]), false, 0),

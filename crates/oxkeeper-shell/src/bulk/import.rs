@@ -68,6 +68,8 @@ pub async fn run(run: &Run<'_>) -> Done {
         ));
     }
     let bulk = run.bulk();
+    let parents = placed.iter().filter(|(_, znode)| znode.counter > 0);
+    let counters = parents.map(|(path, znode)| (path.clone(), znode.counter)).collect();
     let found = compare(&bulk, placed, top == "/" || target == "/").await?;
     if meeting == Meeting::Fail && !found.other.is_empty() {
         let other = found.other.into_iter();
@@ -97,6 +99,8 @@ pub async fn run(run: &Run<'_>) -> Done {
         (overwritten, skipped) = (others - refused.len(), 0);
         failed.extend(refused);
     }
+    // Without its counter, a queue would hand out the numbers of the imported items again.
+    let uncounted = bulk.raise_counters(counters).await?;
     let same = found.same;
     let text = format!(
         "{} created, {overwritten} overwritten, {skipped} skipped, {same} already existed",
@@ -111,7 +115,13 @@ pub async fn run(run: &Run<'_>) -> Done {
         run.show.note(&format!("warning: {warning}"));
     }
     match failed.is_empty() {
-        true => shown,
+        true if uncounted.is_empty() => shown,
+        true => Err(Fail::Partly {
+            what: "these znodes were imported, but their sequence counters are too low:",
+            hint: "Run the same import again as the super user, or with the permissions CREATE \
+                   and DELETE on these znodes.",
+            paths: uncounted,
+        }),
         false => Err(Fail::Partly {
             what: "these znodes were not imported:",
             hint: "Remove the cause and run the same import again. If an ACL in the file does not \

@@ -6,6 +6,7 @@ mod keeper;
 use std::rc::Rc;
 
 use oxkeeper_proto::client::MultiHeader;
+use oxkeeper_proto::extensions::copying::counter_in;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Txn};
 use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode};
 
@@ -204,9 +205,11 @@ impl Attempt<'_> {
         if create.op() != OpCode::Create {
             node.stat().encode(&mut body);
         }
+        let raised = counter_in(&create.data).filter(|_| self.permit(&parent, ADMIN).is_ok());
+        let parent_cversion = (parent.created + 1).max(raised.unwrap_or(0));
         self.model.create(self.zxid, &path, node, &mut self.changes);
+        self.model.set_created(self.zxid, above, parent_cversion);
         let op = create.op();
-        let parent_cversion = parent.created + 1;
         let txn = CreateTxn { op, path: path.into(), data, acl: acl.into(), mode, parent_cversion };
         Ok((Txn::Create(txn), body))
     }

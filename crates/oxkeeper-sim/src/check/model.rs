@@ -318,6 +318,14 @@ impl Model {
         self.sessions.get(&session).is_some_and(|record| record.closed.is_none())
     }
 
+    /// Sets the number of children that `path` has ever had.
+    pub fn set_created(&mut self, zxid: i64, path: &str, created: i32) {
+        let node = self.get(path).filter(|node| node.created != created).cloned();
+        if let Some(node) = node {
+            self.put(zxid, path, Some(Node { created, ..node }));
+        }
+    }
+
     /// Puts a new node below a parent that is there.
     pub fn create(&mut self, zxid: i64, path: &str, node: Node, changes: &mut Vec<Change>) {
         let (above, name) = split(path);

@@ -287,8 +287,13 @@ impl SimClient {
 
     fn create_in_tree(&mut self) -> Op {
         let path = tree(&mut self.rng);
-        let data = self.value();
+        let mut data = self.value();
         let (mode, stat) = (mode(&mut self.rng), self.rng.one_in(2));
+        // Some creates raise their parent's counter, as those of an import do.
+        let mixed = data.iter().fold(0_u16, |sum, byte| sum.rotate_left(5) ^ u16::from(*byte));
+        if mixed % 11 == 0 {
+            data = oxkeeper_proto::extensions::copying::counter_data(mixed.into());
+        }
         Op::Create(Create { mode, stat, ..Create::plain(path, data) })
     }
 

@@ -28,6 +28,8 @@ pub(super) struct Attempt<'a> {
     pub(super) exceeded: &'a mut Option<Box<Exceeded>>,
     /// Receives the ephemeral znode that is in the way of a create, and its owner.
     pub(super) occupied: &'a mut Option<(String, oxkeeper_proto::SessionId)>,
+    /// Receives the parent that has no sequence number left for a create.
+    pub(super) exhausted: &'a mut Option<String>,
     pub(super) state: &'a State,
     pub(super) request: &'a WriteRequest<'a>,
     pub(super) settings: &'a PrepareSettings,

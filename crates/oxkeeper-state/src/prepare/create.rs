@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 
 use oxkeeper_proto::client::{OPEN_UNSAFE, perms};
+use oxkeeper_proto::extensions::copying;
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Txn};
 use oxkeeper_proto::{Acl, ErrorCode, OpCode};
@@ -49,6 +50,11 @@ impl Attempt<'_> {
         let acl = self.expand(create.acl.as_deref())?;
         let parent = self.get(parent_path)?;
         self.permit(&parent, perms::CREATE)?;
+        if flags.sequential && parent.stat.cversion == i32::MAX {
+            // The counter cannot grow, so every further child would get the same number.
+            *self.exhausted = Some(parent_path.to_owned());
+            return Err(ErrorCode::BadArguments);
+        }
         let path = match flags.sequential {
             true => Cow::Owned(format!("{asked}{:010}", parent.stat.cversion)),
             false => asked.clone(),
@@ -76,7 +82,9 @@ impl Attempt<'_> {
         self.check_quota(&path, 1, create.data.map_or(0, <[u8]>::len) as i64)?;
         let acl = self.inherited(&create, &acl, &parent).unwrap_or(acl);
         self.size.reserve(size::create(&path, create.data, &acl, mode))?;
-        let parent_cversion = self.grow(parent_path, parent);
+        let raised = create.data.and_then(copying::counter_in);
+        let raised = raised.filter(|_| self.permit(&parent, perms::ADMIN).is_ok());
+        let parent_cversion = self.grow(parent_path, parent, raised);
         self.insert(&path, create.data, &acl, mode);
         let Create { op, data, .. } = create;
         Ok(Txn::Create(CreateTxn { op, path, data, acl: acl.into(), mode, parent_cversion }))
@@ -112,10 +120,11 @@ impl Attempt<'_> {
         })
     }
 
-    /// Updates the parent for a create, and returns its new cversion, which counts creates.
-    fn grow(&mut self, parent_path: &str, parent: Record) -> i32 {
+    /// Updates the parent for a create, and returns its new cversion, which counts creates. It is
+    /// at least `raised`.
+    fn grow(&mut self, parent_path: &str, parent: Record, raised: Option<i32>) -> i32 {
         let zxid = self.zxid();
-        let counter = parent.stat.cversion.wrapping_add(1);
+        let counter = parent.stat.cversion.wrapping_add(1).max(raised.unwrap_or(i32::MIN));
         let mut changed = parent.clone();
         changed.children += 1;
         // This mirrors `State::apply`, in which a counter that wraps around changes nothing.
