@@ -40,11 +40,11 @@ jobs:
         # The job test-packages runs the stage `packages`. The stage `pairs` judges nothing.
         # The first entry has all stages that no other names. The split spares a runner's time and disk.
         stages:
-          - --all --except released,upgrade,campaigns,applications,clickhouse,operator,api,fuzzing,mutations,packages,pairs
-          - released upgrade
+          - --all --except upgrade,campaigns,applications,clickhouse,operator,fuzzing,mutations,packages,pairs
+          - upgrade
           - campaigns
           - applications clickhouse
-          - operator api fuzzing mutations
+          - operator fuzzing mutations
     container:
       image: rust:1-bookworm
       # The tests create namespaces, containers, cgroups and loop devices, and mount XFS.

@@ -13,7 +13,7 @@ No process that is started here inherits cloud credentials or a proxy, so none c
 import json
 import shutil
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Self
 
@@ -101,6 +101,10 @@ class Backup:
         """Lines for zoo.cfg. An option without a dot is a backup setting, and None leaves it out."""
         options = {"url": self.url, "endpoint": self.endpoint, "interval": INTERVAL} | options
         return {key if "." in key else PREFIX + key: value for key, value in options.items() if value is not None}
+
+    def consenting(self) -> Self:
+        """The same backup, for servers that begin with an empty tree whatever it holds."""
+        return replace(self, variables={**self.variables, "OXKEEPER_ALLOW_NEW_ENSEMBLE": "yes"})
 
     def standalone(self, directory: Path, other: Mapping[str, object] | None = None, **options: object) -> Server:
         """Starts a server that uploads here. `other` has further lines for zoo.cfg."""

@@ -341,8 +341,11 @@ def test_a_bootstrap_restores_only_an_ensemble_that_has_not_lived_since(store, t
     harness.until(lambda: "ensemble_id" in oxst(group[0]), LIMIT_S, "the member answers")
     assert bootstrap(tmp_path / "new")["reason"] == "peer_has_data"
     group[0].kill()
-    late = bootstrap(tmp_path / "new")
-    assert late["epoch"] == 1000 and "timeline 2 was written after timeline 1" in late["warnings"][0]
+    again = ["restore", "--to", tmp_path / "new", "--bootstrap", "--timeline", 1]
+    refused = store.run(*again)
+    assert refused.code == 1 and "timeline 2 has replaced" in refused.errors and "--epoch 2001" in refused.errors
+    assert store.run(*again, "--epoch", 2000).code == 2
+    assert store.json(*again, "--epoch", 2001)["epoch"] == 2001
     assert store.json("restore", "--to", tmp_path / "plain", "--timeline", 1)["epoch"] > 2000
 
 

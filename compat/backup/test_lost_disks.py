@@ -107,6 +107,8 @@ def test_a_member_is_restored_beside_its_renamed_data_but_not_after_the_others_h
 def test_empty_servers_that_have_begun_a_timeline_do_not_hide_the_backup(lost, s3_backup, tmp_path):
     group, history = lost
     first = s3_backup.objects(1)
+    for server in group:
+        server.variables = s3_backup.consenting().variables
     s3_backup.wait_for(write(group.start(), "/empty").zxids[-1], timeline=2)
     group.kill_all()
     assert s3_backup.objects(1) == first

@@ -78,7 +78,7 @@ def test_writes_go_on_and_purge_keeps_the_logs_until_the_store_returns(remote, p
 
 def test_a_store_that_never_answers_delays_neither_the_start_nor_writes_nor_the_stop(remote, proxy, tmp_path):
     proxy.switch("hang")
-    server = remote.standalone(tmp_path / "server")
+    server = remote.consenting().standalone(tmp_path / "server")
     harness.until(lambda: proxy.connections, LIMIT_S, "the server sends a request")
     with Load([server]) as load:
         load.wait_for_writes(200)

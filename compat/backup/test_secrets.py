@@ -91,7 +91,7 @@ def test_no_output_shows_a_secret(s3_backup, source, secret, tmp_path):
         lines = "".join(f"{name}={value}\n" for name, value in credentials.items())
         options["credentialsFile"] = written(tmp_path / "credentials", lines)
     backup = dataclasses.replace(s3_backup, variables=credentials if source == "variables" else {})
-    server = backup.standalone(tmp_path / "server", **options)
+    server = backup.consenting().standalone(tmp_path / "server", **options)
     if secret == s3.SECRET_KEY:
         write(server, backup)
     else:
@@ -131,7 +131,7 @@ def test_missing_credentials_are_an_error_before_any_request(scheme, trap):
 
 
 def test_a_server_without_credentials_serves_and_says_so(trap, tmp_path):
-    server = without_credentials("s3://bucket/prefix", trap).standalone(tmp_path / "server")
+    server = without_credentials("s3://bucket/prefix", trap).consenting().standalone(tmp_path / "server")
     harness.until(lambda: "no credentials" in server.log_text(), LIMIT_S, "the server logs the error")
     assert server.backup_metric("last_upload_timestamp_seconds") == 0
     assert trap.connections == 0

@@ -126,7 +126,7 @@ def test_a_reload_replaces_credentials_that_still_work(s3_backup, tmp_path):
     for file in (first, second):
         file.write_text(keys + s3.SECRET_KEY)
     without = Backup(s3_backup.url, s3_backup.endpoint, {}, s3_backup.bucket)
-    server = without.standalone(tmp_path / "server", credentialsFile=first)
+    server = without.consenting().standalone(tmp_path / "server", credentialsFile=first)
     s3_backup.wait_for(write(server))
 
     first.write_text(s3.SECRET_KEY)

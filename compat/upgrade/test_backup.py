@@ -11,15 +11,8 @@ from compat.support.commands import environment
 from compat.support.harness import PREVIOUS
 from compat.support.rawclient import ops
 from compat.support.sessions import connect
-from compat.upgrade.releases import is_before_ensemble_ids
 
 SEQUENTIAL = 2
-
-
-@pytest.fixture(autouse=True)
-def _needs_backups():
-    if is_before_ensemble_ids():
-        pytest.skip("the earlier release has no backups")
 
 
 def run(kind, backup, *words):

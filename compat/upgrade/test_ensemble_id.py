@@ -4,7 +4,6 @@ import pytest
 
 from compat.lost_disks.site import LIMIT_S, Site, report, write
 from compat.support.harness import PREVIOUS, until
-from compat.upgrade.releases import is_before_ensemble_ids
 
 
 @pytest.fixture
@@ -63,26 +62,7 @@ def test_a_survivor_without_an_id_is_recovered_over_an_empty_pair(site):
     site.form(pair)
     write(pair[0], "/stray")
     warnings = site.recover(survivor)["warnings"]
-    assert ("has no ensemble id" in "".join(warnings[1:2])) == is_before_ensemble_ids(), warnings
+    assert "has no ensemble id" not in "".join(warnings), warnings
     survivor.start()
     site.wait_for_data(["/precious"], absent=["/stray"])
     shared_id(site)
-
-
-def test_an_empty_pair_without_ids_is_emptied_as_recover_advises(site):
-    if not is_before_ensemble_ids():
-        pytest.skip("the earlier release has ensemble ids")
-    survivor = site[0]
-    survivor.stop()
-    survivor.kind = "oxkeeper"
-    pair = site.lose_all_but(survivor)
-    site.form(pair)
-    refused = site.run("recover", "--yes", survivor.config)
-    assert refused.returncode == 1 and "cannot overrule" in refused.stderr, refused
-    site.lose_all_but(survivor)
-    site.recover(survivor)
-    survivor.start()
-    until(lambda: report(survivor).get("recovering"), LIMIT_S, "it has taken the request up")
-    for server in pair:
-        site.form([server])
-    site.wait_for_data(["/precious"])

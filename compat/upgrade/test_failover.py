@@ -6,7 +6,6 @@ from compat.support.checks import PATIENT, check_a_killed_leader_loses_nothing, 
 from compat.support.harness import PREVIOUS, Ensemble
 from compat.support.servers import start_led_by_last
 from compat.support.writers import Writers
-from compat.upgrade.releases import is_before_ensemble_ids, is_before_leases
 
 
 @pytest.fixture(params=["previous follows", "previous leads"])
@@ -16,19 +15,7 @@ def group(request, tmp_path):
     return start_led_by_last(Ensemble(kinds, tmp_path, PATIENT))
 
 
-def has_leader_timeout(group):
-    return not (is_before_ensemble_ids() if group[2].kind == PREVIOUS else is_before_leases())
-
-
-def test_a_leader_that_is_stopped_for_less_than_the_sync_limit_stays(group):
-    if has_leader_timeout(group):
-        pytest.skip("the earlier release supports the leader timeout")
-    check_a_stopped_leader_stays(group)
-
-
 def test_a_stopped_leader_that_has_announced_a_timeout_is_replaced(group):
-    if not has_leader_timeout(group):
-        pytest.skip("the earlier release does not support the leader timeout in this role")
     with Writers.pinned(group) as writers:
         group[2].pause()
         writers.wait_for_progress(writers.without(group[2]))

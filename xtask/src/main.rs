@@ -87,7 +87,7 @@ fn main() -> ExitCode {
     let outcome = match Cli::parse().chore {
         Chore::Test(args) => test::run(&args),
         Chore::Arm64(args) => arm64::run(&args),
-        Chore::Install => install::run().and_then(|()| install::cargo_semver_checks().map(drop)),
+        Chore::Install => install::run(),
         Chore::Sim(args) => args.run("oxkeeper-sim"),
         Chore::Explore(args) => args.run("oxkeeper-explore"),
         Chore::Fuzz(args) => fuzz::run(&args),

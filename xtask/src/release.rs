@@ -26,7 +26,6 @@ const SNAPSHOTS: &str = "deploy/tests/snapshots";
 /// The file with the date that the server's version line shows.
 const VERSION_LINE: &str = "crates/oxkeeper-config/src/compat/version_line.rs";
 const RELEASES: &str = "compat/upgrade/previous";
-const CHANGED_TESTS: &str = ".ci/changed-since-release.txt";
 
 #[derive(Args)]
 pub struct ReleaseArgs {
@@ -125,14 +124,7 @@ fn record_tagged_release() -> Outcome<Edits> {
     if !found.status.success() || releases.contains(commit.trim()) {
         return Ok(Vec::new());
     }
-    Ok(vec![
-        (RELEASES.to_owned(), format!("{releases}{} {VERSION}\n", commit.trim())),
-        (CHANGED_TESTS.to_owned(), leading_comment(&read_text(&root().join(CHANGED_TESTS))?)),
-    ])
-}
-
-fn leading_comment(list: &str) -> String {
-    list.split_inclusive('\n').take_while(|line| line.starts_with('#')).collect()
+    Ok(vec![(RELEASES.to_owned(), format!("{releases}{} {VERSION}\n", commit.trim()))])
 }
 
 #[cfg(test)]
@@ -165,10 +157,5 @@ mod tests {
         found.sort_unstable();
         listed.sort_unstable();
         assert_eq!(found, listed, "write VERSION in the manual, or add the file to CURRENT_IN");
-    }
-
-    #[test]
-    fn an_emptied_list_keeps_its_explanation() {
-        assert_eq!(leading_comment("# a\n#\n# b\n\n# reason\ntest.py\n"), "# a\n#\n# b\n");
     }
 }

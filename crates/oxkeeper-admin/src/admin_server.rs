@@ -65,11 +65,8 @@ impl AdminError {
     /// Returns the error that `answer` carries, if any.
     pub(crate) fn of(answer: &Answer) -> Option<AdminError> {
         let text = answer.get("error")?.as_str()?.to_owned();
-        let is_parameter = match answer.get("error_code").and_then(Value::as_u64) {
-            Some(code) => matches!(code, 400 | 404),
-            // Release 0.3.0 sends only the sentence.
-            None => text.starts_with("The parameter") || text.ends_with("does not exist"),
-        };
+        let is_parameter =
+            matches!(answer.get("error_code").and_then(Value::as_u64), Some(400 | 404));
         Some(if is_parameter { AdminError::BadParameter(text) } else { AdminError::Refused(text) })
     }
 }

@@ -3,8 +3,6 @@
 //!
 //! Source: `docs/spec/operations.md` 2.2, 3.3, 4.2.
 
-mod role;
-
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -12,8 +10,8 @@ use oxkeeper_client::words;
 use oxkeeper_proto::Zxid;
 use serde_json::Value;
 
-pub use self::role::{Mode, Phase};
 use crate::admin_server::Answer;
+pub use oxkeeper_config::report::{Mode, Phase};
 
 /// A session's id, which servers write in hexadecimal in text, and in decimal in JSON.
 pub type SessionId = i64;

@@ -67,7 +67,6 @@ pub mod peers;
 pub mod problem;
 pub mod recover;
 pub mod reload;
-pub mod report;
 pub mod sessions;
 pub mod settings;
 pub mod situation;
@@ -78,3 +77,4 @@ pub mod tracker;
 
 pub use finding::{Finding, Level};
 pub use oxkeeper_common::{Error, ErrorKind, join_all, now_ms};
+pub use oxkeeper_config::report;

@@ -29,9 +29,8 @@ pub enum Problem {
 }
 
 impl Problem {
-    /// The kinds of release 0.3.0, the most urgent first. The length is part of the stable API, so
-    /// only [`Problem::all`] has the later ones.
-    pub const ALL: [Problem; 8] = [
+    /// Every kind, the most urgent first.
+    pub const ALL: [Problem; 9] = [
         Problem::NotRestorable,
         Problem::Behind,
         Problem::OldSnapshot,
@@ -40,12 +39,8 @@ impl Problem {
         Problem::PruneFailing,
         Problem::VerifyFailing,
         Problem::ClockJump,
+        Problem::PolicyDiffers,
     ];
-
-    /// Returns every kind.
-    pub fn all() -> impl Iterator<Item = Problem> {
-        Problem::ALL.into_iter().chain([Problem::PolicyDiffers])
-    }
 
     /// Returns the name in metrics and JSON, which never changes.
     pub fn name(self) -> &'static str {

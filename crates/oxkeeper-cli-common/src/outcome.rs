@@ -9,7 +9,6 @@ use clap::{Args, ValueEnum};
 pub enum Format {
     /// Text for people
     #[default]
-    #[value(alias = "table")]
     Text,
     /// JSON for scripts
     Json,

@@ -32,12 +32,6 @@ pub struct ClientConfig {
     pub extra_size: usize,
     /// The limits that the replica enforces on requests and new sessions.
     pub limits: LimitSettings,
-    /// A copy of `limits.connection_weight_new`. The server does not read it.
-    #[deprecated(note = "use `limits.connection_weight_new`")]
-    pub connection_weight_global: i64,
-    /// A copy of `limits.connection_weight_renewed`. The server does not read it.
-    #[deprecated(note = "use `limits.connection_weight_renewed`")]
-    pub connection_weight_renew: i64,
 }
 
 /// Lets `clients.max_buffer` stand for `clients.limits.max_buffer`.
@@ -56,7 +50,6 @@ impl DerefMut for ClientConfig {
 }
 
 /// Settings of connections and requests.
-#[allow(deprecated, reason = "it fills the deprecated fields")]
 pub(super) fn read(settings: &Settings) -> Result<ClientConfig, LoadError> {
     let limits = read_limits(settings);
     let default_extra = i64::try_from(limits.max_buffer).unwrap_or(i64::MAX);
@@ -67,8 +60,6 @@ pub(super) fn read(settings: &Settings) -> Result<ClientConfig, LoadError> {
         keepalive: settings.flag("clientTcpKeepAlive"),
         sessionless_timeout_ms: settings.integer("nio.sessionlessCnxnTimeout"),
         extra_size: usize::try_from(extra_size.max(MIN_EXTRA_SIZE)).unwrap_or(usize::MAX),
-        connection_weight_global: limits.connection_weight_new,
-        connection_weight_renew: limits.connection_weight_renewed,
         limits,
     })
 }

@@ -29,6 +29,7 @@ use oxkeeper_files::text;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_replica::KeeperSettings;
+use oxkeeper_replica::rate_limits::{Rate, Target};
 
 mod audit;
 mod backup;
@@ -40,7 +41,6 @@ mod dependencies;
 mod guard;
 mod http;
 mod invocation;
-mod ip_stack;
 mod keys;
 mod loaded;
 mod log_format;
@@ -121,6 +121,18 @@ pub struct ServerConfig {
     pub compat: &'static Compat,
     /// `oxkeeper.activity`: whether reads and writes are counted for each namespace.
     pub activity: bool,
+    /// `oxkeeper.logLevel` in lower case, if it is set.
+    pub log_level: Option<&'static str>,
+    /// `oxkeeper.networkThreads`, if it is set.
+    pub network_threads: Option<std::num::NonZeroUsize>,
+    /// `oxkeeper.rateLimits`.
+    pub rate_limits: Vec<(Target, Rate)>,
+    /// `oxkeeper.guard`.
+    pub guard: oxkeeper_replica::guard::Mode,
+    /// `oxkeeper.memoryLimit` in bytes, if it is set.
+    pub memory_limit: Option<u64>,
+    /// Whether `java.net.preferIPv4Stack` keeps the server's ports on IPv4.
+    pub prefers_ipv4_stack: bool,
     /// ClickHouse Keeper's extensions.
     pub keeper: KeeperSettings,
     /// Directories.
@@ -272,10 +284,6 @@ fn warn_if_relative(settings: &Settings, path: &str) {
 
 /// Reads all settings except those of the ensemble.
 fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
-    log_level::check(settings);
-    threads::check(settings);
-    rate_limits::check(settings);
-    guard::check(settings)?;
     let tick_ms = read_tick(settings)?;
     let compat = compat::read(settings)?;
     let (min_session_timeout_ms, max_session_timeout_ms) =
@@ -286,6 +294,14 @@ fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
         properties: settings.shown(),
         compat,
         activity: settings.process("oxkeeper.activity").is_none_or(Setting::is_true),
+        log_level: log_level::read(settings),
+        network_threads: threads::read(settings),
+        rate_limits: rate_limits::read(settings),
+        guard: guard::read_mode(settings)?,
+        memory_limit: guard::read_memory_limit(settings)?,
+        prefers_ipv4_stack: settings
+            .process("java.net.preferIPv4Stack")
+            .is_some_and(Setting::is_true),
         keeper: clients::read_keeper(settings),
         data: data::read(settings)?,
         client: clients::read_address(settings)?,

@@ -38,6 +38,8 @@ pub enum WarningKind {
     Unusable,
     /// `oxkeeper.logLevel` names no level. A start ignores the setting, and a reload fails.
     UnknownLogLevel,
+    /// `oxkeeper.rateLimits` cannot be parsed.
+    InvalidRateLimits,
 }
 
 impl Warning {

@@ -1,6 +1,4 @@
 //! The setting `oxkeeper.rateLimits`, whose syntax `oxkeeper sessions --limit` shares.
-//!
-//! This module is not a part of the stable API.
 
 use std::net::IpAddr;
 use std::num::NonZeroU64;
@@ -9,23 +7,19 @@ use oxkeeper_host::units::parse_size;
 use oxkeeper_replica::rate_limits::{Rate, Target};
 
 use crate::settings::{Setting, Settings};
-use crate::{ServerConfig, Warning};
+use crate::{Warning, WarningKind};
 
 /// The name of the setting.
 pub const KEY: &str = "oxkeeper.rateLimits";
 
-/// Returns the limits of `config`, or a message that says what is wrong with them.
-pub fn of(config: &ServerConfig) -> Result<Vec<(Target, Rate)>, String> {
-    parse(config.process_property(KEY).unwrap_or_default())
-}
-
-/// Reports a wrong value. A start then ignores the setting, and a reload fails.
-pub(super) fn check(settings: &Settings) {
-    if let Some(Setting { text, place }) = settings.property(KEY)
-        && let Err(error) = parse(text)
-    {
-        settings.warn(Warning::error(format!("{place}: {error}")));
-    }
+/// Reads the limits, and reports a wrong value. A start then ignores the setting, and a reload fails.
+pub(super) fn read(settings: &Settings) -> Vec<(Target, Rate)> {
+    let Some(Setting { text, place }) = settings.process(KEY) else { return Vec::new() };
+    parse(text).unwrap_or_else(|error| {
+        let warning = Warning::error(format!("{place}: {error}"));
+        settings.warn(Warning { kind: WarningKind::InvalidRateLimits, ..warning });
+        Vec::new()
+    })
 }
 
 fn parse(text: &str) -> Result<Vec<(Target, Rate)>, String> {

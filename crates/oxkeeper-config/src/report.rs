@@ -10,11 +10,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 mod evidence;
 mod guard;
+mod roles;
 
 pub use evidence::{
     DataFiles, Evidence, LinkError, Recent, Refusals, UnreachableVoter, Usage, Wait, Waits,
 };
 pub use guard::{Guard, GuardLevel, GuardMemory, GuardResource, GuardUser};
+pub use roles::{Mode, Phase};
 
 /// The four-letter command.
 pub const COMMAND: &str = "oxst";
@@ -30,11 +32,13 @@ pub struct Report {
     /// `myid`; `None` for a standalone server.
     pub server_id: Option<ServerId>,
     /// The `Mode` of `srvr`; `None` if the server does not serve clients.
-    pub mode: Option<String>,
+    #[serde(deserialize_with = "roles::mode")]
+    pub mode: Option<Mode>,
     /// Whether this member leads or follows a quorum, even if it does not serve clients itself.
     pub in_quorum: bool,
     /// `election`, `discovery`, `synchronization` or `broadcast`; `None` for a standalone server.
-    pub phase: Option<String>,
+    #[serde(deserialize_with = "roles::phase")]
+    pub phase: Option<Phase>,
     /// The last transaction applied; `None` if the server has no data.
     pub zxid: Option<HexZxid>,
     /// The `Node count` of `srvr`.
@@ -58,14 +62,6 @@ pub struct Report {
     /// The continuous backup. The key is absent if this server has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupReport>,
-}
-
-/// The keys of the answer that release 0.2.0 does not send. They are apart from [`Report`],
-/// because a new field there would break programs that construct one.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct Details {
     /// The participants in this member's configuration.
     pub voters: Vec<ServerId>,
     /// The leader that this member follows, or its own id if it leads.
@@ -96,6 +92,9 @@ pub struct Details {
     /// Set while a server without data does not serve because of its backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaits_backup: Option<BackupWait>,
+    /// By how many ms the server's clock was ahead of the reader's when [`Report::read`] ran.
+    #[serde(skip)]
+    pub clock_ahead_ms: Option<i64>,
 }
 
 /// Why a server without data does not begin with an empty tree.
@@ -142,13 +141,6 @@ pub struct Transfer {
     pub zxid: Option<HexZxid>,
     /// The time since the last data arrived. Pings and heartbeats are no data.
     pub idle_ms: u64,
-}
-
-impl Details {
-    /// Parses an answer. Returns `None` if [`Report::read`] does.
-    pub fn read(answer: &str) -> Option<Details> {
-        Report::read(answer).and_then(|_| serde_json::from_str(answer).ok())
-    }
 }
 
 /// The state of the backup, as a member last read it from the manifest. Ages are by the member's
@@ -252,27 +244,32 @@ impl Report {
         serde_json::to_string(&versioned).expect("a report consists of text and numbers") + "\n"
     }
 
-    /// Returns the answer, with the keys of `details` after those of the report.
-    pub fn text_with(&self, details: &Details) -> String {
-        #[derive(Serialize)]
-        struct Answer<'a> {
-            #[serde(flatten)]
-            versioned: Versioned<&'a Report>,
-            #[serde(flatten)]
-            details: &'a Details,
-        }
-        let answer = Answer { versioned: Versioned { format: FORMAT, report: self }, details };
-        serde_json::to_string(&answer).expect("a report consists of text and numbers") + "\n"
-    }
-
     /// Parses an answer. Returns `None` for anything else, as from a server without the command.
     pub fn read(answer: &str) -> Option<Report> {
         // The texts of a report are printed, so they must not hold escaped control characters.
         if answer.contains('\\') || answer.trim_end().contains(char::is_control) {
             return None;
         }
-        let Versioned { format, report } = serde_json::from_str(answer).ok()?;
+        let Versioned::<Report> { format, mut report } = serde_json::from_str(answer).ok()?;
+        let clock_ms = report.evidence.as_ref().and_then(|evidence| evidence.clock_ms);
+        let since_1970 = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+        report.clock_ahead_ms = clock_ms.map(|ms| ms.saturating_sub(since_1970.as_millis() as i64));
         (format == FORMAT).then_some(report)
+    }
+
+    /// Whether the server has data, or shows any sign that it once had some.
+    pub fn has_history(&self) -> bool {
+        // After a restart, only the epoch shows that a member without transactions has voted.
+        self.zxid.is_some()
+            || self.ensemble_id.is_some()
+            || self.lost_tail
+            || self.epoch.is_some_and(|epoch| epoch > 0)
+    }
+
+    /// Whether this is the report of a leader with `leaderServes=no`.
+    pub fn leads_without_clients(&self) -> bool {
+        let follows = self.leader.zip(self.server_id).is_some_and(|(leader, id)| leader != id);
+        self.in_quorum && self.mode.is_none() && !follows
     }
 }
 
@@ -284,7 +281,7 @@ mod tests {
     fn a_report_is_read_as_it_was_written() {
         let zxid = HexZxid(Zxid::new(1, 5));
         let report = Report {
-            mode: Some("leader".to_owned()),
+            mode: Some(Mode::Leader),
             zxid: Some(zxid),
             digest_mismatches: Some(DigestMismatches {
                 count: 1,

@@ -60,14 +60,6 @@ fn secret_key(line: &str) -> Option<&str> {
     (!is_prose && is_secret(key)).then(|| &line[..line.len() - value.len()])
 }
 
-impl crate::ServerConfig {
-    /// Returns a setting that is a key of the file, or a `-D` flag with or without the prefix.
-    pub(crate) fn process_property(&self, key: &str) -> Option<&str> {
-        let of_file = self.properties.get(&format!("zookeeper.{key}"));
-        of_file.or_else(|| self.properties.get(key)).map(String::as_str)
-    }
-}
-
 impl Settings {
     /// Returns the system properties that Apache ZooKeeper would have, with secrets hidden: the
     /// `-D` flags, and the keys of the file that it does not parse itself.

@@ -1,6 +1,6 @@
 //! Recognizes the names that lock and election recipes give their znodes.
 //!
-//! The client's lock and the diagnostics share this table. It is not part of the stable API.
+//! The client's lock and the diagnostics share this table.
 
 /// The recipe that a contender's name belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -86,9 +86,6 @@ pub struct LeaderCapabilities {
     pub cumulative_acks: bool,
     /// The leader reads a learner's capabilities from the ACK of UPTODATE.
     pub reads_capabilities: bool,
-    /// The leader accepts a PING with the zxid `UNSOLICITED`. Apache ZooKeeper does too,
-    /// but Oxkeeper 0.2.0 would mistake it for the answer to a later ping.
-    pub unsolicited_reports: bool,
     /// The leader serves ClickHouse Keeper's writes.
     pub keeper_writes: bool,
     /// The leader finishes closing sessions whose ephemerals are being deleted in steps. Apache
@@ -96,9 +93,6 @@ pub struct LeaderCapabilities {
     pub ending_sessions: bool,
     /// The leader logs a move record when a session changes its server.
     pub move_records: bool,
-    /// If it logs move records, the leader also sends TURNED before it refuses a write with
-    /// `SessionMoved`. Oxkeeper 0.2.0 does not.
-    pub announced_refusals: bool,
     /// The leader also logs the moves between an observer master and its observers.
     pub all_moves: bool,
     /// Set if this learner has returned to the same leader with its clients. No request from its old
@@ -112,11 +106,9 @@ impl LeaderCapabilities {
         LeaderCapabilities {
             cumulative_acks: true,
             reads_capabilities: true,
-            unsolicited_reports: true,
             keeper_writes: config.keeper_writes,
             ending_sessions: true,
             move_records: config.failover.hold_ms > 0,
-            announced_refusals: true,
             all_moves: config.failover.hold_ms > 0 && config.observers.masters,
             old_link_ends_at: None,
         }
@@ -128,7 +120,7 @@ impl LeaderCapabilities {
         let markers = [
             self.keeper_writes.then(serves_writes_marker),
             self.ending_sessions.then(hides_ending_sessions_marker),
-            self.announced_refusals.then(announced_refusals_marker),
+            Some(announced_refusals_marker()),
             self.all_moves.then(all_moves_marker),
             self.old_link_ends_at.map(|zxid| Id::new(OLD_LINK_SCHEME, zxid.0.to_string())),
             expiry_delay,
@@ -144,14 +136,12 @@ impl LeaderCapabilities {
         *self = LeaderCapabilities {
             cumulative_acks: is_oxkeeper,
             reads_capabilities: is_oxkeeper,
-            unsolicited_reports: !is_oxkeeper || has_marker(packet, &unsolicited_reports_marker()),
             keeper_writes: has_marker(packet, &serves_writes_marker()),
             ending_sessions: has_marker(packet, &hides_ending_sessions_marker()),
             // An observer master sends no heartbeats, which announce the move records otherwise.
             move_records: self.move_records || all_moves,
             all_moves,
             old_link_ends_at: marker_value(packet, OLD_LINK_SCHEME).map(Zxid),
-            announced_refusals: has_marker(packet, &announced_refusals_marker()),
         };
     }
 
@@ -174,10 +164,12 @@ pub fn heartbeat_answer(heartbeat: Heartbeat) -> Packet {
     Packet { zxid: PROTECTS_SESSIONS, ..heartbeat.packet() }
 }
 
+/// Release 0.6.0 sends no unsolicited reports to a leader without this marker.
 fn unsolicited_reports_marker() -> Id {
     Id::new("oxkeeper", "unsolicited-reports")
 }
 
+/// Release 0.6.0 relies on a leader's move records only if it has sent this marker.
 fn announced_refusals_marker() -> Id {
     Id::new("oxkeeper", "announced-refusals")
 }

@@ -81,7 +81,6 @@ pub struct TopArgs {
 /// The formats of `OutputArgs`, and CSV.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Output {
-    #[value(alias = "table")]
     Text,
     Csv,
     Json,

@@ -13,7 +13,7 @@
 //! | PyPI, npm | Playwright and axe-core, for the web console only | `venv`, `axe-core` |
 //! | Maven Central | Apache ZooKeeper 3.10.0, 3.9.7, 3.9.5, 3.8.6 and 3.7.1 | `zookeeper-<version>` |
 //! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee, actionlint | `<package>-<version>`, `bin` |
-//! | crates.io | cargo-semver-checks and cargo-fuzz, for the second tier | `<package>-<version>` |
+//! | crates.io | cargo-fuzz, for the second tier | `<package>-<version>` |
 //!
 //! Only compilers, libraries, command-line tools and Chromium are installed system-wide. No service
 //! is. `cargo xtask test` without arguments installs only `venv`.
@@ -32,9 +32,7 @@ use std::{env, fs, thread};
 pub use self::browser::{browser, screenshot_font};
 pub use self::clients::native_clients;
 pub use self::debian::{as_root, download_sources, guest, kerberos, registry};
-pub use self::prebuilt::{
-    actionlint, cargo_deny, cargo_fuzz, cargo_semver_checks, kubernetes_tools, lychee, mdbook,
-};
+pub use self::prebuilt::{actionlint, cargo_deny, cargo_fuzz, kubernetes_tools, lychee, mdbook};
 pub use self::venv::{interpreter, python_packages};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 

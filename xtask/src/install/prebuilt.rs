@@ -7,8 +7,6 @@ use crate::tools::{self, Outcome, cargo, command, compat_cache, on_path};
 
 /// The version is fixed, so that the findings do not change by themselves.
 const CARGO_DENY: &str = "0.19.0";
-/// This version must read the JSON that the pinned toolchain's rustdoc writes.
-const CARGO_SEMVER_CHECKS: &str = "0.51.0";
 const CARGO_FUZZ: &str = "0.13.2";
 const MDBOOK: &str = "0.5.2";
 const ACTIONLINT: &str = "1.7.11";
@@ -23,11 +21,6 @@ const MINIO: &str = "2025.01.20.14.49.07";
 /// Installs cargo-deny and returns its path.
 pub fn cargo_deny() -> Outcome<PathBuf> {
     rust_program("cargo-deny", CARGO_DENY)
-}
-
-/// Compiles cargo-semver-checks and returns its path.
-pub fn cargo_semver_checks() -> Outcome<PathBuf> {
-    from_source("cargo-semver-checks", CARGO_SEMVER_CHECKS)
 }
 
 /// Compiles cargo-fuzz and returns its path.

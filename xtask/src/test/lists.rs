@@ -17,40 +17,15 @@ pub fn read(name: &str) -> Outcome<Vec<String>> {
 #[derive(Default)]
 pub struct LeftOut(Vec<String>);
 
-/// The part of a Python test file that runs.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Part<'a> {
-    /// Only these tests, which may be none.
-    Only(Vec<&'a str>),
-    /// All tests but those whose ids start with one of these.
-    Except(Vec<&'a str>),
-}
-
 impl LeftOut {
     /// The Rust tests that the first tier leaves out.
     pub fn second_tier() -> Outcome<LeftOut> {
         read("second-tier.txt").map(LeftOut)
     }
 
-    /// The tests of the last release that the current server is not meant to pass.
-    pub fn changed_since_release() -> Outcome<LeftOut> {
-        read("changed-since-release.txt").map(LeftOut)
-    }
-
-    /// Whether the Rust test or the whole Python file of this name is left out.
+    /// Whether the Rust test of this name is left out.
     pub fn contains(&self, name: &str) -> bool {
         self.0.iter().any(|line| line == name)
-    }
-
-    /// The part of a Python test file that remains.
-    pub fn part_of(&self, file: &str) -> Part<'_> {
-        let in_file = |id: &&str| id.split_once("::").is_some_and(|(start, _)| start == file);
-        let lines = self.0.iter().map(String::as_str);
-        if self.contains(file) {
-            Part::Only(lines.filter_map(|line| line.strip_prefix('!')).filter(in_file).collect())
-        } else {
-            Part::Except(lines.filter(in_file).collect())
-        }
     }
 }
 
@@ -71,16 +46,6 @@ impl AllowedSkips {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_file_is_left_out_as_a_whole_or_test_by_test() {
-        let lines = ["a.py", "!a.py::short", "b.py::long", "c.py"];
-        let list = LeftOut(lines.map(String::from).to_vec());
-        assert_eq!(list.part_of("a.py"), Part::Only(vec!["a.py::short"]));
-        assert_eq!(list.part_of("b.py"), Part::Except(vec!["b.py::long"]));
-        assert_eq!(list.part_of("c.py"), Part::Only(vec![]));
-        assert_eq!(list.part_of("new.py"), Part::Except(vec![]));
-    }
 
     #[test]
     fn a_skip_is_allowed_only_for_the_listed_test_and_reason() {

@@ -9,13 +9,11 @@
 //!    simulator and the explorer run in parallel with them, at a low priority.
 //! 3. The stages of the second tier.
 
-mod api;
 mod checks;
 mod job;
 mod lists;
 mod matching;
 mod progress;
-mod released;
 mod report;
 mod rust;
 mod stages;
@@ -108,8 +106,6 @@ pub fn run(args: &TestArgs) -> Outcome {
     let binaries = install_and_build(&report);
     run_tests(&binaries, &suites, workers)?;
     run_second_tier(&suites, workers);
-    let released = report.step(Stage::Released, "unpack the tests", || released::jobs(&suites));
-    job::run_all(released.unwrap_or_default(), workers, &report);
     // Each application starts several JVMs, which would disturb the timing of the campaigns.
     let applications = report.step(Stage::Applications, "list the tests", || suites.applications());
     job::run_all(applications.unwrap_or_default(), 1, &report);
@@ -194,8 +190,6 @@ fn run_second_tier(suites: &Suites<'_>, workers: usize) {
 /// Runs the stages that keep all cores busy. They would disturb the campaigns, which measure time.
 fn run_heavy_stages(report: &Report, cores: usize) {
     job::run_all(rust::build_operator(report).unwrap_or_default(), cores, report);
-    let api = report.step(Stage::Api, "describe both versions", api::jobs);
-    job::run_all(api.unwrap_or_default(), cores, report);
     Job::new(Stage::Fuzzing, "short run", cargo(&["xtask", "fuzz", "--short"])).run(report);
     let mutations = cargo(&["xtask", "mutations", "--columns", "test", "--sample", "20"]);
     Job::new(Stage::Mutations, "sample", mutations).run(report);

@@ -130,11 +130,6 @@ pub fn build_with_kerberos(report: &Report) -> Option<Job> {
     })
 }
 
-/// Builds as [`build_with_kerberos`] does, for another stage, and returns the server's path.
-pub fn build_server_with_kerberos(stage: Stage, report: &Report) -> Option<PathBuf> {
-    build_targets(stage, &KERBEROS_TARGETS, report).map(|_| program("oxkeeper"))
-}
-
 /// Builds the operator, and returns its Rust tests.
 pub fn build_operator(report: &Report) -> Option<Vec<Job>> {
     let binaries = build_targets(Stage::Operator, &["--bins", "--tests"], report)?;

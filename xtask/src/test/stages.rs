@@ -73,8 +73,6 @@ pub enum Stage {
     Clickhouse,
     /// Data directories and ensembles of earlier releases (second tier)
     Upgrade,
-    /// The black-box tests of the last release, unchanged, against this server (second tier)
-    Released,
     /// Long runs of the storage-fault, power-cut, lost-disk, backup, failover and Keeper campaigns (second tier)
     Campaigns,
     /// Kafka, Solr, HBase and recipes through a leader kill, failovers and shortages (second tier)
@@ -87,8 +85,6 @@ pub enum Stage {
     Clients,
     /// Build the operator and run its Rust tests, without a cluster (second tier)
     Operator,
-    /// Compare the offered Rust API with that of the last release (second tier)
-    Api,
     /// Run every fuzz target for a few seconds (second tier)
     Fuzzing,
     /// Check that the named tests notice a sample of the mutations (second tier)
@@ -132,8 +128,8 @@ impl Stage {
                 self,
                 Install | Fmt | Deny | Workflows | Manual | Fuzz | Build | Sim | Explore
             ),
-            Build => Build < self && !matches!(self, Deploy | Kerberos | Operator | Api),
-            Image => matches!(self, Pod | Released),
+            Build => Build < self && !matches!(self, Deploy | Kerberos | Operator),
+            Image => self == Pod,
             _ => false,
         }
     }

@@ -266,7 +266,9 @@ impl Suites<'_> {
     /// one of them, and run the whole suite with each one in `previous`.
     pub fn upgrade(&self) -> Outcome<Vec<Job>> {
         let mut jobs = Vec::new();
-        let older = vec!["compat/upgrade/test_directories.py".to_owned()];
+        let older = ["directories", "older_backups"]
+            .map(|it| format!("compat/upgrade/test_{it}.py"))
+            .into();
         for (list, files) in [("older", older), ("previous", test_files("compat/upgrade")?)] {
             let releases = fs::read_to_string(root().join("compat/upgrade").join(list))?;
             for commit in releases.lines().filter_map(|line| line.split_whitespace().next()) {

@@ -11,14 +11,9 @@ use crate::catalog::{KEYS, Key, Kind, State};
 
 /// Everything that a configuration means, without the copies of its text that are kept for display.
 pub(super) fn fingerprint(config: ServerConfig) -> String {
-    let (level, ipv4) = (config.log_level(), config.prefers_ipv4_stack());
     format!(
-        "{level:?} {ipv4} {:?} {:?} {:?} {} {:?} {:?}",
+        "{:?} {:?}",
         crate::Outgoing::of(&config),
-        config.network_threads(),
-        crate::rate_limits::of(&config),
-        config.guard(),
-        config.memory_limit(),
         ServerConfig { text: String::new(), properties: BTreeMap::new(), ..config }
     )
 }

@@ -83,23 +83,11 @@ fn interpret(output: Result<String>) -> Result<Vec<Timeline>, String> {
         Err(Error::Command { error_code: Some(code), .. }) if code == NO_LOCATION => {
             return Ok(Vec::new());
         }
-        Err(Error::Command { error_code: None, output, .. }) if is_absent(&output) => {
-            return Ok(Vec::new());
-        }
         Err(error) => return Err(error.to_string()),
     };
     let timelines =
         listing["timelines"].as_array().and_then(|it| it.iter().map(timeline).collect());
     timelines.ok_or_else(|| "The output of `oxkeeper backup list` is invalid or too long.".into())
-}
-
-/// Whether an error of Oxkeeper 0.4.0 or earlier, which print no code, proves that the backup's
-/// location does not exist yet. For a bucket, only the store's own error code counts, because a
-/// proxy or a wrong endpoint may also answer with the status 404.
-fn is_absent(error: &str) -> bool {
-    let has_code = |code| error.contains(&format!("HTTP status 404 ({code})"));
-    (error.starts_with("the backup folder ") && error.contains(" does not exist."))
-        || ["NoSuchBucket", "ContainerNotFound"].into_iter().any(has_code)
 }
 
 fn timeline(listed: &Value) -> Option<Timeline> {
@@ -130,12 +118,9 @@ mod tests {
         assert_eq!(failed("{\n\"error_code\": \"no-location\"\n}\nerror: any words"), Ok(vec![]));
         assert!(failed(r#"{"error_code": "another"}"#).is_err());
         assert_eq!(interpret(Ok(r#"{"timelines": []}"#.into())), Ok(vec![]));
-        assert_eq!(failed("the backup folder /b does not exist. Check the path."), Ok(vec![]));
         assert_eq!(interpret(Ok("warning: a\n{\n\"timelines\": []\n}\nb".into())), Ok(vec![]));
         let answered =
             |status| failed(&format!("cannot list b: the answer was HTTP status {status}."));
-        assert_eq!(answered("404 (NoSuchBucket)"), Ok(vec![]));
-        assert_eq!(answered("404 (ContainerNotFound)"), Ok(vec![]));
         assert!(answered("404. The bucket does not exist").is_err());
         assert!(answered("403 (AccessDenied)").is_err());
         assert!(interpret(Err(Error::ExecForbidden)).is_err());

@@ -40,8 +40,7 @@ impl Replica {
     /// Begins to serve in an established role. A standalone server has no epoch, and leads.
     pub(super) fn start_serving(&mut self, now: Now, epoch: Option<u32>, leading: bool) {
         let capabilities = self.zab().map(Zab::leader_capabilities);
-        self.leader_reports_moves =
-            capabilities.is_some_and(|leader| leader.move_records && leader.announced_refusals);
+        self.leader_reports_moves = capabilities.is_some_and(|leader| leader.move_records);
         self.end_hold(now);
         let mut state = self.shared.state.write();
         // The tree is no longer fuzzy, because a role starts to serve only with a complete history.

@@ -28,7 +28,7 @@ use crate::rsa_pss;
 use crate::store::{self, Identity, StoreError};
 use files::Files;
 use keys::Keys;
-// These serve the other crates of Oxkeeper, and are no part of the offered API.
+// These serve the other crates of Oxkeeper.
 #[doc(hidden)]
 pub use refusal::{describe_refusal, explain_refusal};
 pub use revocation::CrlWaiter;

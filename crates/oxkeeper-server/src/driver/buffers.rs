@@ -24,7 +24,7 @@ pub struct Memory {
 impl Memory {
     /// Takes the first sample.
     pub fn measure(config: &ServerConfig) -> Memory {
-        let meter = MemoryMeter::start(config.memory_limit());
+        let meter = MemoryMeter::start(config.memory_limit);
         Memory { buffers: BufferLimits::of(config, meter.sample()), meter }
     }
 }
@@ -49,7 +49,7 @@ pub struct BufferLimits {
 impl BufferLimits {
     /// Returns the limits that follow from the own limit in the first `sample` of a server.
     fn of(config: &ServerConfig, sample: Option<MemorySample>) -> BufferLimits {
-        let memory = sample.map(|it| it.limit as u64).or(config.memory_limit());
+        let memory = sample.map(|it| it.limit as u64).or(config.memory_limit);
         let memory = memory.and_then(|bytes| usize::try_from(bytes).ok());
         BufferLimits::within(memory.unwrap_or(usize::MAX), config.max_record())
     }

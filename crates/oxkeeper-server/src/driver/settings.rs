@@ -141,7 +141,7 @@ pub fn new_sessions(config: &ServerConfig) -> NewSessions {
 
 /// Returns `oxkeeper.guard`.
 pub fn guard_mode(config: &ServerConfig) -> Mode {
-    Mode::from_name(config.guard()).unwrap_or_default()
+    config.guard
 }
 
 fn client_port_settings(config: &ServerConfig, buffers: BufferLimits) -> ClientPortSettings {

@@ -34,7 +34,7 @@ pub fn backup_health_metrics(status: &Status, problems: &Problems) -> Vec<Metric
     let problem =
         |kind| flag("backup_problem", problems.contains_key(&kind)).of(Problem::name(kind));
     let waiting = flag("backup_waiting", status.role == Role::Waiting);
-    Problem::all().map(problem).chain([waiting]).collect()
+    Problem::ALL.into_iter().map(problem).chain([waiting]).collect()
 }
 
 /// Describes the backup without its URL and its errors, because anyone may read the report.

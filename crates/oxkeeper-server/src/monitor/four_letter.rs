@@ -119,7 +119,7 @@ pub fn answer(
         Word::TelnetClose => return None,
         Word::Ruok => return Some("imok".to_owned()),
         Word::Oxst => {
-            let text = view.report().map(|report| report.text_with(&view.details()));
+            let text = view.report().map(|report| report.text());
             return Some(text.unwrap_or_else(|| format!("{NOT_SERVING}\n")));
         }
         Word::Envi => return Some(format::environment(&view.environment())),

@@ -40,7 +40,7 @@ use crate::driver::task::{Event, IoHandles};
 use crate::monitor::admin_stats::AdminStats;
 use crate::monitor::evidence::Windows;
 use crate::monitor::evidence::runs::Restarts;
-use crate::monitor::four_letter::report::{Details, Report};
+use crate::monitor::four_letter::report::Report;
 use crate::monitor::four_letter::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
     Observer, Place, Quorum, ServerView, Sessions, Summary, WatchSummary, Word,
@@ -632,10 +632,6 @@ impl ServerView for View<'_> {
 
     fn report(&self) -> Option<Report> {
         self.gather_report()
-    }
-
-    fn details(&self) -> Details {
-        self.gather_details()
     }
 
     fn place(&self) -> Option<Place> {

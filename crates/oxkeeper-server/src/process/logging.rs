@@ -5,7 +5,6 @@
 //! | `line` | one line: `<date> [myid:<n>] - <level> [<thread>:<component>@<line>] - <message>`, or JSON |
 //! | [`level`] | how much is logged: `log4j.properties`, `logback.xml`, properties, `RUST_LOG` |
 //! | [`output`] | stdout behind a bounded queue: a stalled reader does not block the server |
-//! | `renamed` | the targets of release 0.1.0 in `RUST_LOG` |
 //!
 //! Source: `docs/spec/operations.md` 7.1, 7.2.
 
@@ -22,7 +21,6 @@ use crate::config::{Form, Invocation, LogFormat, ServerConfig};
 mod level;
 mod line;
 mod output;
-mod renamed;
 
 /// Everything logged so far gets this long to reach stdout when the process ends.
 const FLUSH_LIMIT: Duration = Duration::from_millis(500);
@@ -46,7 +44,7 @@ pub(crate) fn start(format: LogFormat, invocation: Option<&Invocation>) {
 /// Applies `oxkeeper.logLevel`, or else the level that the other sources ask for now. Returns
 /// whether the level has changed.
 pub(crate) fn set_level(invocation: &Invocation, config: &ServerConfig) -> bool {
-    let new = config.log_level().map_or_else(|| default_filter(Some(invocation)), level::at);
+    let new = config.log_level.map_or_else(|| default_filter(Some(invocation)), level::at);
     FILTER.get().is_some_and(|filter| {
         filter.with_current(|old| old.to_string() != new.to_string()).unwrap_or(false)
             && filter.reload(new).is_ok()

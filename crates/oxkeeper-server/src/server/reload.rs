@@ -89,11 +89,11 @@ impl Reloader {
 
     /// Applies the settings of `new` that need no restart, and reopens the audit file. Blocks.
     pub fn apply(&mut self, new: &Loaded) -> Answer {
-        let faults = [WarningKind::Unusable, WarningKind::UnknownLogLevel];
+        let faults =
+            [WarningKind::Unusable, WarningKind::UnknownLogLevel, WarningKind::InvalidRateLimits];
         if let Some(fault) = new.warnings.iter().find(|it| faults.contains(&it.kind)) {
             return Err(fault.text.clone());
         }
-        rate_limits::of(&new.config)?;
         security::check(&new.config.security).map_err(|error| error.to_string())?;
         security::check_outgoing(&new.outgoing).map_err(|error| error.to_string())?;
         let backup = self.backup.as_ref().zip(self.same_bucket(&new.config));
@@ -151,7 +151,7 @@ impl Reloader {
 fn controls(config: &ServerConfig) -> [(&'static str, Control); 2] {
     [
         ("enforceQuota", Control::EnforceQuota(config.rules.enforce_quota)),
-        (rate_limits::KEY, Control::ConfigureLimits(rate_limits::of(config).unwrap_or_default())),
+        (rate_limits::KEY, Control::ConfigureLimits(config.rate_limits.clone())),
     ]
 }
 

@@ -35,7 +35,7 @@ impl Resources {
         audit_output: AuditOutput,
     ) -> Result<Resources, StartError> {
         let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        let workers = workers.or(config.network_threads());
+        let workers = workers.or(config.network_threads);
         let workers = workers.map_or_else(|| default_workers(processors), NonZeroUsize::get);
         let runtime = Builder::new_multi_thread()
             .worker_threads(workers)

@@ -215,7 +215,7 @@ impl Prepared {
         }
         let Started { shared, node, store, .. } =
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
-        shared.rate_limits.configure(crate::config::rate_limits::of(&config).unwrap_or_default());
+        shared.rate_limits.configure(config.rate_limits.clone());
         let mailbox = Arc::new(Mailbox::default());
         if let Some(check) = backup_check.clone() {
             runtime.spawn(check.run(mailbox.clone(), founding.is_none()));

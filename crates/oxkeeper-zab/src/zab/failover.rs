@@ -79,7 +79,6 @@ impl Zab {
     /// Whether this learner may send a PING with the zxid `UNSOLICITED`.
     pub fn may_report_unsolicited(&self) -> bool {
         matches!(&self.role, Role::Learning(learner) if learner.serving())
-            && self.core.leader.unsolicited_reports
     }
 
     /// Returns false if this server is a voter without election connections to a quorum. Always

@@ -620,6 +620,14 @@ spec:
                         default: ""
                         maxLength: 4096
                         pattern: ^(|((s3|gs|az)://|file:///|/)[^\s@?#$"'\\]+)$
+                      epoch:
+                        type: integer
+                        format: int32
+                        minimum: 0
+                        description: >-
+                          Consents to restore a timeline that a later one has replaced. The refusal in
+                          the log of the container `restore` names the number.
+                        maximum: 2147483647
                     description: >-
                       Starts a new cluster from a backup. It has no effect once an ensemble id is
                       recorded.

@@ -10,7 +10,7 @@ use oxkeeper_proto::{ServerId, SessionId, Zxid};
 use oxkeeper_replica::client::statistics::{Latency, Lengths};
 use oxkeeper_zab::Vote;
 
-use super::report::{Details, Report};
+use super::report::Report;
 use crate::config::{Compat, ServerConfig};
 use crate::monitor::metrics::Metric;
 use crate::quorum::quorum_links::LearnerConnection;
@@ -71,10 +71,6 @@ pub trait ServerView {
     /// For `oxst`; `None` if the server is too busy to tell.
     fn report(&self) -> Option<Report> {
         None
-    }
-    /// Returns the further keys of the answer to `oxst`.
-    fn details(&self) -> Details {
-        Details::default()
     }
     /// Returns the leader and the Zab phase, for `leader` and `zabstate`. Only members have them.
     fn place(&self) -> Option<Place> {

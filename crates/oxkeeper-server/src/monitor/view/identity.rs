@@ -8,7 +8,7 @@ use super::View;
 use crate::config::DataConfig;
 use crate::monitor::four_letter::ServerView;
 use crate::monitor::four_letter::report::{
-    Details, DigestMismatches, ForeignMember, HexZxid, Report, SetAside,
+    DigestMismatches, ForeignMember, HexZxid, Mode, Phase, Report, SetAside,
 };
 
 /// A leader is cut off if no quorum has answered it for a tick, but at least for this long, in ms.
@@ -79,13 +79,15 @@ impl View<'_> {
         let me = self.inspector.config.quorum.as_ref().map(|quorum| quorum.me);
         let identity = &self.role.identity;
         let backup = self.inspector.backup.as_ref().map(crate::monitor::backup::report);
+        // This comes before the lock on the state, which it takes too.
+        let details = self.gather_details();
         let state = self.port.shared.state.read();
         let mismatches = state.first_digest_mismatch().zip(state.last_digest_mismatch());
         Some(Report {
             server_id: me,
-            mode: self.serving().then(|| self.mode().name().to_owned()),
+            mode: Mode::read(self.mode().name()).filter(|_| self.serving()),
             in_quorum: self.role.in_quorum,
-            phase: me.map(|_| self.role.phase.to_owned()),
+            phase: me.and_then(|_| Phase::read(self.role.phase)),
             zxid: (state.last_zxid() > Zxid::ZERO).then(|| HexZxid(state.last_zxid())),
             // As in `srvr`, the root counts twice.
             znodes: state.tree.len() as u64 + 1,
@@ -102,15 +104,16 @@ impl View<'_> {
             }),
             set_aside,
             backup,
+            ..details
         })
     }
 
-    /// Returns the further keys of the answer to `oxst`.
-    pub(super) fn gather_details(&self) -> Details {
+    /// Returns a report with only the keys about the role and the resources.
+    fn gather_details(&self) -> Report {
         let (role, inspector) = (&self.role, self.inspector);
         let silence_ms = role.followed_ms.map(|ms| inspector.clock.mono_ms().saturating_sub(ms));
         let limit_ms = self.port.shared.settings.tick_ms.max(MIN_CUT_OFF_MS);
-        let mut details = Details::default();
+        let mut details = Report::default();
         details.voters.extend(role.members.iter().flat_map(|members| members.voters()));
         (details.leader, details.epoch) = (role.leader, role.epoch);
         details.cut_off_ms = silence_ms.filter(|ms| limit_ms <= *ms);

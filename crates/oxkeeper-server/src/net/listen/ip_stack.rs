@@ -16,7 +16,7 @@ pub enum IpStack {
 impl IpStack {
     /// Returns the stack that `config` asks for.
     pub fn of(config: &ServerConfig) -> IpStack {
-        if config.prefers_ipv4_stack() { IpStack::V4 } else { IpStack::Dual }
+        if config.prefers_ipv4_stack { IpStack::V4 } else { IpStack::Dual }
     }
 
     /// Returns the addresses of a configured host on which its port listens. A host without an IPv4

@@ -6,8 +6,6 @@ use std::path::Path;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-use super::renamed::with_current_targets;
-
 /// Crates whose own events say nothing to an operator.
 const QUIET: [&str; 2] = ["hickory_proto", "mio"];
 /// The threshold of the stock appender, as a property.
@@ -25,7 +23,7 @@ pub(super) fn filter(
     properties: &[(String, String)],
 ) -> EnvFilter {
     let asked = rust_log.filter(|text| !text.trim().is_empty());
-    if let Some(Ok(filter)) = asked.map(with_current_targets).map(EnvFilter::try_new) {
+    if let Some(Ok(filter)) = asked.map(EnvFilter::try_new) {
         return filter;
     }
     at(&configured(directory, properties).to_string())

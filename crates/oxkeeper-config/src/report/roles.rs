@@ -1,7 +1,10 @@
 //! The role and the phase of a server, which its answers give as words.
 
+use serde::{Deserialize, Deserializer, Serialize};
+
 /// The `Mode` of a server that serves clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Mode {
     /// It leads an ensemble.
     Leader,
@@ -35,7 +38,8 @@ impl Mode {
 }
 
 /// The phase of Zab that a member is in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Phase {
     /// It is looking for a leader.
     Election,
@@ -58,4 +62,14 @@ impl Phase {
             _ => None,
         }
     }
+}
+
+/// Reads a mode. That of a later release counts as none.
+pub(super) fn mode<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Mode>, D::Error> {
+    Ok(Option::<String>::deserialize(input)?.as_deref().and_then(Mode::read))
+}
+
+/// Reads a phase. That of a later release counts as none.
+pub(super) fn phase<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Phase>, D::Error> {
+    Ok(Option::<String>::deserialize(input)?.as_deref().and_then(Phase::read))
 }
