@@ -14,6 +14,8 @@ from dataclasses import replace
 
 import pytest
 
+from compat.support import harness
+
 
 def test_a_script_stops_at_the_first_error_unless_it_is_asked_to_go_on(own):
     script = "create /a 1\nget /nope\ncreate /b 2\n"
@@ -81,7 +83,7 @@ def test_with_json_every_line_is_json(own):
     assert json.loads(replace(own, address="a:b").run("--json", "ls", "/").stderr)["exit_code"] == 2
     result = own.run("--json", script="create /a\nget -w /a\nset /a 1\nexport /a file\nnonsense\npwd\n")
     assert "changed" in [json.loads(line).get("event") for line in result.stdout.splitlines()]
-    assert [json.loads(line).get("exit_code") for line in result.stderr.splitlines()] == [None, 127]
+    assert [json.loads(line).get("exit_code") for line in result.stderr.splitlines()] == [None, 127, None]
     mixed = own.run(script="get --json /nope\nget /nope\n").stderr.splitlines()
     assert mixed[0].startswith("{") and mixed[1].startswith("error: ")
 
@@ -185,8 +187,25 @@ def test_slow_commands_on_subtrees_show_progress(own):
 
 
 @pytest.mark.parametrize("cd", ["cd /stagee", "cd /a /b", "cd //"])
-def test_a_failed_cd_in_a_script_disables_relative_paths(own, cd):
+def test_a_failed_cd_ends_a_script_that_would_go_on(own, cd):
     own.ok(script="create -p /prod/cache/x\ncreate -p /cache/x\n")
-    done = own.run(script=f"cd /prod\n{cd}\ndeleteall cache\nls\npwd\ncd cache\ndelete x\ncd /prod\nls cache\n")
-    assert done.stdout == "x\n" and done.stderr.count("the last cd failed") == 5, done
+    done = own.run("--keep-going", script=f"cd /prod\n{cd}\ndeleteall cache\nls\n")
+    assert (done.returncode, done.stdout) == (1, "") and "stopped at line 2" in done.stderr, done
+    own.ok("stat", "/prod/cache/x")
     own.ok("stat", "/cache/x")
+
+
+def test_a_script_does_not_go_on_in_a_new_session(own):
+    command = [harness.binary(), "shell", "--connect", own.address, "--timeout", "1s"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        print("create -e /lock", file=process.stdin, flush=True)
+        assert "Created" in process.stderr.readline()
+        process.send_signal(signal.SIGSTOP)
+        try:
+            harness.until(lambda: own.run("stat", "/lock").returncode == 1, 40, "the session expires")
+        finally:
+            process.send_signal(signal.SIGCONT)
+        while "expired" not in (line := process.stderr.readline()):
+            assert line
+        process.communicate("create /under-lock\n", timeout=40)
+    assert process.returncode == 1 and own.ok("ls", "/") == "zookeeper\n"

@@ -76,9 +76,14 @@ impl Backup {
         if let Until::Time(time_ms) = until
             && let Some(doubt) = point.range.clock.doubt(time_ms, point.zxid)
         {
-            // A command may select its point more than once.
-            static WARNING: std::sync::Once = std::sync::Once::new();
-            WARNING.call_once(|| errln!("warning: {doubt}. Use --zxid to name an exact state."));
+            let zxid = point.zxid;
+            return Err(Failure::new(format!(
+                "the time does not name one state for certain: {doubt}"
+            ))
+            .hint(format!(
+                "The most likely state has the zxid {zxid}. Check it with `oxkeeper backup \
+                     history`, and name a zxid instead of the time."
+            )));
         }
         Ok(point)
     }

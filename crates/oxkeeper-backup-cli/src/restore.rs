@@ -338,26 +338,30 @@ fn refuse_late_member(
 }
 
 /// Refuses to let `--bootstrap` restore a timeline whose data has been restored before, because the
-/// command stays in an init container. `--epoch` consents, and is too low at any later loss.
+/// command stays in an init container. Any restore is refused if a later timeline is unreadable,
+/// because its zxids could be issued again. `--epoch` consents, and is too low at any later loss.
 fn refuse_replaced_timeline(
     args: &RestoreArgs,
     catalog: &Catalog,
     point: Point<'_>,
     later: &[&Manifest],
 ) -> Result<(), Failure> {
-    if !args.bootstrap || args.epoch.is_some() {
+    if args.epoch.is_some() {
         return Ok(());
     }
     let number = point.manifest.timeline;
     let unreadable = catalog.unreadable.iter().rfind(|(other, _)| number < *other);
-    let what = match (later.last(), unreadable) {
+    let what = match (later.last().filter(|_| args.bootstrap), unreadable) {
         (Some(newer), _) => format!("timeline {} has replaced timeline {number}", newer.timeline),
         (None, Some((other, error))) => {
             format!("timeline {other} may have replaced timeline {number} ({error})")
         }
         (None, None) => return Ok(()),
     };
+    // Each unreadable timeline may have begun with a restore, which skips epochs.
+    let skipped = EPOCH_MARGIN.saturating_mul(2 * catalog.unreadable.len() as Epoch);
     let epoch = restore::next_epoch(&catalog.timelines).unwrap_or(MAX_EPOCH);
+    let epoch = epoch.saturating_add(skipped).min(MAX_EPOCH);
     Err(Failure::new(format!("{what}, so nothing was restored")).hint(format!(
         "Restore the later timeline, which has the later writes. To go back to timeline {number} \
          on purpose, add --epoch {epoch}. In the chart that is backup.restore.epoch, and for the \
@@ -424,10 +428,9 @@ fn timeline_warnings(args: &RestoreArgs, catalog: &Catalog, point: Point<'_>) ->
     let Some(latest) = latest else { return warnings };
     let (number, written) = (latest.timeline, Timestamp(latest.written_ms));
     if restored.written_ms < latest.written_ms {
-        let zxids = if args.bootstrap { ", and its zxids may be issued again" } else { "" };
         warnings.push(format!(
             "timeline {number} was written after timeline {}, last at {written}. Its changes are \
-             not in this restore{zxids}",
+             not in this restore",
             restored.timeline
         ));
     }

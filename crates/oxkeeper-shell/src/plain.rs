@@ -123,6 +123,7 @@ async fn interruptible(command: impl Future<Output = u8>, show: &Plain) -> u8 {
 fn pipe(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
     let show = Arc::new(Plain::new(options.json, None));
     let mut shell = new_shell(settings, options, &show);
+    shell.session.reopens = false;
     let (mut code, mut text) = (0, String::new());
     // `Stdin::lines` would hold the lock, which `@-`, `import -` and a confirmation need too.
     for number in 1u64.. {

@@ -20,12 +20,15 @@ pub struct Session {
     client: Option<Client>,
     /// Was it closed by a command? The reference does not open it again by itself.
     is_closed: bool,
+    /// Whether a session that has ended is replaced. A script must fail instead, because its later
+    /// commands may rely on its ephemeral znodes or its logins.
+    pub reopens: bool,
 }
 
 impl Session {
     /// No session yet.
     pub fn new(settings: Settings, dialect: Dialect, show: Arc<dyn Presenter>) -> Session {
-        Session { settings, dialect, show, client: None, is_closed: false }
+        Session { settings, dialect, show, client: None, is_closed: false, reopens: true }
     }
 
     /// The client, if there is a session.
@@ -37,7 +40,9 @@ impl Session {
     pub async fn client(&mut self) -> Result<Client, Fail> {
         let has_ended = |client: &Client| client.state().is_final();
         match &self.client {
-            Some(client) if self.dialect == Dialect::ZkCli || !has_ended(client) => {
+            Some(client)
+                if self.dialect == Dialect::ZkCli || !self.reopens || !has_ended(client) =>
+            {
                 return Ok(client.clone());
             }
             None if self.is_closed && self.dialect == Dialect::ZkCli => {

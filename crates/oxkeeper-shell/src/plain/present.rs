@@ -316,7 +316,7 @@ impl Presenter for Plain {
             }
             Event::State(State::Expired) => {
                 "warning: the session has expired, and its ephemeral znodes and watches are gone. \
-                 The next command opens a new session."
+                 At a prompt, the next command opens a new session."
             }
             _ => return,
         };

@@ -99,6 +99,13 @@ impl Contender {
         self.leave().await.and(unless_expired(held))
     }
 
+    /// Whether the lock's znode has had 2³¹ − 1 children, after which Oxkeeper refuses to number one.
+    async fn is_counter_at_end(&self) -> bool {
+        let stat = self.lock.client.exists(&self.lock.path, false).await;
+        // A client sees twice the counter, less the number of children.
+        matches!(stat, Ok(Some(stat)) if stat.cversion.wrapping_add(stat.num_children) == -2)
+    }
+
     /// Returns this contender's znode once no other is ahead of it.
     async fn queue(&mut self, waits: bool) -> Result<Option<Znode>, LockError> {
         loop {
@@ -109,7 +116,12 @@ impl Contender {
             let children = self.lock.children().await?;
             let queue = names::queue(children.clone());
             let Some(place) = queue.iter().position(|name| name.starts_with(&self.prefix)) else {
-                self.create().await?;
+                let created = self.create().await;
+                let is_refused = created == Err(Error::Refused(crate::ErrorCode::BadArguments));
+                if is_refused && self.is_counter_at_end().await {
+                    return Err(LockError::SequenceExhausted);
+                }
+                created?;
                 continue;
             };
             let path = self.lock.child(&queue[place]);
