@@ -23,8 +23,6 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: ./.github/actions/set-up
-      # `cargo xtask test` installs no system package, and this image's Python lacks venv.
-      - run: apt-get update -qq && apt-get install -qq -y --no-install-recommends python3-venv
       - run: .ci/run
       - uses: actions/upload-artifact@v7
         if: failure()

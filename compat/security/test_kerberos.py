@@ -2,7 +2,7 @@
 
     cargo xtask test kerberos
 
-It needs a KDC, python3-kerberos and a binary with the feature `gssapi`, which that command provides.
+It needs a KDC, pykerberos and a binary with the feature `gssapi`, which that command provides.
 """
 
 import base64

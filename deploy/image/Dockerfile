@@ -6,7 +6,7 @@
 # Files, links, users and modes come from the table `contents`, which the chore reads as well; a test keeps the rest
 # of this file in step with it.
 ARG DEBIAN=bookworm
-ARG RUST=1.95
+ARG RUST=1.100
 
 FROM rust:${RUST}-${DEBIAN} AS build
 WORKDIR /oxkeeper

@@ -15,5 +15,14 @@ runs:
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
+    # Debian's releases of these are too old.
+    - run: |
+        micromamba create -y -q -p /opt/languages -c conda-forge python=3.15 openjdk=25 maven
+        echo /opt/languages/bin >> "$GITHUB_PATH"
+      shell: sh
+    - uses: actions/setup-go@v6
+      with:
+        go-version-file: compat/native_clients/go/go.mod
+        cache: false
     - run: rustup toolchain install
       shell: sh

@@ -57,7 +57,7 @@ pub async fn serve<F, T, S, B>(
 {
     let mut tasks = JoinSet::new();
     let mut oldest_first: VecDeque<AbortHandle> = VecDeque::new();
-    for accepts in 1u64.. {
+    for accepts in 1..=u64::MAX {
         if accepts.is_multiple_of(ACCEPTS_PER_TURN) {
             yield_now().await;
         }

@@ -150,7 +150,7 @@ fn default_conf_dir(prefix: &Path, generated: Option<String>, package: &Path) ->
     let candidates = || own().chain(&of_images);
     // A host may have Kafka's sample file in this directory, so it counts in the image only.
     let confluent = PathBuf::from(CONFLUENT_CONF_DIR);
-    let in_image = Some(&confluent).filter(|_| Path::new("/conf").is_dir());
+    let in_image = Path::new("/conf").is_dir().then_some(&confluent);
     let found = candidates().chain(in_image).find(|dir| config_in(dir).is_some());
     let package = package.to_owned();
     found

@@ -68,12 +68,12 @@ fn hashed_path(path: &str) -> &[u8] {
 fn stat_bytes(stat: &StatPersisted) -> [u8; STAT_BYTES] {
     let mut bytes = [0; STAT_BYTES];
     let longs = [stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime];
-    for (slot, value) in bytes.chunks_exact_mut(8).zip(longs) {
-        slot.copy_from_slice(&value.to_be_bytes());
+    for (slot, value) in bytes.as_chunks_mut().0.iter_mut().zip(longs) {
+        *slot = value.to_be_bytes();
     }
     let ints = [stat.version, stat.cversion, stat.aversion];
-    for (slot, value) in bytes[40..52].chunks_exact_mut(4).zip(ints) {
-        slot.copy_from_slice(&value.to_be_bytes());
+    for (slot, value) in bytes[40..52].as_chunks_mut().0.iter_mut().zip(ints) {
+        *slot = value.to_be_bytes();
     }
     bytes[52..].copy_from_slice(&stat.ephemeral_owner.to_be_bytes());
     bytes

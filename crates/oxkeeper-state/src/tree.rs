@@ -210,11 +210,11 @@ impl Tree {
             }
             Some(self.index.hash(last.1?.0, name.as_bytes()))
         });
-        let keys: SmallVec<[KeyHash; 64]> = keys.collect();
+        let keys: SmallVec<KeyHash, 64> = keys.collect();
         self.index.touch(&keys);
         let found = keys.iter().filter_map(|key| self.index.guess(*key));
-        let found: SmallVec<[u32; 64]> = found.collect();
-        let nodes: SmallVec<[Node; 64]> = found.iter().map(|node| *self.nodes.get(*node)).collect();
+        let found: SmallVec<u32, 64> = found.collect();
+        let nodes: SmallVec<Node, 64> = found.iter().map(|node| *self.nodes.get(*node)).collect();
         for node in &nodes {
             let changed = self.record(node).map(|record| record.stat.version);
             std::hint::black_box((changed, self.blobs.name(node.blob).first()));
@@ -245,7 +245,7 @@ impl Tree {
     /// Appends the full path; nothing for the root.
     pub fn push_path(&self, node: NodeId, out: &mut String) {
         // Recursion could overflow the stack, because clients choose the depth of the tree.
-        let mut names = SmallVec::<[NodeId; 16]>::new();
+        let mut names = SmallVec::<NodeId, 16>::new();
         let mut next = node;
         while let Some(parent) = self.parent(next) {
             names.push(next);

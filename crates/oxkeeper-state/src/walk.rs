@@ -231,7 +231,7 @@ fn put_with_ancestors(
     parent: &mut Parent,
     out: &mut Vec<u8>,
 ) -> (usize, usize) {
-    let mut unwritten = SmallVec::<[NodeId; 16]>::new();
+    let mut unwritten = SmallVec::<NodeId, 16>::new();
     let mut next = Some(node);
     while let Some(node) = next.filter(|node| view.contains(tree, *node)) {
         unwritten.push(node);

@@ -120,7 +120,7 @@ fn next_candidate(bytes: &[u8], limit: usize) -> (usize, Option<usize>) {
 fn leading_zeros(bytes: &[u8]) -> usize {
     // Comparing whole blocks is fast for zeros, and stops early for other data.
     const BLOCK: [u8; 4096] = [0; 4096];
-    let blocks = bytes.chunks_exact(BLOCK.len()).take_while(|block| **block == BLOCK).count();
+    let blocks = bytes.as_chunks().0.iter().take_while(|block| **block == BLOCK).count();
     let rest = &bytes[blocks * BLOCK.len()..];
     blocks * BLOCK.len() + rest.iter().take_while(|byte| **byte == 0).count()
 }

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::{env, fs};
 
-use super::{debian, once, python};
+use super::{debian, once, venv};
 use crate::tools::{self, Outcome, command, compat_cache, on_path};
 
-const PLAYWRIGHT: &str = "playwright==1.66.1";
+const PLAYWRIGHT: &str = "1.66.1";
 /// The version is fixed, so that the findings do not change by themselves.
-const AXE_CORE: &str = "4.14.1";
+const AXE_CORE: &str = "4.14.2";
 
 /// Installs Chromium from Debian, Playwright from PyPI and axe-core from the npm registry.
 ///
@@ -17,10 +17,7 @@ pub fn browser() -> Outcome {
     if env::var_os("CHROMIUM").is_none() && !on_path("chromium") {
         debian::install(&["chromium"])?;
     }
-    once(&compat_cache().join("venv/playwright.txt"), PLAYWRIGHT, || {
-        let pip = ["-m", "pip", "install", "-q", "--disable-pip-version-check", PLAYWRIGHT];
-        tools::run(&mut command(python(), &pip))
-    })?;
+    venv::add("playwright", PLAYWRIGHT)?;
     axe_core()
 }
 

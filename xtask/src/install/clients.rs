@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use super::{debian, jars, once};
-use crate::tools::{self, Outcome, command, compat_cache, on_path, output};
+use super::{debian, jars, once, require};
+use crate::tools::{self, Outcome, command, compat_cache, output};
 
 /// The packages that are installed system-wide, each with a file that shows that it is there.
 const PACKAGES: [(&str, &str); 8] = [
@@ -29,14 +29,11 @@ const CMAKE_OPTIONS: [&str; 5] = [
     "-DCMAKE_C_FLAGS=-w '-DFIPS_mode()=0'",
 ];
 
-/// Installs both clients and their compilers. The tests compile their own driver programs.
+/// Installs both clients. The tests compile their own driver programs.
 pub fn native_clients() -> Outcome {
     let missing = PACKAGES.iter().filter(|(_, file)| !Path::new(file).exists());
-    let mut missing: Vec<&str> = missing.map(|(name, _)| *name).collect();
-    if !on_path("go") {
-        missing.push("golang-go");
-    }
-    debian::install(&missing)?;
+    require("go", "Go 1.27")?;
+    debian::install(&missing.map(|(name, _)| *name).collect::<Vec<_>>())?;
     let module = tools::root().join("compat/native_clients/go");
     tools::run(command("go", &["mod", "download"]).current_dir(module))?;
     c_client_with_tls_and_sasl()

@@ -6,15 +6,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use super::{add_program, jars, once};
+use super::{add_program, jars, once, venv};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, on_path, output};
 
 /// The packages that are installed system-wide, each with a file that shows that it is there.
-const SYSTEM: [(&str, &str); 13] = [
-    ("default-jdk-headless", "/usr/bin/javac"),
-    ("maven", "/usr/bin/mvn"),
+const SYSTEM: [(&str, &str); 10] = [
+    // Scripts in the root file systems of the tests run with the system's Python.
     ("python3", "/usr/bin/python3"),
-    ("python3-venv", "/usr/share/doc/python3-venv"),
     ("openssl", "/usr/bin/openssl"),
     ("runc", "/usr/sbin/runc"),
     ("iproute2", "/usr/share/doc/iproute2"),
@@ -60,7 +58,7 @@ JVMFLAGS=-Dorg.slf4j.simpleLogger.defaultLogLevel=off
 "#;
 
 /// A KDC, its tools, and the libraries that `libkrb5-dev` does not bring.
-const KERBEROS: [&str; 9] = [
+const KERBEROS: [&str; 8] = [
     "krb5-kdc",
     "krb5-admin-server",
     "krb5-user",
@@ -69,7 +67,6 @@ const KERBEROS: [&str; 9] = [
     "libverto1",
     "libverto-libev1",
     "libfaketime",
-    "python3-kerberos",
 ];
 
 /// Installs the missing packages of [`SYSTEM`].
@@ -149,6 +146,8 @@ pub fn guest() -> Outcome {
 
 /// Unpacks a KDC, and adds its programs. They find their libraries and plugins in the cache.
 pub fn kerberos() -> Outcome {
+    // kazoo's SASL library needs it. pip compiles it with the headers of `libkrb5-dev`.
+    venv::add("pykerberos", "1.2.4")?;
     let directory = compat_cache().join("debian-kerberos");
     let (shown, triple) = (directory.display(), format!("{}-linux-gnu", std::env::consts::ARCH));
     let environment = format!(

@@ -9,6 +9,7 @@
 //! | Debian | a kernel and BusyBox, for the stage `cgroup-v2` only | `debian-guest` |
 //! | Debian | a container registry, for the stage `packages` only | `debian-registry` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
+//! | PyPI | pykerberos, for the stage `kerberos` only | `venv` |
 //! | PyPI | chDB, for the stage `clickhouse` and the comparison with Keeper only | `chdb`, `chdb-<version>` |
 //! | PyPI, npm | Playwright and axe-core, for the web console only | `venv`, `axe-core` |
 //! | Maven Central | Apache ZooKeeper 3.10.0, 3.9.7, 3.9.5, 3.8.6 and 3.7.1 | `zookeeper-<version>` |
@@ -55,6 +56,8 @@ const CHDB_WITH_KEEPER: (&str, &str) = ("chdb-26.12", "chdb-core==26.12.0");
 
 /// Installs whatever is missing, from all registries in parallel.
 pub fn run() -> Outcome {
+    require("javac", "Java 25")?;
+    require("mvn", "Maven 3.10")?;
     fs::create_dir_all(programs())?;
     thread::scope(|scope| {
         let conda =
@@ -68,6 +71,14 @@ pub fn run() -> Outcome {
             thread.join().unwrap_or_else(|_| Err(Failure::from("an installation panicked")))
         })
     })
+}
+
+/// Fails unless `program` is on the path. Debian's package of it is older than `release`.
+fn require(program: &str, release: &str) -> Outcome {
+    if tools::on_path(program) {
+        return Ok(());
+    }
+    Err(Failure(format!("these tests need {release}, and `{program}` is not on the path")))
 }
 
 /// The Python that has kazoo and pytest.
@@ -128,8 +139,10 @@ pub fn keeper() -> Outcome {
 fn chdb_release((directory, release): (&str, &str)) -> Outcome {
     let directory = compat_cache().join(directory);
     once(&directory.join("installed.txt"), release, || {
-        let install = ["-m", "pip", "install", "-q", "--disable-pip-version-check", release];
-        let mut pip = command(python(), &install);
+        // Release 3.2.0 has no wheel for a later Python. The tests only call the server in its
+        // library, and the other wheels suit every Python.
+        let mut pip = venv::pip_install();
+        pip.args([release, "--python-version", "3.13", "--only-binary", ":all:"]);
         tools::run(pip.args(["--no-deps", "--upgrade", "--target"]).arg(&directory))
     })
 }

@@ -9,7 +9,7 @@ use crate::tools::{self, Outcome, cargo, command, compat_cache, on_path};
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_FUZZ: &str = "0.13.2";
 const MDBOOK: &str = "0.5.2";
-const ACTIONLINT: &str = "1.7.11";
+const ACTIONLINT: &str = "1.7.12";
 const LYCHEE: &str = "0.23.0";
 /// The version of Helm that is installed if none is on the path. It renders the snapshots.
 const HELM: &str = "3.19.0";

@@ -63,7 +63,7 @@ fn read(config: &ServerConfig) -> Result<usize, Finding> {
     let snapshot = files::newest(Kind::Snapshot, snapshot_dir).ok();
     let snapshot = snapshot.and_then(|path| Kind::Snapshot.zxid(&path));
     let logs: Vec<PathBuf> = match log_dir.is_dir() {
-        true => files::all(Kind::Log, &[log_dir.to_owned()]).unwrap_or_default(),
+        true => files::all(Kind::Log, std::slice::from_ref(log_dir)).unwrap_or_default(),
         false => Vec::new(),
     };
     // The last log that begins at or before the snapshot may continue after it.

@@ -52,7 +52,7 @@ impl View {
             id: *id,
             role: if spec.role == Role::Observer { "observer" } else { "participant" },
             weight: if spec.role == Role::Observer { 0 } else { self.config.weight(*id) },
-            state: Some(server.role()).filter(|_| server.is_known()),
+            state: server.is_known().then(|| server.role()),
             zxid: server.summary.zxid.map(|zxid| zxid.to_string()),
             version: server.summary.version.as_deref(),
             address: server.address.as_ref().map(ToString::to_string),

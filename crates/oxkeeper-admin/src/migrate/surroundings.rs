@@ -84,7 +84,7 @@ impl Logging {
     /// Reads up to the first syntax error.
     fn of_logback(text: &str) -> Logging {
         let attribute = |tag: &BytesStart<'_>, name| match tag.try_get_attribute(name) {
-            Ok(Some(found)) => String::from_utf8_lossy(&found.value).into_owned(),
+            Ok(Some(found)) => found.value.into_owned(),
             _ => String::new(),
         };
         let (mut logging, mut owner) = (Logging::default(), String::new());
@@ -97,16 +97,16 @@ impl Logging {
             };
             let name = attribute(&tag, "name");
             match tag.name().as_ref() {
-                b"property" | b"variable" => {
+                "property" | "variable" => {
                     logging.variables.insert(name, attribute(&tag, "value"));
                 }
-                b"appender" => {
+                "appender" => {
                     logging.classes.insert(name.clone(), attribute(&tag, "class"));
                     owner = name;
                 }
-                b"logger" => owner = name,
-                b"root" => owner = ROOT.to_owned(),
-                b"appender-ref" => logging.references.push((owner.clone(), attribute(&tag, "ref"))),
+                "logger" => owner = name,
+                "root" => owner = ROOT.to_owned(),
+                "appender-ref" => logging.references.push((owner.clone(), attribute(&tag, "ref"))),
                 _ => {}
             }
         }

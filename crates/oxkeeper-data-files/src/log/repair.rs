@@ -87,7 +87,7 @@ pub fn repair(
     let target = options.target.map_or_else(|| default_target(path), Path::to_owned);
     let saved = save(path, &target, options.accept_damaged, progress)?;
     explain(&saved.text(path, &target));
-    explain(&steps(path, Some(target.as_path()).filter(|_| saved.records > 0), highest));
+    explain(&steps(path, (saved.records > 0).then_some(target.as_path()), highest));
     Ok(Repaired::SavedTo(target))
 }
 

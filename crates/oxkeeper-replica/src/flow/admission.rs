@@ -93,7 +93,7 @@ impl Admission {
         }
         if queued + bytes <= limits.light_connection_bytes {
             let fits = |used| Some(used + bytes).filter(|sum| *sum <= limits.light_server_bytes);
-            if self.light.fetch_update(Relaxed, Relaxed, fits).is_ok() {
+            if self.light.try_update(Relaxed, Relaxed, fits).is_ok() {
                 self.cancel(limits, ticket);
                 return Some(Reservation { light: bytes, main: 0 });
             }
@@ -142,7 +142,7 @@ impl Admission {
 
     fn take_main(&self, limits: &FlowLimits, bytes: usize) -> bool {
         let below_limit = |used| (used < limits.server_bytes).then_some(used + bytes);
-        self.main.fetch_update(SeqCst, SeqCst, below_limit).is_ok()
+        self.main.try_update(SeqCst, SeqCst, below_limit).is_ok()
     }
 
     fn grant(&self, limits: &FlowLimits, queue: &mut VecDeque<Arc<Ticket>>) {

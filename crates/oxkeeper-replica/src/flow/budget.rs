@@ -125,7 +125,7 @@ impl OutputBudget {
         let overdraft = limit.max(self.min_overdraft);
         let add_below = |end: usize| {
             let add = |charged| (charged < end).then_some(charged + bytes);
-            self.charged.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
+            self.charged.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
         };
         match claim {
             // A slow flush must not make all large reads wait.

@@ -50,14 +50,14 @@ impl AtomicUsize {
         Self(value.into())
     }
 
-    pub fn fetch_update(
+    pub fn try_update(
         &self,
         store: Ordering,
         load: Ordering,
         update: impl FnMut(usize) -> Option<usize>,
     ) -> Result<usize, usize> {
         before_load(load);
-        self.0.fetch_update(store, load, update)
+        self.0.try_update(store, load, update)
     }
 }
 

@@ -97,7 +97,7 @@ impl Pool {
 
     fn charge(&self, bytes: usize, limit: usize) -> Result<(), Full> {
         let fits = |used| Some(used + bytes).filter(|sum| *sum <= limit);
-        self.used.fetch_update(Relaxed, Relaxed, fits).map(drop).map_err(|_| Full)
+        self.used.try_update(Relaxed, Relaxed, fits).map(drop).map_err(|_| Full)
     }
 
     /// Stores `bytes`, unless an equal block exists.

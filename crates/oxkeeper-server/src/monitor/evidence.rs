@@ -166,7 +166,7 @@ impl Windows {
 pub async fn gather(inspector: Arc<Inspector>, port: Arc<ClientPort>) {
     tokio::spawn(loopback::watch(inspector.clone()));
     let mut znodes = znodes::Reporter::default();
-    for second in 1u64.. {
+    for second in 1..=u64::MAX {
         let now = inspector.now();
         inspector.windows.sample(&port.shared, now.mono_ms);
         inspector.windows.sample_waits(&port.shared, &inspector.disk, now.mono_ms);

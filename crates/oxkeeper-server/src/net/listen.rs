@@ -169,7 +169,7 @@ pub fn bind(
     let several = sockets.len() > 1;
     let (mut listeners, mut last) = (Vec::new(), None);
     for socket in sockets {
-        let at = Some(socket.ip()).filter(|_| several);
+        let at = several.then_some(socket.ip());
         match open(socket, stack, backlog) {
             Ok(listener) => listeners.push(listener),
             Err(error) if is_not_ours(&error) => last = Some((at, error)),

@@ -58,11 +58,11 @@ impl Availability {
                 cluster.describe()
             )));
         }
-        for server in 0..cluster.servers.len() {
-            let away = now - self.served[server].max(ledger.healthy_since());
+        for (server, &served) in self.served.iter().enumerate() {
+            let away = now - served.max(ledger.healthy_since());
             let longest = &mut summary.longest_without_service;
             *longest = (*longest).max(ticks(away, &cluster.plan));
-            if ledger.is_overdue(now, self.served[server], cluster.plan.service_within_us()) {
+            if ledger.is_overdue(now, served, cluster.plan.service_within_us()) {
                 return Err(Rule::Liveness.broken(format!(
                     "nothing was wrong for {} ms, and s{} does not serve: {}",
                     away / 1000,

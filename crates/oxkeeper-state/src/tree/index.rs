@@ -189,7 +189,7 @@ impl Index {
         let starts = hashes
             .iter()
             .filter_map(|hash| self.segments[self.segment(*hash)].start(hash.within_segment()));
-        let starts: SmallVec<[&u32; 64]> = starts.collect();
+        let starts: SmallVec<&u32, 64> = starts.collect();
         std::hint::black_box(starts.iter().fold(0, |all, word| all ^ **word));
     }
 

@@ -37,7 +37,7 @@ impl Tree {
     /// the cache misses overlap; removing the znodes one by one would pay for each in turn.
     pub(crate) fn prefetch_index(&self, slots: &[u32]) {
         let nodes = slots.iter().filter_map(|slot| self.at_slot(*slot)).map(|node| self.node(node));
-        let keys: SmallVec<[KeyHash; 64]> =
+        let keys: SmallVec<KeyHash, 64> =
             nodes.map(|node| self.index.hash(node.parent, self.blobs.name(node.blob))).collect();
         self.index.touch(&keys);
     }

@@ -88,7 +88,7 @@ impl WatchTable {
         if concerned == 0 {
             return;
         }
-        let mut used_up = SmallVec::<[u32; 16]>::new();
+        let mut used_up = SmallVec::<u32, 16>::new();
         for watch in entry.watches.iter() {
             let (watcher, modes) = (watch.watcher(), watch.modes());
             if !modes.intersects(step.table) {

@@ -63,7 +63,7 @@ impl WatchTable {
             let first = (slot as u64) << 32;
             let entry = entry.filter(|entry| is_below(top, entry));
             let watches = entry.into_iter().flat_map(|entry| entry.watches.iter());
-            let mut positions: SmallVec<[u64; 4]> = watches
+            let mut positions: SmallVec<u64, 4> = watches
                 .map(|it| first | u64::from(it.watcher()))
                 .filter(|it| from <= *it)
                 .collect();

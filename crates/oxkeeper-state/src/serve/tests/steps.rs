@@ -171,7 +171,7 @@ impl Random {
     fn change(&mut self, world: &mut World) {
         let (path, tree) = (self.path(3), &world.state.tree);
         let data = vec![self.below(256) as u8; self.below(4) as usize];
-        let data = Some(&data[..]).filter(|_| self.below(5) > 0);
+        let data = (self.below(5) > 0).then_some(&data[..]);
         let parent = path::parent(&path).and_then(|parent| tree.lookup(parent));
         match tree.lookup(&path) {
             Some(node) if tree.child_count(node) == 0 && self.below(3) > 0 => world.delete(&path),
