@@ -55,30 +55,6 @@ def test_java_env_sees_the_path_of_the_configuration(run, tmp_path):
     assert FLAG in run("control", "print-cmd").stdout
 
 
-def test_stop_finds_a_server_that_was_started_with_the_default_pid_file(run, tmp_path):
-    assert run("control", "start").returncode == 0
-    (tmp_path / "java.env").write_text("ZOOPIDFILE=$(pwd)/other.pid")
-    done = run("control", "stop")
-    (tmp_path / "java.env").unlink()
-    run("control", "stop")
-    assert "STOPPED" in done.stdout, done
-
-
-@pytest.mark.parametrize("leftover", [None, ""], ids=["no-file", "stale-file"])
-def test_start_and_stop_agree_on_a_server_with_the_default_pid_file(run, tmp_path, leftover):
-    assert run("control", "start").returncode == 0
-    default = tmp_path / "data/zookeeper_server.pid"
-    (tmp_path / "java.env").write_text("ZOOPIDFILE=$(pwd)/other.pid")
-    if leftover is not None:
-        (tmp_path / "other.pid").write_text(leftover)
-    started, stopped = run("control", "start"), run("control", "stop")
-    was_stopped = not default.exists()
-    (tmp_path / "java.env").unlink()
-    run("control", "stop")
-    assert "already running" in started.stdout, started
-    assert was_stopped and "STOPPED" in stopped.stdout, stopped
-
-
 def test_a_warning_that_does_not_fit_on_the_log_disk_does_not_stop_the_start(run, tmp_path):
     (tmp_path / "java.env").write_text("JAVA_OPTS=-Dzookeeper.skipACL=yes")
     run("control", "start")

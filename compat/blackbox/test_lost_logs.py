@@ -59,6 +59,5 @@ def test_the_directory_of_a_member_is_served_alone_only_with_consent(tmp_path):
     server.data.mkdir(parents=True, exist_ok=True)
     (server.data / "voters").write_text("1\n2\n3\n")
     server.start()
-    assert server.process.wait(LIMIT_S) == 2 and "OXKEEPER_ALLOW_STANDALONE" in server.log_text()
-    server.process = None
+    assert server.wait_exit(LIMIT_S) == 2 and "OXKEEPER_ALLOW_STANDALONE" in server.log_text()
     server.start(env={**os.environ, "OXKEEPER_ALLOW_STANDALONE": "yes"}).wait_serving()

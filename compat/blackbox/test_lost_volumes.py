@@ -154,10 +154,11 @@ def test_a_server_reports_a_copy_of_its_log_until_it_has_saved(tmp_path):
     server.settings["dataLogDir"] = logs(server)
     write(server.start().wait_serving(), "/first")
     copy = shutil.copytree(logs(server) / "version-2", tmp_path / "copy")
+    write(server, "/meanwhile")
     shutil.rmtree(logs(server) / "version-2")
     until(lambda: report(server)["evidence"].get("data_files"), LIMIT_S, "the server notices it")
     with connect(server) as client:
-        client.call(*ops.create("/meanwhile")).ok()
+        assert client.call(*ops.create("/refused")).err == -8
     copy.rename(logs(server) / "version-2")
     until(lambda: report(server)["evidence"].get("data_files") == "replaced", LIMIT_S, "the server reports the copy")
     assert save(server).returncode == 0

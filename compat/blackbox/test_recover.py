@@ -3,6 +3,7 @@
 All servers have the default whitelist. `test_runbooks.py` runs the same procedures from the docs.
 """
 
+import os
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -161,7 +162,7 @@ def test_the_copy_is_a_data_directory_and_a_second_run_changes_nothing(site, sur
 
     alone = standalone("oxkeeper", tmp_path / "alone")
     clone(Path(first["copy"]), alone)
-    assert "/precious" in paths(alone.start().wait_serving())
+    assert "/precious" in paths(alone.start(env={**os.environ, "OXKEEPER_ALLOW_STANDALONE": "yes"}).wait_serving())
 
 
 def test_recover_refuses_what_it_cannot_recover_from(site, survivor, tmp_path):

@@ -68,9 +68,10 @@ def test_a_flag_or_a_property_names_the_backup(site):
         shell(site, site[0], backup["commands"][0])
 
 
-def test_the_timeline_of_the_empty_members_is_not_offered(site):
+def test_the_timeline_of_the_empty_members_is_not_offered(site, monkeypatch):
     wait_for_upload(site, site[0])
     site[0].stop()
+    monkeypatch.setenv("OXKEEPER_ALLOW_NEW_ENSEMBLE", "yes")
     site.form(site.lose_all_but(site[0]))
     write(site[1], *(f"/stray-{n}" for n in range(20)))
     wait_for_upload(site, site[1], timeline=2)

@@ -159,7 +159,7 @@ def test_a_snapshot_file_is_continued_by_its_log_unless_there_are_several_source
     lines = oxkeeper("snapshot", "summary", first, last, "-o", "json")[1].splitlines()
     assert [json.loads(line)["zxid"] for line in lines] == [hex(zxid_of(first)), hex(zxid_of(last))]
     code, _, errors = oxkeeper("snapshot", "summary", site.server.data)
-    assert code == 0 and "--log-dir" in errors
+    assert code == 2 and "--log-dir" in errors
 
 
 @pytest.mark.parametrize("until", ["2001-01-01T00:00:00Z", "2999-01-01T00:00:00Z", "0x7fffffff"])

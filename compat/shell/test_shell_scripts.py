@@ -84,7 +84,7 @@ def test_with_json_every_line_is_json(own):
     result = own.run("--json", script="create /a\nget -w /a\nset /a 1\nexport /a file\nnonsense\npwd\n")
     assert "changed" in [json.loads(line).get("event") for line in result.stdout.splitlines()]
     assert [json.loads(line).get("exit_code") for line in result.stderr.splitlines()] == [None, 127, None]
-    mixed = own.run(script="get --json /nope\nget /nope\n").stderr.splitlines()
+    mixed = own.run("--keep-going", script="get --json /nope\nget /nope\n").stderr.splitlines()
     assert mixed[0].startswith("{") and mixed[1].startswith("error: ")
 
 

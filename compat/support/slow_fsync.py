@@ -134,7 +134,8 @@ def _delay_calls(listener: int, program: int, calls: _Calls, delay_s: Callable[[
 
 def main() -> None:
     calls = _CALLS.get(platform.machine()) or sys.exit(f"fsync cannot be delayed on {platform.machine()}")
-    listener, program = _install_filter(calls), os.pidfd_open(os.getpid())
+    # Some builds of Python lack `os.pidfd_open`.
+    listener, program = _install_filter(calls), _LIBC.pidfd_open(os.getpid(), 0)
     if os.fork():
         os.execvp(sys.argv[2], sys.argv[2:])
     delay = sys.argv[1]

@@ -360,8 +360,8 @@ pub const EXITS: &[Entry] = &[
         "A snapshot could not be written.",
         "The disk is full or has failed.",
         "Free some space: `oxkeeper purge LOGDIR DATADIR -n 3` removes old snapshots and logs, \
-         and `oxkeeper snapshot big DATADIR` shows the largest znodes and subtrees. Then start \
-         the server again.",
+         and `oxkeeper snapshot big DATADIR --log-dir LOGDIR` shows the largest znodes and \
+         subtrees. Then start the server again.",
     ),
     entry(
         12,

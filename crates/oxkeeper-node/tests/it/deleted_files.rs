@@ -324,7 +324,10 @@ fn a_deleted_unfinished_snapshot_does_not_end_the_server() {
     let publish = server.write_snapshot(Op::Snapshot);
     server.delete("");
     let all = server.execute(publish);
-    assert!(matches!(all[..], [Done::Files(FileState::Deleted), Done::Outdated]));
+    assert!(matches!(
+        all[..],
+        [Done::Input(Input::OpenLogLost(true)), Done::Files(FileState::Deleted), Done::Outdated]
+    ));
     assert!(server.files().is_empty());
 }
 
@@ -445,7 +448,7 @@ fn saving_on_a_full_disk_is_refused_and_can_be_repeated() {
     let mut server = Server::with_writes(1);
     server.delete("");
     server.disk.fail_write(1);
-    assert!(matches!(server.execute(Op::Snapshot)[..], [_, Done::NotBegun(Some(_))]));
+    assert!(matches!(server.execute(Op::Snapshot)[..], [_, _, Done::NotBegun(Some(_))]));
     assert!(server.files().is_empty());
     server.save();
     assert_eq!(server.last_after_a_loss_of_power(), 1);

@@ -78,9 +78,9 @@ pub struct RestorePoint {
     pub zxid: String,
     /// The backup to restore, if it is not the one in backup.url. It must be in the same store.
     pub url: String,
-    /// Consents to restore a timeline that a later one has replaced. The refusal in the log of the container `restore` names the number.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub epoch: Option<u32>,
+    /// Consents to restore a timeline that a later one has replaced. The refusal in the log of the
+    /// container `restore` names the number. 0 gives no consent.
+    pub epoch: u32,
 }
 
 /// The progress of a task.

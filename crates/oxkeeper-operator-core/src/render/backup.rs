@@ -50,7 +50,7 @@ impl Renderer<'_> {
             "timeline": point.timeline,
             "time": point.time,
             "zxid": point.zxid,
-            "epoch": point.epoch,
+            "epoch": (point.epoch > 0).then_some(point.epoch),
         });
         let mut command = command("oxkeeper backup restore", flags);
         command.extend(["--bootstrap".to_owned(), format!("--peers={}", self.restore_peers())]);

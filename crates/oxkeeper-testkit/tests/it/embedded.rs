@@ -21,6 +21,8 @@ fn leaves_nothing_behind(test: impl AsyncFnOnce()) {
     if std::env::var_os(ALONE).is_none() {
         let name = std::thread::current().name().unwrap().to_owned();
         let mut command = Command::new(std::env::current_exe().unwrap());
+        // Otherwise an empty server does not serve while its backup's store hangs.
+        command.env("OXKEEPER_ALLOW_NEW_ENSEMBLE", "yes");
         let output = command.args(["--exact", &name]).env(ALONE, "1").output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(output.status.success() && text.contains(" 1 passed"), "{text}");

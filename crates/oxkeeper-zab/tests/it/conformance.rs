@@ -155,9 +155,10 @@ impl Server {
         established.version = Zxid::new(1, 0).0;
         config.members = Membership::fixed(established);
         let mut server = Server::new(config, 0, 0, History::default());
-        let helper = if committed == 0 { 1 } else { 3 };
-        let notification = vote(ServerState::Looking, 2);
-        server.input(Input::Notified { from: helper, notification });
+        // With such a configuration, an empty server waits for the votes of all members.
+        for from in [1, 3] {
+            server.input(Input::Notified { from, notification: vote(ServerState::Looking, 2) });
+        }
         let mut out = Vec::new();
         server.zab.on_timeout(200, &mut out);
         assert_eq!(server.zab.state(), ServerState::Leading);

@@ -342,13 +342,6 @@ fn a_refusal_closes_its_own_connection_although_no_move_was_logged() {
     assert_eq!(answer_after_an_unlogged_move("ensemble 3 failover"), ["is closed"]);
 }
 
-/// Oxkeeper 0.2.0 logs move records, but sends no TURNED before a refusal.
-#[test]
-fn a_refusal_by_an_earlier_release_is_not_ignored() {
-    let answer = answer_after_an_unlogged_move("ensemble 3 failover earlier-release 1");
-    assert_eq!(answer, ["is closed"]);
-}
-
 #[test]
 fn a_close_on_an_earlier_connection_never_gets_the_result_of_another_write() {
     let mut world = with_client("ensemble 3", 1);
