@@ -37,7 +37,7 @@ class Span(NamedTuple):
     def seconds(self) -> float:
         return self.end - self.begin
 
-    def overlap(self, others: Sequence["Span"]) -> float:
+    def overlap(self, others: Sequence[Span]) -> float:
         return sum(max(0.0, min(self.end, other.end) - max(self.begin, other.begin)) for other in others)
 
 

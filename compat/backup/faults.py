@@ -98,7 +98,7 @@ class _Request(http.server.BaseHTTPRequestHandler):
 class Fault:
     """A fault, and regular expressions for the reports that name it. None means that there can be no such report."""
 
-    inject: Callable[["Scene"], object]
+    inject: Callable[[Scene], object]
     log: str | None
     status: str | None
     #: A metric that must be above 0. None means that the series must disappear.

@@ -145,7 +145,7 @@ def test_a_reload_replaces_credentials_that_still_work(s3_backup, tmp_path):
 
 def test_credentials_may_appear_and_change_after_the_start(s3_backup, tmp_path):
     file = tmp_path / "credentials"
-    without = Backup(s3_backup.url, s3_backup.endpoint, {}, s3_backup.bucket)
+    without = Backup(s3_backup.url, s3_backup.endpoint, {"OXKEEPER_ALLOW_NEW_ENSEMBLE": "yes"}, s3_backup.bucket)
     server = without.standalone(tmp_path / "server", credentialsFile=file)
     logged(server, "cannot read the credentials file")
     zxid = write(server)

@@ -50,7 +50,7 @@ class ClickHouse:
         self.http_port, self.tcp_port = harness.free_port(), harness.free_port()
 
     @contextlib.contextmanager
-    def running(self, ensemble: Iterable[harness.Server], replicas: Sequence["ClickHouse"]) -> Iterator[None]:
+    def running(self, ensemble: Iterable[harness.Server], replicas: Sequence[ClickHouse]) -> Iterator[None]:
         """Runs the server as one of `replicas`, which form the cluster `pair`."""
         self.directory.mkdir(parents=True)
         config = self.directory / "config.xml"

@@ -63,13 +63,13 @@ class Visitor:
         if message.type == "error" and (is_asset or not message.text.startswith("Failed to load resource")):
             self.errors.append(f"{message.location['url']}: {message.text}")
 
-    def sign_in(self) -> "Visitor":
+    def sign_in(self) -> Visitor:
         """Follows the console's next sign-in link, which leads to Overview."""
         self.page.goto(self.console.next_link(), wait_until="commit")
         self.page.wait_for_url(self.console.url)
         return self
 
-    def sign_in_as(self, user: str, password: str) -> "Visitor":
+    def sign_in_as(self, user: str, password: str) -> Visitor:
         self.open("login")
         self.field("User").fill(user)
         self.page.get_by_label("Password").fill(password)

@@ -41,7 +41,7 @@ class Finding:
     text: str
     is_problem: bool
     #: The server that it is about, or None for the whole ensemble.
-    member: "Member | None"
+    member: Member | None
 
 
 class Member(harness.Server):

@@ -67,7 +67,7 @@ class EveryRole(harness.Ensemble):
             if server is not self[3]:
                 server.settings["observerMasterPort"] = master_port
 
-    def start(self, seconds: float = LIMIT_S) -> "EveryRole":
+    def start(self, seconds: float = LIMIT_S) -> EveryRole:
         for batch in ((2, 1), (0,), (3, 4)):
             for index in batch:
                 self[index].start()

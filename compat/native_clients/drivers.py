@@ -131,7 +131,7 @@ class Driver:
         """Waits for the next `count` watch events, each as `TYPE PATH`."""
         return [self._next(self._events, "watch event") for _ in range(count)]
 
-    def wait_state(self, state: str) -> "Driver":
+    def wait_state(self, state: str) -> Driver:
         until(lambda: state in self.states, LIMIT_S, lambda: f"the state {state}: {self}")
         return self
 

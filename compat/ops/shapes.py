@@ -53,7 +53,7 @@ class Shape:
 class Member(harness.Server):
     """A server of a `Site`."""
 
-    def __init__(self, site: "Site", kind: str, sid: int) -> None:
+    def __init__(self, site: Site, kind: str, sid: int) -> None:
         super().__init__(kind, site.directory / f"server{sid}", sid)
         self.site = site
         self.admin_port = harness.free_port()
@@ -127,7 +127,7 @@ class Site:
                 command = [str(harness.binary()), "certs", *words, "--dir", str(directory)]
                 subprocess.run(command, check=True, capture_output=True)
 
-    def start(self) -> "Site":
+    def start(self) -> Site:
         for member in self.members:
             member.start()
         for member in self.members:

@@ -232,7 +232,9 @@ class Campaign:
             pool = stack.enter_context(ThreadPoolExecutor(WRITERS))
             # The writers end only with the servers.
             stack.callback(self._end_processes)
-            running = [pool.submit(writer.run, client) for writer, client in zip(self.writers, clients, strict=True)]
+            # With one member paused and another's log deleted, no quorum is known to have an intact log.
+            pairs = zip(self.writers, clients, strict=True)
+            running = [pool.submit(writer.run, client, may_be_refused=bool(paused)) for writer, client in pairs]
             time.sleep(self.random.uniform(0.02, 0.6 if aim == Activity.APPEND else 0.1))
             if paused:
                 paused.signal(signal.SIGSTOP)

@@ -44,15 +44,18 @@ class Writer:
         for reply in client.call_all([ops.create(path) for path in self.paths]):
             reply.ok()
 
-    def run(self, client: rawclient.Client) -> None:
-        """Writes until the server closes the connection."""
+    def run(self, client: rawclient.Client, may_be_refused: bool = False) -> None:
+        """Writes until the server closes the connection, or refuses a write while it `may_be_refused`."""
         with client, contextlib.suppress(rawclient.Closed):
             while True:
                 numbers = range(self.sent, self.sent + self.random.choice(DEPTHS))
                 self.sent = numbers.stop
                 writes = [ops.set_data(self.paths[number % ZNODES], self.data(number)) for number in numbers]
                 for xid in client.send_all(writes):
-                    client.reply(xid).ok()
+                    reply = client.reply(xid)
+                    if may_be_refused and reply.err == ops.BAD_ARGUMENTS:
+                        return
+                    reply.ok()
                     self.durable += 1
                     self.acknowledged += 1
 

@@ -13,7 +13,7 @@ class Shell:
     address: str
     home: Path
 
-    def chroot(self, path: str) -> "Shell":
+    def chroot(self, path: str) -> Shell:
         return replace(self, address=self.address + path)
 
     def command(self, *words: str) -> list[str]:

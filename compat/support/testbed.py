@@ -54,7 +54,7 @@ class Counters:
     written_bytes: int
     flushes: int
 
-    def __sub__(self, earlier: "Counters") -> "Counters":
+    def __sub__(self, earlier: Counters) -> Counters:
         return Counters(**{name: value - getattr(earlier, name) for name, value in vars(self).items()})
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compat.support.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
+from compat.support.checks import PATIENT, check_a_killed_leader_loses_nothing
 from compat.support.harness import PREVIOUS, Ensemble
 from compat.support.servers import start_led_by_last
 from compat.support.writers import Writers

@@ -61,14 +61,14 @@ class Journal:
         command = [*self._command("write"), f"--rate={rate}", *self._access]
         self._manifest = tool_pod(self.pod, command, volumes, pod_spec, image)
 
-    def __enter__(self) -> "Journal":
+    def __enter__(self) -> Journal:
         return self.start()
 
     def __exit__(self, error: object, *_: object) -> None:
         if self.is_running and not error:
             self.finish()
 
-    def start(self) -> "Journal":
+    def start(self) -> Journal:
         """Creates the pod, and waits for its first writes."""
         self._create_pod()
         # A log that is followed continues across rotations. The timestamps identify lines that are read twice.

@@ -3,9 +3,6 @@
 import contextlib
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 #: The default limit of a wait. It allows for a rollout on an overloaded machine.
 LIMIT_S = 420
@@ -25,7 +22,7 @@ def figures(**measured: object) -> None:
     print(FIGURES_PREFIX + " ".join(f"{name}={value}" for name, value in measured.items()), flush=True)
 
 
-def wait(what: str, probe: Callable[[], T | None], limit: float = LIMIT_S) -> T:
+def wait[T](what: str, probe: Callable[[], T | None], limit: float = LIMIT_S) -> T:
     """Returns the first true result of `probe`, or fails after `limit` seconds."""
     say(f"waiting until {what}")
     deadline = time.monotonic() + limit

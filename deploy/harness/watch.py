@@ -26,7 +26,7 @@ class Event:
     serving: bool
 
     @staticmethod
-    def from_row(kind: str, row: Json) -> "Event":
+    def from_row(kind: str, row: Json) -> Event:
         pod, ready, status, restarts, *_ = row["cells"]
         serving = kind != "DELETED" and is_ready(row["object"])
         # The count may be followed by the age of the last restart.

@@ -85,7 +85,7 @@ def kill_leaders(
             leader.start().wait_serving(LIMIT_S)
             writers.resume()
     results.writers += writers
-    results.defects = Defects(*map(operator.add, results.defects, writers.defects(group)))
+    results.defects = Defects(*map(operator.add, results.defects, writers.defects(group), strict=True))
     group.kill_all()
     for server in group:
         server.release_ports()

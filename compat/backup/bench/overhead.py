@@ -82,7 +82,7 @@ def run(args: argparse.Namespace, directory: Path) -> None:
         f"Three servers, store: {args.store}, rounds: {args.rounds}, {args.seconds:g} s for each measurement. Each "
         "cell has the median and the range.",
         ["backup", "writes a second", f"p99 at {args.rate:,} a second, ms", "peak memory, MiB", "CPU per write, µs"],
-        [[setup, *map(spread, zip(*runs[setup], strict=True), forms)] for setup in SETUPS],
+        [[setup, *map(spread, zip(*runs[setup], strict=True), forms, strict=True)] for setup in SETUPS],
     )
     rows = []
     for setup in SETUPS[1:]:

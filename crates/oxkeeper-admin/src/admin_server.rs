@@ -244,11 +244,11 @@ mod tests {
     }
 
     #[test]
-    fn the_wording_of_an_error_counts_only_without_a_code() {
+    fn the_code_of_an_error_counts_and_not_its_wording() {
         for (body, expected) in [
             (r#"{"error":"No such znode","error_code":404}"#, true),
             (r#"{"error":"A free thread does not exist","error_code":503}"#, false),
-            (r#"{"error":"The znode /a does not exist"}"#, true),
+            (r#"{"error":"The znode /a does not exist"}"#, false),
         ] {
             let error = read(StatusCode::OK, body.as_bytes()).unwrap_err();
             assert_eq!(matches!(error, AdminError::BadParameter(_)), expected, "{body}");

@@ -69,7 +69,7 @@ class Cluster:
         metadata = {"name": self.name}
         return {"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata, "spec": merged(small_spec(), spec)}
 
-    def create(self, **spec: object) -> "Cluster":
+    def create(self, **spec: object) -> Cluster:
         self.namespace.apply(self.manifest(**spec))
         return self
 

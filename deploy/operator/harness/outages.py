@@ -12,7 +12,7 @@ class Outages:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
 
-    def __enter__(self) -> "Outages":
+    def __enter__(self) -> Outages:
         self._watch = Watch(self._cluster.namespace)
         self._members = self._cluster.pods().keys()
         return self

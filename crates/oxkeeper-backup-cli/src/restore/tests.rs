@@ -139,10 +139,11 @@ fn a_second_restore_is_refused_and_a_second_bootstrap_needs_no_store() {
 }
 
 #[test]
-fn an_unreadable_timeline_is_passed_over_only_if_another_one_is_named() {
+fn an_unreadable_timeline_is_passed_over_only_with_consent() {
     let machine = Machine::new(&["store/timeline-2/manifest.json"]);
     assert!(machine.restore(&[]).unwrap_err().what.contains("timeline-2"));
-    let report = machine.restore(&["--timeline", "1"]).unwrap().unwrap();
+    assert!(machine.restore(&["--timeline", "1"]).unwrap_err().what.contains("may have replaced"));
+    let report = machine.restore(&["--timeline", "1", "--epoch", "3003"]).unwrap().unwrap();
     assert!(report.warnings[0].contains("timeline 2 cannot be read"));
 }
 

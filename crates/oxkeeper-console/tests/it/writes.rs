@@ -110,7 +110,7 @@ async fn an_acl_survives_its_editor_whatever_its_ids_contain() {
     let world = World::start(writable).await;
     let mut acl = Acl::open_unsafe();
     for user in ["a\nb", "a\rb\0", r"a\u{a}\,\", " \u{202e}"] {
-        acl.push(Acl::new(perms::READ, "digest", &format!("{user}:hash")));
+        acl.push(Acl::new(perms::READ, "digest", &format!("{user}:{}=", "A".repeat(27))));
     }
     world.create_with("/a", "", &acl).await;
     let bob = world.site.sign_in("bob").await;
