@@ -10,11 +10,14 @@ from kazoo.security import OPEN_ACL_UNSAFE, make_acl, make_digest_acl
 
 from compat.support import harness
 from compat.support.commands import oxkeeper
+from compat.support.rawclient import ops
 from compat.support.servers import start_led_by_last
 
 APP = make_digest_acl("app", "secret", all=True)
 MARKER = make_acl("ip", "0.0.0.3")
+TOP = make_acl("ip", "0.0.0.4")
 INHERITED = [APP, MARKER]
+LOCKED = [APP, MARKER, TOP]
 AS_APP = ("--auth", "digest:app:secret")
 _numbers = itertools.count()
 
@@ -33,8 +36,8 @@ def shell(where, *words):
     return oxkeeper("shell", "-c", where.address, *AS_APP, *words)
 
 
-def protect(where, top):
-    return shell(where, "setAcl", "--inherit", "-R", top, "auth::cdrwa")
+def protect(where, top, acl="auth::cdrwa", *flags):
+    return shell(where, "setAcl", "--inherit", "-R", *flags, top, acl)
 
 
 def acl(client, path):
@@ -48,11 +51,12 @@ def test_a_protected_subtree_keeps_strangers_out_and_secrets_secret(server, clie
     app.create(f"{top}/secret/open")
     done = protect(server, top).ok()
     assert "3 znodes" in done.text and "1 kept" in done.text, done
-    assert [f"kept, such as {top}/secret." in line for line in done.warnings] == [True], done
+    assert not done.warnings, done
+    app.create(f"{top}/secret/later")
     app.create(f"{top}/new/leaf", makepath=True)
     stranger = clients.open(server)
-    for path in (top, f"{top}/old/leaf", f"{top}/secret/open", f"{top}/new/leaf"):
-        assert acl(app, path) == INHERITED
+    for path in (top, f"{top}/old/leaf", f"{top}/secret/open", f"{top}/secret/later", f"{top}/new/leaf"):
+        assert acl(app, path) == (LOCKED if path == top else INHERITED)
         with pytest.raises(NoAuthError):
             stranger.get(path)
     assert acl(app, f"{top}/secret") == own
@@ -89,37 +93,61 @@ def test_the_marker_is_shown_in_words_and_a_useless_permission_is_named(server, 
     done = shell(server, "setAcl", "--inherit", top, "auth::cdrwa,ip:10.0.0.1:c").ok()
     assert "ip:10.0.0.1 may create znodes, but may not both read and write them" in done.errors
     shown = shell(server, "getAcl", top).ok()
-    assert shown.text.splitlines()[-1] == "ip:0.0.0.3:" and "is the inheritance marker" in shown.errors
+    assert shown.text.splitlines()[-2:] == ["ip:0.0.0.3:", "ip:0.0.0.4:"] and "is the inheritance marker" in shown.errors
     assert shell(server, "getAcl", "--json", top).ok().json["inherit"] is True
 
 
-def test_an_import_reproduces_open_znodes_below_a_marker(server, app, top, tmp_path):
+def test_an_import_opens_nothing_and_replaces_no_lock_down(server, app, top, tmp_path):
+    app.create(f"{top}/gone/leaf", makepath=True)
+    app.create(f"{top}/changed", b"old")
+    shell(server, "export", top, tmp_path / "old").ok()
     protect(server, top).ok()
-    app.create(f"{top}/inherits")
-    app.create(f"{top}/open", acl=OPEN_ACL_UNSAFE * 2)
-    shell(server, "export", top, tmp_path / "all").ok()
-    shell(server, "export", f"{top}/open", tmp_path / "open").ok()
-    for file, target, path in [("all", f"{top}-copy", f"{top}-copy/open"), ("open", f"{top}/copy", f"{top}/copy")]:
-        done = shell(server, "import", tmp_path / file, target).ok()
-        assert f"{path} has the open ACL of the source" in done.errors
-        assert acl(app, path) == OPEN_ACL_UNSAFE
-    assert acl(app, f"{top}-copy/inherits") == INHERITED
-    assert shell(server, "find", top, "--open").ok().text.split() == [f"{top}/copy", f"{top}/open"]
+    app.delete(f"{top}/gone", recursive=True)
+    assert "2 znodes created" in shell(server, "import", tmp_path / "old").ok().text
+    app.set(f"{top}/changed", b"new")
+    done = shell(server, "import", "-x", "overwrite", tmp_path / "old").ok()
+    assert "1 overwritten" in done.text and "A lock-down decides the ACL of 4 znodes" in done.errors, done
+    assert app.get(f"{top}/changed")[0] == b"old"
+    assert [acl(app, top + path) for path in ("", "/changed", "/gone/leaf")] == [LOCKED, INHERITED, INHERITED]
+
+
+def test_an_import_refuses_a_marked_acl_that_may_be_outdated(server, app, top, tmp_path):
+    app.create(f"{top}/jobs/one", makepath=True)
+    protect(server, top, "auth::cdrwa,ip:10.0.0.1:r").ok()
+    shell(server, "export", f"{top}/jobs", tmp_path / "jobs").ok()
+    protect(server, top).ok()
+    app.delete(f"{top}/jobs", recursive=True)
+    refused = shell(server, "import", tmp_path / "jobs")
+    assert refused.code == 1 and "nothing was imported" in refused.errors and not app.exists(f"{top}/jobs")
+    app.create(f"{top}/jobs")
+    shell(server, "import", "-x", "overwrite", tmp_path / "jobs").ok()
+    assert acl(app, f"{top}/jobs/one") == INHERITED
 
 
 @pytest.mark.parametrize("marked", ["/", "/app"])
-def test_migrate_import_reproduces_open_znodes_below_a_marker(tmp_path, clients, marked):
+def test_migrate_import_copies_the_lock_downs_of_its_source_exactly(tmp_path, clients, marked):
     source, target = (harness.standalone("oxkeeper", tmp_path / name).start().wait_serving() for name in "ab")
     client = clients.open(source)
     client.create("/app/open", makepath=True)
     client.set_acls(marked, [*OPEN_ACL_UNSAFE, MARKER])
     if marked == "/":
         clients.open(target).set_acls("/", [*OPEN_ACL_UNSAFE, MARKER])
-    done = oxkeeper("migrate", "import", source.address, target.address, "--quiet", "100ms", "-o", "json").ok()
+    oxkeeper("migrate", "import", source.address, target.address, "--quiet", "100ms").ok()
     child = "/app" if marked == "/" else "/app/open"
-    assert json.loads(done.text)["open_below_marker"] == [child]
     copied, stat = clients.open(target).get_acls(child)
     assert (copied, stat.aversion) == (OPEN_ACL_UNSAFE, 0)
+
+
+@pytest.mark.parametrize("marked", ["/", "/app"])
+def test_migrate_import_does_not_end_a_lock_down_of_its_target(tmp_path, clients, marked):
+    source, target = (harness.standalone("oxkeeper", tmp_path / name).start().wait_serving() for name in "ab")
+    clients.open(source).create("/app/open", makepath=True)
+    client = clients.open(target)
+    client.create("/app")
+    client.set_acls(marked, [*OPEN_ACL_UNSAFE, MARKER])
+    done = oxkeeper("migrate", "import", source.address, target.address, "--over", "--quiet", "100ms", "-o", "json")
+    assert done.code == 1 and json.loads(done.text)["locked_down"] == [marked], done
+    assert MARKER in acl(client, marked) and not client.exists("/app/open")
 
 
 @pytest.mark.slow
@@ -151,14 +179,80 @@ def test_a_malformed_entry_changes_nothing(server, app, top):
     assert acl(app, top) == OPEN_ACL_UNSAFE
 
 
-def test_the_loss_of_a_stricter_acl_or_of_the_marker_is_named(server, app, top):
+@pytest.mark.parametrize("flags", [["--inherit"], ["--add"], []])
+def test_a_change_stops_at_a_nested_lock_down(server, app, top, flags):
+    app.create(f"{top}/vault/key", makepath=True)
+    app.create(f"{top}/plain")
+    protect(server, f"{top}/vault").ok()
+    protect(server, top).ok()
+    wider = "world:anyone:r" if flags == ["--add"] else "auth::cdrwa,world:anyone:r"
+    done = shell(server, "setAcl", "-R", *flags, top, wider).ok()
+    assert f"1 nested lock-down, such as {top}/vault" in done.errors, done
+    assert make_acl("world", "anyone", read=True) in acl(app, f"{top}/plain")
+    assert (acl(app, f"{top}/vault"), acl(app, f"{top}/vault/key")) == (LOCKED, INHERITED)
+
+
+def test_a_marked_acl_that_is_neither_old_nor_new_needs_consent(server, app, top):
+    wider = "auth::cdrwa,world:anyone:r"
+    protect(server, top, wider).ok()
+    app.create(f"{top}/vault", acl=INHERITED)
+    before = acl(app, top)
+    refused = protect(server, top, wider + "w")
+    assert refused.code == 1 and f"such as {top}/vault" in refused.errors and acl(app, top) == before, refused
+    protect(server, top, wider + "w", "-y").ok()
+    assert acl(app, f"{top}/vault") == acl(app, top)[:-1]
+
+
+def test_a_plain_set_acl_reports_what_was_stored(server, app, top):
+    protect(server, top).ok()
+    refused = shell(server, "setAcl", top, "world:anyone:cdrwa")
+    assert refused.code == 1 and "was not opened" in refused.errors and acl(app, top) == LOCKED, refused
+    assert "keeps the inheritance marker" in shell(server, "setAcl", top, "auth::rwa").ok().errors
+
+
+def test_one_entry_is_added_and_removed_and_the_acls_are_listed(server, app, top):
+    own = [make_digest_acl("app", "secret", read=True, admin=True)]
+    app.create(f"{top}/own", acl=own)
     app.create(f"{top}/plain")
     protect(server, top).ok()
-    wider = "auth::cdrwa,world:anyone:r"
-    assert not shell(server, "setAcl", "--inherit", "-R", top, wider).ok().warnings
-    app.create(f"{top}/vault", acl=INHERITED)
-    assert f"such as {top}/vault, had" in shell(server, "setAcl", "--inherit", "-R", top, wider).ok().errors
-    assert "has lost the inheritance marker" in shell(server, "setAcl", top, wider).ok().errors
+
+    def listed():
+        rows = shell(server, "getAcl", "-R", "--json", top).ok().text.splitlines()
+        return [(row["paths"], row["znodes"], row["acl"][-1]) for row in map(json.loads, rows)]
+
+    before = listed()
+    assert [row[:2] for row in before] == [([top], 1), ([f"{top}/own"], 1), ([f"{top}/plain"], 1)]
+    assert "2 znodes below" in shell(server, "setAcl", "--add", "-R", top, "ip:10.0.0.1:rw").ok().text
+    assert [row[2] for row in listed()] == ["ip:10.0.0.1:rw"] * 3
+    shell(server, "setAcl", "--remove", f"{top}/own", "ip:10.0.0.1:w").ok()
+    assert acl(app, f"{top}/own") == [*own, make_acl("ip", "10.0.0.1", read=True)]
+    shell(server, "setAcl", "--remove", "-R", top, "ip:10.0.0.1").ok()
+    assert listed() == before and acl(app, top) == LOCKED
+    assert shell(server, "setAcl", "--remove", f"{top}/own", "digest:app").code != 0
+
+
+def test_find_lists_what_everybody_may_change(server, app, top):
+    for name, rights in {"r": {"read": True}, "w": {"write": True}, "c": {"create": True}}.items():
+        app.create(f"{top}/{name}", acl=[APP, make_acl("world", "anyone", **rights)])
+    protect(server, top).ok()
+    assert shell(server, "find", top, "--open").ok().text.split() == [f"{top}/c", f"{top}/w"]
+
+
+def test_sessions_that_would_be_shut_out_are_named_first(tmp_path, clients):
+    server = harness.standalone("oxkeeper", tmp_path)
+    server.settings["DigestAuthenticationProvider.superDigest"] = ops.SUPER_DIGEST
+    server.start().wait_serving()
+    old, new = clients.open(server), clients.open(server, auth_data=[("digest", "app:secret")])
+    old.create("/app/locks/old", ephemeral=True, makepath=True)
+    new.create("/app/locks/new", ephemeral=True)
+    words = ["shell", "-c", server.address, "--auth", "digest:super:test", "setAcl", "--inherit", "-R", "/app"]
+    refused = oxkeeper(*words, f"digest:{APP.id.id}:cdrwa")
+    assert refused.code == 1 and len(refused.warnings) == 1 and f"{old.client_id[0]:#x}" in refused.errors, refused
+    assert acl(old, "/app") == OPEN_ACL_UNSAFE
+    # Without the super user's view, no session is known to be safe.
+    assert len(protect(server, "/app").warnings) == 2
+    old.delete("/app/locks/old")
+    assert not oxkeeper(*words, f"digest:{APP.id.id}:cdrwa").ok().warnings
 
 
 def test_a_caller_that_locks_itself_out_learns_what_was_changed(server, app, top):
@@ -171,11 +265,3 @@ def test_existing_quotas_can_be_protected(server, app, top):
     shell(server, "setquota", "-n", "10", top).ok()
     protect(server, f"/zookeeper/quota{top}").ok()
     assert acl(app, f"/zookeeper/quota{top}/zookeeper_limits") == INHERITED
-
-
-def test_an_import_names_the_protected_znodes_that_it_opens(server, app, top, tmp_path):
-    app.create(f"{top}/password")
-    shell(server, "export", f"{top}/password", tmp_path / "old").ok()
-    protect(server, top).ok()
-    done = shell(server, "import", "-x", "overwrite", tmp_path / "old", f"{top}/password").ok()
-    assert f"{top}/password has the open ACL" in done.errors, done

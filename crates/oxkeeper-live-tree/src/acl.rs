@@ -1,12 +1,16 @@
 //! Parses and formats ACLs, and interprets those that servers show to a client.
 
-use std::borrow::Cow;
+mod edit;
+
 use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use oxkeeper_client::{Acl, Id, perms};
-use oxkeeper_proto::client::OPEN_UNSAFE;
+use oxkeeper_state::acl;
+use oxkeeper_state::auth::AuthSettings;
+
+pub use self::edit::{Edit, Removal};
 
 const LETTERS: [(char, i32); 5] = [
     ('c', perms::CREATE),
@@ -153,35 +157,30 @@ pub fn granted_to(acl: &[Acl], id: &Id) -> i32 {
     applying.fold(0, |bits, entry| bits | entry.perms)
 }
 
-/// Whether `acl` is the open ACL, which Keeper shows as an empty list.
-pub fn is_open(acl: &[Acl]) -> bool {
-    acl.is_empty() || acl == OPEN_UNSAFE
-}
-
-/// Whether the children that are created with the open ACL inherit `acl`.
-pub fn has_marker(acl: &[Acl]) -> bool {
-    acl.iter().any(Acl::is_inheritance_marker)
-}
-
-/// Returns the list that a create must send, so that the servers store exactly `acl`.
-///
-/// Below the inheritance marker, that is the open entry twice, which servers store as one.
-/// Elsewhere it is sent once, because the request may be close to `jute.maxbuffer`.
-pub fn exactly(acl: &[Acl], is_below_marker: bool) -> Cow<'_, [Acl]> {
-    if is_below_marker && acl == OPEN_UNSAFE { [acl, acl].concat().into() } else { acl.into() }
-}
-
-/// Returns a warning about the open znodes that a command has reproduced below the marker.
-pub fn open_below_marker(paths: &[String]) -> Option<String> {
-    let more = match paths.len().checked_sub(1)? {
-        0 => " has".to_owned(),
-        others => format!(" and {others} more have"),
+/// Whether `acl` gives one of `wanted` to a client at the address `host`. `names` are its identities
+/// as servers list them, such as `digest:alice`, so a `digest` entry counts whatever its hash is.
+pub fn admits(acl: &[Acl], wanted: i32, names: &[String], host: &str) -> bool {
+    let id = |name: &String| match name.split_once(':').unwrap_or((name, "")) {
+        ("digest", user) => Id::new("digest", format!("{user}:x")),
+        (scheme, id) => Id::new(scheme, id),
     };
-    Some(format!(
-        "{}{more} the open ACL of the source, although the parent has the inheritance marker. \
-         `setAcl --inherit -R` protects such znodes.",
-        paths[0]
-    ))
+    let ids = Vec::from_iter(names.iter().map(id).chain([Id::new("ip", host)]));
+    let acl =
+        Vec::from_iter(acl::redacted(acl).map(|(bits, scheme, id)| Acl::new(bits, scheme, &id)));
+    let settings = AuthSettings { sasl_enabled: true, x509_enabled: true, ..Default::default() };
+    acl::permits(&settings, &acl, wanted, &ids)
+}
+
+/// Whether both ACLs have the same entries, as far as hidden password hashes let one tell.
+pub fn is_alike(one: &[Acl], other: &[Acl]) -> bool {
+    if one == other {
+        return true;
+    }
+    let redacted = |list| acl::redacted(list).collect::<BTreeSet<_>>();
+    match one.iter().chain(other).any(hides_digest) {
+        true => redacted(one) == redacted(other),
+        false => BTreeSet::from_iter(one) == BTreeSet::from_iter(other),
+    }
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 pub use self::list::{Sizes, Subtree};
 pub use self::pages::Page;
 pub use self::prefetch::Prefetch;
-pub use self::protect::Protected;
+pub use self::protect::{Change, Descendants, Protected, WithAcl};
 pub use self::prune::{Criteria, Deleter, Selection};
 use crate::request::is_lost;
 

@@ -18,6 +18,7 @@ pub mod bulk;
 pub mod compare;
 mod counter;
 pub mod keeper;
+pub mod lockdown;
 pub mod mirror;
 pub mod paced;
 pub mod path;

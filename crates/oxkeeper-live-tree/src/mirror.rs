@@ -12,9 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Event, EventKind, State};
+use oxkeeper_proto::lockdown::has_marker;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::acl::{has_marker, hides_digest, normalized};
+use crate::acl::{hides_digest, normalized};
 use crate::compare::{Depth, Hasher, Side, compare};
 use crate::keeper::{Quirks, is_ephemeral};
 use crate::path::{is_system, join, parent};
@@ -62,9 +63,9 @@ pub enum Outcome {
     Equal {
         /// The number of znodes that were compared.
         znodes: usize,
-        /// The znodes that were created with the open ACL below the inheritance marker.
-        open_below_marker: Vec<String>,
     },
+    /// These znodes have the inheritance marker only on the target, and were left as they are.
+    LockedDown(BTreeSet<String>),
     /// These znodes could not be read or written.
     Refused(BTreeMap<String, Error>),
     /// These znodes still differ after being copied again several times.
@@ -86,6 +87,9 @@ pub async fn import(
     let (mut differing, mut repeats) = (Vec::new(), 0);
     loop {
         copy.follow(options.quiet, progress).await?;
+        if !copy.locked.is_empty() {
+            return Ok(Outcome::LockedDown(copy.locked));
+        }
         copy.raise_counters().await?;
         // The root comes last, because its ACL may forbid the other writes.
         copy.changed.insert("/".to_owned());
@@ -100,8 +104,7 @@ pub async fn import(
         source.sync("/").await?;
         copy.hear_pending()?;
         if compared.differences.is_empty() && compared.busy.is_empty() && copy.is_even() {
-            let open_below_marker = Vec::from_iter(copy.open_below_marker);
-            return Ok(Outcome::Equal { znodes: compared.znodes, open_below_marker });
+            return Ok(Outcome::Equal { znodes: compared.znodes });
         }
         let paths: Vec<_> = compared.differences.into_iter().map(|found| found.path).collect();
         let is_stuck = !paths.is_empty() && paths == differing && copy.is_even();
@@ -134,10 +137,10 @@ struct Copy<'a> {
     refused: BTreeMap<String, Error>,
     /// Parents, whose sequence numbers count.
     parents: BTreeSet<String>,
-    /// The znodes that have had the inheritance marker on either side.
+    /// The znodes that have had the inheritance marker at the source.
     marked: BTreeSet<String>,
-    /// The open znodes that were created below those.
-    open_below_marker: BTreeSet<String>,
+    /// The znodes that have it only on the target. The import ends when it finds one.
+    locked: BTreeSet<String>,
     /// The writes in flight, each with the znode that it is for.
     sent: Vec<(String, Sent)>,
     /// The number of operations in the multis among them.
@@ -168,15 +171,16 @@ impl<'a> Copy<'a> {
             };
         let listed = BTreeMap::from([("/".to_owned(), true)]);
         // The root is copied last, but its children need to know its marker.
-        let mut marked = BTreeSet::new();
-        for side in [source, target] {
-            if side.get_acl("/").await.map_or(true, |(acl, _)| has_marker(&acl)) {
-                marked.insert("/".to_owned());
+        let (mut marked, mut locked) = (BTreeSet::new(), BTreeSet::new());
+        for (side, found) in [(source, &mut marked), (target, &mut locked)] {
+            if side.get_acl("/").await.is_ok_and(|(acl, _)| has_marker(&acl)) {
+                found.insert("/".to_owned());
             }
         }
+        locked.retain(|root| !marked.contains(root));
         Ok(Copy {
             marked,
-            open_below_marker: BTreeSet::new(),
+            locked,
             source,
             target,
             quirks,
@@ -211,6 +215,9 @@ impl<'a> Copy<'a> {
     ) -> Result<(), Error> {
         let (mut since, mut is_first) = (Instant::now(), true);
         loop {
+            if !self.locked.is_empty() {
+                return Ok(());
+            }
             self.hear_pending()?;
             if self.is_even() {
                 if is_first {
@@ -331,6 +338,10 @@ impl<'a> Copy<'a> {
             let is_hidden = |entry: &Acl| hides_digest(entry) && !grant::is_temporary(entry);
             let there = if self.quirks.skips(&path) { Ok(None) } else { there };
             match (there, content(here.await, is_hidden)) {
+                _ if !self.locked.is_empty() => {}
+                (Ok(there), Ok(Some(here))) if self.would_unlock(&path, there.as_ref(), &here) => {
+                    self.locked.insert(path);
+                }
                 (Ok(Some(there)), Ok(here)) => {
                     if self.quirks.next_sequence(&there.stat) > 0 {
                         self.parents.insert(path.clone());

@@ -15,6 +15,11 @@ pub fn parent(path: &str) -> &str {
     }
 }
 
+/// The paths from the root down to `path`. The root comes twice if it is `path`.
+pub fn line(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(|(end, _)| &path[..end.max(1)]).chain([path])
+}
+
 /// Returns the chroot of a connect string, or an empty string if it has none.
 pub fn chroot(connect: &str) -> &str {
     split_connect_string(connect).1.trim_end_matches('/')

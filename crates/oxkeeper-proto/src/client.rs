@@ -228,9 +228,6 @@ pub static OPEN_UNSAFE: [Acl; 1] = [Acl {
     id: Id { scheme: CompactString::const_new("world"), id: CompactString::const_new("anyone") },
 }];
 
-/// The address in the inheritance marker. No client has it, and no server can disable its scheme.
-const MARKER_ADDRESS: &str = "0.0.0.3";
-
 impl Acl {
     /// An entry granting `perms` to (`scheme`, `id`).
     pub fn new(perms: i32, scheme: &str, id: &str) -> Acl {
@@ -240,17 +237,6 @@ impl Acl {
     /// `world:anyone` with all permissions.
     pub fn open_unsafe() -> Vec<Acl> {
         OPEN_UNSAFE.to_vec()
-    }
-
-    /// The entry `ip:0.0.0.3` without permissions. Below a znode that has it, an Oxkeeper leader
-    /// gives the parent's ACL to each znode that is created with [`OPEN_UNSAFE`].
-    pub fn inheritance_marker() -> Acl {
-        Acl::new(0, "ip", MARKER_ADDRESS)
-    }
-
-    /// Whether this is the [`Acl::inheritance_marker`].
-    pub fn is_inheritance_marker(&self) -> bool {
-        self.perms == 0 && self.id.scheme == "ip" && self.id.id == MARKER_ADDRESS
     }
 }
 

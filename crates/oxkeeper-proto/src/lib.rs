@@ -12,6 +12,7 @@
 //! | [`opcode`] | the operations and their properties | `docs/spec/client-protocol.md` 4 |
 //! | [`keeper`] | ClickHouse Keeper's extensions | `docs/spec/keeper-extensions.md` |
 //! | [`diagnostics`] | the super user's queries | `docs/spec/operations.md` 2.4 |
+//! | [`lockdown`] | the ACL entries that lock a subtree down | `docs/spec/inherited-acls.md` |
 //! | [`txn`] | log payloads and proposals | `docs/spec/storage-formats.md` 3 |
 //! | [`snapshot`] | snapshot body, on disk and in a SNAP sync | `docs/spec/storage-formats.md` 6 |
 //! | [`quorum`] | election and quorum ports | `docs/spec/quorum-protocol.md` 5, 6, 8 |
@@ -29,6 +30,7 @@ pub mod identity;
 pub mod ids;
 pub mod jute;
 pub mod keeper;
+pub mod lockdown;
 pub mod opcode;
 pub mod quorum;
 #[doc(hidden)]

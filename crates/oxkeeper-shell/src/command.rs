@@ -104,7 +104,7 @@ commands! {
     "find" "path [pattern]" 1..2 "List the znodes whose name matches a pattern with * and ?"
         [ours(value("d", "text", "List only znodes whose data contains this text")),
          ours(flag("e", "List only ephemeral znodes")),
-         ours(flag("-open", "List only znodes whose ACL lets every client do everything")), FORM]
+         ours(flag("-open", "List only znodes whose ACL lets every client do more than read")), FORM]
         ["find /app 'job-*'", "find /app --open", "find -d 10.0.0.7 /"] None;
     "du" "[path]" 0..1 "Count the znodes and data bytes of subtrees, largest first" [DEPTH, FORM]
         ["du /", "du -L 2 /app"] None;
@@ -144,13 +144,20 @@ commands! {
         [ours(value("x", "fail|skip|overwrite",
             "What to do if a znode exists with different data or a different ACL (default: fail)"))]
         ["import app.jsonl", "import -x skip app.jsonl /copy"] None;
-    "getAcl" "path" 1..1 "Show the ACL of a znode" [STAT, FORM] ["getAcl /hello"]
-        Some("[-s] path");
+    "getAcl" "path" 1..1 "Show the ACL of a znode"
+        [STAT, ours(flag("R", "Show each distinct ACL of the subtree, with its number of znodes")),
+         FORM]
+        ["getAcl /hello", "getAcl -R /app"] Some("[-s] path");
     "setAcl" "path acl" 2..2 "Replace the ACL of a znode with a list of scheme:id:permissions"
         [STAT, value("v", "version", "Fail unless the znode has this ACL version"), RECURSIVE,
-         ours(flag("-inherit", "Add the inheritance marker, so that new open children get this \
-            ACL. With -R, change only the descendants that are open or have the marker"))]
-        ["setAcl /hello ip:127.0.0.1:cdrwa,world:anyone:r", "setAcl --inherit -R /app sasl:app:cdrwa"]
+         ours(flag("-inherit", "Lock the subtree down, so that this ACL replaces the open one in \
+            it. With -R, change only the descendants that are open or have the marker")),
+         ours(flag("-add", "Grant the permissions of one entry, and keep the other entries")),
+         ours(flag("-remove", "Take away the permissions of one entry, or all those of scheme:id")),
+         ours(flag("y", "Consent to shutting sessions out, and to replacing other marked ACLs \
+            (also --yes)"))]
+        ["setAcl /hello ip:127.0.0.1:cdrwa,world:anyone:r", "setAcl --inherit -R /app sasl:app:cdrwa",
+         "setAcl --add -R /app sasl:bob:r", "setAcl --remove -R /app sasl:bob"]
         Some("[-s] [-v version] [-R] path acl");
     "addauth" "scheme auth" 1..2 "Authenticate with further credentials" []
         ["addauth digest user:password"] Some("scheme auth");

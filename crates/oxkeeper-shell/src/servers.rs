@@ -1,11 +1,14 @@
 //! Asks the servers of the connect string for the facts that a session cannot see.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_admin::controls::Control;
 use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_admin::join_all;
+use oxkeeper_admin::sessions::{Clients, Selection};
+use oxkeeper_proto::SessionId;
 
 use crate::Settings;
 use crate::fail::Fail;
@@ -19,7 +22,7 @@ fn inspector(settings: &Settings) -> Result<Arc<Inspector>, Fail> {
     Ok(Arc::new(Inspector { connect, access, admins: Vec::new(), limit: TIMEOUT }))
 }
 
-/// Returns a notice about the voters that are not known to apply the inheritance marker.
+/// Returns a notice about the voters that are not known to keep lock-downs.
 pub async fn inheritance_notice(settings: &Settings) -> Result<Option<String>, Fail> {
     let inspector = inspector(settings)?;
     let found = inspector.find().await;
@@ -30,7 +33,7 @@ pub async fn inheritance_notice(settings: &Settings) -> Result<Option<String>, F
     let asked = found.servers.iter().filter(|server| votes(server));
     let asked = asked.map(|server| inspector.clone().introduce(server.clone()));
     let mut voters = join_all(asked.collect::<Vec<_>>()).await;
-    voters.retain(|voter| !voter.evidence().is_some_and(|evidence| evidence.inherits_acls));
+    voters.retain(|voter| !voter.evidence().is_some_and(|evidence| evidence.keeps_lock_downs));
     let describe = |voter: &Server| match (voter.is_apache(), voter.report.is_some()) {
         (true, _) => format!("{} is not Oxkeeper", voter.name()),
         (false, true) => format!("{} runs an earlier release", voter.name()),
@@ -39,11 +42,18 @@ pub async fn inheritance_notice(settings: &Settings) -> Result<Option<String>, F
     let voters: Vec<_> = voters.iter().map(describe).collect();
     Ok((!voters.is_empty()).then(|| {
         format!(
-            "{}. While a server that ignores the marker leads, new znodes stay open. `find PATH \
-             --open` lists them.",
+            "{}. While such a server leads, new znodes can stay open. `find PATH --open` lists them.",
             voters.join(", and ")
         )
     }))
+}
+
+/// Returns what the members tell about the connections of the sessions `ids`.
+pub async fn connections(settings: &Settings, ids: BTreeSet<SessionId>) -> Result<Clients, Fail> {
+    let inspector = inspector(settings)?;
+    let ensemble = inspector.look_at_client_ports(&inspector.find().await).await;
+    let wanted = Selection { sessions: Some(ids), ..Selection::connections() };
+    Ok(Clients::ask(&inspector, &ensemble, &wanted).await)
 }
 
 /// The servers of the connect string that are serving.

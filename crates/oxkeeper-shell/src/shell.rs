@@ -257,7 +257,7 @@ impl Shell {
             "reconfig" => run.reconfig().await,
             "removewatches" => run.remove_watches().await,
             "set" => run.set().await,
-            "setAcl" => run.set_acl(&self.session.settings).await,
+            "setAcl" => run.set_acl(&self.session.settings, self.assumes_yes).await,
             "setquota" => run.set_quota(&self.session.settings).await,
             "stat" => run.stat().await,
             "sync" => run.sync().await,

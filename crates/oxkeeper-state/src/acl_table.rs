@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use oxkeeper_proto::Acl;
+use oxkeeper_proto::lockdown::has_marker;
 use oxkeeper_proto::snapshot::OPEN_ACL_ID;
 
 use self::sharded::ShardedMap;
@@ -37,6 +38,8 @@ pub struct AclTable {
     /// The list of `recent`, unless it was dropped, so that it is found without hashing.
     recent_list: Option<Arc<[Acl]>>,
     live_bytes: usize,
+    /// The number of lists that have the inheritance marker.
+    marked: usize,
 }
 
 #[derive(Debug)]
@@ -63,6 +66,7 @@ impl AclTable {
             recent: 0,
             recent_list: None,
             live_bytes: 0,
+            marked: 0,
         }
     }
 
@@ -132,6 +136,7 @@ impl AclTable {
             self.ids.insert(list.clone(), id);
         }
         self.live_bytes += acl_bytes(&list);
+        self.marked += usize::from(has_marker(&list));
         self.sorted.insert(id, list.clone());
         self.lists.insert(id, Entry { list, nodes: 0 });
     }
@@ -165,6 +170,11 @@ impl AclTable {
         self.lists.get(&id).filter(|it| it.nodes == 1).map_or(0, |it| acl_bytes(&it.list))
     }
 
+    /// Whether any list has the inheritance marker.
+    pub(crate) fn has_marker(&self) -> bool {
+        self.marked > 0
+    }
+
     /// Number of entries.
     pub fn len(&self) -> usize {
         self.sorted.len()
@@ -191,6 +201,7 @@ impl AclTable {
         self.recent_list.take_if(|_| id == self.recent);
         self.sorted.remove(&id);
         self.live_bytes -= acl_bytes(&entry.list);
+        self.marked -= usize::from(has_marker(&entry.list));
         // A damaged snapshot may have the list under two ids.
         if self.ids.get(&entry.list) == Some(&id) {
             self.ids.remove(&entry.list);

@@ -14,6 +14,7 @@ mod close_steps;
 mod cost;
 mod create;
 mod growth;
+mod inherit;
 mod keeper;
 mod keeper_results;
 mod overlay;

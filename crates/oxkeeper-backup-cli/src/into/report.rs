@@ -71,8 +71,8 @@ pub struct Report<'a> {
     pub temporary_acls: List<'a, String>,
     /// The znodes whose ACL could be compared only without its password hashes.
     pub hidden_acls: List<'a, String>,
-    /// The znodes that get the open ACL below the inheritance marker.
-    pub open_below_marker: List<'a, String>,
+    /// The znodes whose ACL a lock-down decides, in place of the backup.
+    pub locked_down: List<'a, String>,
     /// The number of ephemeral znodes of the backup that are not recreated.
     pub backup_ephemerals: u64,
     /// The number of znodes that could not be read back.
@@ -185,8 +185,7 @@ impl<'a> Report<'a> {
         self.temporary_acls = List::new(diff.znodes().filter(|at| plan.temporary[*at]), path);
         let hidden = diff.znodes().filter(|at| diff.entries[*at].has_hidden_acl);
         self.hidden_acls = List::new(hidden, path);
-        let open = diff.znodes().filter(|at| diff.opens_below_marker(*at));
-        self.open_below_marker = List::new(open, path);
+        self.locked_down = List::new(diff.znodes().filter(|at| diff.is_locked_down(*at)), path);
         self.backup_ephemerals = with(Action::Omit).count() as u64;
     }
 
@@ -239,7 +238,7 @@ fn changed(diff: &Diff<'_>, at: usize) -> Option<Changed> {
         action if action != Action::Delete && diff.has_temporary_entry(at) => (false, false),
         _ => return None,
     };
-    let new_acl = acl.then(|| diff.saved_acl(at)).or(live.acl.without_temporary.as_deref());
+    let new_acl = acl.then(|| diff.restored_acl(at)).or(live.acl.without_temporary.as_deref());
     Some(Changed {
         path: diff.path(at),
         version: live.version,
@@ -285,6 +284,7 @@ fn reason_name<S: serde::Serializer>(reason: &Reason, serializer: S) -> Result<S
         Reason::Extra => "not_in_backup",
         Reason::Ephemeral => "ephemeral",
         Reason::AboveEphemeral => "above_ephemeral",
+        Reason::LockedDown => "locked_down",
         Reason::BelowEphemeral => "below_ephemeral",
         Reason::WasEphemeral => "was_ephemeral",
         Reason::Recreated => "recreated",

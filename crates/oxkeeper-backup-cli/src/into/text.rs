@@ -50,8 +50,8 @@ pub fn difference(report: &Report<'_>) -> String {
         String::clone,
     );
     text += &section(
-        "Give {} the backup's open ACL, although the parent has the inheritance marker:",
-        &report.open_below_marker,
+        "A lock-down decides the ACL of {}, in place of the backup:",
+        &report.locked_down,
         String::clone,
     );
     if report.backup_ephemerals > 0 {
@@ -221,6 +221,7 @@ fn kept(Left { path, reason }: &Left) -> String {
     match reason {
         Reason::Ephemeral => format!("= {path}  (ephemeral, never deleted)"),
         Reason::AboveEphemeral => format!("= {path}  (has an ephemeral znode below it)"),
+        Reason::LockedDown => format!("= {path}  (the top of a lock-down is at or below it)"),
         _ => format!("= {path}"),
     }
 }
@@ -231,6 +232,7 @@ fn not_restored(Left { path, reason }: &Left) -> String {
             "its data or ACL differs, but it has an ephemeral znode below it; \
              --change-ephemeral-parents restores it"
         }
+        Reason::LockedDown => "it is locked down",
         Reason::BelowEphemeral => "one of its ancestors is now an ephemeral znode",
         Reason::Recreated => "it was created again, and is another znode now",
         Reason::BelowRecreated => "a sequential znode above it was created again",

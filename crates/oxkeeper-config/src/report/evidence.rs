@@ -93,8 +93,9 @@ pub struct Evidence {
     pub refused_peer: Option<LinkError>,
     /// The state of the guard, without its `users`. It is `None` if the server has no guard.
     pub guard: Option<Guard>,
-    /// Whether the server's release applies the inheritance marker of ACLs when it leads.
-    pub inherits_acls: bool,
+    /// Whether the server's release keeps lock-downs when it leads. Release 0.6.0 lets only the
+    /// children of a marked znode inherit, and does not report this.
+    pub keeps_lock_downs: bool,
     /// The effective values of the settings that should be equal on all members, by their names in
     /// `zoo.cfg`. Only a setting that two members report can be compared between them.
     pub settings: BTreeMap<String, String>,

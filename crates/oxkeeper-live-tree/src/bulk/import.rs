@@ -1,11 +1,13 @@
 //! Writes given znodes with one request each, so that a refused znode does not stop the others.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode};
+use oxkeeper_proto::lockdown::{has_marker, is_declared_top};
 
-use super::{Bulk, Failed, known, note};
-use crate::acl::{exactly, has_marker, is_open, sorted};
+use super::{Bulk, Failed, note};
+use crate::acl::is_alike;
+use crate::lockdown::{Above, Choice, to_send};
 use crate::path::parent;
 use crate::request::{self, Content, is_lost};
 
@@ -40,33 +42,94 @@ impl Znode {
 /// A znode and its path on the servers.
 pub type Placed = (String, Znode);
 
-/// The result of [`compare`].
+/// The result of [`compare`]. Its znodes have the ACL that is to be sent.
 #[derive(Default)]
 pub struct Found {
     /// The znodes that do not exist.
     pub missing: Vec<Placed>,
     /// The number of znodes that match already.
     pub same: usize,
-    /// The znodes that have other data or another ACL, or cannot be read.
+    /// The znodes that have other data or another ACL, or cannot be read. An ACL that stays is
+    /// empty.
     pub other: Vec<Placed>,
+    /// The number of znodes for which a lock-down has replaced the ACL of the file.
+    pub locked: usize,
+    /// The first of those.
+    pub first_locked: Option<String>,
+    /// The first znode of the file, if it is missing and its marked ACL is not the one that it
+    /// would inherit. It may be a lock-down of its own, or an outdated copy.
+    pub doubtful: Option<String>,
 }
 
-/// Compares the znodes on the servers with those of the file. `has_root` says that the subtree
-/// comes from `/` or goes to `/`.
+/// The facts about an import that [`compare`] needs.
+#[derive(Clone, Copy, Default)]
+pub struct Options {
+    /// The subtree comes from `/` or goes to `/`.
+    pub has_root: bool,
+    /// The znodes that differ will be overwritten.
+    pub overwrites: bool,
+}
+
+/// Compares the znodes on the servers with those of the file, which come parents first.
 pub async fn compare(
     bulk: &Bulk<'_>,
     placed: Vec<Placed>,
-    has_root: bool,
+    options: Options,
 ) -> Result<Found, Failed> {
     let mut found = Found::default();
+    let Some((top, first)) = placed.first() else { return Ok(found) };
+    let target = bulk.inherited_at(top).await?;
+    // The file does not say what was above its first znode.
+    let is_copy = target.is(&first.acl);
+    let is_doubtful = target.acl().is_some()
+        && has_marker(&first.acl)
+        && !is_declared_top(&first.acl)
+        && !is_copy;
+    let source = if is_copy { target.clone() } else { Default::default() };
+    let (top, outside) = (top.clone(), Above { source, target });
+    let mut parents = HashMap::<String, Above>::new();
     let ask = |(path, _): &Placed| request::read(bulk.client, path, false);
-    let take = |(path, znode): Placed, answer| {
-        match answer {
-            Ok(live) if is_same(&znode, &live, has_root) => found.same += 1,
-            Err(Error::Refused(ErrorCode::NoNode)) => found.missing.push((path, znode)),
+    let take = |(path, mut znode): Placed, answer: Result<Content, Error>| {
+        let is_missing = matches!(answer, Err(Error::Refused(ErrorCode::NoNode)));
+        let live = match answer {
             Err(error) if is_lost(&error) => return Err((path, error)),
-            // One that cannot be read is not known to be the same.
-            _ => found.other.push((path, znode)),
+            answer => answer.ok(),
+        };
+        let above = if path == top { Some(&outside) } else { parents.get(parent(&path)) };
+        let above = above.cloned().unwrap_or_default();
+        let live_acl = live.as_ref().map(|live| live.acl.as_slice());
+        let choice = above.choose(&znode.acl, live_acl);
+        let wanted = match (&choice, live_acl) {
+            (Choice::Inherited(acl), _) => acl,
+            (Choice::Live, Some(acl)) => acl,
+            _ => znode.acl.as_slice(),
+        };
+        // One that cannot be read is not known to be the same.
+        let is_same = live.as_ref().is_some_and(|live| {
+            has_same_data(&znode, live, options.has_root)
+                && (matches!(choice, Choice::Live) || sorted(wanted) == sorted(&live.acl))
+        });
+        let is_written = is_missing || (options.overwrites && !is_same);
+        let below = above.below(&znode.acl, live_acl.filter(|_| !is_written).unwrap_or(wanted));
+        if !below.is_open() {
+            parents.insert(path.clone(), below);
+        }
+        if (is_written || is_same) && !is_alike(wanted, &znode.acl) {
+            found.locked += 1;
+            found.first_locked.get_or_insert_with(|| path.clone());
+        }
+        match choice {
+            Choice::Source if is_doubtful && is_written && path == top => {
+                found.doubtful = Some(path.clone());
+            }
+            Choice::Source => {}
+            Choice::Live => znode.acl.clear(),
+            Choice::Inherited(acl) => znode.acl = to_send(&acl).to_vec(),
+        }
+        match (is_missing, is_same) {
+            (true, _) => found.missing.push((path, znode)),
+            (false, true) => found.same += 1,
+            (false, false) => found.other.push((path, znode)),
         }
         Ok(())
     };
@@ -74,69 +137,27 @@ pub async fn compare(
     Ok(found)
 }
 
-fn is_same(znode: &Znode, Content { data, acl, .. }: &Content, has_root: bool) -> bool {
+fn sorted(acl: &[Acl]) -> Vec<Acl> {
+    crate::acl::sorted(acl.to_vec())
+}
+
+fn has_same_data(znode: &Znode, Content { data, .. }: &Content, has_root: bool) -> bool {
     // The root has empty data, and a znode that was created without data has null. Nobody chose
     // that difference, so it is no conflict between the root and the top of a subtree.
     let is_blank = |data: &Option<Vec<u8>>| data.as_ref().is_none_or(Vec::is_empty);
     let is_top = matches!(znode.path.as_str(), "" | "/");
-    let both_blank = has_root && is_top && is_blank(data) && is_blank(&znode.data);
-    (*data == znode.data || both_blank) && sorted(acl.clone()) == sorted(znode.acl.clone())
-}
-
-/// The parents of an import's open znodes whose ACL could be inherited.
-#[derive(Default)]
-pub struct Markers {
-    /// The parents that have the inheritance marker, or get it from the file.
-    marked: HashSet<String>,
-    /// The parents whose ACL cannot be read.
-    unreadable: HashSet<String>,
-}
-
-impl Markers {
-    /// Looks at the parents of the open znodes among those that will be `written`.
-    pub async fn read(bulk: &Bulk<'_>, written: &[&Placed]) -> Result<Markers, Failed> {
-        let open = written.iter().filter(|(_, znode)| is_open(&znode.acl));
-        let mut parents: HashSet<_> = open.map(|(path, _)| parent(path)).collect();
-        let mut marked = HashSet::new();
-        for (path, znode) in written {
-            if has_marker(&znode.acl) && parents.remove(path.as_str()) {
-                marked.insert(path.clone());
-            }
-        }
-        let mut refused = Vec::new();
-        let take = |path: &str, answer: Result<(Vec<Acl>, _), Error>| {
-            if known(path, answer, &mut refused)?.is_some_and(|(acl, _)| has_marker(&acl)) {
-                marked.insert(path.to_owned());
-            }
-            Ok::<_, Failed>(())
-        };
-        bulk.each(None, Vec::from_iter(parents), |path| bulk.client.get_acl(path), take).await?;
-        Ok(Markers { marked, unreadable: refused.into_iter().map(|(path, _)| path).collect() })
-    }
-
-    /// Returns the paths of the znodes that stay open although their parent has the marker.
-    pub fn open_below(&self, written: &[&Placed]) -> Vec<String> {
-        let is_meant =
-            |(path, it): &&Placed| is_open(&it.acl) && self.marked.contains(parent(path));
-        written.iter().copied().filter(is_meant).map(|(path, _)| path.clone()).collect()
-    }
-
-    fn may_inherit(&self, path: &str) -> bool {
-        self.marked.contains(parent(path)) || self.unreadable.contains(parent(path))
-    }
+    *data == znode.data || (has_root && is_top && is_blank(data) && is_blank(&znode.data))
 }
 
 /// Creates znodes in their order, and calls `step` after each. Returns those that were refused.
 pub async fn create(
     bulk: &Bulk<'_>,
     missing: Vec<Placed>,
-    markers: &Markers,
     step: impl Fn(),
 ) -> Result<Vec<Failed>, Failed> {
     let (mut failed, mut met) = (Vec::new(), Vec::new());
     let ask = |(path, znode): &Placed| {
-        let acl = exactly(&znode.acl, markers.may_inherit(path));
-        bulk.client.create(path, znode.data.as_deref(), &acl, znode.mode())
+        bulk.client.create(path, znode.data.as_deref(), &znode.acl, znode.mode())
     };
     let take = |(path, znode): Placed, answer| {
         step();
@@ -149,7 +170,7 @@ pub async fn create(
         Ok(())
     };
     bulk.each(Some("Creating"), missing, ask, take).await?;
-    let others = compare(bulk, met, false).await?.other.into_iter();
+    let others = compare(bulk, met, Options::default()).await?.other.into_iter();
     failed.extend(others.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists))));
     Ok(failed)
 }
@@ -163,10 +184,14 @@ pub async fn overwrite(
     let mut failed = Vec::new();
     let ask = |(path, znode): &Placed| {
         let data = bulk.client.set_data(path, znode.data.as_deref(), ANY_VERSION);
-        let acl = bulk.client.set_acl(path, &znode.acl, ANY_VERSION);
+        let acl =
+            (!znode.acl.is_empty()).then(|| bulk.client.set_acl(path, &znode.acl, ANY_VERSION));
         async move {
             data.await?;
-            acl.await.map(drop)
+            if let Some(acl) = acl {
+                acl.await?;
+            }
+            Ok(())
         }
     };
     let take = |(path, _): Placed, answer: Result<(), Error>| {

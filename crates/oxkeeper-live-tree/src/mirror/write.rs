@@ -1,15 +1,17 @@
 //! The writes of an import. No request sets a version or a sequence counter, so both are raised by
 //! repeating a write, many times in one multi.
 
+use std::borrow::Cow;
+
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode, Operation};
 use oxkeeper_proto::client::perms;
+use oxkeeper_proto::lockdown::{exactly, has_marker};
 
 use super::grant::is_temporary;
 use super::{Copy, WINDOW};
-use crate::acl::{exactly, has_marker, is_open};
 use crate::bulk::Bulk;
 use crate::counter::{JUMP_GAP, increment, jump, next_sequence};
-use crate::path::{is_system, join, parent};
+use crate::path::{is_system, join, line, parent};
 use crate::request::{Content, is_disconnected, sent};
 
 /// The name of a znode that is created and deleted to raise the sequence counter of its parent.
@@ -29,7 +31,7 @@ impl Copy<'_> {
         there: &Content,
         here: Option<&Content>,
     ) -> Result<(), Error> {
-        if has_marker(&there.acl) || here.is_some_and(|here| has_marker(&here.acl)) {
+        if has_marker(&there.acl) {
             self.marked.insert(path.clone());
         }
         let data = there.data.as_deref();
@@ -66,11 +68,7 @@ impl Copy<'_> {
                 }
             }
         } else if here.is_none() {
-            let is_below_marker = self.marked.contains(parent(&path));
-            if is_below_marker && is_open(&there.acl) {
-                self.open_below_marker.insert(path.clone());
-            }
-            let acl = exactly(&there.acl, is_below_marker);
+            let acl = self.acl_to_send(&path, &there.acl);
             let created = self.target.create(&path, data, &acl, CreateMode::Persistent);
             self.sent.push((path.clone(), sent(created)));
         }
@@ -81,10 +79,27 @@ impl Copy<'_> {
             self.sent.push((path.clone(), sent(self.target.set_data(&path, data, ANY_VERSION))));
         }
         if needs_acl {
-            let set = self.target.set_acl(&path, &there.acl, ANY_VERSION);
+            let set = self.target.set_acl(&path, &self.acl_to_send(&path, &there.acl), ANY_VERSION);
             self.sent.push((path, sent(set)));
         }
         Ok(())
+    }
+
+    /// Whether the target's znode `here` is part of a lock-down that the source does not have.
+    pub(super) fn would_unlock(&self, path: &str, there: Option<&Content>, here: &Content) -> bool {
+        has_marker(&here.acl)
+            && !there.is_some_and(|there| has_marker(&there.acl))
+            && !self.is_locked_at_source(path)
+    }
+
+    fn is_locked_at_source(&self, path: &str) -> bool {
+        !self.marked.is_empty() && line(path).any(|path| self.marked.contains(path))
+    }
+
+    /// The list that stores exactly `acl`. Outside a lock-down it is sent once, because the request
+    /// may be close to `jute.maxbuffer`.
+    fn acl_to_send<'l>(&self, path: &str, acl: &'l [Acl]) -> Cow<'l, [Acl]> {
+        if self.is_locked_at_source(path) { exactly(acl).into() } else { acl.into() }
     }
 
     /// Deletes a subtree of the target, and has it copied again.
@@ -151,8 +166,7 @@ impl Copy<'_> {
 
     /// Whether the znode or one above it could not be copied. Another attempt would fail again.
     fn is_at_or_below_refused(&self, path: &str) -> bool {
-        let above = path.match_indices('/').map(|(end, _)| &path[..end.max(1)]);
-        above.chain([path]).any(|path| self.refused.contains_key(path))
+        line(path).any(|path| self.refused.contains_key(path))
     }
 
     /// Deletes a znode of the target and all below it.

@@ -1,15 +1,15 @@
 //! Decides what happens to each znode. Nothing here sends a request.
 
-use std::borrow::Cow;
-
 use std::collections::BTreeSet;
 
 use oxkeeper_client::Acl;
+use oxkeeper_proto::lockdown::has_marker;
 use oxkeeper_state::{OwnerKind, acl};
 
 use super::live::{Content, Live, LiveTree};
-use super::saved::{Saved, Subtree};
-use crate::acl::{exactly, has_marker, hides_digest, is_open};
+use super::saved::{CLOSED_ACL, Saved, Subtree};
+use crate::acl::{hides_digest, is_alike};
+use crate::lockdown::{Above, Choice, to_send};
 
 /// The flags and facts that affect the difference.
 #[derive(Clone, Copy, Debug, Default)]
@@ -63,6 +63,8 @@ pub enum Reason {
     Ephemeral,
     /// It has a live ephemeral below it.
     AboveEphemeral,
+    /// It is the top of a lock-down, or has one below it.
+    LockedDown,
     /// A live ephemeral, which cannot have children, has the path of one of its ancestors.
     BelowEphemeral,
     /// It is ephemeral in the backup, but not on the servers.
@@ -99,6 +101,8 @@ pub struct Diff<'a> {
     pub entries: Vec<Entry>,
     /// The znodes that only the servers have, sorted by path.
     extra: Vec<u32>,
+    /// The ACL that each znode of the backup gets. It is empty if neither side has a lock-down.
+    choices: Vec<Choice>,
     /// The options with which the actions were chosen.
     pub options: Options,
 }
@@ -117,7 +121,8 @@ impl<'a> Diff<'a> {
             is_above_ephemeral: false,
             is_above_other_data: false,
         };
-        let mut diff = Diff { subtree, live, entries: vec![entry; paths.len()], extra, options };
+        let (entries, choices) = (vec![entry; paths.len()], Vec::new());
+        let mut diff = Diff { subtree, live, entries, extra, choices, options };
         for at in (0..paths.len()).rev() {
             if let Some(parent) = paths.parent(at) {
                 diff.entries[parent].is_above_ephemeral |=
@@ -129,11 +134,49 @@ impl<'a> Diff<'a> {
                     diff.entries[at].is_above_other_data || differs;
             }
         }
-        for at in 0..paths.len() {
-            (diff.entries[at].action, diff.entries[at].has_hidden_acl) = diff.decide(at);
+        let is_marked =
+            |at| has_marker(diff.saved_acl(at)) || diff.live_acl(at).is_some_and(has_marker);
+        if (0..paths.len()).any(is_marked) {
+            diff.decide_with_lock_downs();
+        } else {
+            (0..paths.len()).for_each(|at| diff.record_decision(at));
         }
         diff.find_counter_gaps();
         diff
+    }
+
+    fn record_decision(&mut self, at: usize) {
+        (self.entries[at].action, self.entries[at].has_hidden_acl) = self.decide(at);
+    }
+
+    /// Decides parents first, because a znode's ACL depends on those that its ancestors end up with.
+    fn decide_with_lock_downs(&mut self) {
+        let mut below = Vec::<Above>::with_capacity(self.entries.len());
+        let mut tops = Vec::new();
+        for at in 0..self.entries.len() {
+            let above = self.parent(at).map(|parent| below[parent].clone()).unwrap_or_default();
+            if self.saved(at).is_some() {
+                self.choices.push(above.choose(self.saved_acl(at), self.live_acl(at)));
+            }
+            self.record_decision(at);
+            let acl = match self.entries[at].action {
+                Action::Create | Action::Change { acl: true, .. } => self.restored_acl(at),
+                // An unreadable znode is not open, so the search goes on above it.
+                _ => self.live_acl(at).unwrap_or(&*CLOSED_ACL),
+            };
+            if self.entries[at].action == Action::Delete && above.target.is_top(acl) {
+                tops.push(at);
+            }
+            below.push(above.below(self.saved_acl(at), acl));
+        }
+        // The application would create a deleted top again, under the ACL of the znode above it.
+        for top in tops {
+            let mut next = Some(top);
+            while let Some(at) = next.filter(|at| self.entries[*at].action == Action::Delete) {
+                self.entries[at].action = Action::Keep(Reason::LockedDown);
+                next = self.parent(at);
+            }
+        }
     }
 
     /// The znodes of the backup and then those that only the servers have, parents first.
@@ -170,26 +213,37 @@ impl<'a> Diff<'a> {
         self.saved(at).map_or(&[], |saved| saved.acl.as_slice())
     }
 
-    /// Whether the parent has the inheritance marker, in the backup or on the servers.
-    pub fn is_below_marker(&self, at: usize) -> bool {
-        self.subtree.paths.borrow().parent(at).is_some_and(|parent| {
-            has_marker(self.saved_acl(parent))
-                || self.content(parent).is_some_and(|live| has_marker(&live.acl.entries))
-        })
+    /// The ACL on the servers without temporary entries, if the znode exists and can be read.
+    fn live_acl(&self, at: usize) -> Option<&[Acl]> {
+        let acl = &self.content(at)?.acl;
+        Some(acl.without_temporary.as_deref().unwrap_or(&acl.entries))
     }
 
-    /// Whether the restore gives the znode the open ACL, below the inheritance marker.
-    pub fn opens_below_marker(&self, at: usize) -> bool {
-        matches!(self.entries[at].action, Action::Create | Action::Change { acl: true, .. })
-            && is_open(self.saved_acl(at))
-            && self.is_below_marker(at)
+    /// The ACL that the restore aims at: that of the backup, unless a lock-down decides.
+    pub fn restored_acl(&self, at: usize) -> &[Acl] {
+        match (self.choices.get(at), self.live_acl(at)) {
+            (Some(Choice::Inherited(acl)), _) => acl,
+            (Some(Choice::Live), Some(acl)) => acl,
+            _ => self.saved_acl(at),
+        }
     }
 
-    /// The list that a create must send, so that the znode gets exactly the ACL of the backup.
-    pub(super) fn acl_to_create(&self, at: usize) -> Cow<'a, [Acl]> {
-        let parent = self.subtree.paths.borrow().parent(at);
-        let is_unknown = |it| self.content(it).is_none() && self.live.get(it).is_some();
-        exactly(self.saved_acl(at), self.is_below_marker(at) || parent.is_some_and(is_unknown))
+    /// The list that gives the znode its [`Diff::restored_acl`].
+    pub(super) fn acl_to_send(&self, at: usize) -> &[Acl] {
+        match self.choices.get(at) {
+            Some(Choice::Inherited(acl)) => to_send(acl),
+            _ => self.restored_acl(at),
+        }
+    }
+
+    /// Whether a lock-down gives a restored znode another ACL than it has in the backup.
+    pub fn is_locked_down(&self, at: usize) -> bool {
+        let is_restored = match self.entries[at].action {
+            Action::Create => true,
+            Action::Nothing | Action::Change { .. } => !self.is_ancestor(at),
+            _ => false,
+        };
+        is_restored && !is_alike(self.restored_acl(at), self.saved_acl(at))
     }
 
     /// Whether the znode lies above the subtree.
@@ -263,7 +317,11 @@ impl<'a> Diff<'a> {
             Some(Live::Unreadable) => Action::Unreadable,
             Some(_) if was_ephemeral => Action::Skip(Reason::WasEphemeral),
             Some(Live::Readable(content)) => {
-                let is_same_acl = same_acl(saved, content);
+                let is_same_acl = match self.choices.get(at) {
+                    Some(Choice::Live) => Some(true),
+                    Some(Choice::Inherited(_)) => Some(false),
+                    _ => same_acl(saved, content),
+                };
                 let (data, acl) = (!content.has_saved_data, is_same_acl == Some(false));
                 let action = match data || acl {
                     // A queue item can consist of its children alone.

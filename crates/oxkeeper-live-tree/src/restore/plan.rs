@@ -7,9 +7,10 @@
 //! 3. Temporary ACL entries are removed, including those that an earlier restore has left.
 //!
 //! A temporary entry gives the restoring identity, and no other, access to a znode whose ACL in the
-//! backup would lock the restore out.
+//! backup would lock the restore out. An ACL with the inheritance marker gets none.
 
 use oxkeeper_client::{CreateMode, ErrorCode, perms};
+use oxkeeper_proto::lockdown::has_marker;
 use oxkeeper_state::OwnerKind;
 
 use super::diff::{Action, Diff};
@@ -144,10 +145,15 @@ impl Plan {
         let is_locked_out = needed != 0 && (needed | perms::READ) & !rights.saved[at] != 0;
         let lacking = needed & !rights.live[at];
         let is_admin = rights.live[at] & perms::ADMIN != 0;
+        // Whatever is created below a marked znode would inherit its temporary entry, and keep it.
+        let is_marked = has_marker(diff.restored_acl(at));
         match entry.action {
             Action::Unreadable => return Err(Cause::NoPermission(perms::READ)),
             Action::Create | Action::Change { acl: true, .. } if rights.invalid_acl[at] => {
                 return Err(Cause::Refused(ErrorCode::InvalidAcl));
+            }
+            Action::Create | Action::Change { acl: true, .. } if is_locked_out && is_marked => {
+                return Err(Cause::NoPermission((needed | perms::READ) & !rights.saved[at]));
             }
             Action::Create => self.temporary[at] = is_locked_out,
             Action::Change { acl: true, .. } if !is_admin => {
@@ -158,7 +164,9 @@ impl Plan {
                 self.set_acls.push(at);
             }
             _ if lacking == 0 => {}
-            Action::Nothing | Action::Change { .. } if is_admin && !diff.is_protected(at) => {
+            Action::Nothing | Action::Change { .. }
+                if is_admin && !is_marked && !diff.is_protected(at) =>
+            {
                 self.temporary[at] = true;
                 self.set_acls.push(at);
             }
@@ -217,7 +225,7 @@ impl Plan {
         let data = diff.saved(step.entry()).and_then(|saved| saved.data.length()).unwrap_or(0);
         match step {
             Step::Create(at) => {
-                let acl = diff.acl_to_create(at);
+                let acl = diff.acl_to_send(at);
                 let sizes = acl.iter().map(|it| it.id.scheme.len() + it.id.id.len());
                 let acl: usize = sizes.map(|size| size + 12).sum();
                 (base + data + acl + usize::from(self.temporary[at]) * TEMPORARY_ENTRY_BYTES, 1)

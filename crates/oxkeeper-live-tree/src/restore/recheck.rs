@@ -44,7 +44,7 @@ pub fn restrict_to_locked(now: &mut Diff<'_>, granted: &BTreeSet<usize>) {
             && now.parent(at).is_some_and(|parent| is_locked[parent]);
         is_locked[at] = granted.contains(&at)
             && (is_created || now.has_temporary_entry(at))
-            && of_anyone(now.saved_acl(at)) & perms::ADMIN == 0;
+            && of_anyone(now.restored_acl(at)) & perms::ADMIN == 0;
         if !is_created {
             now.entries[at].action = Action::Nothing;
         }

@@ -14,7 +14,7 @@ use oxkeeper_state::OwnerKind;
 use super::diff::{Action, Diff};
 use super::plan::{Rights, needed_permissions};
 use super::saved::CLOSED_ACL;
-use crate::acl::{exactly, of_anyone};
+use crate::acl::of_anyone;
 use crate::path::join;
 use crate::pipeline::pipelined;
 use crate::request::refusal;
@@ -36,7 +36,7 @@ pub async fn probe(client: &Client, diff: &Diff<'_>) -> Result<Rights, Error> {
     };
     let mut rights = Rights {
         live: (0..entries.len()).map(live).collect(),
-        saved: (0..entries.len()).map(|at| of_anyone(diff.saved_acl(at))).collect(),
+        saved: (0..entries.len()).map(|at| of_anyone(diff.restored_acl(at))).collect(),
         invalid_acl: vec![false; entries.len()],
         containers: true,
         ttls: true,
@@ -110,12 +110,12 @@ async fn probe_admin(
         _ => false,
     };
     let groups = group((0..needed.len()).filter(is_open), |at| {
-        (diff.content(at).map(|content| &content.acl.entries), diff.saved_acl(at))
+        (diff.content(at).map(|content| &content.acl.entries), diff.restored_acl(at))
     });
     let ask = |at: usize| {
         let path = diff.path(at);
         let version = wrong_version(diff.content(at).map_or(0, |content| content.aversion));
-        client.set_acl(&path, diff.saved_acl(at), version)
+        client.set_acl(&path, diff.acl_to_send(at), version)
     };
     let take = |at: usize, refusal| match refusal {
         Some((_, ErrorCode::NoAuth)) => {}
@@ -136,22 +136,25 @@ async fn probe_saved(
     let can_create = |at: &usize| {
         diff.live.get(*at).is_some() && needed[*at] & rights.live[*at] & perms::CREATE != 0
     };
+    // The super user may create anywhere.
+    let gets_acl = |at: &usize| matches!(entries[*at].action, Action::Change { acl: true, .. });
+    let parent = (0..needed.len()).find(can_create).or_else(|| (0..needed.len()).find(gets_acl));
     // Without such a parent, only the permissions of `world:anyone` are certain.
-    let Some(parent) = (0..needed.len()).find(can_create) else { return Ok(()) };
+    let Some(parent) = parent else { return Ok(()) };
     let znode = join(&diff.path(parent), PROBE);
     let child = join(&znode, "child");
     let is_open = |at: &usize| {
         let entry = &entries[*at];
         matches!(entry.action, Action::Create | Action::Change { acl: true, .. })
             && (needed[*at] & !rights.saved[*at] != 0
-                || diff.saved_acl(*at).iter().any(|it| it.id.scheme != "world"))
+                || diff.restored_acl(*at).iter().any(|it| it.id.scheme != "world"))
     };
-    let groups = group((0..needed.len()).filter(is_open), |at| diff.saved_acl(at));
+    let groups = group((0..needed.len()).filter(is_open), |at| diff.restored_acl(at));
     // A multi stops at its first failure, so the rarest need comes last.
     let order = [perms::READ, perms::CREATE, perms::DELETE, perms::WRITE];
     let ask = |at: usize| -> Reply<Vec<Outcome>> {
         client.multi(&[
-            create(&znode, &exactly(diff.saved_acl(at), true)),
+            create(&znode, diff.acl_to_send(at)),
             Operation::Check { path: &znode, version: ANY_VERSION },
             create(&child, &*CLOSED_ACL),
             Operation::Delete { path: &child, version: ANY_VERSION },

@@ -51,7 +51,7 @@ impl Sender<'_> {
             let ask = |at: &usize| {
                 let version = self.diff.content(*at).expect("the znode was read").aversion;
                 let temporary = self.temporary_acl(*at);
-                let acl = temporary.as_deref().unwrap_or(self.diff.saved_acl(*at));
+                let acl = temporary.as_deref().unwrap_or(self.diff.acl_to_send(*at));
                 self.client.set_acl(&self.diff.path(*at), acl, version)
             };
             let replies: Vec<_> = some.iter().map(ask).collect();
@@ -134,7 +134,7 @@ impl Sender<'_> {
             owned.push(match *step {
                 Step::Create(at) => {
                     let acl = self.temporary_acl(at).map(Cow::Owned);
-                    (path, data(at)?, acl.unwrap_or_else(|| diff.acl_to_create(at)))
+                    (path, data(at)?, acl.unwrap_or_else(|| diff.acl_to_send(at).into()))
                 }
                 Step::SetData(at) => (path, data(at)?, Cow::default()),
                 Step::Delete(_) => (path, None, Cow::default()),
@@ -174,7 +174,7 @@ impl Sender<'_> {
     }
 
     fn temporary_acl(&self, at: usize) -> Option<Vec<Acl>> {
-        let added = || temporary::added_to(self.diff.saved_acl(at), self.has_credentials);
+        let added = || temporary::added_to(self.diff.restored_acl(at), self.has_credentials);
         self.plan.temporary[at].then(added)
     }
 }

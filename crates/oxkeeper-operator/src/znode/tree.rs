@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode};
-use oxkeeper_live_tree::acl::exactly;
+use oxkeeper_live_tree::bulk::Bulk;
 use oxkeeper_operator_core::api::ZnodeSpec;
 use oxkeeper_operator_core::model::Check;
+use oxkeeper_proto::lockdown::{self, exactly, has_marker};
 use oxkeeper_state::path;
 
 use super::session;
@@ -33,17 +34,26 @@ pub fn validate(spec: &ZnodeSpec) -> Result<Vec<Acl>, Check> {
     if spec.inherit_acl && spec.acl.is_empty() {
         return Err(invalid("spec.inheritAcl needs entries in spec.acl.".into()));
     }
-    let marker = spec.inherit_acl.then(|| Ok(Acl::inheritance_marker()));
+    let marker = spec.inherit_acl.then(|| Ok(lockdown::marker()));
     spec.acl.iter().enumerate().map(parse).chain(marker).collect()
 }
 
 /// Creates the znode or corrects its ACL, and returns the change. An empty `acl` accepts any.
 pub async fn apply(client: &Client, path: &str, acl: &[Acl]) -> Result<Option<Event>, Check> {
     client.sync(path).await.map_err(failure)?;
-    match client.get_acl(path).await {
+    let found = client.get_acl(path).await;
+    let mut acl = acl.to_vec();
+    if has_marker(&acl) {
+        // The top entry is added only where it is needed, so that an upgrade changes no ACL.
+        let inherited = Bulk::new(client).inherited_at(path).await.map_err(|it| failure(it.1))?;
+        let has_entry = found.as_ref().is_ok_and(|(found, _)| lockdown::is_declared_top(found));
+        acl.extend((has_entry || inherited.acl().is_some()).then(lockdown::top_entry));
+    }
+    let acl = acl.as_slice();
+    match found {
         Err(Error::Refused(ErrorCode::NoNode)) => {
             // Only a znode without an ACL in its spec may inherit one.
-            let acl = if acl.is_empty() { Acl::open_unsafe().into() } else { exactly(acl, true) };
+            let acl = if acl.is_empty() { Acl::open_unsafe() } else { exactly(acl) };
             create(client, path, "", &acl).await.map_err(failure)?;
             Ok(Some(("Created", format!("Created the znode {path}."))))
         }
@@ -53,7 +63,7 @@ pub async fn apply(client: &Client, path: &str, acl: &[Acl]) -> Result<Option<Ev
         }
         Ok((found, _)) if acl.is_empty() || is_same(&found, acl) => Ok(None),
         Ok((_, stat)) => {
-            client.set_acl(path, acl, stat.aversion).await.map_err(failure)?;
+            client.set_acl(path, &exactly(acl), stat.aversion).await.map_err(failure)?;
             Ok(Some(("AclSet", format!("Set the ACL of {path}."))))
         }
     }

@@ -8,8 +8,7 @@ use std::io;
 
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_live_tree::acl::open_below_marker;
-use oxkeeper_live_tree::bulk::import::{Markers, Placed, Znode, compare, create, overwrite};
+use oxkeeper_live_tree::bulk::import::{Options, Placed, Znode, compare, create, overwrite};
 use oxkeeper_live_tree::path::{graft, without_trailing_slash};
 use serde_json::json;
 
@@ -70,7 +69,18 @@ pub async fn run(run: &Run<'_>) -> Done {
     let bulk = run.bulk();
     let parents = placed.iter().filter(|(_, znode)| znode.counter > 0);
     let counters = parents.map(|(path, znode)| (path.clone(), znode.counter)).collect();
-    let found = compare(&bulk, placed, top == "/" || target == "/").await?;
+    let (has_root, overwrites) = (top == "/" || target == "/", meeting == Meeting::Overwrite);
+    let found = compare(&bulk, placed, Options { has_root, overwrites }).await?;
+    if let Some(path) = found.doubtful {
+        return Err(Fail::advice(
+            format!(
+                "nothing was imported: the file gives {path} the inheritance marker, with another \
+                 ACL than the lock-down above it has now"
+            ),
+            "Create that znode first, so that it inherits. If it was a lock-down of its own, also \
+             run `setAcl --inherit` on it. Then import with -x overwrite.",
+        ));
+    }
     if meeting == Meeting::Fail && !found.other.is_empty() {
         let other = found.other.into_iter();
         let other = other.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists)));
@@ -84,13 +94,9 @@ pub async fn run(run: &Run<'_>) -> Done {
     if let Some((first, _)) = found.missing.first().filter(|(path, _)| path != "/") {
         run.make_parents(first).await?;
     }
-    let replaced = found.other.iter().filter(|_| meeting == Meeting::Overwrite);
-    let written = Vec::from_iter(found.missing.iter().chain(replaced));
-    let markers = Markers::read(&bulk, &written).await?;
-    let open = markers.open_below(&written);
     let (all, others) = (found.missing.len(), found.other.len());
     let tally = Tally::new(run.show.as_ref(), all, RESUME);
-    let mut failed = create(&bulk, found.missing, &markers, || tally.step()).await?;
+    let mut failed = create(&bulk, found.missing, || tally.step()).await?;
     let created = all - failed.len();
     let (mut overwritten, mut skipped) = (0, others + reserved.len());
     if meeting == Meeting::Overwrite {
@@ -107,12 +113,15 @@ pub async fn run(run: &Run<'_>) -> Done {
         plain_count(created, "znode")
     );
     let value = json!({"created": created, "overwritten": overwritten, "skipped": skipped,
-        "same": same, "failed": failed.len()});
+        "same": same, "locked_down": found.locked, "failed": failed.len()});
     run.show.end_progress();
     let shown = run.row(value, text);
     note_ephemerals(run.show.as_ref(), ephemerals);
-    if let Some(warning) = open_below_marker(&open) {
-        run.show.note(&format!("warning: {warning}"));
+    if let Some(first) = found.first_locked {
+        run.show.note(&format!(
+            "A lock-down decides the ACL of {}, such as {first}, in place of the file.",
+            plain_count(found.locked, "znode")
+        ));
     }
     match failed.is_empty() {
         true if uncounted.is_empty() => shown,

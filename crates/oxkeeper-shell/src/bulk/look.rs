@@ -75,13 +75,13 @@ pub async fn find(run: &Run<'_>) -> Done {
     run.unless_refused(refused)
 }
 
-/// Returns those of `paths` whose ACL gives every permission to every client.
+/// Returns those of `paths` whose ACL lets every client do more than read.
 async fn only_open(run: &Run<'_>, paths: Vec<String>) -> Result<Vec<String>, Fail> {
     let mut open = Vec::new();
     let take = |path: String, answer: Result<(Vec<Acl>, Stat), _>| -> Done {
         // A znode whose ACL cannot be read is not open.
         let acl = known(&path, answer, &mut Vec::new())?.map(|(acl, _)| or_open(acl));
-        if acl.is_some_and(|acl| of_anyone(&acl) & perms::ALL == perms::ALL) {
+        if acl.is_some_and(|acl| of_anyone(&acl) & perms::ALL & !perms::READ != 0) {
             open.push(path);
         }
         Ok(())

@@ -84,7 +84,7 @@ pub fn values(command: &Parsed, answer: Answer<'_>) -> Vec<Value> {
         Answer::Acl { path, acl, stat } => {
             let entries: Vec<_> = acl.iter().map(format::acl_entry).collect();
             let mut value = json!({"path": path, "acl": entries});
-            if oxkeeper_live_tree::acl::has_marker(&acl) {
+            if oxkeeper_proto::lockdown::has_marker(&acl) {
                 value["inherit"] = json!(true);
             }
             with_stat(value, &stat)

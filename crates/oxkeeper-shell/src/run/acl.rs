@@ -1,10 +1,18 @@
-//! The commands `getAcl` and `setAcl`.
+//! The command `setAcl`, and the ACL arguments of other commands.
 
-use oxkeeper_client::{Acl, Error, ErrorCode, perms};
+mod consent;
+mod get;
+
+use std::collections::HashSet;
+
+use oxkeeper_client::{ANY_VERSION, Acl, Error, ErrorCode, perms};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_live_tree::acl::{granted_to, has_marker, is_open, parse_typed};
-use oxkeeper_live_tree::bulk::Protected;
+use oxkeeper_live_tree::acl::{
+    Edit, Removal, granted_to, hides_digest, is_alike, or_open, parse_typed,
+};
+use oxkeeper_live_tree::bulk::{Change, Protected};
 use oxkeeper_live_tree::path::join;
+use oxkeeper_proto::lockdown::{self, exactly, has_marker, is_declared_top, is_open};
 use serde_json::json;
 
 use super::Run;
@@ -17,70 +25,123 @@ const ACL_HINT: &str = "Write each entry as scheme:id:permissions, such as world
                         this argument is part of the data, put the data in quotes.";
 
 impl Run<'_> {
-    pub async fn get_acl(&self) -> Done {
+    pub async fn set_acl(&self, settings: &Settings, assumes_yes: bool) -> Done {
         let path = self.p.path();
-        let (acl, stat) = self.wait(path, self.client_for(path)?.get_acl(path)).await?;
-        // ClickHouse Keeper sends the open ACL as an empty list.
-        let acl =
-            if acl.is_empty() && self.dialect == Dialect::Plain { Acl::open_unsafe() } else { acl };
-        let is_inherited = has_marker(&acl);
-        self.show(Answer::Acl { path, acl, stat })?;
-        if is_inherited && self.dialect == Dialect::Plain && !self.show.is_json() {
-            self.show.note(
-                "ip:0.0.0.3 is the inheritance marker: children that are created with the open ACL \
-                 get this ACL instead.",
-            );
+        let (inherits, is_recursive) = (self.p.has("-inherit"), self.p.has("R"));
+        let mut edit = self.edit()?;
+        let mut version = self.version()?;
+        check_path(path)?;
+        if matches!(&edit, Edit::Replace(acl) if acl.is_empty()) {
+            return Err(empty_acl());
+        }
+        if self.dialect == Dialect::ZkCli {
+            return self.replace_acls(&edit.applied_to(&[]), version, &[]).await;
+        }
+        let (old, stat) = self.wait(path, self.client.get_acl(path)).await?;
+        let is_replacement = matches!(edit, Edit::Replace(_));
+        if let Edit::Replace(acl) = &mut edit {
+            self.mark(acl, settings).await?;
+        } else if version == ANY_VERSION {
+            version = stat.aversion;
+        }
+        let new = edit.applied_to(&old);
+        if new.iter().any(hides_digest) {
+            return Err(Fail::Refused(Error::Refused(ErrorCode::NoAuth), path.to_owned()));
+        }
+        let mut change = Change { edit, keeps_own: inherits };
+        let mut nested = Vec::new();
+        if is_recursive || has_marker(&old) || has_marker(&new) {
+            let survey = self.survey(&old, &new, &change).await?;
+            self.ask_for_consent(&survey, settings, assumes_yes).await?;
+            nested = survey.nested;
+        }
+        if is_replacement && !inherits {
+            let shown = self.replace_acls(&new, version, &nested).await;
+            self.note_nested(&nested);
+            return shown.and(self.report_stored(&new).await);
+        }
+        let is_changed = is_replacement || !is_alike(&new, &or_open(old));
+        let mut shown = Ok(());
+        if is_changed {
+            // The open ACL needs no marker, so with it the flag undoes a lock-down.
+            let sent = if inherits && is_open(&new) { exactly(&new) } else { new };
+            let stat = self.wait(path, self.client.set_acl(path, &sent, version)).await?;
+            shown = self.show(Answer::Changed { path, stat });
+        }
+        if !is_recursive {
+            if !is_changed {
+                self.show.note(&format!("warning: this changes nothing in the ACL of {path}"));
+            }
+            return shown;
+        }
+        // Servers expand the scheme `auth`, so only they know how such an ACL is stored.
+        if let Edit::Replace(acl) = &mut change.edit
+            && acl.iter().any(|entry| entry.id.scheme == "auth")
+            && let Ok((stored, _)) = self.wait(path, self.client.get_acl(path)).await
+        {
+            *acl = stored;
+        }
+        self.protect(path, &change).await.and(shown)
+    }
+
+    /// Interprets the ACL argument of `setAcl`.
+    fn edit(&self) -> Result<Edit, Fail> {
+        let text = &self.p.args[1];
+        let advice = |why: &str| Fail::advice(why, "Run one command for each entry.");
+        match (self.p.has("-add"), self.p.has("-remove")) {
+            (false, false) => Ok(Edit::Replace(self.acl(text)?)),
+            (true, false) => match &self.acl(text)?[..] {
+                [entry] if entry.perms != 0 && entry.id.scheme != "auth" => {
+                    Ok(Edit::Add(entry.clone()))
+                }
+                _ => Err(advice("--add takes one entry with permissions, and no auth entry")),
+            },
+            (false, true) if parse_typed(text).is_ok_and(|acl| acl.len() > 1) => {
+                Err(advice("--remove takes one entry"))
+            }
+            (false, true) => Removal::parse(text).map(Edit::Remove).map_err(|why| advice(&why)),
+            (true, true) => Err(advice("--add and --remove exclude each other")),
+        }
+    }
+
+    /// Adds the entries of a lock-down to `acl` if `--inherit` asks for them.
+    async fn mark(&self, acl: &mut Vec<Acl>, settings: &Settings) -> Done {
+        let locks = self.p.has("-inherit") && !is_open(acl);
+        if locks && !has_marker(acl) {
+            acl.push(lockdown::marker());
+        }
+        let is_kept = has_marker(acl) && self.warn_about_marker(acl, settings).await?;
+        // A leader of release 0.6.0 would copy the top entry, so it gets one only if it is needed.
+        if locks
+            && !is_declared_top(acl)
+            && (is_kept || self.bulk().inherited_at(self.p.path()).await?.acl().is_some())
+        {
+            acl.push(lockdown::top_entry());
         }
         Ok(())
     }
 
-    pub async fn set_acl(&self, settings: &Settings) -> Done {
-        let path = self.p.path();
-        let inherits = self.p.has("-inherit");
-        let mut acl = self.acl(&self.p.args[1])?;
-        let version = self.version()?;
-        check_path(path)?;
-        if acl.is_empty() {
-            return Err(empty_acl());
-        }
-        // The open ACL needs no marker, so with it the flag undoes a protection.
-        if inherits && !is_open(&acl) && !has_marker(&acl) {
-            acl.push(Acl::inheritance_marker());
-        }
-        if self.dialect == Dialect::Plain && has_marker(&acl) {
-            self.warn_about_marker(&acl, settings).await?;
-        }
-        let previous = match self.dialect {
-            Dialect::Plain => self.wait(path, self.client.get_acl(path)).await.ok(),
-            Dialect::ZkCli => None,
-        };
-        let previous = previous.map(|(acl, _)| acl).unwrap_or_default();
+    /// Gives `acl` to the named znode, and with `-R` to its descendants outside the `nested` tops.
+    async fn replace_acls(&self, acl: &[Acl], version: i32, nested: &[String]) -> Done {
+        let nested = HashSet::<_>::from_iter(nested);
         // A closed output pipe must not leave the subtree with two different ACLs.
         let mut shown = Ok(());
         let mut set = async |path: &str| {
-            let stat = self.wait(path, self.client.set_acl(path, &acl, version)).await?;
+            let stat = self.wait(path, self.client.set_acl(path, acl, version)).await?;
             if shown.is_ok() {
                 shown = self.show(Answer::Changed { path, stat });
             }
             Ok::<_, Fail>(())
         };
-        set(path).await?;
-        if inherits && self.p.has("R") {
-            return self.protect(path, &acl, &previous).await.and(shown);
-        }
-        if !inherits && has_marker(&previous) && !has_marker(&acl) {
-            self.show.note(&format!(
-                "warning: {path} has lost the inheritance marker, so new znodes below it stay \
-                 open. To keep the marker, add --inherit."
-            ));
-        }
-        let mut stack = vec![path.to_owned()];
+        set(self.p.path()).await?;
+        let mut stack = vec![self.p.path().to_owned()];
         // A znode gets its ACL before it is asked for its children, which it may have hidden so far.
         while let Some(path) = stack.pop().filter(|_| self.p.has("R")) {
             let children = unless(ErrorCode::NoNode, self.children_of(&path, false).await)?;
             let (names, _) = children.unwrap_or_default();
             let mut below: Vec<_> = names.iter().map(|name| join(&path, name)).collect();
             below.retain(|path| self.dialect == Dialect::ZkCli || !self.is_system(path));
+            below.retain(|path| !nested.contains(path));
             for path in &below {
                 self.show.progress(&format!("Setting the ACL of {path}"));
                 set(path).await?;
@@ -90,8 +151,39 @@ impl Run<'_> {
         shown
     }
 
-    /// Warns about the ways in which an ACL with the marker may not work as intended.
-    async fn warn_about_marker(&self, acl: &[Acl], settings: &Settings) -> Done {
+    /// Says so if a lock-down has stored another ACL than `sent` for the named znode.
+    async fn report_stored(&self, sent: &[Acl]) -> Done {
+        let path = self.p.path();
+        // The new ACL may not let this session read it.
+        let stored = self.wait(path, self.client.get_acl(path)).await;
+        if has_marker(sent) || !stored.is_ok_and(|(stored, _)| has_marker(&stored)) {
+            return Ok(());
+        }
+        if is_open(sent) {
+            return Err(Fail::advice(
+                format!("{path} was not opened: it has the ACL of its lock-down"),
+                "To end the lock-down there, add --inherit.",
+            ));
+        }
+        self.show.note(&format!(
+            "{path} is the top of a lock-down and keeps the inheritance marker, so new znodes below \
+             it get this ACL."
+        ));
+        Ok(())
+    }
+
+    fn note_nested(&self, nested: &[String]) {
+        if let Some(first) = nested.first() {
+            self.show.note(&format!(
+                "Not changed: {}, such as {first}. `getAcl -R` lists them.",
+                plain_count(nested.len(), "nested lock-down")
+            ));
+        }
+    }
+
+    /// Warns about the ways in which an ACL with the marker may not work as intended. Returns
+    /// whether all voters are known to keep lock-downs.
+    async fn warn_about_marker(&self, acl: &[Acl], settings: &Settings) -> Result<bool, Fail> {
         const USE: i32 = perms::READ | perms::WRITE;
         for Acl { id, .. } in acl.iter().filter(|entry| entry.perms & perms::CREATE != 0) {
             if granted_to(acl, id) & USE != USE {
@@ -104,15 +196,13 @@ impl Run<'_> {
                 ));
             }
         }
-        if let Some(notice) = servers::inheritance_notice(settings).await? {
-            self.show.note(&format!("warning: {notice}"));
-        }
-        Ok(())
+        let notice = servers::inheritance_notice(settings).await?;
+        Ok(notice.inspect(|notice| self.show.note(&format!("warning: {notice}"))).is_none())
     }
 
-    /// Gives `acl` to the open and the marked znodes below `top`, and reports the result.
-    async fn protect(&self, top: &str, acl: &[Acl], previous: &[Acl]) -> Done {
-        let result = self.bulk().protect(top, acl, previous).await;
+    /// Applies `change` below `top`, and reports the result.
+    async fn protect(&self, top: &str, change: &Change) -> Done {
+        let result = self.bulk().protect(top, change).await;
         self.show.end_progress();
         let result = result.inspect_err(|_| {
             self.show.note(&format!(
@@ -120,52 +210,40 @@ impl Run<'_> {
                  again as the super user."
             ));
         })?;
-        let Protected { changed, kept, unlisted, refused, recreated, is_settled, .. } = result;
-        let text = format!(
-            "{} below {top} changed, {kept} kept because of an ACL of their own",
-            plain_count(changed, "znode")
-        );
-        self.row(json!({"changed": changed, "kept": kept, "failed": refused.len()}), text)?;
-        if let Some(first) = result.first_kept.filter(|_| has_marker(acl)) {
-            self.show.note(&format!(
-                "warning: new znodes do not inherit below those that were kept, such as {first}. \
-                 Run this command on each of them that gets open children."
-            ));
+        let Protected { changed, kept, nested, unlisted, mut refused, recreated, is_settled } =
+            result;
+        let mut text = format!("{} below {top} changed", plain_count(changed, "znode"));
+        if change.keeps_own {
+            text += &format!(", {kept} kept because of an ACL of their own");
         }
-        if let Some(first) = result.first_different {
-            self.show.note(&format!(
-                "warning: {}, such as {first}, had the marker with another ACL than {top}. If that \
-                 ACL was stricter on purpose, set it again.",
-                plain_count(result.different, "changed znode")
-            ));
-        }
-        if let Some((first, _)) = unlisted.first() {
-            self.show.note(&format!(
-                "warning: this session may not list the children of {}, such as {first}. Any \
-                 znodes below them were not checked.",
-                plain_count(unlisted.len(), "znode")
-            ));
-        }
+        let value =
+            json!({"changed": changed, "kept": kept, "nested": nested, "failed": refused.len()});
+        self.row(value, text)?;
+        self.note_nested(&nested);
         for path in recreated {
             self.show.note(&format!(
                 "warning: {path} was created again while it was being changed. If its application \
                  sets an ACL of its own, that ACL was replaced."
             ));
         }
+        // An open znode may be hidden below one that this session may not list.
+        refused.extend(unlisted);
+        refused.sort_by(|one, other| one.0.cmp(&other.0));
+        refused.dedup();
         if !refused.is_empty() {
             return Err(Fail::Partly {
-                what: "the ACL of these znodes could not be changed:",
-                hint: "Run the command again as a user who has the ADMIN permission on them.",
+                what: "these znodes could not be changed, or their children could not be listed:",
+                hint: "Run the command again as a user who has the permissions READ and ADMIN on \
+                       them. An ACL cannot lose its last entry.",
                 paths: refused,
             });
         }
         match is_settled {
             true => Ok(()),
             false => Err(Fail::advice(
-                format!("clients keep creating znodes below {top} that do not inherit"),
-                "`find PATH --open` lists them. If their parent has an ACL of its own, run this \
-                 command on that parent. Otherwise the leader is Apache ZooKeeper or an earlier \
-                 release.",
+                format!("clients keep creating znodes below {top} that lack the change"),
+                "`getAcl -R` shows them. Either their application sets its own ACLs, or the leader \
+                 is Apache ZooKeeper or an earlier release.",
             )),
         }
     }

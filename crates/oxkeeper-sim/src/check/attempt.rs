@@ -10,10 +10,11 @@ use oxkeeper_proto::extensions::copying::counter_in;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Txn};
 use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode};
 
+use crate::check::lockdown;
 use crate::check::model::{Change, Model, Node, Owner, split};
 use crate::check::quota::{limits_path, number, stats_path};
 use crate::check::size::{list_fits, longest};
-use crate::clients::ops::{AclChoice, BEN, Create, MARKER, Mode, Op};
+use crate::clients::ops::{AclChoice, BEN, Create, Mode, Op};
 use keeper::Position;
 
 /// May read data and children.
@@ -180,9 +181,8 @@ impl Attempt<'_> {
         let (above, _) = split(&create.path);
         let parent = self.node(above)?;
         self.permit(&parent, CREATE)?;
-        let is_marked = parent.acl.contains(&Acl::new(MARKER.0, MARKER.1, MARKER.2));
-        if self.inherits_acls && is_marked && create.acl == AclChoice::Open {
-            acl = parent.acl.to_vec();
+        if self.inherits_acls && create.acl == AclChoice::Open {
+            acl = lockdown::inherited(self.model, above).unwrap_or(acl);
         }
         let path = match create.sequential {
             true => format!("{}{:010}", create.path, parent.created),
@@ -248,14 +248,17 @@ impl Attempt<'_> {
     fn set_acl<'a>(
         &mut self,
         path: &'a str,
-        acl: AclChoice,
+        choice: AclChoice,
         version: i32,
     ) -> Result<Done<'a>, ErrorCode> {
         self.standing.any?;
-        let acl = self.expand(acl)?;
+        let mut acl = self.expand(choice)?;
         let node = self.node(path)?;
         self.permit(&node, ADMIN)?;
         version_fits(node.aversion, version)?;
+        if self.inherits_acls {
+            acl = lockdown::after_set_acl(self.model, path, choice, acl);
+        }
         self.model.set_acl(self.zxid, path, Rc::from(&acl[..]));
         let after = self.node(path)?;
         let version = after.aversion;

@@ -320,7 +320,9 @@ impl ClientChecks {
         let (zxid, now_ms) = (header.zxid, header.time_ms);
         let node = self.model.get(path);
         let due = node.is_some_and(|node| node.children == 0 && node.is_left_alone(now_ms));
-        if !due {
+        let is_kept = !self.prepared_without_extensions.contains(&zxid)
+            && super::lockdown::is_top(&self.model, path);
+        if !due || is_kept {
             let node = self.model.get(path);
             return Err(
                 Rule::Semantics.broken(format!("{path} is reaped at {now_ms}, but it is {node:?}"))

@@ -27,6 +27,7 @@ pub mod leaders;
 pub mod leases;
 pub mod ledger;
 pub mod lives;
+mod lockdown;
 pub mod members;
 pub mod model;
 pub mod offers;

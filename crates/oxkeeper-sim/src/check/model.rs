@@ -297,7 +297,9 @@ impl Model {
     /// A node that a leader whose wall clock shows `now_ms` should have deleted on its own account.
     pub fn overdue(&self, now_ms: i64) -> Option<&str> {
         let due = |node: &Node| node.children == 0 && node.is_left_alone(now_ms);
-        self.all().find(|(_, node)| due(node)).map(|(path, _)| path)
+        self.all()
+            .find(|(path, node)| due(node) && !super::lockdown::is_top(self, path))
+            .map(|(path, _)| path)
     }
 
     /// Ephemerals of a session after `zxid`.

@@ -38,12 +38,19 @@ pub enum AclChoice {
     MarkedOpen,
     /// As `Ben`, with the inheritance marker.
     MarkedBen,
-    /// The open entry twice, as a restore sends it. It is stored once, and never inherits.
+    /// As `MarkedOpen`, with the entry of a top.
+    TopOpen,
+    /// As `Open` without DELETE, which makes it an ACL of an application's own.
+    Undeletable,
+    /// The open entry twice, as an undo sends it. It is stored once, and never inherits.
     OpenTwice,
 }
 
 /// The inheritance marker: permissions, scheme and id (`docs/spec/inherited-acls.md`).
 pub const MARKER: (i32, &str, &str) = (0, "ip", "0.0.0.3");
+
+/// The entry of a top, in the same form.
+pub const TOP: (i32, &str, &str) = (0, "ip", "0.0.0.4");
 
 /// Who may change the members, in the same form as [`BEN`].
 pub const OPERATOR: (&str, &str) = ("super:test", "super:D/InIHSb7yEEbrWz8b9l71RjZJU=");
@@ -61,6 +68,8 @@ impl AclChoice {
             AclChoice::Creator => vec![(31, "auth", "")],
             AclChoice::MarkedOpen => vec![MARKER, (31, "world", "anyone")],
             AclChoice::MarkedBen => vec![(31, "digest", BEN.1), MARKER],
+            AclChoice::TopOpen => vec![(31, "world", "anyone"), MARKER, TOP],
+            AclChoice::Undeletable => vec![(23, "world", "anyone")],
             AclChoice::OpenTwice => vec![(31, "world", "anyone"); 2],
         }
     }

@@ -392,20 +392,22 @@ impl SimClient {
         }
     }
 
-    /// Changes the markers of the tree in which all clients create, or restores an open znode.
+    /// Changes the markers of the tree in which all clients create, or creates an open znode.
     fn about_inheritance(&mut self) -> Op {
+        use AclChoice::{MarkedBen, MarkedOpen, Open, OpenTwice, TopOpen, Undeletable};
         let path = tree(&mut self.rng);
         match self.rng.below(8) {
             0 => {
-                let acl = self.rng.pick(&[AclChoice::MarkedOpen, AclChoice::Open]);
+                let acl = self.rng.pick(&[MarkedOpen, TopOpen, Open, OpenTwice]);
                 Op::SetAcl { path: self.rng.pick(&["/t", "/m", "/seq"]).into(), acl, version: -1 }
             }
             1..4 => {
-                let locked = if self.ben { AclChoice::MarkedBen } else { AclChoice::MarkedOpen };
-                let acl = self.rng.pick(&[AclChoice::MarkedOpen, locked, AclChoice::Open]);
+                let locked = if self.ben { MarkedBen } else { MarkedOpen };
+                let acl =
+                    self.rng.pick(&[MarkedOpen, TopOpen, locked, Undeletable, Open, OpenTwice]);
                 Op::SetAcl { path, acl, version: -1 }
             }
-            4..6 => Op::Create(Create { acl: AclChoice::OpenTwice, ..Create::plain(path, "") }),
+            4..6 => Op::Create(Create { acl: OpenTwice, ..Create::plain(path, "") }),
             _ => Op::GetAcl { path },
         }
     }

@@ -10,7 +10,7 @@ use oxkeeper_proto::client::{AclEntry, perms};
 use oxkeeper_proto::txn::Txn;
 use oxkeeper_proto::{Acl, ErrorCode, OpCode, Zxid};
 
-use super::overlay::{AclRef, Overlay, Record};
+use super::overlay::{Overlay, Record};
 use super::parse::Operation;
 use super::size::{self, Excess, Size};
 use super::{PrepareSettings, SessionCheck, WriteRequest, reap};
@@ -91,17 +91,9 @@ impl Attempt<'_> {
     }
 
     pub(super) fn permit(&self, record: &Record, wanted: i32) -> Result<(), ErrorCode> {
-        let acl = self.acl_of(record);
+        let acl = record.acl.list(self.state);
         let (auth, ids) = (&self.settings.auth, self.request.ids);
         if acl::permits_node(auth, acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
-    }
-
-    /// Returns the ACL that a znode has after the proposed changes, unless the table lacks it.
-    pub(super) fn acl_of<'r>(&'r self, record: &'r Record) -> Option<&'r [Acl]> {
-        match &record.acl {
-            AclRef::New(list) => Some(list),
-            AclRef::Stored(id) => self.state.acls.get(*id),
-        }
     }
 
     /// Returns the ACL to store. Expansion stops as soon as the list cannot fit into the
@@ -151,7 +143,7 @@ impl Attempt<'_> {
         }
         let kind = self.state.tree.owner_rules().kind(node.stat.ephemeral_owner);
         let (now_ms, never_used_ms) = (self.request.time_ms, self.settings.reap_never_used_ms);
-        if !reap::is_due(kind, &node.stat, now_ms, never_used_ms) {
+        if !reap::is_due(kind, &node.stat, now_ms, never_used_ms) || self.is_top(&path) {
             return Err(ErrorCode::BadVersion);
         }
         let parent = self.get(parent_path)?;
@@ -241,9 +233,10 @@ impl Attempt<'_> {
         let node = self.get(&path)?;
         self.permit(&node, perms::ADMIN)?;
         check_version(node.stat.aversion, version)?;
+        let acl = self.acl_to_set(&path, entries.as_deref(), acl);
         self.size.reserve(size::string(&path) + size::acl(&acl) + size::INT)?;
         let mut changed = node.clone();
-        changed.acl = AclRef::New(acl.clone().into());
+        changed.acl = self.overlay.new_acl(self.zxid(), &acl);
         changed.stat.aversion = self.next(node.stat.aversion);
         let version = changed.stat.aversion;
         self.overlay.put(self.zxid(), &path, Some(&node), Some(changed));

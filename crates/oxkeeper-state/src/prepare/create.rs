@@ -1,21 +1,21 @@
 //! The create family: create, create2, createContainer, createTTL.
 //!
-//! Source: `docs/spec/client-protocol.md` 7.4, 8, and `docs/spec/inherited-acls.md`.
+//! Source: `docs/spec/client-protocol.md` 7.4, 8.
 
 use std::borrow::Cow;
 
-use oxkeeper_proto::client::{OPEN_UNSAFE, perms};
+use oxkeeper_proto::client::perms;
 use oxkeeper_proto::extensions::copying;
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Txn};
 use oxkeeper_proto::{Acl, ErrorCode, OpCode};
 
 use super::attempt::Attempt;
-use super::overlay::{AclRef, Record};
+use super::overlay::Record;
 use super::parse::Create;
 use super::size;
 use crate::owner::MAX_TTL_MS;
-use crate::{OPEN_ACL, OwnerKind, path, quota};
+use crate::{OwnerKind, path, quota};
 
 /// The decoded flags of a create request.
 struct Flags {
@@ -80,7 +80,7 @@ impl Attempt<'_> {
             return Err(ErrorCode::BadArguments);
         }
         self.check_quota(&path, 1, create.data.map_or(0, <[u8]>::len) as i64)?;
-        let acl = self.inherited(&create, &acl, &parent).unwrap_or(acl);
+        let acl = self.acl_to_create(parent_path, create.acl.as_deref(), acl);
         self.size.reserve(size::create(&path, create.data, &acl, mode))?;
         let raised = create.data.and_then(copying::counter_in);
         let raised = raised.filter(|_| self.permit(&parent, perms::ADMIN).is_ok());
@@ -88,18 +88,6 @@ impl Attempt<'_> {
         self.insert(&path, create.data, &acl, mode);
         let Create { op, data, .. } = create;
         Ok(Txn::Create(CreateTxn { op, path, data, acl: acl.into(), mode, parent_cversion }))
-    }
-
-    /// Returns the parent's ACL if the new znode inherits it. `acl` is the request's, expanded.
-    ///
-    /// Only a single open entry inherits, so a client gets an open znode by sending it twice.
-    fn inherited(&self, create: &Create<'_>, acl: &[Acl], parent: &Record) -> Option<Vec<Acl>> {
-        let of_parent = self.acl_of(parent)?;
-        let inherits = self.settings.inherits_acls
-            && of_parent.iter().any(Acl::is_inheritance_marker)
-            && matches!(create.acl.as_deref(), Some([_]))
-            && acl == OPEN_UNSAFE;
-        inherits.then(|| of_parent.to_vec())
     }
 
     /// Returns the kind of node to create, after checking that opcode, flags and TTL agree.
@@ -152,11 +140,7 @@ impl Attempt<'_> {
             stat,
             children: 0,
             data_len: data.map_or(0, <[u8]>::len),
-            acl: if acl == OPEN_UNSAFE {
-                AclRef::Stored(OPEN_ACL)
-            } else {
-                AclRef::New(acl.into())
-            },
+            acl: self.overlay.new_acl(zxid, acl),
             prefix: self.overlay.prefix(path, data),
         };
         self.overlay.put(zxid, path, None, Some(record));

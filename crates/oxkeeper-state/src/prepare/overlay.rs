@@ -17,12 +17,13 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::hash_map::EntryRef;
 use hashbrown::{HashMap, HashSet};
+use oxkeeper_proto::client::OPEN_UNSAFE;
 use oxkeeper_proto::snapshot::StatPersisted;
-use oxkeeper_proto::{Acl, SessionId, Zxid};
+use oxkeeper_proto::{Acl, SessionId, Zxid, lockdown};
 
 use super::close::Deleted;
 use crate::tree::PathBuffer;
-use crate::{AclId, NodeId, OwnerKind, State, digest, path};
+use crate::{AclId, NodeId, OPEN_ACL, OwnerKind, State, digest, path};
 use children::SiblingIndex;
 
 /// Number of entries for which each collection keeps its memory. A larger one shrinks when it is
@@ -36,6 +37,16 @@ pub(super) enum AclRef {
     Stored(AclId),
     /// An ACL that a pending proposal sets.
     New(Arc<[Acl]>),
+}
+
+impl AclRef {
+    /// The list, unless the table of `state` lacks it.
+    pub(super) fn list<'a>(&'a self, state: &'a State) -> Option<&'a [Acl]> {
+        match self {
+            AclRef::New(list) => Some(list),
+            AclRef::Stored(id) => state.acls.get(*id),
+        }
+    }
 }
 
 /// A node as it will be when all proposals are applied.
@@ -90,6 +101,8 @@ pub(super) struct Overlay {
     removed: HashMap<Arc<str>, usize, FixedState>,
     digest: u64,
     digests: bool,
+    /// The last transaction that has given a znode the inheritance marker.
+    marked_by: Zxid,
     undo: Option<Undo>,
     siblings: Option<SiblingIndex>,
 }
@@ -105,6 +118,7 @@ impl Overlay {
             removed: HashMap::with_hasher(hasher()),
             digest: state.digest(),
             digests: state.digests_enabled(),
+            marked_by: state.last_zxid(),
             undo: None,
             siblings: None,
         }
@@ -184,6 +198,39 @@ impl Overlay {
             Some(entry) => entry.record.is_some(),
             None => self.lookup(state, path).is_some(),
         }
+    }
+
+    /// The ACLs that the existing node at `path` and its ancestors will have, from the node up.
+    /// It leaves out those that the ACL table lacks, and is empty while no ACL has the marker.
+    pub(super) fn acl_line<'a>(
+        &'a self,
+        state: &'a State,
+        path: &'a str,
+    ) -> impl Iterator<Item = &'a [Acl]> {
+        let has_marker = state.acls.has_marker() || self.marked_by > state.last_zxid();
+        let mut node = None;
+        let paths = std::iter::successors(has_marker.then_some(path), |it| path::parent(it));
+        paths.filter_map(move |path| {
+            node = node.and_then(|below| state.tree.parent(below));
+            match self.nodes.get(path).and_then(|entry| entry.record.as_ref()) {
+                Some(record) => record.acl.list(state),
+                None => {
+                    node = node.or_else(|| state.tree.lookup(path));
+                    state.acls.get(state.tree.acl(node?))
+                }
+            }
+        })
+    }
+
+    /// Notes that the transaction `zxid` stores `acl`, and returns it for a record.
+    pub(super) fn new_acl(&mut self, zxid: Zxid, acl: &[Acl]) -> AclRef {
+        if acl == OPEN_UNSAFE {
+            return AclRef::Stored(OPEN_ACL);
+        }
+        if lockdown::has_marker(acl) {
+            self.marked_by = zxid;
+        }
+        AclRef::New(acl.into())
     }
 
     /// The node at `path` in `state`, unless a close or a recursive removal deletes it.

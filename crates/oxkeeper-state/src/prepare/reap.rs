@@ -2,8 +2,8 @@
 //!
 //! Source: `docs/spec/client-protocol.md` 7.4.
 
-use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::StatPersisted;
+use oxkeeper_proto::{Zxid, lockdown};
 
 use super::PrepareSettings;
 use crate::page::Page;
@@ -37,6 +37,8 @@ pub struct ReapSearch {
     began_zxid: Zxid,
     never_used_ms: i64,
     extended_types: bool,
+    /// Whether the tops of lock-downs stay.
+    keeps_tops: bool,
     /// Whether all containers have been visited.
     in_ttl_nodes: bool,
     /// The first slot that has not been visited.
@@ -51,6 +53,7 @@ impl ReapSearch {
             began_zxid: state.highest_zxid(),
             never_used_ms: settings.reap_never_used_ms,
             extended_types: settings.extended_types,
+            keeps_tops: settings.inherits_acls,
             in_ttl_nodes: false,
             slot: 0,
         }
@@ -81,8 +84,11 @@ impl ReapSearch {
 
     fn finds(&self, state: &State, node: NodeId) -> bool {
         let stat = state.tree.persisted(node);
+        let line = std::iter::successors(Some(node), |below| state.tree.parent(*below));
+        let line = line.filter_map(|node| state.acls.get(state.tree.acl(node)));
         state.tree.child_count(node) == 0
             && stat.pzxid <= self.began_zxid.0
             && is_due(state.tree.owner_kind(node), &stat, self.began_ms, self.never_used_ms)
+            && !(self.keeps_tops && lockdown::is_top(line))
     }
 }

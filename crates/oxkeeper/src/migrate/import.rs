@@ -9,7 +9,7 @@ use oxkeeper_cli_common::output;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
 use oxkeeper_client::{Client, Error};
 use oxkeeper_host::units::{parse_timeout, plain_count};
-use oxkeeper_live_tree::acl::{granted_to, open_below_marker, or_open};
+use oxkeeper_live_tree::acl::{granted_to, or_open};
 use oxkeeper_live_tree::mirror::{self, Options, Outcome, Progress};
 use serde_json::json;
 
@@ -172,9 +172,8 @@ fn show_progress(progress: Progress, activity: &mut Option<Activity>, quiet: Dur
 
 fn print_json(outcome: &Outcome, survey: &Survey) {
     let mut document = match outcome {
-        Outcome::Equal { znodes, open_below_marker } => {
-            json!({"outcome": "equal", "znodes": znodes, "open_below_marker": open_below_marker})
-        }
+        Outcome::Equal { znodes } => json!({"outcome": "equal", "znodes": znodes}),
+        Outcome::LockedDown(paths) => json!({"outcome": "locked_down", "locked_down": paths}),
         Outcome::Refused(refused) => {
             let errors = refused
                 .iter()
@@ -191,10 +190,17 @@ fn print_json(outcome: &Outcome, survey: &Survey) {
 fn print_text(outcome: &Outcome, args: &ImportArgs) {
     let target = &args.to;
     match outcome {
-        Outcome::Equal { znodes, open_below_marker: open } => {
-            if let Some(warning) = open_below_marker(open) {
-                errln!("warning: {}", oxkeeper_files::escape::lines(&warning));
+        Outcome::LockedDown(paths) => {
+            for path in paths {
+                errln!("locked down: {}", path.escape_debug());
             }
+            errln!(
+                "error: the copy is incomplete, because it would end a lock-down of the target\n  \
+                 Do not switch the clients. Undo the lock-down, run the command again with --over, \
+                 and lock the copy down."
+            );
+        }
+        Outcome::Equal { znodes } => {
             outln!(
                 "equal: {}. Start the clients with {target} now.",
                 plain_count(*znodes, "znode")

@@ -1,6 +1,7 @@
 //! A znode's stat, ACL and quota.
 
 use oxkeeper_client::{Acl, Client, Error, Stat, perms};
+use oxkeeper_proto::lockdown;
 use oxkeeper_state::quota::{Track, limits_path, stats_path};
 
 use super::shell;
@@ -72,9 +73,12 @@ pub fn access(
             let mut table = Table::new(&["Identity", "Permissions"]);
             for entry in acl {
                 let id = Span::code(format!("{}:{}", entry.id.scheme, entry.id.id));
-                let meaning = match entry.is_inheritance_marker() {
-                    true => "Inheritance marker: new open children get this ACL".to_owned(),
-                    false => permissions(entry.perms),
+                let meaning = if lockdown::is_marker(entry) {
+                    "Inheritance marker: new open children get this ACL".to_owned()
+                } else if lockdown::is_top_entry(entry) {
+                    "Top of a lock-down: it keeps the marker until an undo".to_owned()
+                } else {
+                    permissions(entry.perms)
                 };
                 table.row([id.into(), meaning.into()]);
             }

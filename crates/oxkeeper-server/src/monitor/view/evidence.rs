@@ -40,7 +40,7 @@ impl View<'_> {
         let (inspector, config, disks) = (self.inspector, &self.config, self.disks());
         let (mut evidence, now) = (Evidence::default(), inspector.now());
         evidence.uptime_ms = now.mono_ms;
-        evidence.inherits_acls = true;
+        evidence.keeps_lock_downs = true;
         inspector.windows.fill(&self.port.shared, now.mono_ms, &mut evidence);
         let waits = inspector.windows.sample_waits(&self.port.shared, &inspector.disk, now.mono_ms);
         evidence.waits = Some(waits);

@@ -1,0 +1,192 @@
+//! Finds what a `setAcl` would harm before it changes anything, and asks for consent to that.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use oxkeeper_admin::sessions::{Session, host};
+use oxkeeper_client::{Acl, Error, ErrorCode, perms};
+use oxkeeper_host::units::plain_count;
+use oxkeeper_live_tree::acl::{Edit, admits, is_alike, of_anyone};
+use oxkeeper_live_tree::bulk::Change;
+use oxkeeper_live_tree::path::parent;
+use oxkeeper_proto::SessionId;
+use oxkeeper_proto::lockdown::{copy_of, has_marker, is_open};
+
+use crate::fail::{Done, Fail};
+use crate::run::Run;
+use crate::{Settings, confirm, servers};
+
+/// Maximum number of sessions that are named.
+const MAX_NAMED: usize = 20;
+
+/// The ACL of a znode before and after the command.
+type Sides = Arc<(Vec<Acl>, Vec<Acl>)>;
+
+/// What a command would find below its znode.
+#[derive(Default)]
+pub(super) struct Survey {
+    /// The tops of nested lock-downs, which the command leaves out.
+    pub(super) nested: Vec<String>,
+    /// The znodes whose marked ACL is neither the old nor the new one, and would be changed. They
+    /// may be lock-downs of release 0.6.0, or outdated copies.
+    doubtful: Vec<String>,
+    /// By their owners, the ephemeral znodes whose parent would not let everybody delete them.
+    ephemerals: BTreeMap<SessionId, Vec<(String, Sides)>>,
+}
+
+impl Run<'_> {
+    /// Reads the znodes that are affected if the named one gets `new` in place of `old`.
+    pub(super) async fn survey(
+        &self,
+        old: &[Acl],
+        new: &[Acl],
+        change: &Change,
+    ) -> Result<Survey, Fail> {
+        let (top, is_recursive, bulk) = (self.p.path(), self.p.has("R"), self.bulk());
+        let mut survey = Survey::default();
+        let mut descendants =
+            match bulk.descendants(top, if is_recursive { usize::MAX } else { 1 }).await {
+                // The command may be the one that lets this session read the znode.
+                Err((_, Error::Refused(ErrorCode::NoAuth))) => return Ok(survey),
+                descendants => descendants?,
+            };
+        let own = self.own_entries(new).await;
+        let expanded = |acl: Vec<Acl>| expand(acl, &own);
+        let copies = [copy_of(old), copy_of(&expanded(new.to_vec()))];
+        // A removal widens nothing, and the leader does not store a plain open ACL in a lock-down.
+        let may_widen =
+            !matches!(change.edit, Edit::Remove(_)) && (change.keeps_own || !is_open(new));
+        let locks = has_marker(old) || has_marker(new);
+        let mut line = vec![(top.to_owned(), Sides::new((old.to_vec(), expanded(new.to_vec()))))];
+        while let Some(piece) = descendants.next_piece().await? {
+            for (path, acl, stat) in piece {
+                // The parent is missing if this session may not read its ACL.
+                if let Some(depth) = line.iter().rposition(|(above, _)| above == parent(&path)) {
+                    line.truncate(depth + 1);
+                    let (before, after) = &*line[depth].1;
+                    if locks
+                        && stat.ephemeral_owner != 0
+                        && of_anyone(after) & perms::DELETE == 0
+                        && !is_alike(before, after)
+                    {
+                        let owned = survey.ephemerals.entry(stat.ephemeral_owner).or_default();
+                        owned.push((path.clone(), line[depth].1.clone()));
+                    }
+                }
+                if !is_recursive {
+                    continue;
+                }
+                if may_widen && has_marker(&acl) && !copies.iter().any(|it| is_alike(it, &acl)) {
+                    survey.doubtful.push(path.clone());
+                }
+                if stat.num_children > 0 {
+                    let after = change.of_descendant(&acl).map_or_else(|| acl.clone(), expanded);
+                    line.push((path, Sides::new((acl, after))));
+                }
+            }
+        }
+        self.show.end_progress();
+        survey.nested = if is_recursive { descendants.nested } else { Vec::new() };
+        Ok(survey)
+    }
+
+    /// The entries for which `auth` stands in this session, without permissions or password hashes.
+    async fn own_entries(&self, acl: &[Acl]) -> Vec<Acl> {
+        if !acl.iter().any(|entry| entry.id.scheme == "auth") {
+            return Vec::new();
+        }
+        let ids = self.wait("", self.client.who_am_i()).await.unwrap_or_default();
+        let entries = ids.iter().filter_map(|id| match id.scheme.as_str() {
+            "digest" => Some(Acl::new(0, "digest", &format!("{}:x", id.id))),
+            "sasl" | "x509" => Some(Acl { perms: 0, id: id.clone() }),
+            _ => None,
+        });
+        entries.collect()
+    }
+
+    /// Names the harm that `survey` has found, and fails unless the user consents to it.
+    pub(super) async fn ask_for_consent(
+        &self,
+        survey: &Survey,
+        settings: &Settings,
+        assumes_yes: bool,
+    ) -> Done {
+        let mut hints = Vec::new();
+        if let Some(first) = survey.doubtful.first() {
+            self.show.note(&format!(
+                "warning: this changes {}, such as {first}, whose marked ACL is neither the old nor \
+                 the new one of {}",
+                plain_count(survey.doubtful.len(), "znode"),
+                self.p.path()
+            ));
+            hints.push(
+                "If a marked ACL is stricter on purpose, first set it again with `setAcl --inherit`. \
+                 -R then leaves that znode's subtree out.",
+            );
+        }
+        let shut_out = self.shut_out(survey, settings).await?;
+        for line in shut_out.iter().take(MAX_NAMED) {
+            self.show.note(&format!("warning: {line}"));
+        }
+        if let Some(more @ 1..) = shut_out.len().checked_sub(MAX_NAMED) {
+            self.show.note(&format!("warning: so it is for {}", plain_count(more, "more session")));
+        }
+        if !shut_out.is_empty() {
+            hints.push(
+                "A session that is shut out cannot release its locks, so give its client a login \
+                 first. Only the super user sees the identities of sessions.",
+            );
+        }
+        if hints.is_empty()
+            || assumes_yes
+            || self.p.has("y")
+            || (confirm::is_possible() && confirm::ask("Change the ACLs anyway?").await)
+        {
+            return Ok(());
+        }
+        hints.push("To consent, add -y.");
+        Err(Fail::advice("nothing was changed, because this needs consent", hints.join(" ")))
+    }
+
+    /// Describes each session that is not known to keep the right to delete its ephemeral znodes.
+    async fn shut_out(&self, survey: &Survey, settings: &Settings) -> Result<Vec<String>, Fail> {
+        if survey.ephemerals.is_empty() {
+            return Ok(Vec::new());
+        }
+        let clients =
+            servers::connections(settings, survey.ephemerals.keys().copied().collect()).await?;
+        let describe = |(id, owned): (&SessionId, &Vec<(String, Sides)>)| {
+            let unknown = Session::default();
+            let Session { from, identities, .. } = clients.sessions.get(id).unwrap_or(&unknown);
+            // Such a session is about to expire, unless its client returns.
+            if from.is_none() && clients.has_all_connections {
+                return None;
+            }
+            let names = identities.as_deref().unwrap_or_default();
+            let may = |acl| admits(acl, perms::DELETE, names, from.as_deref().map_or("", host));
+            let (path, _) = owned
+                .iter()
+                .find(|(_, sides)| !may(&sides.1) && (identities.is_none() || may(&sides.0)))?;
+            let (who, verb) = match identities {
+                None => ("unknown identities".to_owned(), "may"),
+                Some(names) if names.is_empty() => ("no login".to_owned(), "would"),
+                Some(names) => (names.join(", "), "would"),
+            };
+            let from = from.as_deref().unwrap_or("an unknown address");
+            Some(format!(
+                "session {id:#x} from {from} ({who}) {verb} lose the right to delete its ephemeral \
+                 znode {path}"
+            ))
+        };
+        Ok(survey.ephemerals.iter().filter_map(describe).collect())
+    }
+}
+
+/// Replaces each `auth` entry by the entries `own`.
+fn expand(acl: Vec<Acl>, own: &[Acl]) -> Vec<Acl> {
+    let entries = acl.into_iter().flat_map(|entry| match entry.id.scheme == "auth" {
+        true => Vec::from_iter(own.iter().map(|it| Acl { perms: entry.perms, ..it.clone() })),
+        false => vec![entry],
+    });
+    entries.collect()
+}
