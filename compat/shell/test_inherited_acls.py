@@ -207,6 +207,7 @@ def test_a_plain_set_acl_reports_what_was_stored(server, app, top):
     protect(server, top).ok()
     refused = shell(server, "setAcl", top, "world:anyone:cdrwa")
     assert refused.code == 1 and "was not opened" in refused.errors and acl(app, top) == LOCKED, refused
+    assert "is not open" in shell(server, "create", f"{top}/new", "", "world:anyone:cdrwa").ok().errors
     assert "keeps the inheritance marker" in shell(server, "setAcl", top, "auth::rwa").ok().errors
 
 
@@ -247,10 +248,10 @@ def test_sessions_that_would_be_shut_out_are_named_first(tmp_path, clients):
     new.create("/app/locks/new", ephemeral=True)
     words = ["shell", "-c", server.address, "--auth", "digest:super:test", "setAcl", "--inherit", "-R", "/app"]
     refused = oxkeeper(*words, f"digest:{APP.id.id}:cdrwa")
-    assert refused.code == 1 and len(refused.warnings) == 1 and f"{old.client_id[0]:#x}" in refused.errors, refused
+    assert refused.code == 1 and refused.errors.count("warning: session") == 1 and f"{old.client_id[0]:#x}" in refused.errors, refused
     assert acl(old, "/app") == OPEN_ACL_UNSAFE
     # Without the super user's view, no session is known to be safe.
-    assert len(protect(server, "/app").warnings) == 2
+    assert protect(server, "/app").errors.count("warning: session") == 2
     old.delete("/app/locks/old")
     assert not oxkeeper(*words, f"digest:{APP.id.id}:cdrwa").ok().warnings
 

@@ -212,7 +212,12 @@ impl Run<'_> {
             created = self.wait(path, create()).await;
         }
         match created {
-            Ok(path) => self.show(Answer::Created { path }),
+            Ok(path) => {
+                if p.args.len() > 2 {
+                    self.note_inherited(&path, &acl).await;
+                }
+                self.show(Answer::Created { path })
+            }
             Err(fail) if fail.is(ErrorCode::NoNode) => Err(Fail::NoParent(path.to_owned())),
             Err(Fail::Refused(lost @ Error::ConnectionLoss(_), path))
                 if p.has("c") || p.has("t") =>

@@ -102,6 +102,10 @@ fn confirmation(done: &str) -> Option<&'static str> {
         "create" => "The znode was created.",
         "edit" => "The data was saved.",
         "acl" => "The ACL was saved.",
+        "locked-acl" => {
+            "The znode is locked down, so the server has stored another ACL than yours. This page \
+             shows it."
+        }
         "delete" => "The znode was deleted. This is its parent.",
         _ => return None,
     })

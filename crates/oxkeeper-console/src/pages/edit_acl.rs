@@ -3,6 +3,7 @@
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
 use oxkeeper_files::escape::is_unsafe;
 use oxkeeper_live_tree::acl::{entry_text, parse_typed};
+use oxkeeper_proto::lockdown::has_marker;
 
 use super::write::{Basis, WRITE_LIMIT, conflict, difference, done, finish, form_page};
 use crate::request::{Answer, Outcome, Problem, Request};
@@ -41,7 +42,12 @@ pub async fn submit(request: Request) -> Outcome {
                 session.client.set_acl(path, &new, basis.version).within(WRITE_LIMIT).await;
             let is_conflict = written == Err(Error::Refused(ErrorCode::BadVersion));
             match finish(&request, "set-acl", path, written) {
-                Ok(_) => return Ok(done("acl", path)),
+                Ok(_) => {
+                    // The new ACL may not let this session read it.
+                    let stored = read(&request, &session, path).await;
+                    let is_locked = !has_marker(&new) && stored.is_ok_and(|it| has_marker(&it.0));
+                    return Ok(done(if is_locked { "locked-acl" } else { "acl" }, path));
+                }
                 Err(_) if is_conflict => (old, now) = read(&request, &session, path).await?,
                 Err(problem) => return Err(problem),
             }

@@ -150,3 +150,15 @@ async fn the_log_has_each_write_with_its_user_and_result_but_no_data() {
     }
     assert!(!log.contains("private") && !log.contains("cHJpdmF0"), "{log}");
 }
+
+#[tokio::test]
+async fn the_acl_editor_says_so_if_a_lock_down_keeps_its_acl() {
+    let world = World::start(writable).await;
+    let acl = [Acl::open_unsafe(), vec![oxkeeper_proto::lockdown::marker()]].concat();
+    world.create_with("/a", "", &acl).await;
+    let bob = world.site.sign_in("bob").await;
+    let form = bob.form("acl?path=/a", "acl").await.set("acl", "world:anyone:cdrwa");
+    let saved = bob.submit(&bob.submit(&form).await.form("step")).await.expect(303);
+    assert!(saved.header("location").unwrap().contains("done=locked-acl"));
+    assert_eq!(world.client.get_acl("/a").await.unwrap().0, acl);
+}

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode};
-use oxkeeper_proto::lockdown::{has_marker, is_declared_top};
+use oxkeeper_proto::lockdown::is_declared_top;
 
 use super::{Bulk, Failed, note};
 use crate::acl::is_alike;
-use crate::lockdown::{Above, Choice, to_send};
+use crate::lockdown::{Above, Choice, Inherited, to_send};
 use crate::path::parent;
 use crate::request::{self, Content, is_lost};
 
@@ -56,8 +56,8 @@ pub struct Found {
     pub locked: usize,
     /// The first of those.
     pub first_locked: Option<String>,
-    /// The first znode of the file, if it is missing and its marked ACL is not the one that it
-    /// would inherit. It may be a lock-down of its own, or an outdated copy.
+    /// The first znode of the file, if it would inherit another ACL than the marked one that it
+    /// has there. It may be a lock-down of its own, or an outdated copy.
     pub doubtful: Option<String>,
 }
 
@@ -79,13 +79,12 @@ pub async fn compare(
     let mut found = Found::default();
     let Some((top, first)) = placed.first() else { return Ok(found) };
     let target = bulk.inherited_at(top).await?;
-    // The file does not say what was above its first znode.
-    let is_copy = target.is(&first.acl);
-    let is_doubtful = target.acl().is_some()
-        && has_marker(&first.acl)
-        && !is_declared_top(&first.acl)
-        && !is_copy;
-    let source = if is_copy { target.clone() } else { Default::default() };
+    // The file does not say what was above its first znode, so a marked one may be a copy.
+    let mut source = Inherited::default();
+    if !is_declared_top(&first.acl) {
+        source = source.below(&first.acl);
+    }
+    let is_doubtful = source.acl().is_some() && !target.is(&first.acl);
     let (top, outside) = (top.clone(), Above { source, target });
     let mut parents = HashMap::<String, Above>::new();
     let ask = |(path, _): &Placed| request::read(bulk.client, path, false);
@@ -119,7 +118,7 @@ pub async fn compare(
             found.first_locked.get_or_insert_with(|| path.clone());
         }
         match choice {
-            Choice::Source if is_doubtful && is_written && path == top => {
+            Choice::Inherited(_) if is_doubtful && is_written && path == top => {
                 found.doubtful = Some(path.clone());
             }
             Choice::Source => {}

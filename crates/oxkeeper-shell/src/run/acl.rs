@@ -172,6 +172,21 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Says so if the new znode at `path` has inherited an ACL, although `typed` was the open one.
+    pub(super) async fn note_inherited(&self, path: &str, typed: &[Acl]) {
+        if self.dialect != Dialect::Plain || !is_open(typed) {
+            return;
+        }
+        let is_inherited = match self.wait(path, self.client.get_acl(path)).await {
+            Ok((stored, _)) => has_marker(&stored),
+            Err(fail) => fail.is(ErrorCode::NoAuth),
+        };
+        if is_inherited {
+            self.show
+                .note(&format!("warning: {path} is not open: it has the ACL of its lock-down"));
+        }
+    }
+
     fn note_nested(&self, nested: &[String]) {
         if let Some(first) = nested.first() {
             self.show.note(&format!(

@@ -1,7 +1,7 @@
 //! The inheritance of ACLs below a znode that has the marker.
 
 use oxkeeper_proto::client::{AclEntry, OPEN_UNSAFE};
-use oxkeeper_proto::{Acl, ErrorCode, OpCode, lockdown};
+use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode, lockdown};
 
 use super::world::*;
 use crate::Outcome;
@@ -152,7 +152,7 @@ fn a_top_is_not_reaped() {
     assert_eq!(search.page(&world.state, usize::MAX).items, ["/app/copy"]);
     // A znode can become a top after the search has found it.
     for path in ["/old", "/app/nested"] {
-        let outcome = world.run(OpCode::DeleteContainer, path.as_bytes());
+        let outcome = world.run(OpCode::DeleteContainer, &path.to_owned().to_bytes());
         assert_eq!(outcome, Outcome::Failed(ErrorCode::BadVersion.code()), "{path}");
     }
 }
