@@ -37,8 +37,12 @@ impl Run<'_> {
         if self.dialect == Dialect::ZkCli {
             return self.replace_acls(&edit.applied_to(&[]), version, &[]).await;
         }
-        let (old, stat) = self.wait(path, self.client.get_acl(path)).await?;
         let is_replacement = matches!(edit, Edit::Replace(_));
+        let (old, stat) = match self.wait(path, self.client.get_acl(path)).await {
+            // The write fails in the same way, and the audit log then shows the attempt.
+            Err(Fail::Refused(Error::Refused(_), _)) if is_replacement => Default::default(),
+            read => read?,
+        };
         if let Edit::Replace(acl) = &mut edit {
             self.mark(acl, settings).await?;
         } else if version == ANY_VERSION {
