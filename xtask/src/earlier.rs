@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::tools::{
     Outcome, cargo, command, files_below, output, read_text, root, run, target_dir,
@@ -40,10 +41,17 @@ pub fn build(commit: &str, profile: &str) -> Outcome<PathBuf> {
     }
     let folder = unpack(commit)?;
     let target = target_dir().join("previous/target");
-    let mut build = cargo(&["build", "-q", "--profile", profile, "-p", "oxkeeper"]);
+    let mut build = cargo_build(&["--profile", profile, "-p", "oxkeeper"]);
     run(build.current_dir(&folder).env("CARGO_TARGET_DIR", &target))?;
     fs::rename(target.join(profile).join("oxkeeper"), &server)?;
     Ok(server)
+}
+
+/// `cargo build` for an earlier commit, whose code may fail the lints of a later compiler.
+fn cargo_build(args: &[&str]) -> Command {
+    let mut build = cargo(&["build", "-q"]);
+    build.args(args).env("RUSTFLAGS", "--cap-lints=allow");
+    build
 }
 
 /// The commit of the last release, which is the last one in `compat/upgrade/previous`.
@@ -65,7 +73,7 @@ pub fn deb(commit: &str) -> Outcome<PathBuf> {
         crate::dist::debian_packages(&["libkrb5-dev", "libclang-dev"])?;
         let sources = unpack(commit)?;
         let target = root().join(target_dir()).join("previous/target");
-        let mut build = cargo(&["build", "-q", "--locked", "--profile", "quick"]);
+        let mut build = cargo_build(&["--locked", "--profile", "quick"]);
         build.args(["-p", "oxkeeper", "-p", "xtask", "--features", "oxkeeper/gssapi"]);
         run(build.current_dir(&sources).env("CARGO_TARGET_DIR", &target))?;
 
