@@ -79,7 +79,7 @@ impl DataConfig {
                 return Err(wrong(dir, "Missing data directory", hint));
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                fs::create_dir_all(dir).map_err(|error| {
+                oxkeeper_storage::create_data_directory(dir).map_err(|error| {
                     let reason = format!("Unable to create data directory: {error}");
                     wrong(
                         dir,

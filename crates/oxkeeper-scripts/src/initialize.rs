@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use oxkeeper_cli_common::{errln, out, outln};
-use oxkeeper_storage::RealDisk;
+use oxkeeper_storage::{RealDisk, create_data_directory};
 
 use crate::purge::configured;
 use crate::script::Script;
@@ -102,7 +102,7 @@ fn initialize(config: &Path, request: &Request) -> Result<(), String> {
     }
     let make = || {
         for dir in [&data_dir, &log_dir] {
-            fs::create_dir_all(dir.join(DATA))?;
+            create_data_directory(&dir.join(DATA))?;
             // A server looks for it beside its logs; the reference's script makes it in dataDir only.
             File::create(dir.join("initialize"))?;
         }

@@ -98,7 +98,7 @@ pub use oxkeeper_proto::identity::HistoryRelation;
 pub use preallocation::Preallocation;
 pub use purge::{PurgeJob, PurgeStep, Purged, Purger, purge, purge_verified};
 pub use read_only_disk::ReadOnlyDisk;
-pub use real_disk::{RealDisk, RealFile, RemovedFile};
+pub use real_disk::{RealDisk, RealFile, RemovedFile, create_data_directory};
 pub use replay::Until;
 pub use roll::{Roll, RollPolicy, RollSettings};
 pub use snapshot_reader::{SnapshotDigest, SnapshotInfo, read_snapshot};

@@ -4,9 +4,11 @@ mod lock;
 mod removed;
 mod volume;
 
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::os::unix::fs::{
+    DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown,
+};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -217,32 +219,35 @@ fn prepare(directory: &Path, autocreate: bool) -> Result<(), StorageError> {
                  creating it. Create it for the user that runs the server",
             ));
         }
-        create_durably(directory)?;
+        create_data_directory(directory).map_err(|error| {
+            let remedy = "Create it for the user that runs the server";
+            unusable(directory, format!("cannot create the directory: {error}. {remedy}"))
+        })?;
     }
     check_directory(directory)
 }
 
-/// Creates `directory` and its missing parents, and syncs the parent of each new directory.
-fn create_durably(directory: &Path) -> Result<(), StorageError> {
+/// Creates a `version-2` directory and its missing parents, durably. One that exists is left alone.
+///
+/// ACLs do not apply to its files, so other users get no access. The group keeps what the umask
+/// allows, because containers and backup jobs share a volume through their group.
+pub fn create_data_directory(directory: &Path) -> io::Result<()> {
+    create_durably(directory, 0o770)
+}
+
+/// Creates `directory` with `mode` less the umask, and its missing parents with the usual mode.
+/// Syncs the parent of each new directory.
+fn create_durably(directory: &Path, mode: u32) -> io::Result<()> {
     if directory.as_os_str().is_empty() || directory.is_dir() {
         return Ok(());
     }
     let parent = directory.parent().unwrap_or(Path::new("/"));
-    create_durably(parent)?;
-    let failed = |error| {
-        unusable(
-            directory,
-            format!(
-                "cannot create the directory: {error}. Create it for the user that runs the server"
-            ),
-        )
-    };
-    match fs::create_dir(directory) {
+    create_durably(parent, 0o777)?;
+    match DirBuilder::new().mode(mode).create(directory) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
-        result => result.map_err(failed)?,
+        result => result?,
     }
-    let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-    volume::sync_parent(parent).map_err(failed)
+    volume::sync_parent(if parent.as_os_str().is_empty() { Path::new(".") } else { parent })
 }
 
 /// Files above this many bytes are freed in the background, so that writes do not wait for it.
