@@ -70,6 +70,17 @@ def test_a_tls_port_in_the_member_line_survives_a_restart(separator, run, tmp_pa
     assert ";;" not in run("shell", *site.flags(), "get", "/zookeeper/config").ok().text
 
 
+def test_a_line_that_would_open_the_first_plaintext_port_is_refused(run, tmp_path):
+    site = start((OURS,), tmp_path)
+    joiner, port = new_server(site).start().wait_serving(), harness.free_port()
+    for server in (site.members[0], joiner):
+        for ports in (f";{port}", f";127.0.0.1:{port};{server.client_port}"):
+            refused = run("members", "add", server.member_line() + ports, *site.flags(), *SUPER, "--force")
+            assert refused.code == 2 and "would open a plaintext port" in refused.errors, refused
+    run("members", "add", refused.errors.split("'")[1], *site.flags(), *SUPER).ok()
+    assert joiner.log_text().count("binding to port") == 1
+
+
 def test_a_peer_address_cannot_be_added_twice(run, tmp_path):
     site = start((OURS,), tmp_path)
     line = site.members[0].member_line().replace("server.1", "server.4")

@@ -32,8 +32,8 @@ Columns:
   CLIENTS  The address for clients
   PEERS    The host, quorum port and election port
 
-A client port in the line is opened as a plaintext port. For a TLS-only server, leave it out and \
-connect with TLS. If its secureClientPort differs from the others', end the line with ;;PORT.
+A client port in the line is opened as a plaintext port, which is refused in an ensemble that has \
+none. For a TLS-only server, leave it out and connect with TLS. If its secureClientPort differs from the others', end the line with ;;PORT.
 
 Exit codes:
   0  Success

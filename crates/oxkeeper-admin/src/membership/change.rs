@@ -9,7 +9,7 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, Role, ServerSpec};
 
 use super::view::View;
-use super::{Membership, joining, refused};
+use super::{Membership, joining, plaintext, refused};
 use crate::Error;
 use crate::answers::Mode;
 use crate::ensemble::Server;
@@ -26,6 +26,7 @@ pub fn add(ensemble: &Membership, lines: &[String], force: bool) -> Result<View,
     let joining = joining::parse(lines)?;
     let before = ensemble.look()?;
     joining::check_client_ports(&joining, &before.config, ensemble.inspector.access.is_tls())?;
+    plaintext::check_none_opens(ensemble, &before, &joining)?;
     join(ensemble, &before, &joining, force)
 }
 

@@ -5,6 +5,7 @@
 
 mod change;
 mod joining;
+mod plaintext;
 mod session;
 mod transfer;
 mod view;
