@@ -4,10 +4,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::FalseyValueParser;
-use oxkeeper_client::{Access, Login, Scope, TlsSettings};
+use oxkeeper_client::{Access, HostPort, Login, Scope, TlsSettings};
 use serde::{Deserialize, Serialize};
 
 use crate::Failure;
+use crate::context::Context;
+use crate::passwords::Passwords;
 
 /// The heading of the TLS, SASL and credential flags in `--help`. Each flag names it, because
 /// clap's `next_help_heading` would also apply to a command's own flags that follow these.
@@ -42,14 +44,21 @@ pub struct AccessArgs {
     #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     #[serde(skip_serializing_if = "Option::is_none")]
     store_password_file: Option<PathBuf>,
-    /// JAAS file whose Client section is used to log in with SASL
-    #[arg(long, global = true, env = "OXKEEPER_JAAS", hide_env_values = true)]
+    /// JAAS file whose Client section is used to log in with SASL [env: OXKEEPER_JAAS]
+    #[arg(long, global = true)]
     #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     #[serde(skip_serializing_if = "Option::is_none")]
-    jaas: Option<PathBuf>,
+    pub(crate) jaas: Option<PathBuf>,
 }
 
 impl AccessArgs {
+    /// As [`AccessArgs::access`], and also uses `OXKEEPER_JAAS` if it applies to `server`.
+    pub fn access_to(&self, server: &HostPort) -> Result<Access, Failure> {
+        let flags =
+            Context { connect: server.to_string(), access: self.clone(), ..Context::default() };
+        Passwords::of_sasl(&flags).fill(flags, Context::default(), &[]).access()
+    }
+
     /// Reads the certificates, keys and JAAS file that the flags name.
     pub fn access(&self) -> Result<Access, Failure> {
         let mut access = Access::default();

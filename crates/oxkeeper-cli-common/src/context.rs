@@ -51,6 +51,10 @@ impl Context {
         Context { auth, auth_file, access: self.access.or(other.access), ..self }
     }
 
+    pub(crate) fn has_credentials(&self) -> bool {
+        self.auth.is_some() || self.auth_file.is_some() || self.access.jaas.is_some()
+    }
+
     /// Reads the credentials, certificates and keys.
     pub fn access(&self) -> Result<Access, Failure> {
         let access = self.access.access()?;

@@ -37,12 +37,8 @@ impl AskArgs {
         AskArgs { servers: self.servers.meaning(servers), ..self.clone() }
     }
 
-    /// Uses the credentials from `auth` if neither `--auth` nor `--auth-file` is set. A context
-    /// keeps its own credentials, or none, because it may name another ensemble.
+    /// See [`ServersArgs::or_auth`].
     pub fn or_auth(&self, auth: impl FnOnce() -> Option<String>) -> AskArgs {
-        if self.servers.chosen().is_ok_and(|(context, _)| context.is_some()) {
-            return self.clone();
-        }
         AskArgs { servers: self.servers.clone().or_auth(auth), ..self.clone() }
     }
 
@@ -50,7 +46,7 @@ impl AskArgs {
     pub fn inspector(&self) -> Result<Arc<Inspector>, Failure> {
         Ok(Arc::new(Inspector {
             connect: self.servers.connect()?,
-            access: self.servers.access()?,
+            access: self.servers.chosen_with(&self.admin)?.1.access()?,
             admins: self.admin.clone(),
             limit: self.timeout,
         }))

@@ -15,6 +15,7 @@
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
 //! | [`variables`] | environment variables, and the super user's credentials in them |
+//! | [`passwords`] | the servers that may receive the passwords in variables |
 //! | [`time`] | dates in output |
 //! | [`point_in_time`] | times and zxids as users type them |
 //! | [`signals`] | the signals after which a command cleans up |
@@ -35,6 +36,7 @@ pub mod help;
 mod inspect;
 mod outcome;
 pub mod output;
+pub mod passwords;
 pub mod point_in_time;
 mod progress;
 pub mod servers;

@@ -4,12 +4,14 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 
 use clap::Args;
+use oxkeeper_admin::admin_server::AdminAddress;
 use oxkeeper_client::{Access, ConnectString, ConnectStringError, HostPort, Target};
 use oxkeeper_security::secret::Secret;
 
 use crate::Failure;
 use crate::access::{AccessArgs, SECURITY_HEADING};
 use crate::context::{self, Context};
+use crate::passwords::{Passwords, variable};
 
 const DEFAULT: &str = "127.0.0.1:2181";
 /// The beginning of a connect string that names SRV records, as in Apache ZooKeeper 3.10.
@@ -25,16 +27,20 @@ pub struct ServersArgs {
     /// Use the servers and credentials saved with `oxkeeper context add` [env: OXKEEPER_CONTEXT]
     #[arg(long, global = true, value_name = "NAME")]
     context: Option<String>,
-    /// Credentials as scheme:auth, for example digest:user:password
-    #[arg(long, global = true, env = "OXKEEPER_AUTH", hide_env_values = true)]
+    /// Credentials as scheme:auth, for example digest:user:password [env: OXKEEPER_AUTH]
+    #[arg(long, global = true)]
     #[arg(value_name = "CREDENTIALS", value_parser = secret, help_heading = SECURITY_HEADING)]
     auth: Option<Secret>,
     /// File with the credentials of --auth, which keeps them out of the process list
-    #[arg(long, global = true, env = "OXKEEPER_AUTH_FILE", hide_env_values = true)]
+    /// [env: OXKEEPER_AUTH_FILE]
+    #[arg(long, global = true)]
     #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     auth_file: Option<PathBuf>,
     #[command(flatten)]
     access: AccessArgs,
+    /// The credentials of [`ServersArgs::or_auth`].
+    #[arg(skip)]
+    fallback: Option<Secret>,
 }
 
 fn secret(text: &str) -> Result<Secret, Infallible> {
@@ -42,17 +48,24 @@ fn secret(text: &str) -> Result<Secret, Infallible> {
 }
 
 impl ServersArgs {
-    /// Returns the connect string of the selected servers.
-    pub fn connect(&self) -> Result<ConnectString, Failure> {
-        parse(&self.chosen()?.1.connect)
+    /// Returns the flags of a command that selects its servers with [`ServersArgs::meaning`].
+    pub fn with_credentials(
+        auth: Option<&str>,
+        auth_file: Option<PathBuf>,
+        access: AccessArgs,
+    ) -> ServersArgs {
+        ServersArgs { auth: auth.map(Secret::new), auth_file, access, ..ServersArgs::default() }
     }
 
-    /// Uses the credentials from `auth` if neither `--auth` nor `--auth-file` is set.
-    pub fn or_auth(mut self, auth: impl FnOnce() -> Option<String>) -> ServersArgs {
-        if self.auth_file.is_none() {
-            self.auth = self.auth.or_else(|| auth().map(Secret::new));
-        }
-        self
+    /// Returns the connect string of the selected servers.
+    pub fn connect(&self) -> Result<ConnectString, Failure> {
+        parse(self.named()?.as_ref().map_or(DEFAULT, |(_, saved)| &saved.connect))
+    }
+
+    /// Uses `auth`, a password from the environment, if neither `--auth` nor `--auth-file` is set.
+    /// A context keeps its own credentials, or none, because it may name another ensemble.
+    pub fn or_auth(self, auth: impl FnOnce() -> Option<String>) -> ServersArgs {
+        ServersArgs { fallback: auth().map(Secret::new), ..self }
     }
 
     /// Returns the TLS settings, the SASL login and the credentials for the selected servers.
@@ -75,14 +88,30 @@ impl ServersArgs {
     }
 
     /// Returns the selected servers and their credentials, with the name of their context if any.
+    /// A context's credentials are never used for other servers.
     pub fn chosen(&self) -> Result<(Option<String>, Context), Failure> {
-        Ok(self.named()?.unwrap_or_else(|| (None, self.own(DEFAULT.to_owned()))))
+        self.chosen_with(&[])
     }
 
-    /// Like [`ServersArgs::chosen`], but returns `None` if no flag, variable or current context
-    /// selects servers. A context's credentials are never used for other servers.
+    /// As [`ServersArgs::chosen`], for a command that also sends its credentials to `admins`.
+    pub(crate) fn chosen_with(
+        &self,
+        admins: &[AdminAddress],
+    ) -> Result<(Option<String>, Context), Failure> {
+        let (name, saved) = self.named()?.unwrap_or_else(|| (None, unnamed(DEFAULT.to_owned())));
+        let flags = self.own(saved.connect.clone());
+        let passwords = Passwords::read(&flags, self.fallback.as_ref().filter(|_| name.is_none()));
+        Ok((name, passwords.fill(flags, saved, admins)))
+    }
+
+    /// Returns whether a variable has a password that no flag replaces.
+    pub fn has_password_in_environment(&self) -> bool {
+        !Passwords::read(&self.own(String::new()), self.fallback.as_ref()).is_empty()
+    }
+
+    /// Returns the servers that a flag, a variable or the current context selects, if any. A saved
+    /// context comes with its name and its own credentials.
     pub fn named(&self) -> Result<Option<(Option<String>, Context)>, Failure> {
-        let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         let (connect, name) = match (self.connect.clone(), self.context.clone()) {
             (Some(_), Some(_)) => {
                 return Err(Failure::usage("--connect and --context cannot be used together")
@@ -92,11 +121,11 @@ impl ServersArgs {
             flags => flags,
         };
         let kept = match (connect, name) {
-            (Some(connect), _) => return Ok(Some((None, self.own(connect)))),
+            (Some(connect), _) => return Ok(Some((None, unnamed(connect)))),
             (None, Some(name)) => Some((context::find(&name)?, name)),
             (None, None) => context::current()?,
         };
-        Ok(kept.map(|(kept, name)| (Some(name), self.own(kept.connect.clone()).or(kept))))
+        Ok(kept.map(|(kept, name)| (Some(name), kept)))
     }
 
     fn own(&self, connect: String) -> Context {
@@ -113,6 +142,10 @@ impl ServersArgs {
     pub fn names_no_keys(&self) -> bool {
         self.access.names_no_keys()
     }
+}
+
+fn unnamed(connect: String) -> Context {
+    Context { connect, ..Context::default() }
 }
 
 /// Reads `host:port,host:port/chroot`, or `dns-srv://name/chroot`, which is looked up now.

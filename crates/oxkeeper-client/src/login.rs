@@ -87,6 +87,11 @@ impl Login {
         Login::new(SaslClientSettings::digest_md5(CLIENT_PORT, user, password))
     }
 
+    /// Returns whether this is a login with a password, and not with Kerberos.
+    pub fn has_password(&self) -> bool {
+        !self.settings.may_block()
+    }
+
     fn new(settings: SaslClientSettings) -> Login {
         Login { settings, principal: None, service: "zookeeper".to_owned(), realm: None }
     }

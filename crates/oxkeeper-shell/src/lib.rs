@@ -80,6 +80,8 @@ pub struct Settings {
     pub access: Access,
     /// Other servers by name.
     pub book: Book,
+    /// Whether `connect` may take the passwords in `access` along to this connect string.
+    pub passwords_may_go_to: fn(&str) -> bool,
     /// What `version` answers.
     pub version: String,
 }
@@ -96,6 +98,7 @@ impl Settings {
             request_timeout: None,
             access: Access::default(),
             book: |_| None,
+            passwords_may_go_to: |_| true,
             version: concat!("oxkeeper ", env!("CARGO_PKG_VERSION")).to_owned(),
         }
     }
@@ -112,6 +115,8 @@ impl Settings {
                 servers.clone_into(&mut self.server);
                 if self.name.take().is_some() {
                     self.access = Access::default();
+                } else if !(self.passwords_may_go_to)(servers) {
+                    self.access = self.access.without_credentials();
                 }
             }
         }

@@ -82,6 +82,10 @@ pub fn run(args: ShellArgs) -> ExitCode {
             read_only: args.read_only,
             wait: args.wait,
             book: context::lookup_for_shell,
+            passwords_may_go_to: match args.servers.has_password_in_environment() {
+                true => oxkeeper_cli_common::passwords::may_go_to,
+                false => settings.passwords_may_go_to,
+            },
             ..settings
         },
         Err(failure) => return plain::report(&failure, options, &args.command).into(),

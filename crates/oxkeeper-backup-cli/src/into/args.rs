@@ -5,8 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use clap::Args;
-use oxkeeper_cli_common::context::{self, Context};
-use oxkeeper_cli_common::{AccessArgs, Failure, servers};
+use oxkeeper_cli_common::{AccessArgs, Failure, ServersArgs};
 use oxkeeper_client::{Access, ConnectString};
 use oxkeeper_files::escape;
 use oxkeeper_state::path;
@@ -46,12 +45,13 @@ pub struct IntoArgs {
     /// Also restore the data and ACL of znodes that have a live ephemeral znode below them
     #[arg(long, requires = "into", help_heading = HEADING)]
     pub change_ephemeral_parents: bool,
-    /// Credentials for --into as scheme:auth, for example digest:user:password
-    #[arg(long, env = "OXKEEPER_AUTH", hide_env_values = true, value_parser = credentials)]
+    /// Credentials for --into as scheme:auth, for example digest:user:password [env: OXKEEPER_AUTH]
+    #[arg(long, value_parser = credentials)]
     #[arg(value_name = "CREDENTIALS", help_heading = SECURITY_HEADING)]
     auth: Option<Credentials>,
     /// File with the credentials of --auth, which keeps them out of the process list
-    #[arg(long, env = "OXKEEPER_AUTH_FILE", hide_env_values = true)]
+    /// [env: OXKEEPER_AUTH_FILE]
+    #[arg(long)]
     #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     auth_file: Option<PathBuf>,
     #[command(flatten)]
@@ -73,7 +73,7 @@ fn credentials(text: &str) -> Result<Credentials, Infallible> {
 }
 
 impl IntoArgs {
-    /// Returns the TLS and SASL settings alone, which `--bootstrap` uses for its peers.
+    /// Returns the settings with which `--bootstrap` asks its peers, which needs no login.
     pub fn access(&self) -> Result<Access, Failure> {
         self.access.access()
     }
@@ -107,16 +107,10 @@ impl IntoArgs {
     /// Resolves `--into`, and reads the files that the access flags name.
     pub(super) fn servers(&self) -> Result<(ConnectString, Access), Failure> {
         let into = self.into.as_deref().unwrap_or_default();
-        let mut chosen = Context {
-            connect: into.to_owned(),
-            auth: self.auth.as_ref().map(|auth| auth.0.clone()),
-            auth_file: self.auth_file.clone(),
-            access: self.access.clone(),
-            ..Context::default()
-        };
-        if let Ok(saved) = context::find(into) {
-            chosen = Context { connect: saved.connect.clone(), ..chosen }.or(saved);
-        }
-        Ok((servers::parse(&chosen.connect)?, chosen.access()?))
+        let auth = self.auth.as_ref().map(|auth| auth.0.as_str());
+        let flags =
+            ServersArgs::with_credentials(auth, self.auth_file.clone(), self.access.clone());
+        let servers = flags.meaning(into);
+        Ok((servers.connect()?, servers.access()?))
     }
 }

@@ -110,7 +110,7 @@ pub fn run(args: &RunArgs) -> Outcome {
              run this command as a user that may read them.",
         )
     })?;
-    let mut server = LiveServer::new(disk, address.clone(), args.access.access()?);
+    let mut server = LiveServer::new(disk, address.clone(), args.access.access_to(&address)?);
     let member = file.and_then(|file| file.my_id.zip(file.ensemble));
     let voters = member.map(|(me, ensemble)| Voters { me, all: ensemble.voters().collect() });
     server.voters = voters.filter(|voters| !voters.all.is_empty());
