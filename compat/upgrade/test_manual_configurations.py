@@ -246,6 +246,7 @@ def test_every_setting_is_accepted_in_the_file_and_as_a_flag(previous, catalog, 
     # Some settings are refused without these.
     base = {"dataDir": tmp_path, "clientPort": 2181, "secureClientPort": 2281, "initLimit": 10, "syncLimit": 5}
     base |= {"ssl.keyStore.location": files / "server.pem", "java.security.auth.login.config": files / "jaas.conf"}
+    base |= {"ssl.trustStore.location": files / "ca.pem"}
     plain, found = write(tmp_path / "plain.cfg", base), {}
     for key, (default, prefix) in documented_settings().items():
         listed = listed_as(key, catalog)

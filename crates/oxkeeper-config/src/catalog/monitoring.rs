@@ -112,8 +112,8 @@ section! {
          password.";
     "metricsProvider.ssl.trustStore.location" File Path "" "" Used
         "Names the trust store, a PEM, JKS or PKCS#12 file with the CA certificates against which \
-         the certificates of metrics clients are verified. Without it, the server trusts the CAs \
-         of the operating system. The server reloads it when it changes.";
+         the certificates of metrics clients are verified. Without it, the port accepts no \
+         certificate, and `metricsProvider.ssl.need.client.auth=true` stops the start. The server reloads it when it changes.";
     "metricsProvider.ssl.trustStore.type" File Word "" "" Used
         "Sets the format of `metricsProvider.ssl.trustStore.location` to `PEM`, `JKS` or \
          `PKCS12`. By default the extension `.pem`, `.jks` or `.p12` decides. Unlike Apache \

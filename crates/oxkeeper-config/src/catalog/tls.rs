@@ -22,8 +22,8 @@ section! {
          `ssl.keyStore.password`. A final newline is not part of the password.";
     "ssl.trustStore.location" Property Path "" "" Used
         "Names the trust store, a PEM, JKS or PKCS#12 file with the CA certificates against which \
-         the certificates of clients are verified. Without it, the server trusts the CAs of the \
-         operating system. The server reloads it when it changes.";
+         the certificates of clients are verified. Without it, the port accepts no certificate, \
+         and `ssl.clientAuth=need` stops the start. The server reloads it when it changes.";
     "ssl.trustStore.type" Property Word "" "" Used
         "Sets the format of `ssl.trustStore.location` to `PEM`, `JKS` or `PKCS12`. By default the \
          extension `.pem`, `.jks` or `.p12` decides. Unlike Apache ZooKeeper, Oxkeeper cannot \
@@ -159,7 +159,8 @@ section! {
     "ssl.quorum.trustStore.location" Property Path "" "" Used
         "Names the trust store, a PEM, JKS or PKCS#12 file with the CA certificates against which \
          the certificates of other servers are verified. Without it, the server uses \
-         `javax.net.ssl.trustStore`, or else the CAs of the operating system. The server reloads \
+         `javax.net.ssl.trustStore`. Without either, the ports between servers and the AdminServer \
+         accept no certificate, and a port that requires one stops the start. The server reloads \
          it when it changes.";
     "ssl.quorum.trustStore.type" Property Word "" "" Used
         "Sets the format of `ssl.quorum.trustStore.location` to `PEM`, `JKS` or `PKCS12`. By \

@@ -4,7 +4,8 @@ use super::*;
 
 const PROMETHEUS: &str =
     "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
-const TLS: &str = "secureClientPort=2281\nssl.keyStore.location=/k.pem";
+const TLS: &str =
+    "secureClientPort=2281\nssl.keyStore.location=/k.pem\nssl.trustStore.location=/t.pem";
 const SUPER: &str = "DigestAuthenticationProvider.superDigest";
 const DIGEST: &str = "super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
 
@@ -40,6 +41,24 @@ fn settings_that_work_on_no_host_are_unusable() {
         ("audit.enable=true\noxkeeper.audit.file=", "names no file"),
     ] {
         assert_eq!(only_finding(lines, expected).kind, WarningKind::Unusable, "{lines}");
+    }
+}
+
+#[test]
+fn a_port_that_requires_certificates_needs_a_trust_store() {
+    let metrics = format!("{PROMETHEUS}\nmetricsProvider.httpsPort=1");
+    let admin = "admin.serverPort=8080\nadmin.forceHttps=true\nadmin.needClientAuth=true";
+    for (port, prefix, optional) in [
+        ("secureClientPort=2281", "ssl", "ssl.clientAuth=want"),
+        ("sslQuorum=true", "ssl.quorum", "ssl.quorum.clientAuth=want"),
+        (admin, "ssl.quorum", "admin.needClientAuth=false"),
+        (&metrics, "metricsProvider.ssl", "metricsProvider.ssl.need.client.auth=false"),
+    ] {
+        let lines = format!("{port}\n{prefix}.keyStore.location=/k.pem");
+        let finding = only_finding(&lines, &format!("Set {prefix}.trustStore.location"));
+        assert_eq!(finding.kind, WarningKind::Unusable, "{lines}");
+        let found = findings(&format!("{lines}\n{optional}"));
+        assert!(found.iter().all(|it| it.kind != WarningKind::Unusable), "{found:#?}");
     }
 }
 

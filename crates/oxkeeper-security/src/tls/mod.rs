@@ -2,6 +2,7 @@
 //! that may change while the server runs.
 
 mod aws_lc;
+mod established;
 mod files;
 mod keys;
 mod paths;
@@ -26,6 +27,8 @@ use thiserror::Error;
 use crate::certificate::Certificate;
 use crate::rsa_pss;
 use crate::store::{self, Identity, StoreError};
+use established::Connections;
+pub use established::{Established, Handshake, Revocations};
 use files::Files;
 use keys::Keys;
 // These serve the other crates of Oxkeeper.
@@ -82,7 +85,13 @@ pub enum TlsError {
     /// A server needs a key.
     #[error("a key store is required for a TLS port. Set {0}keyStore.location")]
     NoKeyStore(&'static str),
-    /// Nobody could be trusted.
+    /// A port that requires certificates could accept none. The text is the prefix of its keys.
+    #[error(
+        "the port requires a certificate from those who connect, but has no trust store, and never \
+         trusts the system's CAs. Set {0}trustStore.location"
+    )]
+    NoTrustStore(String),
+    /// No server could be trusted.
     #[error(
         "no trust store is configured, and this host has no system CA certificates. Set \
          {0}trustStore.location"
@@ -118,22 +127,27 @@ pub type ServerTls = Tls<server::Configs>;
 /// TLS for connections to others.
 pub type ClientTls = Tls<ClientConfig>;
 /// The trust store of a port, for certificates that were presented on another port.
-pub type ClientTrust = Tls<Trust>;
+pub type ClientTrust = Tls<Arc<Trust>>;
 
 type Build<C> = fn(Material<'_>) -> Result<C, TlsError>;
 
-/// A configuration that follows its files. Established connections keep the one they began with.
+/// A configuration that follows its files. Established connections keep the one they began with,
+/// but can ask to be ended by a revocation: see [`Handshake`].
 pub struct Tls<C> {
     settings: TlsSettings,
+    /// The role of the other side in a handshake.
+    peer: Usage,
     build: Build<C>,
     current: ArcSwap<Current<C>>,
     downloads: Arc<Downloads>,
+    connections: Arc<Connections>,
     /// Held while a new configuration is made, so that an older one cannot overwrite it.
     replacing: Mutex<()>,
 }
 
 struct Current<C> {
     config: Arc<C>,
+    trust: Arc<Trust>,
     files: Arc<Files>,
     expires_s: Option<i64>,
     /// The first certificate of each usable key.
@@ -143,12 +157,13 @@ struct Current<C> {
 impl ServerTls {
     /// Reads all files for a port.
     pub fn load(settings: &TlsSettings) -> Result<ServerTls, TlsError> {
-        Tls::start(settings, server::build)
+        Tls::start(settings, Usage::Client, server::build)
     }
 
     /// What is in force now for a client that begins so.
-    pub fn config_for(&self, hello: &ClientHello<'_>) -> Arc<ServerConfig> {
-        self.current.load().config.of(hello.named_groups())
+    pub fn config_for(&self, hello: &ClientHello<'_>) -> Handshake<ServerConfig> {
+        let current = self.current.load();
+        self.handshake(current.config.of(hello.named_groups()), &current.trust)
     }
 
     /// What is in force now for nearly all clients.
@@ -160,19 +175,21 @@ impl ServerTls {
 impl ClientTls {
     /// Reads all files for outgoing connections. The host that is dialled must be given to rustls as its name.
     pub fn load(settings: &TlsSettings) -> Result<ClientTls, TlsError> {
-        Tls::start(settings, client)
+        Tls::start(settings, Usage::Server, client)
     }
 
-    /// The newest configuration, for the next connection.
-    pub fn config(&self) -> Arc<ClientConfig> {
-        self.current.load().config.clone()
+    /// The newest configuration, for the next connection: a [`Handshake`], or only its
+    /// `Arc<ClientConfig>` if a revocation need not end the connection.
+    pub fn config<T: From<Handshake<ClientConfig>>>(&self) -> T {
+        let current = self.current.load();
+        self.handshake(current.config.clone(), &current.trust).into()
     }
 }
 
 impl ClientTrust {
     /// Reads the files that `settings` name.
     pub fn load(settings: &TlsSettings) -> Result<ClientTrust, TlsError> {
-        Tls::start(settings, |material| material.trust())
+        Tls::start(settings, Usage::Client, |material| Ok(material.trust))
     }
 
     /// Checks a client's chain. A TLS handshake must have proved that the client holds the key.
@@ -193,11 +210,23 @@ impl<C> std::fmt::Debug for Tls<C> {
 }
 
 impl<C> Tls<C> {
-    fn start(settings: &TlsSettings, build: Build<C>) -> Result<Tls<C>, TlsError> {
+    fn start(settings: &TlsSettings, peer: Usage, build: Build<C>) -> Result<Tls<C>, TlsError> {
         let downloads = Arc::default();
-        let first = make(settings, build, Files::read(settings)?.into(), &downloads)?;
-        let (settings, current) = (settings.clone(), ArcSwap::from_pointee(first));
-        Ok(Tls { settings, build, current, downloads, replacing: Mutex::default() })
+        let first = make(settings, peer, build, Files::read(settings)?.into(), &downloads)?;
+        Ok(Tls {
+            settings: settings.clone(),
+            peer,
+            build,
+            connections: Arc::new(Connections::new(first.trust.clone())),
+            current: ArcSwap::from_pointee(first),
+            downloads,
+            replacing: Mutex::default(),
+        })
+    }
+
+    fn handshake<T>(&self, config: Arc<T>, trust: &Arc<Trust>) -> Handshake<T> {
+        let revocations = || Revocations::new(self.connections.clone(), trust.clone());
+        Handshake { config, revocations: self.settings.check_revocation.then(revocations) }
     }
 
     /// Returns the certificate of each usable key in the key store, without its issuers.
@@ -253,8 +282,10 @@ impl<C> Tls<C> {
     }
 
     fn replace(&self, files: Arc<Files>) -> Result<(), TlsError> {
-        let new = make(&self.settings, self.build, files, &self.downloads)?;
+        let new = make(&self.settings, self.peer, self.build, files, &self.downloads)?;
+        let trust = new.trust.clone();
         self.current.store(Arc::new(new));
+        self.connections.end_revoked(&trust);
         Ok(())
     }
 }
@@ -265,13 +296,13 @@ struct Material<'a> {
     provider: Arc<CryptoProvider>,
     /// The usable keys of the key store.
     identities: Option<Vec<Identity>>,
-    /// What is in the trust store.
-    anchors: Option<Vec<CertificateDer<'static>>>,
-    revocation: Option<Revocation>,
+    /// The CAs against which the other side is verified.
+    trust: Arc<Trust>,
 }
 
 fn make<C>(
     settings: &TlsSettings,
+    peer: Usage,
     build: Build<C>,
     files: Arc<Files>,
     downloads: &Arc<Downloads>,
@@ -297,8 +328,25 @@ fn make<C>(
         ..aws_lc_rs::default_provider()
     });
     let own = identities.iter().flatten().map(|identity| identity.chain[0].clone()).collect();
-    let config = build(Material { settings, provider, identities, anchors, revocation })?;
-    Ok(Current { config: Arc::new(config), files, expires_s, own })
+    let anchors = anchors.map_or_else(|| default_anchors(settings, peer), Ok)?;
+    let algorithms = provider.signature_verification_algorithms;
+    let trust = Arc::new(Trust::new(anchors, algorithms, revocation));
+    let config = build(Material { settings, provider, identities, trust: trust.clone() })?;
+    Ok(Current { config: Arc::new(config), trust, files, expires_s, own })
+}
+
+/// Returns the CAs that count without a trust store. The system's CAs can vouch for the name of a
+/// dialed server. They never vouch for a client, because anybody can get a certificate from them.
+fn default_anchors(
+    settings: &TlsSettings,
+    peer: Usage,
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    match peer {
+        Usage::Client => Ok(Vec::new()),
+        Usage::Server => Some(rustls_native_certs::load_native_certs().certs)
+            .filter(|system| !system.is_empty())
+            .ok_or(TlsError::NoTrust(settings.scope.prefix())),
+    }
 }
 
 /// Reads a key store without its RSASSA-PSS keys, which rustls cannot use in TLS 1.2.
@@ -335,16 +383,6 @@ impl Material<'_> {
     fn certified(&self) -> Result<Option<Arc<Keys>>, TlsError> {
         Ok(self.identities.as_deref().map(Keys::new).transpose()?.map(Arc::new))
     }
-
-    /// Whom the trust store or else the platform trusts.
-    fn trust(self) -> Result<Trust, TlsError> {
-        let trusted =
-            self.anchors.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs);
-        if trusted.is_empty() {
-            return Err(TlsError::NoTrust(self.settings.scope.prefix()));
-        }
-        Ok(Trust::new(trusted, self.provider.signature_verification_algorithms, self.revocation))
-    }
 }
 
 fn client(material: Material<'_>) -> Result<ClientConfig, TlsError> {
@@ -352,7 +390,7 @@ fn client(material: Material<'_>) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(material.provider.clone())
         .with_protocol_versions(&settings.protocols)?;
     let verifier =
-        verifier::Servers { trust: material.trust()?, check_name: settings.check_server_name };
+        verifier::Servers { trust: material.trust, check_name: settings.check_server_name };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     Ok(match certified {
         Some(certified) => builder.with_client_cert_resolver(certified),

@@ -189,6 +189,15 @@ impl Revocation {
         Ok(())
     }
 
+    /// Returns whether a list that is at hand revokes a certificate of a validated path.
+    pub(super) fn revokes(&self, path: &[&[u8]], now_s: i64) -> bool {
+        let status = |link: &[&[u8]]| {
+            let urls = Certificate::read(link[0]).ok()?.distribution_points();
+            self.status(&X509::parse(link[0])?, &X509::parse(link[1])?, &urls, now_s).err()
+        };
+        path.windows(2).any(|link| status(link) == Some(CertificateError::Revoked))
+    }
+
     fn status(
         &self,
         certificate: &X509,

@@ -40,9 +40,15 @@ impl TlsSettings {
     ///
     /// # Errors
     ///
-    /// Fails if there is no key store, or if no cipher suite belongs to an enabled TLS version.
+    /// Fails if there is no key store, if certificates are required without a trust store, or if no
+    /// cipher suite belongs to an enabled TLS version.
     pub fn check_for_server(&self) -> Result<(), TlsError> {
-        self.key_store.as_ref().ok_or(TlsError::NoKeyStore(self.scope.prefix()))?;
+        let keys = self.key_store.as_ref().ok_or(TlsError::NoKeyStore(self.scope.prefix()))?;
+        if self.client_auth == ClientAuth::Need && self.trust_store.is_none() {
+            // The keys of the metrics port have a longer prefix than their scope.
+            let prefix = keys.key.strip_suffix("keyStore.location").unwrap_or(self.scope.prefix());
+            return Err(TlsError::NoTrustStore(prefix.to_owned()));
+        }
         let provider =
             CryptoProvider { cipher_suites: self.cipher_suites.clone(), ..default_provider() };
         ServerConfig::builder_with_provider(provider.into())
@@ -58,7 +64,7 @@ pub(super) fn build(material: Material<'_>) -> Result<Configs, TlsError> {
     let verifier = if settings.client_auth == ClientAuth::None {
         WebPkiClientVerifier::no_client_auth()
     } else {
-        let trust = material.trust()?;
+        let trust = material.trust;
         Arc::new(verifier::Clients {
             names: trust.names(),
             trust,

@@ -85,7 +85,8 @@ pub struct TlsSettings {
     pub scope: Scope,
     /// The own key and certificates.
     pub key_store: Option<StoreFile>,
-    /// Who is trusted; without it, whom the platform trusts.
+    /// The trusted CAs. Without it, a port accepts no certificate, and an outgoing connection
+    /// trusts the system's CAs.
     pub trust_store: Option<StoreFile>,
     /// In rustls' order.
     pub protocols: Vec<&'static SupportedProtocolVersion>,
@@ -301,7 +302,7 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
     }
 
     /// Returns the JVM's default trust store. Apache ZooKeeper uses it between servers if no other is
-    /// set, and falling back to the platform's authorities instead would trust more peers.
+    /// set.
     fn jvm_trust_store(&self) -> Option<StoreFile> {
         const KEY: &str = "javax.net.ssl.trustStore";
         let path = (self.lookup)(KEY).filter(|path| !path.is_empty())?;

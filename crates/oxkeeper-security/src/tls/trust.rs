@@ -9,6 +9,8 @@
 //! certificates, it vouches only for itself; otherwise trusted clients could impersonate each other.
 //! `tests/vectors/verdicts.txt` records Java's decision about each kind of certificate.
 
+use std::time::Duration;
+
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, DistinguishedName, Error};
@@ -84,7 +86,36 @@ impl Trust {
         if !certificate.is_good_for(matches!(usage, Usage::Server)) {
             return Err(CertificateError::InvalidPurpose.into());
         }
-        let mut chain = vec![certificate];
+        self.with_path(certificate, others, now, |path| match &self.revocation {
+            Some(revocation) => Ok(revocation.check(path, now_s)?),
+            None => Ok(()),
+        })
+    }
+
+    /// Returns whether a current list revokes a certificate of `chain`, which a handshake has
+    /// accepted earlier. It never waits for a list.
+    pub(super) fn is_revoked(&self, chain: &[CertificateDer<'_>], now: UnixTime) -> bool {
+        let (Some(revocation), [own, others @ ..]) = (&self.revocation, chain) else {
+            return false;
+        };
+        let Ok(certificate) = Certificate::read(own) else { return false };
+        // A connection can outlive its certificate, whose path is then the one of its last second.
+        let last_s = u64::try_from(certificate.validity_s().1).unwrap_or(0);
+        let then = now.min(UnixTime::since_unix_epoch(Duration::from_secs(last_s)));
+        let revokes = |path: &[&[u8]]| Ok(revocation.revokes(path, unix_seconds(now)));
+        !self.trusted.contains(own)
+            && self.with_path(certificate, others, then, revokes) == Ok(true)
+    }
+
+    /// Finds a valid path from `own` to a certificate of the trust store, and passes it to `judge`.
+    fn with_path<'a, T>(
+        &self,
+        own: Certificate<'a>,
+        others: &'a [CertificateDer<'_>],
+        now: UnixTime,
+        judge: impl FnOnce(&[&[u8]]) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let mut chain = vec![own];
         for der in others {
             match Certificate::read(der) {
                 Ok(other) => chain.push(other),
@@ -94,11 +125,8 @@ impl Trust {
             }
         }
         let named = self.named_by(&chain);
-        let path = paths::find(&chain, &named, now_s, |path| self.validate(path, now))?;
-        match &self.revocation {
-            Some(revocation) => Ok(revocation.check(&encoded(&path), now_s)?),
-            None => Ok(()),
-        }
+        let path = paths::find(&chain, &named, unix_seconds(now), |path| self.validate(path, now))?;
+        judge(&encoded(&path))
     }
 
     /// Refuses a client's certificate with a SHA-224 signature, for which TLS 1.3 has no signature
@@ -210,7 +238,6 @@ impl ExtendedKeyUsageValidator for AnyUsage {
 #[cfg(test)]
 mod tests {
     use std::collections::HashMap;
-    use std::time::Duration;
 
     use rustls::crypto::aws_lc_rs::default_provider;
     use x509_parser::pem::Pem;

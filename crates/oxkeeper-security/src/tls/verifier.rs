@@ -1,5 +1,7 @@
 //! What rustls asks when a peer shows its certificate.
 
+use std::sync::Arc;
+
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{
@@ -19,7 +21,7 @@ use crate::{der, rsa_pss};
 /// Checks those who connect.
 #[derive(Debug)]
 pub(super) struct Clients {
-    pub trust: Trust,
+    pub trust: Arc<Trust>,
     /// Whose certificates are welcome: a hint to the client.
     pub names: Vec<DistinguishedName>,
     /// Whether one without a certificate is refused.
@@ -29,7 +31,7 @@ pub(super) struct Clients {
 /// Checks those who were dialled.
 #[derive(Debug)]
 pub(super) struct Servers {
-    pub trust: Trust,
+    pub trust: Arc<Trust>,
     pub check_name: bool,
 }
 

@@ -2,10 +2,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use oxkeeper_security::store::{StoreKind, identity};
-use oxkeeper_security::tls::{ClientTls, Reload, Scope, ServerTls, TlsError, TlsSettings};
+use oxkeeper_security::tls::{
+    ClientTls, Established, Handshake, Reload, Scope, ServerTls, TlsError, TlsSettings,
+};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer,
     CrlDistributionPoint, DnType, ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair,
@@ -137,7 +139,7 @@ fn connect(host: &str, server: &ServerTls, client: Arc<ClientConfig>) -> Result<
     client.write_tls(&mut begins).unwrap();
     acceptor.read_tls(&mut &begins[..]).unwrap();
     let begun = acceptor.accept().unwrap().expect("a client begins with one packet");
-    let config = server.config_for(&begun.client_hello());
+    let config = server.config_for(&begun.client_hello()).config;
     let begun = begun.into_connection(config);
     let mut server = begun.map_err(|(error, _)| format!("server: {error}"))?;
     while client.wants_write() || server.wants_write() {
@@ -324,7 +326,7 @@ fn nobody_gets_in_with_the_certificate_of_another() {
             for (key, allowed) in [(&stolen.key, true), (&own.key, false)] {
                 let shown =
                     CertifiedKey::new(stolen.chain.clone(), any_supported_type(key).unwrap());
-                let mut config = (*site.client(&[]).config()).clone();
+                let mut config = (*site.client(&[]).config::<Arc<_>>()).clone();
                 config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(shown));
                 let done = connect("localhost", &server, Arc::new(config));
                 match done {
@@ -355,7 +357,7 @@ fn p384_is_for_clients_that_exchange_keys_in_no_other_way() {
                 .with_safe_default_protocol_versions()
                 .unwrap()
                 .with_root_certificates(anchors.clone());
-            let resolver = site.client(&[]).config().client_auth_cert_resolver.clone();
+            let resolver = site.client(&[]).config::<Arc<_>>().client_auth_cert_resolver.clone();
             let client = client.with_client_cert_resolver(resolver);
             let done = connect("localhost", &server, Arc::new(client)).unwrap();
             assert_eq!(done.group, Some(chosen), "{protocol}");
@@ -479,6 +481,49 @@ fn revoked_certificates_are_refused_and_those_of_which_no_list_tells() {
             Err(error) => assert!(!said.is_empty() && error.contains(said), "{serial}: {error}"),
         }
     }
+}
+
+/// A connection that only records why it was ended.
+struct Open(CertificateDer<'static>, OnceLock<String>);
+
+impl Established for Open {
+    fn chain(&self) -> Vec<CertificateDer<'static>> {
+        vec![self.0.clone()]
+    }
+
+    fn end(&self, reason: &str) {
+        self.1.get_or_init(|| reason.to_owned());
+    }
+}
+
+#[test]
+fn a_revocation_ends_a_connection_also_after_its_expiry_or_during_its_handshake() {
+    let authority = Authority::new("ca");
+    let site = Site::new(&authority);
+    site.write("list", authority.revoke(1, 2100));
+    let list = site.0.path().join("list").display().to_string();
+    let tls = site.client(&[("ssl.crl", "true"), ("oxkeeper.ssl.crl.files", &list)]);
+    let begin = || tls.config::<Handshake<_>>();
+    let finish = |handshake: Handshake<_>, serial: u64, last_year| {
+        let pem = authority.issue("peer", |params| {
+            params.serial_number = Some(serial.into());
+            params.not_after = date_time_ymd(last_year, 1, 1);
+        });
+        let own = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+        let open = Arc::new(Open(own, OnceLock::new()));
+        handshake.revocations.unwrap().apply_to(Arc::<Open>::downgrade(&open));
+        open
+    };
+    let (revoked, expired) = (finish(begin(), 7, 2100), finish(begin(), 7, 2025));
+    let (others, late) = ([finish(begin(), 8, 2100), finish(begin(), 8, 2025)], begin());
+    site.write("list", authority.revoke(7, 2100));
+    assert_eq!(tls.reload().unwrap(), Reload::Changed);
+    for open in [revoked, expired, finish(late, 7, 2100)] {
+        assert!(open.1.get().unwrap().contains("\"CN=peer\""));
+    }
+    site.write("list", authority.revoke(7, 2025));
+    assert_eq!(tls.reload().unwrap(), Reload::Changed);
+    assert!(others.iter().all(|open| open.1.get().is_none()), "an outdated list ends nothing");
 }
 
 #[test]

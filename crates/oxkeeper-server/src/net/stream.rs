@@ -10,6 +10,7 @@ use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use oxkeeper_security::tls::Revocations;
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -56,9 +57,14 @@ impl From<TcpStream> for Stream {
 }
 
 impl Stream {
-    /// Wraps a connection whose TLS handshake is complete.
-    pub fn over_tls(socket: TcpStream, connection: rustls::Connection) -> Stream {
-        let (read, write) = tls::split(socket, connection);
+    /// Wraps a connection whose TLS handshake is complete. With `revocations`, it fails as soon as
+    /// the certificate of the other end is revoked.
+    pub fn over_tls(
+        socket: TcpStream,
+        connection: rustls::Connection,
+        revocations: Option<Revocations>,
+    ) -> Stream {
+        let (read, write) = tls::split(socket, connection, revocations);
         Stream { read: ReadHalf::new(Source::Tls(read)), write: WriteHalf::Tls(write) }
     }
 

@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_security::tls::explain_refusal;
+use oxkeeper_security::tls::{Handshake, Revocations, explain_refusal};
 use rustls::pki_types::ServerName;
 use rustls::server::ClientHello;
 use rustls::{ClientConfig, ServerConfig};
@@ -188,10 +188,10 @@ impl TlsThreads {
 
 /// Returns the current TLS configuration, which a reload of the certificates can replace at any
 /// time.
-pub type Newest<T> = Arc<dyn Fn() -> Arc<T> + Send + Sync>;
+pub type Newest<T> = Arc<dyn Fn() -> Handshake<T> + Send + Sync>;
 
 /// Returns the current TLS configuration of a port for the client that has sent this `ClientHello`.
-pub type NewestFor = Arc<dyn Fn(&ClientHello<'_>) -> Arc<ServerConfig> + Send + Sync>;
+pub type NewestFor = Arc<dyn Fn(&ClientHello<'_>) -> Handshake<ServerConfig> + Send + Sync>;
 
 /// Decides whether an accepted connection uses TLS.
 #[derive(Clone, Default)]
@@ -267,9 +267,9 @@ impl TlsAcceptor {
                 }
                 begun => begun?,
             };
-            let config = newest(&begun.client_hello());
+            let Handshake { config, revocations } = newest(&begun.client_hello());
             let (socket, connection) = begun.into_stream(config).await?.into_inner();
-            Ok((socket, connection.into()))
+            Ok((socket, connection.into(), revocations))
         };
         elsewhere(&self.threads, self.limit, socket, shake).await
     }
@@ -313,7 +313,8 @@ impl Connector {
         limit: Duration,
     ) -> io::Result<Stream> {
         let Connector::Tls(tls) = self else { return Ok(socket.into()) };
-        let connector = tokio_rustls::TlsConnector::from((tls.config)());
+        let Handshake { config, revocations } = (tls.config)();
+        let connector = tokio_rustls::TlsConnector::from(config);
         let name = ServerName::try_from(host.to_owned()).map_err(|_| {
             io::Error::new(
                 io::ErrorKind::InvalidInput,
@@ -322,7 +323,7 @@ impl Connector {
         })?;
         let shake = async move |socket| {
             let (socket, connection) = connector.connect(name, socket).await?.into_inner();
-            Ok((socket, connection.into()))
+            Ok((socket, connection.into(), revocations))
         };
         elsewhere(&tls.threads, limit, socket, shake).await
     }
@@ -336,7 +337,9 @@ async fn elsewhere<F>(
     shake: impl FnOnce(TcpStream) -> F + Send + 'static,
 ) -> io::Result<Stream>
 where
-    F: Future<Output = io::Result<(TcpStream, rustls::Connection)>> + Send + 'static,
+    F: Future<Output = io::Result<(TcpStream, rustls::Connection, Option<Revocations>)>>
+        + Send
+        + 'static,
 {
     // A tokio socket is registered with one runtime, so it must be detached before it moves.
     let socket = socket.into_std()?;
@@ -344,15 +347,15 @@ where
         let silent =
             || io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {limit:.0?}"));
         let done = timeout(limit, explain_refusal(shake(TcpStream::from_std(socket)?))).await;
-        let (socket, connection) = done.unwrap_or_else(|_| Err(silent()))?;
-        Ok((socket.into_std()?, connection))
+        let (socket, connection, revocations) = done.unwrap_or_else(|_| Err(silent()))?;
+        Ok((socket.into_std()?, connection, revocations))
     };
     // The set cancels the handshake if the caller's future is dropped.
     let mut task = JoinSet::new();
     task.spawn_on(shake, threads);
     let done = task.join_next().await.expect("there is one").map_err(io::Error::other)?;
-    let (socket, connection) = done.map_err(|error| told(&error))?;
-    Ok(Stream::over_tls(TcpStream::from_std(socket)?, connection))
+    let (socket, connection, revocations) = done.map_err(|error| told(&error))?;
+    Ok(Stream::over_tls(TcpStream::from_std(socket)?, connection, revocations))
 }
 
 /// Rewrites the error of a handshake as a message for operators.

@@ -6,6 +6,7 @@ use std::net::Shutdown;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use oxkeeper_security::tls::{Established, Revocations};
 use parking_lot::Mutex;
 use rustls::Connection;
 use rustls::pki_types::CertificateDer;
@@ -33,6 +34,8 @@ struct State {
     in_flight: usize,
     /// The position in the packets that [`WriteHalf::try_write_packets`] has encrypted.
     packets: PacketEnds,
+    /// Whether the peer's certificate was revoked. Input that has already arrived is then dropped.
+    is_revoked: bool,
 }
 
 impl std::fmt::Debug for Session {
@@ -49,11 +52,38 @@ pub struct ReadHalf(Arc<Session>);
 #[derive(Debug)]
 pub struct WriteHalf(Arc<Session>);
 
-pub(super) fn split(socket: TcpStream, mut connection: Connection) -> (ReadHalf, WriteHalf) {
+pub(super) fn split(
+    socket: TcpStream,
+    mut connection: Connection,
+    revocations: Option<Revocations>,
+) -> (ReadHalf, WriteHalf) {
     connection.set_buffer_limit(Some(MOST_AT_ONCE));
-    let state = Mutex::new(State { connection, in_flight: 0, packets: PacketEnds::default() });
+    let state = Mutex::new(State {
+        connection,
+        in_flight: 0,
+        packets: PacketEnds::default(),
+        is_revoked: false,
+    });
     let session = Arc::new(Session { socket, state });
+    if let Some(revocations) = revocations {
+        revocations.apply_to(Arc::<Session>::downgrade(&session));
+    }
     (ReadHalf(session.clone()), WriteHalf(session))
+}
+
+impl Established for Session {
+    fn chain(&self) -> Vec<CertificateDer<'static>> {
+        self.state.lock().connection.peer_certificates().unwrap_or_default().to_vec()
+    }
+
+    fn end(&self, reason: &str) {
+        self.state.lock().is_revoked = true;
+        if let Ok(peer) = self.socket.peer_addr() {
+            tracing::warn!("Closing the TLS connection with /{peer}: {reason}");
+        }
+        // This wakes the tasks of both halves. An error means that the connection is gone already.
+        let _ = socket2::SockRef::from(&self.socket).shutdown(Shutdown::Both);
+    }
 }
 
 impl ReadHalf {
@@ -62,8 +92,7 @@ impl ReadHalf {
     }
 
     pub(super) fn certificates(&self) -> Vec<CertificateDer<'static>> {
-        let state = self.0.state.lock();
-        state.connection.peer_certificates().unwrap_or_default().to_vec()
+        self.0.chain()
     }
 
     pub(super) fn poll_read(
@@ -137,6 +166,10 @@ impl Session {
     /// has ended, and false if the caller must wait for the socket.
     fn read(&self, buf: &mut ReadBuf<'_>) -> io::Result<bool> {
         let mut state = self.state.lock();
+        if state.is_revoked {
+            let reason = "the certificate of the other side was revoked";
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, reason));
+        }
         let before = buf.filled().len();
         loop {
             let ended = state.take_plaintext(buf)?;

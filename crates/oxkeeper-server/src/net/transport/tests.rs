@@ -58,13 +58,17 @@ fn provider() -> Arc<CryptoProvider> {
 
 fn acceptor(credentials: &Credentials, limit: Duration) -> TlsAcceptor {
     let config = credentials.server();
-    TlsAcceptor { config: Arc::new(move |_| config.clone()), threads: Handle::current(), limit }
+    TlsAcceptor {
+        config: Arc::new(move |_| Handshake { config: config.clone(), revocations: None }),
+        threads: Handle::current(),
+        limit,
+    }
 }
 
 fn caller(credentials: &Credentials) -> Connector {
     let config = credentials.client();
     Connector::Tls(TlsConnector {
-        config: Arc::new(move || config.clone()),
+        config: Arc::new(move || Handshake { config: config.clone(), revocations: None }),
         threads: Handle::current(),
     })
 }
