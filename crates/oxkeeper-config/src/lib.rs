@@ -214,6 +214,7 @@ impl ServerConfig {
         parsed.check_data_directories()?;
         let entries = parsed.properties();
         let mut settings = Settings::new(file, entries.clone(), properties);
+        settings.is_for_any_host = assumed_id.is_some();
         parsed.warnings().into_iter().for_each(|warning| settings.warn(warning));
         warn_if_relative(&settings, &settings.file);
         keys::check(&settings)?;

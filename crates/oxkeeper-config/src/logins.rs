@@ -47,6 +47,7 @@ impl Jaas {
         let mut jaas = Jaas { file: JaasFile::default(), path: None, proving, checking };
         if let Some(named) = settings.process("java.security.auth.login.config") {
             let path = source::path(&named.text, |name| java_property(settings, name));
+            let path = copy_for_other_host(settings, &path).unwrap_or(path);
             jaas.load(settings, path, Origin::Named).map_err(|message| {
                 named.wrong(
                     message,
@@ -136,6 +137,13 @@ impl Jaas {
         settings.warn(if is_for_peers_only { Warning::info(text) } else { Warning::warn(text) });
         Ok(())
     }
+}
+
+/// Returns the copy of the JAAS file `installed` that lies next to a zoo.cfg for another host, as in
+/// the directories of `oxkeeper init`.
+fn copy_for_other_host(settings: &Settings, installed: &Path) -> Option<PathBuf> {
+    let copy = Path::new(&settings.file).with_file_name(installed.file_name()?);
+    (settings.is_for_any_host && copy.exists()).then_some(copy)
 }
 
 /// Returns the system property `name` as the JVM of Apache ZooKeeper would have it. It copies the

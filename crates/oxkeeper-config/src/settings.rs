@@ -89,6 +89,8 @@ pub(super) struct Settings {
     pub(super) entries: BTreeMap<String, Setting>,
     /// Process properties by full name.
     pub(super) properties: BTreeMap<String, Setting>,
+    /// Whether the file is only checked, and may be meant for another host.
+    pub(super) is_for_any_host: bool,
     warnings: RefCell<Vec<Warning>>,
     /// The keys that have been looked up, whether they are set or not.
     pub(super) looked_up: RefCell<BTreeSet<String>>,
@@ -105,6 +107,7 @@ impl Settings {
             file,
             entries: BTreeMap::new(),
             properties: BTreeMap::new(),
+            is_for_any_host: false,
             warnings: RefCell::default(),
             looked_up: RefCell::default(),
         };
