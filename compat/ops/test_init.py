@@ -37,7 +37,7 @@ def test_the_files_are_private_and_pass_check_config(tmp_path, flags):
         assert (tmp_path / name / "myid").read_text() == f"{number}\n"
         assert f"member {number} of" in oxkeeper("check-config", tmp_path / name / "zoo.cfg").ok().text
     files = contents(tmp_path)
-    assert all(path.stat().st_mode & 0o077 == 0 for path in files if path.name != "ca.pem")
+    assert all(path.stat().st_mode & 0o077 == 0 for path in files if path.name not in ("ca.pem", "crl.pem"))
     password = files.pop(tmp_path / "super.auth").strip().removeprefix(b"digest:super:")
     assert len(password) == 32 and password not in b"".join([said.output.encode(), *files.values()])
 
@@ -58,6 +58,40 @@ def test_a_later_member_gets_the_same_settings_and_nothing_is_overwritten(tmp_pa
 
 def append(path, text):
     path.write_text(path.read_text() + text)
+
+
+@pytest.mark.parametrize("flag, host", [("--add", "zk4"), ("--rebuild", "zk2")])
+@pytest.mark.parametrize("state", ["unchanged", "changed", "absent", "not copied", "kerberos"])
+def test_a_later_member_gets_the_present_password_of_the_members_or_none(tmp_path, flag, host, state):
+    files, copy = tmp_path / "files", tmp_path / "present"
+    first = oxkeeper("init", *NAMES, "--dir", files).ok()
+    shutil.copytree(files / "zk1", copy)
+    jaas, config = copy / "jaas.conf", copy / "zoo.cfg"
+    (password,) = set(re.findall(r'"([0-9a-f]{32})"', jaas.read_text()))
+    match state:
+        case "changed":
+            jaas.write_text(jaas.read_text().replace(password, "later"))
+        case "absent":
+            config.write_text(re.sub(r"(?m)^(quorum\.auth|java\.security|fips-mode).*\n", "", config.read_text()))
+        case "not copied":
+            jaas.unlink()
+        case "kerberos":
+            jaas.write_text(jaas.read_text().replace("DigestLoginModule", "Krb5LoginModule"))
+    said = oxkeeper("init", flag, host, "--from", copy, "--dir", files).ok()
+    written = files / host / "jaas.conf"
+    if state in ("unchanged", "changed"):
+        assert written.read_text() == jaas.read_text()
+    else:
+        assert not written.exists()
+    assert ("serverRequireSasl=true" in (files / host / "zoo.cfg").read_text()) == (state != "absent")
+    assert ("/etc/oxkeeper/jaas.conf" in said.text) == (state in ("not copied", "kerberos")), said
+    assert password not in first.output + said.output
+
+
+def test_an_own_ca_needs_no_revocation_list(tmp_path):
+    flags = ["--tls", "--set", "ssl.crl=false", "--set", "ssl.quorum.crl=false"]
+    assert not oxkeeper("init", *NAMES, *flags, "--dir", tmp_path).ok().warnings
+    assert "crl.pem" not in (tmp_path / "zk1/zoo.cfg").read_text()
 
 
 def test_a_later_member_gets_edited_settings_and_is_told_what_it_lacks(tmp_path):
@@ -152,6 +186,8 @@ def test_check_covers_the_certificates_the_ports_and_the_backup_folder(tmp_path)
     assert re.search(r"ok +keys .* expires in \d+ days", text), text
     assert re.search(rf"ports are free: .*\b{ports['metrics']}\b", text), text
     assert f"warning  backup    {folder} does not exist" in text, text
+    text = " ".join(oxkeeper("migrate", "check", files / HOSTS[0] / "zoo.cfg").text.split())
+    assert "Apache ZooKeeper ignores oxkeeper.ssl.crl.files" in text, text
 
     folder.mkdir(parents=True)
     oxkeeper("certs", "server", HOSTS[0], "--days", "3", "--dir", files).ok()
@@ -167,7 +203,7 @@ class Site:
 
     def __init__(self, root, tls):
         self.root, self.tls, self.servers = root, tls, []
-        self.files = root / "oxkeeper-init"
+        self.files, self.log = root / "oxkeeper-init", root / "servers.log"
         self.ports = {name: free_port() for name in ("client", "quorum", "election", "admin", "metrics")}
         (root / "oxkeeper").symlink_to(harness.binary())
         self.environment = commands.environment({"PATH": f"{root}:/usr/bin:/bin"})
@@ -187,13 +223,16 @@ class Site:
     def start(self, steps):
         """Starts the servers as the printed steps say."""
         for line in re.findall(r"oxkeeper server .*", steps):
-            self.servers.append(subprocess.Popen(line.split(), cwd=self.root, env=self.environment))
+            with self.log.open("a") as log:
+                server = subprocess.Popen(line.split(), cwd=self.root, env=self.environment, stdout=log, stderr=log)
+            self.servers.append(server)
 
     def stop(self):
         while self.servers:
             server = self.servers.pop()
             server.kill()
             server.wait()
+        print(self.log.read_text() if self.log.exists() else "No server was started.")
 
     def get(self, port, path, certificate=None):
         context = ssl.create_default_context(cafile=self.files / "ca.pem") if self.tls else None
@@ -204,8 +243,8 @@ class Site:
         with urllib.request.build_opener(*handlers).open(url, timeout=10) as response:
             return response.read().decode()
 
-    def client(self):
-        own, authority = str(self.files / "admin.pem"), str(self.files / "ca.pem")
+    def client(self, certificate="admin.pem"):
+        own, authority = str(self.files / certificate), str(self.files / "ca.pem")
         tls = {"use_ssl": True, "ca": authority, "certfile": own, "keyfile": own} if self.tls else {}
         return KazooClient(f"{HOSTS[0]}:{self.ports['client']}", **tls)
 
@@ -256,6 +295,65 @@ def test_a_member_is_added_by_the_printed_steps_and_removed(site):
     assert site.run(f"shell --connect 127.0.0.4:{site.ports['client']} get /hello").ok().text == "world\n"
     site.run("sessions").ok()
     assert "3 of 3" in site.run("members remove 4").ok().text
+
+
+def test_a_server_without_the_secret_of_the_members_gets_no_data(site):
+    """With TLS, it has a client's certificate that is named after the address from which it connects."""
+    site.run("shell create /hello the-secret-value").ok()
+    site.shell("oxkeeper init --add 127.0.0.4").ok()
+    own = site.files / "127.0.0.4"
+    if site.tls:
+        site.run("certs client 127.0.0.1 --dir oxkeeper-init").ok()
+        append(own / "zoo.cfg", f"ssl.quorum.client.keyStore.location={site.files}/127.0.0.1.pem\n")
+    else:
+        append(own / "zoo.cfg", "quorum.auth.learnerRequireSasl=false\nquorum.auth.serverRequireSasl=false\n")
+    site.start(f"oxkeeper server {own}/zoo.cfg")
+    refusal = "client.invalid, not for its address" if site.tls else "SASL authentication failed"
+    until(lambda: refusal in site.log.read_text(), 30, site.log.read_text)
+    assert site.run(f"ready --connect 127.0.0.4:{site.ports['client']}").code != 0
+    assert not any(b"the-secret-value" in content for content in contents(own).values())
+
+
+@pytest.mark.parametrize("site", ["tls"], indirect=True)
+def test_a_revocation_ends_the_connections_of_that_client_alone(site, request):
+    site.run("certs client ann --dir oxkeeper-init").ok()
+    ann, admin, states = site.client("ann.pem"), site.client(), []
+    for client in (ann, admin):
+        client.start()
+        request.addfinalizer(client.stop)
+    admin.add_listener(states.append)
+    revoke, _ = blocks("certificates.md", "Revoking a certificate")
+    site.shell(revoke).ok()
+    until(lambda: not ann.connected, 20, "the connection ends")
+    until(lambda: "Closing the TLS connection" in site.log.read_text(), 20, site.log.read_text)
+    assert site.run(f"shell --connect {HOSTS[0]}:{site.ports['client']} --cert oxkeeper-init/ann.pem ls /").code != 0
+
+    def is_refused_by_the_admin_server():
+        try:
+            site.get("admin", "/commands/leader", "ann.pem")
+        except OSError:
+            return True
+        return False
+
+    until(is_refused_by_the_admin_server, 20, "the AdminServer refuses the certificate")
+    admin.create("/hello")
+    assert not states
+    site.shell("oxkeeper init --add 127.0.0.4").ok()
+    assert (site.files / "127.0.0.4/crl.pem").read_text() == (site.files / "crl.pem").read_text()
+
+
+@pytest.mark.parametrize("site", ["tls"], indirect=True)
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_a_revoked_member_gets_no_more_data_although_it_lacks_the_list(site, role):
+    members = site.run("members -o json").ok().json["members"]
+    host = next(HOSTS[member["id"] - 1] for member in members if member["state"] == role)
+    others = [other for other in HOSTS if other != host]
+    # Without its myid, the directory does not get the new list.
+    (site.files / host / "myid").unlink()
+    site.run(f"certs revoke oxkeeper-init/{host}/server.pem --dir oxkeeper-init").ok()
+    until(lambda: site.run(f"ready --connect {host}:{site.ports['client']}").code != 0, 30, site.log.read_text)
+    site.wait_for(f"shell --connect {others[0]}:{site.ports['client']} set / the-later-value", "")
+    assert not any(b"the-later-value" in content for content in contents(site.files / host).values())
 
 
 def test_a_lost_host_is_rebuilt_with_the_present_settings(site):

@@ -5,32 +5,34 @@
 //! member, [`present`] copies the settings of an existing one instead.
 
 mod directory;
+mod jaas;
 mod later;
 mod plan;
 mod present;
 mod steps;
 mod zoo_cfg;
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
 use oxkeeper_admin::check::settings;
 use oxkeeper_admin::{Finding, Level};
 use oxkeeper_cli_common::{Failure, OutputArgs, errln, output};
+use oxkeeper_files::Access;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::ServerId;
 use serde_json::{Value, json};
 
-use self::plan::{MAX_ID, Member, Options, Plan};
+use self::plan::{JAAS_FILE, MAX_ID, Member, Options, Plan};
 use crate::certs;
 
 const AFTER_HELP: &str = "\
 Writes a commented zoo.cfg and a myid for each host, and prints how to install them. The \
 configuration has metrics, diagnostics, purging, membership changes and a super user with a random \
+password. The members authenticate each other, with certificates or else with another random \
 password. The command contacts no host, and never overwrites a file.
 
-Keep the directory, and keep it private. It has the super user's password and the key of the CA, \
+Keep the directory, and keep it private. It has the passwords and the key of the CA, \
 and --add and --rebuild need it.
 
 --add and --rebuild copy the settings of an existing member, and list what they could not carry \
@@ -90,9 +92,12 @@ pub fn run(args: &InitArgs) -> Result<(), Failure> {
     if let Some(host) = args.add.as_ref().or(args.rebuild.as_ref()) {
         return later::run(args, directory::read(&dir)?, host);
     }
-    // Hexadecimal digits need no quotes anywhere.
-    let credentials = format!("super:{:032x}", certs::authority::random_number()?);
+    let credentials = format!("super:{}", random_password()?);
     let mut plan = Plan::new(dir, args.options.clone(), oxkeeper_server::digest(&credentials));
+    match plan.options.tls {
+        true => plan.has_revocation_list = true,
+        false => plan.jaas = Some(jaas::render(&random_password()?).into()),
+    }
     for host in &args.hosts {
         plan.add(host, None)?;
     }
@@ -114,6 +119,11 @@ pub fn run(args: &InitArgs) -> Result<(), Failure> {
         false => steps::for_ensemble(&plan),
     });
     Ok(())
+}
+
+/// Returns a new password. Its hexadecimal digits need no quotes anywhere.
+fn random_password() -> Result<String, Failure> {
+    Ok(format!("{:032x}", certs::authority::random_number()?))
 }
 
 /// Refuses a `--san` that would have no effect.
@@ -161,11 +171,18 @@ fn explain_even_size(warning: String, members: usize) -> String {
 
 /// Returns the findings of `oxkeeper check-config` for the text of a zoo.cfg.
 fn check_draft(plan: &Plan, text: &[u8], id: ServerId) -> Result<Vec<Finding>, Failure> {
-    let draft = tempfile::NamedTempFile::new().and_then(|mut it| it.write_all(text).map(|()| it));
-    let draft = draft.map_err(directory::cannot("write to", &std::env::temp_dir()))?;
-    let mut findings = settings::check_as_member(draft.path(), id);
+    let write = || {
+        let dir = tempfile::tempdir()?;
+        let jaas = plan.jaas.as_deref().map(|jaas| (JAAS_FILE, jaas));
+        for (name, content) in [("zoo.cfg", text)].into_iter().chain(jaas) {
+            oxkeeper_files::replace(&dir.path().join(name), content, Access::OwnerOnly)?;
+        }
+        Ok(dir)
+    };
+    let dir = write().map_err(directory::cannot("write to", &std::env::temp_dir()))?;
+    let mut findings = settings::check_as_member(&dir.path().join("zoo.cfg"), id);
     for finding in &mut findings {
-        let what = finding.what.replace(&draft.path().display().to_string(), "zoo.cfg");
+        let what = finding.what.replace(&format!("{}/", dir.path().display()), "");
         finding.what = explain_even_size(what, plan.voters());
     }
     Ok(findings)

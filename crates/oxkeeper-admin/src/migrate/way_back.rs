@@ -56,6 +56,12 @@ fn judge(Property { key, value, .. }: &Property) -> Option<Finding> {
     } else if matches!(store, Some("server.trustStore.location" | "client.keyStore.location")) {
         let what = format!("Apache ZooKeeper before 3.10 ignores {key}, and uses the common store");
         Some(Finding::warning(OF, what, "check that the common store suits both directions"))
+    } else if key.starts_with("oxkeeper.ssl.") && key.ends_with(".crl.files") {
+        let what = format!(
+            "Apache ZooKeeper ignores {key}, and refuses a certificate whose revocation list it \
+             cannot download"
+        );
+        Some(Finding::warning(OF, what, "for a rollback, remove ssl.crl and ssl.quorum.crl"))
     } else {
         None
     }

@@ -13,19 +13,24 @@ use oxkeeper_files::Access;
 use oxkeeper_security::certificate::Certificate;
 use oxkeeper_security::store::{self, StoreKind};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName,
+    DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
+    PKCS_ECDSA_P256_SHA256, RevokedCertParams, date_time_ymd,
 };
+
+use super::revocation::LIST;
 
 /// The file of the CA's certificate.
 pub const ANCHOR: &str = "ca.pem";
 /// The file of the CA's private key.
-const KEY: &str = "ca.key";
+pub(super) const KEY: &str = "ca.key";
 /// The start of a CA's common name. A random number follows, because TLS libraries look up issuers
 /// by name, and error messages show only names.
 const NAME_PREFIX: &str = "Oxkeeper CA ";
 /// The common name of all CAs that releases up to 0.3.0 have created.
 const EARLIER_NAME: &str = "Oxkeeper test authority";
+/// The domain of the host name in a client's certificate. No host has such a name (RFC 6761).
+const CLIENT_DOMAIN: &str = "client.invalid";
 const DAY_S: u64 = 24 * 60 * 60;
 /// Certificates begin so much earlier, for machines whose clocks are behind.
 const EARLIER_S: u64 = 60 * 60;
@@ -58,18 +63,20 @@ impl Holder<'_> {
 
 /// An authority whose key is at hand.
 pub struct Authority {
-    folder: PathBuf,
+    pub(super) folder: PathBuf,
+    /// Its common name.
+    pub(super) name: String,
     issuer: Issuer<'static, KeyPair>,
     /// Nothing that it issues is good for longer. Unix time.
     ends_s: u64,
 }
 
-/// Makes an authority in a folder, which is made if need be.
+/// Makes an authority with an empty revocation list in a folder, which is made if need be.
 pub fn make(folder: &Path, days: u32, overwrite: bool) -> Result<Made, Failure> {
-    let (anchor, key_path) = (folder.join(ANCHOR), folder.join(KEY));
+    let (anchor, key_path, list) = (folder.join(ANCHOR), folder.join(KEY), folder.join(LIST));
     if !overwrite {
-        // Both, before either is written.
-        [&anchor, &key_path].into_iter().try_for_each(|path| refuse_existing(path))?;
+        // All are checked before any is written.
+        [&anchor, &key_path, &list].into_iter().try_for_each(|path| refuse_existing(path))?;
     }
     fs::create_dir_all(folder)
         .map_err(|error| Failure::new(format!("cannot create {}: {error}", folder.display())))?;
@@ -79,6 +86,7 @@ pub fn make(folder: &Path, days: u32, overwrite: bool) -> Result<Made, Failure> 
     let certificate = params.self_signed(&key).map_err(cannot_make)?;
     put(&key_path, &key.serialize_pem(), Reader::Owner, overwrite)?;
     put(&anchor, &certificate.pem(), Reader::All, overwrite)?;
+    put(&list, &Authority::open(folder)?.sign_list(Vec::new())?, Reader::All, overwrite)?;
     Ok(Made { path: anchor, ends })
 }
 
@@ -123,7 +131,7 @@ impl Authority {
         }
         let key = KeyPair::from_pem(&key).map_err(|error| unusable(&error))?;
         let issuer = Issuer::new(of_authority(name), key);
-        Ok(Authority { folder: folder.to_owned(), issuer, ends_s })
+        Ok(Authority { folder: folder.to_owned(), name: name.to_owned(), issuer, ends_s })
     }
 
     /// Issues a certificate, good for so many days but not for longer than the authority, and puts it with its key
@@ -142,7 +150,9 @@ impl Authority {
     pub fn sign(&self, holder: &Holder<'_>, days: u32) -> Result<(String, String), Failure> {
         let names = match holder {
             Holder::Server(names) => names.to_vec(),
-            Holder::Client(_) => Vec::new(),
+            // Without a host name, the common name would count as one, and the client could join
+            // the ensemble. The name is unique, because a server may use it as an identity.
+            Holder::Client(_) => vec![format!("{:016x}.{CLIENT_DOMAIN}", random_number()? >> 64)],
         };
         let mut params = CertificateParams::new(names).map_err(cannot_make)?;
         params.distinguished_name = named(holder.common_name());
@@ -156,6 +166,23 @@ impl Authority {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(cannot_make)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(cannot_make)?;
         Ok((format!("{}{}", key.serialize_pem(), certificate.pem()), ends))
+    }
+
+    /// Returns a revocation list as PEM text. It lasts as long as the CA, because servers refuse
+    /// every certificate once it has expired.
+    pub(super) fn sign_list(&self, revoked: Vec<RevokedCertParams>) -> Result<String, Failure> {
+        let mut validity = CertificateParams::default();
+        limit(&mut validity, self.ends_s);
+        let params = CertificateRevocationListParams {
+            this_update: validity.not_before,
+            next_update: validity.not_after,
+            // No entry is ever removed, so this number grows with each change.
+            crl_number: (revoked.len() as u64 + 1).into(),
+            issuing_distribution_point: None,
+            revoked_certs: revoked,
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        params.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(cannot_make)
     }
 }
 
@@ -208,14 +235,16 @@ pub fn file_name(holder: &str) -> Result<String, Failure> {
     let name: String = holder.chars().map(plain).collect();
     match name.trim_start_matches('.') {
         "" => Err(Failure::usage("the name of a certificate must not be empty or consist of dots")),
-        "ca" => Err(Failure::usage("the name 'ca' is reserved for the CA's own files")
-            .hint("Choose another name.")),
+        name @ ("ca" | "crl") => {
+            Err(Failure::usage(format!("the name '{name}' is reserved for the CA's own files"))
+                .hint("Choose another name."))
+        }
         name => Ok(format!("{name}.pem")),
     }
 }
 
 #[derive(Clone, Copy)]
-enum Reader {
+pub(super) enum Reader {
     Owner,
     All,
 }
@@ -229,7 +258,7 @@ fn refuse_existing(path: &Path) -> Result<(), Failure> {
 }
 
 /// Writes a file as a whole: a server that follows it sees the old one or the new one.
-fn put(path: &Path, text: &str, reader: Reader, overwrite: bool) -> Result<(), Failure> {
+pub(super) fn put(path: &Path, text: &str, reader: Reader, overwrite: bool) -> Result<(), Failure> {
     let cannot =
         |error: std::io::Error| Failure::new(format!("cannot write {}: {error}", path.display()));
     let (mode, access) = match reader {

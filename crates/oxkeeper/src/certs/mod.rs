@@ -1,6 +1,7 @@
 //! `oxkeeper certs`: creates a private CA, and certificates that are ready for zoo.cfg.
 
 pub mod authority;
+pub mod revocation;
 #[cfg(test)]
 mod tests;
 
@@ -9,9 +10,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use oxkeeper_cli_common::{Failure, OutputArgs, output};
+use oxkeeper_host::units::plain_count;
 use serde_json::json;
 
 use self::authority::{ANCHOR, Authority, Holder, Made};
+use self::revocation::Revoked;
 
 const AFTER_HELP: &str = "\
 First create a certificate authority (CA), then a certificate for each server and client. All \
@@ -22,17 +25,18 @@ Each server or client gets one PEM file with its certificate and private key, wh
 ssl.keyStore.location and --cert accept as it is. Only the file's owner can read it.
 
 Examples:
-  oxkeeper certs ca                                 # writes ca.pem and ca.key
+  oxkeeper certs ca                                 # writes ca.pem, ca.key and crl.pem
   oxkeeper certs server zk-1.example.com 10.0.0.7   # writes zk-1.example.com.pem
-  oxkeeper certs client ann                         # writes ann.pem, for the ACL id x509:CN=ann";
+  oxkeeper certs client ann                         # writes ann.pem, for the ACL id x509:CN=ann
+  oxkeeper certs revoke ann                         # adds ann.pem to crl.pem";
 
-/// Create a private CA, and TLS certificates for servers and clients
+/// Create a private CA, and issue or revoke TLS certificates
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 #[command(mut_arg("output", |arg| arg.global(true)), mut_arg("json", |arg| arg.global(true)))]
 pub struct CertsArgs {
     #[command(subcommand)]
-    what: What,
+    command: Command,
     /// Directory of the CA and of the new files
     #[arg(long, global = true, default_value = ".")]
     dir: PathBuf,
@@ -47,8 +51,23 @@ pub struct CertsArgs {
 }
 
 #[derive(Subcommand, Debug)]
+enum Command {
+    #[command(flatten)]
+    Create(What),
+    /// Add certificates to the CA's revocation list, crl.pem
+    ///
+    /// Copy the list to every server afterward. Servers with ssl.crl=true and ssl.quorum.crl=true
+    /// then close the connections of these certificates, and refuse new ones.
+    Revoke {
+        /// The PEM file of a certificate, or the name that it was issued for
+        #[arg(required = true, value_name = "CERTIFICATE")]
+        certificates: Vec<String>,
+    },
+}
+
+#[derive(Subcommand, Debug)]
 enum What {
-    /// Create a certificate authority, as ca.pem and ca.key
+    /// Create a certificate authority, as ca.pem and ca.key, with the empty revocation list crl.pem
     Ca,
     /// Issue a server certificate, for the client port and for TLS between servers
     Server {
@@ -100,9 +119,39 @@ pub const AUTHORITY_DAYS: u32 = 3650;
 /// The default validity of the certificate of a server or a client.
 pub const DAYS: u32 = 365;
 
-/// Creates the CA or certificate, and prints how to use it.
+/// Runs `oxkeeper certs`.
 pub fn run(args: &CertsArgs) -> Result<(), Failure> {
-    let CertsArgs { what, dir, days, force, output: format } = args;
+    match &args.command {
+        Command::Create(what) => create(args, what),
+        Command::Revoke { certificates } => {
+            let revoked = revocation::revoke(&Authority::open(&args.dir)?, certificates)?;
+            output::print(&of_revoked(&revoked, args.output.is_json()));
+            Ok(())
+        }
+    }
+}
+
+fn of_revoked(Revoked { list, certificates, total }: &Revoked, is_json: bool) -> String {
+    let files = Vec::from_iter(certificates.iter().map(|file| absolute(file)));
+    if is_json {
+        return output::json(&json!({ "revoked": files, "list": absolute(list), "total": total }));
+    }
+    format!(
+        "Revoked {}.\n{} now lists {}.\n\n\
+         Next, copy that file to every server, as /etc/oxkeeper/crl.pem. A server then closes\n\
+         these connections within two seconds. It needs these lines in zoo.cfg, which\n\
+         `oxkeeper init --tls` writes, and a restart if you add them:\n  \
+         ssl.crl=true\n  oxkeeper.ssl.crl.files=/etc/oxkeeper/crl.pem\n  \
+         ssl.quorum.crl=true\n  oxkeeper.ssl.quorum.crl.files=/etc/oxkeeper/crl.pem\n",
+        files.join(", "),
+        list.display(),
+        plain_count(*total, "certificate"),
+    )
+}
+
+/// Creates the CA or certificate, and prints how to use it.
+fn create(args: &CertsArgs, what: &What) -> Result<(), Failure> {
+    let CertsArgs { dir, days, force, output: format, .. } = args;
     let issue = |holder| Authority::open(dir)?.issue(&holder, days.unwrap_or(DAYS), *force);
     let made = match what {
         What::Ca => authority::make(dir, days.unwrap_or(AUTHORITY_DAYS), *force)?,

@@ -9,7 +9,17 @@ use rustls::pki_types::ServerName;
 use super::*;
 
 fn args(dir: &Path, what: What) -> CertsArgs {
-    CertsArgs { what, dir: dir.to_owned(), days: None, force: false, output: OutputArgs::default() }
+    with_command(dir, Command::Create(what))
+}
+
+fn with_command(dir: &Path, command: Command) -> CertsArgs {
+    CertsArgs {
+        command,
+        dir: dir.to_owned(),
+        days: None,
+        force: false,
+        output: OutputArgs::default(),
+    }
 }
 
 fn server(names: &[&str]) -> What {
@@ -26,6 +36,8 @@ fn settings(dir: &Path, own: &str) -> TlsSettings {
     TlsSettings::read(Scope::Client, |key| match key {
         "ssl.keyStore.location" => path(own),
         "ssl.trustStore.location" => path(ANCHOR),
+        "ssl.crl" => Some(dir.join(revocation::LIST).exists().to_string()),
+        "oxkeeper.ssl.crl.files" => path(revocation::LIST),
         _ => None,
     })
     .unwrap()
@@ -94,7 +106,7 @@ fn nothing_is_replaced_without_being_told() {
     assert_eq!((read(ANCHOR), read("ca.key"), read("ann.pem")), before);
     run(&CertsArgs { force: true, ..args(dir.path(), client("ann")) }).unwrap();
     assert_ne!(read("ann.pem"), before.2);
-    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 3, "nothing else is left behind");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 4, "nothing else is left behind");
 }
 
 #[test]
@@ -123,4 +135,60 @@ fn a_ca_with_the_name_of_earlier_releases_still_issues_certificates() {
     fs::write(dir.path().join("ca.key"), key.serialize_pem()).unwrap();
     run(&args(dir.path(), server(&["zk"]))).unwrap();
     shakes(dir.path(), "zk.pem", "zk.pem", "zk").unwrap();
+}
+
+#[test]
+fn a_client_certificate_fits_no_host() {
+    let dir = tempfile::tempdir().unwrap();
+    run(&args(dir.path(), What::Ca)).unwrap();
+    let authority = Authority::open(dir.path()).unwrap();
+    for (name, host) in [("zk1", "zk1"), ("10.0.0.7", "10.0.0.7"), ("*", "zk1")] {
+        let (text, _) = authority.sign(&Holder::Client(name), 1).unwrap();
+        let identity = store::identity(text.as_bytes(), StoreKind::Pem, "").unwrap();
+        assert!(!Certificate::read(&identity.chain[0]).unwrap().matches_host(host), "{name}");
+    }
+}
+
+fn revoke(dir: &Path, certificate: &str) -> Result<(), Failure> {
+    run(&with_command(dir, Command::Revoke { certificates: vec![certificate.to_owned()] }))
+}
+
+#[test]
+fn a_revocation_keeps_earlier_ones_and_the_lists_of_other_cas() {
+    let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (dir, read) = (own.path(), |dir: &Path| fs::read_to_string(dir.join("crl.pem")).unwrap());
+    for what in [What::Ca, server(&["zk"]), client("ann"), client("bob"), client("eve")] {
+        run(&args(dir, what)).unwrap();
+    }
+    run(&args(other.path(), What::Ca)).unwrap();
+    fs::write(dir.join("crl.pem"), read(other.path()) + &read(dir)).unwrap();
+    revoke(dir, "ann").unwrap();
+    revoke(dir, dir.join("bob.pem").to_str().unwrap()).unwrap();
+    revoke(dir, "bob").unwrap();
+    for name in ["ann.pem", "bob.pem"] {
+        let error = shakes(dir, name, "zk.pem", "zk").unwrap_err();
+        assert_eq!(error, rustls::CertificateError::Revoked.into());
+    }
+    shakes(dir, "eve.pem", "zk.pem", "zk").unwrap();
+    assert!(read(dir).ends_with(&read(other.path())));
+}
+
+#[test]
+fn a_refused_revocation_changes_nothing() {
+    let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    for dir in [&own, &other] {
+        run(&args(dir.path(), What::Ca)).unwrap();
+        run(&args(dir.path(), client("ann"))).unwrap();
+    }
+    let list = own.path().join("crl.pem");
+    let refused = |certificate: PathBuf, expected: &str| {
+        let before = fs::read(&list).unwrap();
+        let text = revoke(own.path(), certificate.to_str().unwrap()).unwrap_err().to_string();
+        assert!(text.contains(expected) && fs::read(&list).unwrap() == before, "{text}");
+    };
+    refused(other.path().join("ann.pem"), "was not issued by the CA");
+    refused(own.path().join(ANCHOR), "certificate of a CA");
+    refused("nobody".into(), "nobody.pem");
+    fs::write(&list, "damaged").unwrap();
+    refused("ann".into(), "cannot read the revocation list");
 }

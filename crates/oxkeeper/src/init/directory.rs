@@ -4,6 +4,8 @@
 //! init.json                    the options and the super user's digest, for `--add`
 //! super.auth, admin.env        the super user's password, and the variables for the tools
 //! ca.pem, ca.key, admin.pem    with TLS: the CA, and the operator's certificate
+//! crl.pem, HOST/crl.pem        with TLS: the revocation list
+//! jaas.conf, HOST/jaas.conf    without TLS: the members' password
 //! HOST/zoo.cfg, HOST/myid      the files of one member
 //! HOST/ca.pem, HOST/server.pem with TLS: its trust store and its key store
 //! HOST~N/                      the files that a member had before `--rebuild`
@@ -19,11 +21,12 @@ use oxkeeper_config::read_my_id;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{
-    ADMIN_CERTIFICATE, AUTH_FILE, ENVIRONMENT_FILE, Member, Options, Plan, SERVER_CERTIFICATE,
-    parse_host,
+    ADMIN_CERTIFICATE, AUTH_FILE, ENVIRONMENT_FILE, JAAS_FILE, Member, Options, Plan,
+    SERVER_CERTIFICATE, parse_host,
 };
 use super::steps;
 use crate::certs::authority::{self, ANCHOR, Authority, Holder};
+use crate::certs::revocation::LIST;
 use crate::certs::{AUTHORITY_DAYS, DAYS};
 
 const SAVED_FILE: &str = "init.json";
@@ -55,6 +58,9 @@ pub fn create(plan: &Plan, credentials: &str) -> Result<(), Failure> {
         let (pem, _) = Authority::open(dir)?.sign(&Holder::Client("admin"), DAYS)?;
         write_private(&dir.join(ADMIN_CERTIFICATE), &pem)?;
     }
+    if let Some(jaas) = &plan.jaas {
+        write_private(&dir.join(JAAS_FILE), jaas)?;
+    }
     let saved = Saved {
         version: VERSION,
         super_digest: plan.super_digest.clone(),
@@ -71,6 +77,8 @@ pub fn read(dir: &Path) -> Result<Plan, Failure> {
             .hint("Name the directory of the first `oxkeeper init` with --dir.")
     })?;
     let mut plan = Plan::new(dir.to_owned(), options, super_digest);
+    plan.jaas = read_if_present(&dir.join(JAAS_FILE))?;
+    plan.has_revocation_list = dir.join(LIST).exists();
     for entry in fs::read_dir(dir).map_err(cannot("read", dir))? {
         let entry = entry.map_err(cannot("read", dir))?;
         let Ok(host) = parse_host(&entry.file_name().to_string_lossy()) else { continue };
@@ -86,6 +94,14 @@ pub fn read(dir: &Path) -> Result<Plan, Failure> {
     }
     plan.members.sort_by_key(|member| member.id);
     Ok(plan)
+}
+
+/// Returns the content of a file, or `None` if it does not exist.
+pub fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        content => content.map(Some).map_err(cannot("read", path)),
+    }
 }
 
 fn read_saved(path: &Path) -> io::Result<Saved> {
@@ -115,10 +131,13 @@ pub fn member_files(
         names.extend(member.is_loopback().then(|| "127.0.0.1".to_owned()));
         names.dedup();
         let (pem, _) = Authority::open(&plan.dir)?.sign(&Holder::Server(&names), DAYS)?;
-        let anchor = plan.dir.join(ANCHOR);
         files.push((SERVER_CERTIFICATE, pem.into()));
-        files.push((ANCHOR, fs::read(&anchor).map_err(cannot("read", &anchor))?));
+        for name in [ANCHOR].into_iter().chain(plan.has_revocation_list.then_some(LIST)) {
+            let path = plan.dir.join(name);
+            files.push((name, fs::read(&path).map_err(cannot("read", &path))?));
+        }
     }
+    files.extend(plan.jaas.clone().map(|jaas| (JAAS_FILE, jaas)));
     // This file is last, so that an incomplete directory does not count as a member.
     files.push(("myid", format!("{}\n", member.id).into()));
     Ok(files)

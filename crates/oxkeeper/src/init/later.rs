@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use oxkeeper_admin::Level;
 use oxkeeper_cli_common::{Failure, errln, output, terminal};
@@ -14,6 +14,7 @@ use super::plan::{Member, Plan, SERVER_CERTIFICATE};
 use super::present::Present;
 use super::{InitArgs, check_draft, check_names, directory, steps, to_json, zoo_cfg};
 use crate::certs::authority::{self, ANCHOR};
+use crate::certs::revocation::LIST;
 
 /// Writes the files for `host`, and prints the steps and what could not be carried over.
 pub fn run(args: &InitArgs, mut plan: Plan, host: &str) -> Result<(), Failure> {
@@ -24,6 +25,7 @@ pub fn run(args: &InitArgs, mut plan: Plan, host: &str) -> Result<(), Failure> {
     };
     if let Some(present) = &present {
         present.update(&mut plan);
+        plan.jaas = present.jaas(&plan, host)?;
     }
     let member = choose_member(args, &mut plan, host)?;
     let new = std::slice::from_ref(&member);
@@ -49,6 +51,7 @@ pub fn run(args: &InitArgs, mut plan: Plan, host: &str) -> Result<(), Failure> {
     missing.extend(unknown(args, &plan));
     missing.extend(earlier_names(&plan, host).filter(|_| args.san.is_empty()));
     missing.extend(present.as_ref().and_then(|present| other_authority(&plan, &present.path)));
+    missing.extend(present.as_ref().and_then(|present| other_list(&plan, &present.path)));
 
     let files = directory::member_files(&plan, &member, text, &args.san)?;
     if args.rebuild.is_some() {
@@ -125,14 +128,30 @@ fn earlier_names(plan: &Plan, host: &str) -> Option<String> {
 
 /// Reports a trust store next to `zoo_cfg` that is not the one which the member gets.
 fn other_authority(plan: &Plan, zoo_cfg: &Path) -> Option<String> {
-    let theirs = zoo_cfg.with_file_name(ANCHOR);
-    (fs::read(&theirs).ok()? != fs::read(plan.path(ANCHOR)).ok()?).then(|| {
+    differing_file(plan, zoo_cfg, ANCHOR).map(|theirs| {
         format!(
             "The CAs in {}. If the members trust those, replace the new {ANCHOR} with that file, \
              and make sure that {SERVER_CERTIFICATE} is from one of them.",
             theirs.display()
         )
     })
+}
+
+/// Reports a revocation list next to `zoo_cfg` that is not the one which the member gets.
+fn other_list(plan: &Plan, zoo_cfg: &Path) -> Option<String> {
+    differing_file(plan, zoo_cfg, LIST).map(|theirs| {
+        format!(
+            "The revocation list {}, which differs from the new {LIST}. Give all members the later \
+             one.",
+            theirs.display()
+        )
+    })
+}
+
+/// Returns the file `name` next to `zoo_cfg`, if it differs from that in the plan's directory.
+fn differing_file(plan: &Plan, zoo_cfg: &Path, name: &str) -> Option<PathBuf> {
+    let theirs = zoo_cfg.with_file_name(name);
+    (fs::read(&theirs).ok()? != fs::read(plan.path(name)).ok()?).then_some(theirs)
 }
 
 fn summary(plan: &Plan, member: &Member, origin: &str, missing: &[String]) -> String {

@@ -28,6 +28,11 @@ pub const ADMIN_CERTIFICATE: &str = "admin.pem";
 /// The file with a server's private key and certificate.
 pub const SERVER_CERTIFICATE: &str = "server.pem";
 
+/// The JAAS file with the password with which the members authenticate each other.
+pub const JAAS_FILE: &str = "jaas.conf";
+/// The setting that names a JAAS file.
+pub const JAAS_KEY: &str = "java.security.auth.login.config";
+
 /// Keys that other files and the printed steps depend on, each with the flag that sets it.
 const KEYS_WITH_FLAGS: [(&str, &str); 8] = [
     ("dataDir", "--data-dir"),
@@ -153,15 +158,27 @@ pub struct Plan {
     pub dir: PathBuf,
     pub options: Options,
     pub super_digest: String,
+    /// The content of the members' [`JAAS_FILE`], if they have one that suits every host.
+    pub jaas: Option<Vec<u8>>,
+    /// Whether the directory has a revocation list for the members.
+    pub has_revocation_list: bool,
     pub members: Vec<Member>,
     /// The member list that a server has stored. It is empty if none is known.
     pub stored: EnsembleConfig,
 }
 
 impl Plan {
-    /// Returns a plan without members.
+    /// Returns a plan without members, a JAAS file or a revocation list.
     pub fn new(dir: PathBuf, options: Options, super_digest: String) -> Plan {
-        Plan { dir, options, super_digest, members: Vec::new(), stored: EnsembleConfig::default() }
+        Plan {
+            dir,
+            options,
+            super_digest,
+            jaas: None,
+            has_revocation_list: false,
+            members: Vec::new(),
+            stored: EnsembleConfig::default(),
+        }
     }
 
     pub fn voters(&self) -> usize {

@@ -13,9 +13,10 @@ use oxkeeper_config::catalog::{self, Kind};
 use oxkeeper_config::properties::{self, ParseError, escape, escape_key};
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
-use super::directory::cannot;
-use super::plan::{AUTH_FILE, Member, Plan, SERVER_CERTIFICATE};
+use super::directory::{cannot, read_if_present};
+use super::plan::{AUTH_FILE, JAAS_FILE, JAAS_KEY, Member, Plan, SERVER_CERTIFICATE};
 use crate::certs::authority::ANCHOR;
+use crate::certs::revocation::LIST;
 
 /// Settings that describe one server, or that turn off a protection of its data for one start.
 const NOT_SHARED: [&str; 6] = [
@@ -101,6 +102,17 @@ impl Present {
         Ok(Present { path, text, settings, members })
     }
 
+    /// Returns the member's JAAS file, if it is next to its zoo.cfg and suits `host` too. One with
+    /// Kerberos does not, because it names the member's own principal.
+    pub fn jaas(&self, plan: &Plan, host: &str) -> Result<Option<Vec<u8>>, Failure> {
+        let installed = plan.installed(&Member { id: 0, host: host.to_owned() }, JAAS_FILE);
+        if self.for_host(plan, host).get(JAAS_KEY) != Some(&installed) {
+            return Ok(None);
+        }
+        let content = read_if_present(&self.path.with_file_name(JAAS_FILE))?;
+        Ok(content.filter(|it| !String::from_utf8_lossy(it).contains("Krb5LoginModule")))
+    }
+
     /// Brings the members, directories and ports of `plan` up to date, for the printed steps.
     pub fn update(&self, plan: &mut Plan) {
         let value = |key: &str| self.settings.get(key).cloned();
@@ -176,8 +188,14 @@ impl Present {
 fn note(plan: &Plan, member: &Member, key: &str, value: &str, is_same: bool) -> Option<String> {
     let is_path =
         catalog::find(key).is_some_and(|it| it.kind == Kind::Path) || key.ends_with(".crl.files");
-    let is_generated = plan.options.tls
-        && [SERVER_CERTIFICATE, ANCHOR].iter().any(|name| value == plan.installed(member, name));
+    let files = [
+        (SERVER_CERTIFICATE, plan.options.tls),
+        (ANCHOR, plan.options.tls),
+        (LIST, plan.has_revocation_list),
+        (JAAS_FILE, plan.jaas.is_some()),
+    ];
+    let is_generated =
+        files.iter().any(|(name, is_written)| *is_written && value == plan.installed(member, name));
     if is_path && !is_generated && !WRITTEN.contains(&key) && key != "oxkeeper.backup.url" {
         Some(format!("The file {}, which {} names.", escape(value), escape(key)))
     } else if !is_same && !plan.options.local {

@@ -6,8 +6,9 @@ use std::fmt::Display;
 use oxkeeper_config::PROMETHEUS_PROVIDER;
 use oxkeeper_config::properties::{escape, escape_key};
 
-use super::plan::{Member, Plan, SERVER_CERTIFICATE};
+use super::plan::{JAAS_FILE, JAAS_KEY, Member, Plan, SERVER_CERTIFICATE};
 use crate::certs::authority::ANCHOR;
+use crate::certs::revocation::LIST;
 
 const HEADER: &str = "\
 # Written by `oxkeeper init`. `oxkeeper config explain KEY` describes a setting,
@@ -20,6 +21,8 @@ pub fn render(plan: &Plan, member: &Member) -> String {
     file.storage();
     file.memory();
     file.connections();
+    file.member_logins();
+    file.revocation();
     file.monitoring();
     file.backup();
     file.membership();
@@ -88,6 +91,40 @@ impl Writer<'_> {
             self.comment("The servers use TLS with each other, and verify their host names.");
             self.set("sslQuorum", true);
             self.stores("ssl.quorum");
+        }
+    }
+
+    fn member_logins(&mut self) {
+        if self.plan.jaas.is_none() {
+            return;
+        }
+        self.comment(
+            "The servers authenticate each other with the password in this file. That needs\n\
+             DIGEST-MD5, which FIPS mode forbids.",
+        );
+        self.set(JAAS_KEY, self.plan.installed(self.member, JAAS_FILE));
+        self.set("fips-mode", false);
+        self.set("quorum.auth.enableSasl", true);
+        self.set("quorum.auth.learnerRequireSasl", true);
+        self.set("quorum.auth.serverRequireSasl", true);
+    }
+
+    fn revocation(&mut self) {
+        if !self.plan.has_revocation_list {
+            return;
+        }
+        self.comment(
+            "Refuse the certificates on this list, which `oxkeeper certs revoke` rewrites.\n\
+             It must have a list from each CA in the trust store.",
+        );
+        for switch in ["ssl.crl", "ssl.quorum.crl"] {
+            self.set(switch, true);
+            if self.plan.options.value_of(switch) != Some("false") {
+                self.set(
+                    &format!("oxkeeper.{switch}.files"),
+                    self.plan.installed(self.member, LIST),
+                );
+            }
         }
     }
 
