@@ -326,7 +326,7 @@ fn nobody_gets_in_with_the_certificate_of_another() {
             for (key, allowed) in [(&stolen.key, true), (&own.key, false)] {
                 let shown =
                     CertifiedKey::new(stolen.chain.clone(), any_supported_type(key).unwrap());
-                let mut config = (*site.client(&[]).config::<Arc<_>>()).clone();
+                let mut config = (*site.client(&[]).config::<Arc<ClientConfig>>()).clone();
                 config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(shown));
                 let done = connect("localhost", &server, Arc::new(config));
                 match done {
@@ -357,7 +357,8 @@ fn p384_is_for_clients_that_exchange_keys_in_no_other_way() {
                 .with_safe_default_protocol_versions()
                 .unwrap()
                 .with_root_certificates(anchors.clone());
-            let resolver = site.client(&[]).config::<Arc<_>>().client_auth_cert_resolver.clone();
+            let resolver =
+                site.client(&[]).config::<Arc<ClientConfig>>().client_auth_cert_resolver.clone();
             let client = client.with_client_cert_resolver(resolver);
             let done = connect("localhost", &server, Arc::new(client)).unwrap();
             assert_eq!(done.group, Some(chosen), "{protocol}");
