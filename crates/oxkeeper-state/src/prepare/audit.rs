@@ -19,7 +19,7 @@ pub struct AuditRecord {
     pub znode: Option<String>,
     /// The type of znode that a create asked for.
     pub znode_type: Option<&'static str>,
-    /// The new ACL of a setACL, without hashes of passwords.
+    /// The new ACL of a setACL, without passwords and their hashes.
     pub acl: Option<String>,
     /// Whether the operation succeeded.
     pub done: bool,
@@ -112,17 +112,20 @@ fn znode_type(flags: i32) -> Option<&'static str> {
     })
 }
 
-/// Formats an ACL as comma-separated `scheme:id:cdrwa` entries. A digest's hash would allow
-/// guessing its password, so it is replaced by `x`, as in a getACL without ADMIN permission.
+/// Formats an ACL as comma-separated `scheme:id:cdrwa` entries, without secrets.
+///
+/// The server ignores the id of `auth`, where clients often send a password, so it is left out.
+/// In other ids the text after a colon becomes `x`, as in a getACL without ADMIN permission: it is
+/// the hash of a digest, or a password under a wrong scheme. Only addresses and subjects stay whole.
 fn acl_text(acl: &[AclEntry<'_>]) -> String {
     let entry = |entry: &AclEntry<'_>| {
         let scheme = entry.scheme.as_deref().unwrap_or_default();
         let id = entry.id.as_deref().unwrap_or_default();
-        match id.split_once(':') {
-            Some((user, _)) if scheme == "digest" => {
-                format!("{scheme}:{user}:x:{}", letters(entry.perms))
-            }
-            _ => format!("{scheme}:{id}:{}", letters(entry.perms)),
+        let letters = letters(entry.perms);
+        match (scheme, id.split_once(':')) {
+            ("auth", _) => format!("auth::{letters}"),
+            ("ip" | "x509", _) | (_, None) => format!("{scheme}:{id}:{letters}"),
+            (_, Some((user, _))) => format!("{scheme}:{user}:x:{letters}"),
         }
     };
     acl.iter().map(entry).collect::<Vec<_>>().join(",")
@@ -196,6 +199,21 @@ mod tests {
         let body = SetAclRequest { path: "/a".into(), acl: Some(acl), version: -1 }.to_bytes();
         let record = &audit_records(OpCode::SetAcl.code(), &body, &FAILED)[0];
         assert_eq!(record.acl.as_deref(), Some("digest:ben:x:cdrwa,ip:::1:r"));
+    }
+
+    #[test]
+    fn an_acl_has_no_password_under_any_scheme() {
+        for (scheme, id, expected) in [
+            ("auth", "bob:secret", "auth::r"),
+            ("auth", "secret", "auth::r"),
+            ("sasl", "bob:secret", "sasl:bob:x:r"),
+            ("Digest", "bob:secret", "Digest:bob:x:r"),
+            ("sasl", "bob", "sasl:bob:r"),
+            ("x509", "CN=a:b", "x509:CN=a:b:r"),
+        ] {
+            let entry = AclEntry { perms: 1, scheme: Some(scheme.into()), id: Some(id.into()) };
+            assert_eq!(acl_text(&[entry]), expected);
+        }
     }
 
     #[test]
