@@ -108,6 +108,10 @@ impl Identities {
     fn of_certificate(&self, own: &Certificate<'_>) -> Vec<Id> {
         let id = self.client_id.of(own);
         let mut ids = Vec::new();
+        // SPIFFE and cert-manager leave the subject empty, so their workloads would share this id.
+        if id.is_empty() {
+            return ids;
+        }
         if self.super_subject.as_ref() == Some(&id) {
             ids.push(Id::new("super", id.clone()));
         }
