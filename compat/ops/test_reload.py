@@ -6,6 +6,7 @@ import shutil
 import socket
 import subprocess
 import tempfile
+import urllib.request
 from pathlib import Path
 
 import pytest
@@ -15,10 +16,12 @@ from compat.support import harness, rawclient
 from compat.support.commands import oxkeeper
 from compat.support.harness import Ensemble, Server, four_letter_word, until
 from compat.support.needs import needs
+from compat.support.rawclient.digest_md5 import digest_md5_response
 from compat.support.sessions import connect
 
 JAAS = "java.security.auth.login.config"
 WHITELIST = "4lw.commands.whitelist"
+SUPER_DIGEST = "DigestAuthenticationProvider.superDigest"
 SASL = {"fips-mode": "false", "authProvider.1": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"}
 
 
@@ -85,20 +88,20 @@ def test_the_log_level_comes_from_the_setting_or_else_from_log4j(start):
 
 
 def test_changes_that_need_a_restart_are_named_until_they_are_undone(start):
-    digest = "DigestAuthenticationProvider.superDigest"
-    server = start({digest: "super:hidden-1"})
-    first = reload(server, {digest: "super:hidden-2", "tickTime": 600, "maxClientCnxn": 5}).ok()
-    assert first.json["needs_restart"] == [digest, "tickTime"]
+    secret = "ssl.keyStore.password"
+    server = start({secret: "hidden-1", SUPER_DIGEST: "super:hidden-and-malformed"})
+    first = reload(server, {secret: "hidden-2", "tickTime": 600, "maxClientCnxn": 5}).ok()
+    assert first.json["needs_restart"] == [secret, "tickTime"]
     assert "did you mean maxClientCnxns" in str(first.json["warnings"])
     again = oxkeeper("reload", "--pid", server.process.pid).ok()
-    assert f"Needs a restart:\n  {digest}\n  tickTime\n" in again.text
+    assert f"Needs a restart:\n  {secret}\n  tickTime\n" in again.text
     assert "tickTime=500" in four_letter_word(server.client_port, "conf")
-    assert reload(server, {"tickTime": 500}).ok().json["needs_restart"] == [digest]
+    assert reload(server, {"tickTime": 500}).ok().json["needs_restart"] == [secret]
     assert "hidden" not in first.output + again.output + server.log_text()
 
 
 def test_the_super_user_is_added_changed_and_removed(start):
-    digest, server = "DigestAuthenticationProvider.superDigest", start({})
+    digest, server = SUPER_DIGEST, start({})
 
     def accepted():
         ended = ("sessions", "--ended", "-c", server.address, "--auth")
@@ -109,10 +112,68 @@ def test_the_super_user_is_added_changed_and_removed(start):
         outcome = reload(server, {digest: make_digest_acl_credential("super", word)}).ok().json
         assert (outcome["applied"], outcome["needs_restart"], accepted()) == ([digest], [], [word])
     for malformed in ("super:HASH", "super:correct-horse-battery-staple"):
-        assert reload(server, {digest: malformed}).ok().json["needs_restart"] == [digest]
+        refused = reload(server, {digest: malformed})
+        assert refused.code == 1 and digest in refused.errors and malformed not in refused.output + server.log_text()
         assert accepted() == ["two"]
     assert reload(server, {digest: ""}).ok().json["applied"] == [digest]
     assert accepted() == []
+
+
+def begin_login(server, user):
+    """Returns a session that has begun a SASL login, and the request that completes it."""
+    client = connect(server)
+    challenge = client.call(*rawclient.sasl(b"")).ok()
+    return client, rawclient.sasl(digest_md5_response(challenge, user, "pw", user))
+
+
+def log_in(server, user):
+    client, proof = begin_login(server, user)
+    client.call(*proof).ok()
+    return client
+
+
+def test_the_connections_of_a_removed_user_are_closed_and_keep_their_sessions(start, tmp_path):
+    jaas = tmp_path / "jaas.conf"
+    jaas.write_text(section("Server", 'user_ann="pw" user_bob="pw"'))
+    server = start({**SASL, JAAS: jaas})
+    ann, bob, anonymous = log_in(server, "ann"), log_in(server, "bob"), connect(server)
+    late, proof = begin_login(server, "bob")
+    jaas.write_text(section("Server", 'user_ann="changed"'))
+    assert reload(server).ok().json["closed_connections"] == 1
+    assert bob.until_closed() == []
+    late.send_all([proof, rawclient.who_am_i()])
+    assert [it.op for it in late.until_closed()] == [rawclient.SASL]
+    assert all(it.call(*rawclient.sync()).err == rawclient.OK for it in (ann, anonymous))
+    assert bob.resume().session == bob.session
+
+
+def test_the_connections_of_a_former_super_user_are_closed(start, tmp_path):
+    jaas = tmp_path / "jaas.conf"
+    jaas.write_text(section("Server", 'user_ann="pw"'))
+    server = start({**SASL, JAAS: jaas, "superUser": "ann", SUPER_DIGEST: rawclient.digest_id(b"super:one")})
+    ann, old, other = log_in(server, "ann"), connect(server, b"super:one"), connect(server, b"app:pw")
+    assert reload(server).ok().json["closed_connections"] == 0
+    assert reload(server, {SUPER_DIGEST: rawclient.digest_id(b"super:two")}).ok().json["closed_connections"] == 1
+    assert old.until_closed() == [] and ann.call(*rawclient.sync()).err == rawclient.OK
+    new = connect(server, b"super:two")
+    assert reload(server, {"superUser": "bob"}).ok().json["closed_connections"] == 1
+    assert ann.until_closed() == []
+    assert all(it.call(*rawclient.sync()).err == rawclient.OK for it in (new, other))
+
+
+def test_a_recording_and_a_begun_query_of_a_former_super_user_end(start):
+    port = harness.free_port()
+    admin = {"admin.enableServer": "true", "admin.serverAddress": "127.0.0.1", "admin.serverPort": port}
+    server = start({**admin, SUPER_DIGEST: rawclient.digest_id(b"super:one")})
+    url, login = f"http://127.0.0.1:{port}/commands/record?seconds=600", {"Authorization": "digest super:one"}
+    with urllib.request.urlopen(urllib.request.Request(url, headers=login), timeout=20) as recording:
+        query = rawclient.Client(("127.0.0.1", server.client_port))
+        query.send_raw(b"oxsu")
+        query.call(*rawclient.auth("digest", b"super:one")).ok()
+        reload(server, {SUPER_DIGEST: rawclient.digest_id(b"super:two")}).ok()
+        name = b"ended_sessions"
+        assert query.call(int.from_bytes(b"oxsu"), len(name).to_bytes(4) + name).err == rawclient.NO_AUTH
+        recording.read()
 
 
 def test_the_servers_own_rewrite_of_its_file_needs_no_restart(tmp_path):

@@ -53,6 +53,8 @@ pub struct Outcome {
     pub needs_restart: BTreeSet<String>,
     /// The warnings about the configuration that the server did not have at its start.
     pub warnings: Vec<String>,
+    /// The number of client connections that were closed because they have lost an identity.
+    pub closed_connections: usize,
     /// The path of the snapshot that the server has written for [`Request::save`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,

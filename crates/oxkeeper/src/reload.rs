@@ -7,13 +7,14 @@ use clap::Args;
 use oxkeeper_admin::reload::{Target, reload};
 use oxkeeper_cli_common::{Failure, OutputArgs, block_on, errln, outln, output};
 use oxkeeper_config::reload::{Outcome, Request};
-use oxkeeper_host::units::parse_timeout;
+use oxkeeper_host::units::{parse_timeout, plain_count};
 
 const AFTER_HELP: &str = "\
 The server reads its files again, and applies the log level (oxkeeper.logLevel), \
 oxkeeper.guard, oxkeeper.rateLimits, enforceQuota, the super user's digest, \
 4lw.commands.whitelist, maxClientCnxns, maxCnxns, the JAAS passwords and the backup credentials. It \
-also reopens its audit file. Clients stay connected. Other changed settings are listed, and apply \
+also reopens its audit file. It closes only the connections of a removed user or a former super \
+user. Other changed settings are listed, and apply \
 after a restart. If a file is broken, no setting changes.
 
 Run the command on the server's host or inside its container, as root or as the server's user. It \
@@ -88,6 +89,10 @@ fn print(outcome: &Outcome) {
     print_list("Applied", &outcome.applied);
     print_list("Reopened", &outcome.reopened);
     print_list("Needs a restart", &outcome.needs_restart);
+    if outcome.closed_connections > 0 {
+        let closed = plain_count(outcome.closed_connections, "connection");
+        outln!("Closed {closed} of a removed user or a former super user.");
+    }
 }
 
 /// Prints `names` under a heading, or nothing if there are none.

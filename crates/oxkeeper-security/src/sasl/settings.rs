@@ -1,6 +1,6 @@
 //! What a JAAS section and the settings around it mean for an exchange.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::digest_md5::{CLIENT_PORT, QUORUM_PORT, Service};
 use super::gssapi::KerberosLogin;
@@ -156,6 +156,13 @@ impl SaslServerSettings {
     /// Returns whether they differ from the previous ones.
     pub fn copy_credentials(&mut self, other: &SaslServerSettings) -> bool {
         std::mem::replace(&mut self.login, other.login.clone()) != other.login
+    }
+
+    /// Returns the ids with which users can log in by a password, or `None` with Kerberos.
+    pub fn user_ids(&self) -> Option<BTreeSet<String>> {
+        let ServerLogin::DigestMd5 { users } = &self.login else { return None };
+        let id_of = |user: &String| self.port.authorize_user(user.clone(), user.clone()).ok();
+        Some(users.keys().filter_map(id_of).map(|id| id.0).collect())
     }
 
     /// Can anybody log in? With Kerberos this looks for the key in the keytab.

@@ -3,6 +3,7 @@
 //!
 //! Source: `docs/spec/client-protocol.md` 11.4, 12, 13.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,9 @@ use std::time::Duration;
 use oxkeeper_proto::client::Id;
 use oxkeeper_replica::Login;
 use oxkeeper_security::certificate::{Certificate, CompiledClientId};
-use oxkeeper_security::sasl::{SaslError, SaslServerSettings, Server, Step, is_super_user};
+use oxkeeper_security::sasl::{
+    AuthorizedId, SaslError, SaslServerSettings, Server, Step, is_super_user,
+};
 use oxkeeper_security::tls::{ClientNames, ClientTrust, describe_refusal};
 use parking_lot::RwLock;
 use rustls::pki_types::CertificateDer;
@@ -36,6 +39,8 @@ pub struct Identities {
     /// The `x509` id of the super user.
     super_subject: Option<String>,
     logins: RwLock<Option<Arc<SaslServerSettings>>>,
+    /// The `sasl` ids of the users in `logins`. Kerberos has no such list.
+    users: RwLock<Option<BTreeSet<String>>>,
     super_logins: RwLock<Vec<(String, String)>>,
     pool: BlockingPool,
 }
@@ -50,17 +55,38 @@ impl Identities {
             client_trust,
             super_subject: config.auth.x509_super.clone(),
             logins: RwLock::new(config.logins.clone()),
+            users: RwLock::new(config.logins.as_ref().and_then(|logins| logins.user_ids())),
             super_logins: RwLock::new(config.super_logins.clone()),
             pool: BlockingPool::default(),
         }
     }
 
-    /// Checks the SASL logins that begin from now on against `config`.
-    pub fn replace_logins(&self, config: &SecurityConfig) {
-        if let Some(logins) = &config.logins {
-            *self.logins.write() = Some(logins.clone());
-        }
+    /// Checks the SASL logins that begin from now on against `config`. Returns whether that
+    /// changes between passwords and Kerberos, which removes all earlier users.
+    pub fn replace_logins(&self, config: &SecurityConfig) -> bool {
         self.super_logins.write().clone_from(&config.super_logins);
+        let Some(logins) = &config.logins else { return false };
+        *self.logins.write() = Some(logins.clone());
+        let mut users = self.users.write();
+        std::mem::replace(&mut *users, logins.user_ids()).is_some() != users.is_some()
+    }
+
+    /// Whether the settings no longer grant all of `ids`, because a SASL user was removed or the
+    /// super user has changed. `super_digest` is the current one.
+    pub fn are_withdrawn(&self, ids: &[Id], super_digest: Option<&Id>) -> bool {
+        let mut logins = ids.iter().filter(|id| id.scheme == "sasl").map(|id| &*id.id);
+        let lacks_user = |all: &BTreeSet<String>| logins.clone().any(|id| !all.contains(id));
+        if self.users.read().as_ref().is_some_and(lacks_user) {
+            return true;
+        }
+        // The super user of a certificate has its subject as the id, and no reload changes it.
+        ids.contains(&Id::new("super", ""))
+            && !super_digest.is_some_and(|digest| ids.contains(digest))
+            && !logins.any(|id| self.is_super_login(&AuthorizedId(id.to_owned())))
+    }
+
+    fn is_super_login(&self, id: &AuthorizedId) -> bool {
+        is_super_user(id, self.super_logins.read().iter().map(|(key, name)| (&**key, &**name)))
     }
 
     /// Returns the identities of a client that presented `chain` in its TLS handshake. An empty
@@ -123,9 +149,7 @@ impl Identities {
         match (step.done, step.reply) {
             (None, reply) => Login::Continues(reply.unwrap_or_default()),
             (Some(id), token) => {
-                let super_logins = self.super_logins.read();
-                let all = super_logins.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-                let is_super = is_super_user(&id, all);
+                let is_super = self.is_super_login(&id);
                 let mut ids = vec![Id::new("sasl", id.0)];
                 if is_super {
                     ids.push(Id::new("super", ""));

@@ -304,6 +304,10 @@ impl<'a> Task<'a> {
             );
         }
         self.client.on_login(&port.shared, login);
+        // A login uses the users of the time when it began, and a reload may have come since.
+        if port.are_withdrawn(&self.client.identities()) {
+            super::port::close_withdrawn(self.client);
+        }
     }
 
     /// Waits for input or a wake-up.

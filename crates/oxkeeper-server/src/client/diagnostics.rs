@@ -133,7 +133,7 @@ impl Caller<'_> {
     /// Returns the error for a caller that does not count as the super user.
     fn check_super_user(&self) -> Result<(), ErrorCode> {
         // This is not an ACL check, so that neither `skipACL` nor an open ACL lifts the whitelist.
-        if !self.ids.iter().any(Id::is_super) {
+        if !self.ids.iter().any(Id::is_super) || self.port.are_withdrawn(&self.ids) {
             return Err(ErrorCode::NoAuth);
         }
         if !self.port.shared.settings.auth.enforcement_met(&self.ids) {

@@ -16,6 +16,7 @@ use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::control::Caller;
 use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::events::EventLog;
+use oxkeeper_replica::identities::identity_names;
 use oxkeeper_replica::{Client, Service, Shared};
 use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::CertificateDer;
@@ -176,11 +177,25 @@ impl ClientPort {
         })
     }
 
-    /// Applies the limits, the SASL credentials and the super user of `config` to new connections and logins.
-    pub fn reload(&self, config: &ServerConfig) {
+    /// Applies the limits, the SASL credentials and the super user of `config`. Closes the
+    /// connections that lose an identity by that, and returns their number. Their sessions stay.
+    pub fn reload(&self, config: &ServerConfig) -> usize {
         self.limits.write().clone_from(&config.clients);
-        self.identities.replace_logins(&config.security);
+        let removes_all_users = self.identities.replace_logins(&config.security);
         self.shared.logins.write().super_digest.clone_from(&config.security.auth.super_digest);
+        let mut clients = self.clients();
+        clients.retain(|client| {
+            let ids = client.identities();
+            self.are_withdrawn(&ids)
+                || removes_all_users && ids.iter().any(|it| it.scheme == "sasl")
+        });
+        clients.iter().for_each(|client| close_withdrawn(client));
+        clients.len()
+    }
+
+    /// Whether a reload has taken one of `ids` away.
+    pub(super) fn are_withdrawn(&self, ids: &[Id]) -> bool {
+        self.identities.are_withdrawn(ids, self.shared.logins.read().super_digest.as_ref())
     }
 
     /// All open connections, sessionless ones included.
@@ -495,6 +510,17 @@ impl ClientPort {
             client.wake();
         }
     }
+}
+
+/// Closes a connection that has an identity which a reload has taken away.
+pub(super) fn close_withdrawn(client: &Client) {
+    tracing::warn!(
+        "Closing {client:?} with the identities {}, because a reload has removed its user or has \
+         changed the super user",
+        identity_names(&client.identities()).join(", ").escape_debug()
+    );
+    client.close();
+    client.wake();
 }
 
 /// Maximum time for which a new client waits for this server to begin serving.

@@ -33,7 +33,8 @@ const SUPER_USER: &str = "superUser";
 const CREDENTIALS_FILE: &str = "oxkeeper.backup.credentialsFile";
 
 /// The keys whose change needs no restart. The log level belongs to the process, which applies it.
-const RELOADABLE: [&str; 13] = [
+const RELOADABLE: [&str; 14] = [
+    SUPER_DIGEST,
     SUPER_USER,
     GUARD,
     "oxkeeper.logLevel",
@@ -94,6 +95,7 @@ impl Reloader {
         if let Some(fault) = new.warnings.iter().find(|it| faults.contains(&it.kind)) {
             return Err(fault.text.clone());
         }
+        check_super_digest(&new.config.security, &self.inspector.current_config().security)?;
         security::check(&new.config.security).map_err(|error| error.to_string())?;
         security::check_outgoing(&new.outgoing).map_err(|error| error.to_string())?;
         let backup = self.backup.as_ref().zip(self.same_bucket(&new.config));
@@ -114,7 +116,7 @@ impl Reloader {
         copy_settings(&new.config, &mut config, &mut outcome);
         copy_logins(&new.config.security, &mut config.security, &mut outcome);
         copy_super_user(&new.config.security, &mut config.security, &mut outcome);
-        self.port.reload(&config);
+        outcome.closed_connections = self.port.reload(&config);
         if self.port.shared.guard.set_mode(guard_mode(&new.config)) {
             outcome.applied.insert(GUARD.to_owned());
         }
@@ -173,16 +175,24 @@ fn copy_settings(new: &ServerConfig, config: &mut ServerConfig, outcome: &mut Ou
     }
 }
 
-/// Copies the super users that log in with a password or with SASL. A hash that no password can
-/// match would lock the operator out, so it stays among the changes that need a restart.
-fn copy_super_user(new: &SecurityConfig, config: &mut SecurityConfig, outcome: &mut Outcome) {
-    let algorithm = config.auth.digest_algorithm;
+/// Refuses a new hash that no password can match. To apply it would lock the operator out, and to
+/// ignore it would leave the old password valid.
+fn check_super_digest(new: &SecurityConfig, config: &SecurityConfig) -> Result<(), String> {
+    let (digest, algorithm) = (&new.auth.super_digest, config.auth.digest_algorithm);
     let is_meant = |id: &Id| id.id.is_empty() || is_digest_identity(algorithm, &id.id);
-    if new.auth.super_digest.as_ref().is_none_or(is_meant) {
-        outcome.needs_restart.remove(SUPER_DIGEST);
-        if set(&mut config.auth.super_digest, new.auth.super_digest.clone()) {
-            outcome.applied.insert(SUPER_DIGEST.to_owned());
-        }
+    if *digest == config.auth.super_digest || digest.as_ref().is_none_or(is_meant) {
+        return Ok(());
+    }
+    Err(format!(
+        "no password can match the new {SUPER_DIGEST}, so the old one is still valid. Use the \
+         output of `oxkeeper digest`. A change of digestAlg needs a restart"
+    ))
+}
+
+/// Copies the super users that log in with a password or with SASL.
+fn copy_super_user(new: &SecurityConfig, config: &mut SecurityConfig, outcome: &mut Outcome) {
+    if set(&mut config.auth.super_digest, new.auth.super_digest.clone()) {
+        outcome.applied.insert(SUPER_DIGEST.to_owned());
     }
     if set(&mut config.super_logins, new.super_logins.clone()) {
         outcome.applied.insert(SUPER_USER.to_owned());

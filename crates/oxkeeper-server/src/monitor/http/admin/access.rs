@@ -84,7 +84,7 @@ fn with_acl_checks(running: &Running) -> AuthSettings {
 }
 
 /// Authenticates the caller by the header `Authorization: <scheme>[ <credentials>]`.
-fn identities(running: &Running, request: &Request) -> Result<Vec<Id>, Answer> {
+pub(super) fn identities(running: &Running, request: &Request) -> Result<Vec<Id>, Answer> {
     let refused = |error: &str| Answer::error(StatusCode::UNAUTHORIZED, error);
     let Some(proof) = request.headers.get(AUTHORIZATION) else {
         return Err(refused("Auth info is missing for the command"));

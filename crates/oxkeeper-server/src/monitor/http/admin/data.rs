@@ -206,12 +206,19 @@ pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
         ));
     };
     let (pieces, taken) = mpsc::channel(2);
+    let running = running.clone();
+    let ids = access::identities(&running, &request).unwrap_or_default();
     tokio::spawn(async move {
         let end = Instant::now() + time;
         let mut ended = false;
         while !ended {
             tokio::time::sleep(RECORDED_EVERY.min(time)).await;
             let (piece, full) = recording.take();
+            // A reload may have changed the super user.
+            let current = access::identities(&running, &request).unwrap_or_default();
+            if !ids.iter().all(|id| current.contains(id)) {
+                break;
+            }
             ended = full || end <= Instant::now();
             // The caller may have disconnected.
             if pieces.send(Ok(piece.into())).await.is_err() {
