@@ -114,3 +114,17 @@ def test_the_commands_say_that_apache_lacks_the_controls(tmp_path):
         assert "Apache ZooKeeper does not have" in run(server, *command.split()).errors
     connect(server).call(*wire.create("/app")).ok()
     assert "unless the servers" in run(server, "shell", "setquota", "-N", 5, "/app").ok().errors
+
+
+def test_the_connected_and_disconnected_sessions_of_an_identity_are_closed_and_no_others(tmp_path):
+    members = start_three(tmp_path)
+    others = [connect(members[0], login, timeout_ms=60000) for login in (None, b"application:pw")]
+    doomed = [connect(it, b"app:pw", timeout_ms=60000) for it in members]
+    doomed[0].drop()
+    close = ("sessions", "--close", "--identity", "digest:app", "--force", "-o", "json")
+    rows = run(members, *close).ok().json
+    assert {row["id"]: row["state"] for row in rows} == {hex(it.session): "closed" for it in doomed}
+    assert all(it.call(*wire.sync()).err == wire.OK for it in others)
+    assert "no such session" in run(members, *close).errors
+    for words in ("--identity digest:app", "--close 0x1 --identity digest:app", "--close --identity digest:app:pw"):
+        assert run(members, "sessions", *words.split()).code == 2, words

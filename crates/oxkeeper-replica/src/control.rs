@@ -55,13 +55,16 @@ pub enum Control {
 }
 
 /// Selects sessions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Sessions {
     /// The session with this id.
     One(SessionId),
     /// The sessions whose current or last connection has this address, and this port if given.
     From(IpAddr, Option<u16>),
+    /// The sessions whose current or last connection has this identity, in the form of
+    /// [`crate::observe::identities::identity_names`].
+    Identity(String),
 }
 
 /// The sender of a request over the network.

@@ -58,6 +58,7 @@ Examples:
   oxkeeper sessions --ended --long               Why sessions were closed or expired
   oxkeeper sessions --close 0x1a2b1841e400000    End one session, and free its locks
   oxkeeper sessions --close --from 10.0.0.7      End the sessions of one host
+  oxkeeper sessions --close --identity sasl:app  End the sessions of one user
   oxkeeper sessions --limit 100 --from 10.0.0.7  Slow a host to 100 requests per second";
 
 /// Replaces an empty table if answers are missing, because the table would claim too much.
@@ -79,7 +80,8 @@ pub struct SessionsArgs {
     /// List the sessions that ended recently, newest first, with the reason
     #[arg(long, conflicts_with_all = ["by_host", "path"])]
     ended: bool,
-    /// Close the session with this id, or those of --from, and delete their ephemeral znodes
+    /// Close the session with this id, or those of --from or --identity, and delete their ephemeral
+    /// znodes
     #[arg(long, group = "control", value_name = "ID", value_parser = listing::session)]
     #[allow(clippy::option_option, reason = "this is how clap declares an optional value")]
     close: Option<Option<SessionId>>,
@@ -94,9 +96,9 @@ pub struct SessionsArgs {
     #[arg(long, group = "control", conflicts_with = "session")]
     #[arg(value_name = "RATE", value_parser = parse_rate)]
     limit: Option<Rate>,
-    /// The identity for --limit, as --long shows it, such as digest:app
-    #[arg(long, value_name = "NAME", requires = "limit")]
-    #[arg(conflicts_with_all = ["from", "close", "limits", "session", "by_host", "ended", "path", "long"])]
+    /// The identity for --close or --limit, as --long shows it, such as digest:app
+    #[arg(long, value_name = "NAME", requires = "control")]
+    #[arg(conflicts_with_all = ["from", "limits", "session", "by_host", "ended", "path", "long"])]
     identity: Option<String>,
     /// List the rate limits, and how many requests they have delayed
     #[arg(long, group = "control", conflicts_with_all = ["from", "session"])]

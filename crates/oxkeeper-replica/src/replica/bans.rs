@@ -8,6 +8,7 @@ use super::work::{Resume, Work};
 use super::{Now, Output, Replica};
 use crate::control::{Banned, Found, Sessions};
 use crate::observe::ended::{CLOSED_BY_CLIENT, Reason};
+use crate::observe::identities::name_of;
 use crate::{Client, Map};
 
 /// How long the ban of an unknown session is kept, in ms. This server may be lagging.
@@ -18,17 +19,23 @@ pub(super) type Bans = Map<SessionId, (Banned, u64)>;
 
 impl Replica {
     pub(super) fn find_sessions(&self, now: Now, wanted: Sessions) -> Vec<Found> {
-        let (ip, port) = match wanted {
+        let (connected, departed) = (self.connections.sessions(), self.departed_connections());
+        let sessions: Vec<SessionId> = match wanted {
             Sessions::One(session) => return self.find_session(now, session).into_iter().collect(),
-            Sessions::From(ip, port) => (ip.to_canonical(), port),
+            Sessions::From(ip, port) => (connected.map(|(id, client)| (id, client.peer)))
+                .chain(departed.map(|(id, last)| (id, last.address)))
+                .filter(|(_, from)| from.ip().to_canonical() == ip.to_canonical())
+                .filter(|(_, from)| port.is_none_or(|port| port == from.port()))
+                .map(|(id, _)| id)
+                .collect(),
+            Sessions::Identity(name) => connected
+                .filter(|(_, client)| client.identities().iter().any(|id| name_of(id) == name))
+                .map(|(id, _)| id)
+                .chain(departed.filter(|(_, last)| last.identities.contains(&name)).map(|it| it.0))
+                .collect(),
         };
-        let connected = self.connections.sessions().map(|(id, client)| (id, client.peer));
-        (connected.chain(self.departed_addresses()))
-            .filter(|(_, from)| from.ip().to_canonical() == ip)
-            .filter(|(_, from)| port.is_none_or(|port| port == from.port()))
-            .filter_map(|(session, _)| self.find_session(now, session))
-            .filter(|found| found.address.is_some())
-            .collect()
+        let found = sessions.into_iter().filter_map(|session| self.find_session(now, session));
+        found.filter(|found| found.address.is_some()).collect()
     }
 
     fn find_session(&self, now: Now, session: SessionId) -> Option<Found> {

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -253,9 +252,11 @@ impl Replica {
         self.session_ends.departed.get(session, now.mono_ms, self.serving_since_ms(now))
     }
 
-    /// The sessions for which [`Self::departed`] may have a result, with their last addresses.
-    pub(super) fn departed_addresses(&self) -> impl Iterator<Item = (SessionId, SocketAddr)> {
-        self.session_ends.departed.iter().map(|(session, last)| (session, last.address))
+    /// The sessions for which [`Self::departed`] may have a result, with their last connections.
+    pub(super) fn departed_connections(
+        &self,
+    ) -> impl Iterator<Item = (SessionId, &LastConnection)> {
+        self.session_ends.departed.iter()
     }
 
     fn take_last_connection(&mut self, now: Now, session: SessionId) -> Option<LastConnection> {

@@ -1,12 +1,13 @@
-//! `oxkeeper sessions --close`: ends one session, or those of one host.
+//! `oxkeeper sessions --close`: ends one session, or those of one host or identity.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 
-use oxkeeper_admin::controls::{Found, Sessions};
+use oxkeeper_admin::controls::{Found, Sessions, Target};
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{Activity, Failure, block_on, output};
+use oxkeeper_config::rate_limits::parse_target;
 use oxkeeper_host::units::{duration, plain_count};
 use serde::Serialize;
 
@@ -27,7 +28,7 @@ pub fn run(args: &SessionsArgs) -> Result<ExitCode, Failure> {
     let (rows, mut notes) = block_on(async {
         let activity = Activity::start("Querying the servers");
         let controls = controls::connect(inspector).await?;
-        let (found, notes) = controls.find_sessions(wanted, args.force).await?;
+        let (found, notes) = controls.find_sessions(wanted.clone(), args.force).await?;
         let mut open = BTreeSet::new();
         if !args.dry_run {
             activity.set_message("Waiting until the clients notice the disconnect, or time out");
@@ -45,7 +46,7 @@ pub fn run(args: &SessionsArgs) -> Result<ExitCode, Failure> {
         notes.push("Run `oxkeeper sessions`, with --ended for those that have ended.".to_owned());
         return Err(Failure::new("no such session was found").hint(notes.join("\n")));
     }
-    // A missing server may have further sessions of the host.
+    // A missing server may have further sessions of the host or the identity.
     let is_complete = notes.is_empty() || matches!(wanted, Sessions::One(_));
     let open = rows.iter().filter(|row| row.state == "closing").count();
     if open > 0 {
@@ -66,14 +67,20 @@ pub fn run(args: &SessionsArgs) -> Result<ExitCode, Failure> {
 }
 
 fn selection(args: &SessionsArgs) -> Result<Sessions, Failure> {
-    match (args.close.flatten(), args.filter.session, &args.filter.from) {
-        (Some(id), None, None) | (None, Some(id), None) => Ok(Sessions::One(id)),
-        (None, None, Some(from)) => (from.parse().map(|ip| Sessions::From(ip, None)))
+    match (args.close.flatten(), args.filter.session, &args.filter.from, &args.identity) {
+        (Some(id), None, None, None) | (None, Some(id), None, None) => Ok(Sessions::One(id)),
+        (None, None, None, Some(name)) => Ok(match parse_target(name).map_err(Failure::usage)? {
+            Target::Address(ip) => Sessions::From(ip, None),
+            Target::Identity(name) => Sessions::Identity(name),
+        }),
+        (None, None, Some(from), None) => (from.parse().map(|ip| Sessions::From(ip, None)))
             .or_else(|_| {
                 from.parse().map(|it: SocketAddr| Sessions::From(it.ip(), Some(it.port())))
             })
             .map_err(|_| Failure::usage(format!("{from} is neither an IP address nor IP:PORT"))),
-        _ => Err(Failure::usage("--close needs either one session id or --from")),
+        _ => {
+            Err(Failure::usage("--close needs exactly one of a session id, --from and --identity"))
+        }
     }
 }
 
