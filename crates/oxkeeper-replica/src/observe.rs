@@ -7,10 +7,12 @@
 //! | [`usage`] | the traffic and failures of each host; the writers behind notifications |
 //! | [`events`], [`ended`] | recent elections and other events; recently ended sessions |
 //! | [`identities`] | the names of a client's identities, without secrets |
+//! | [`denials`] | the reasons why requests have failed with NoAuth |
 //! | [`hot_paths`] | the busiest paths, sampled on request |
 //! | [`large_lists`] | reads of child lists near `jute.maxbuffer` |
 
 pub mod activity;
+pub mod denials;
 pub mod ended;
 pub mod events;
 pub mod histogram;

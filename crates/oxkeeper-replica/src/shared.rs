@@ -21,6 +21,7 @@ use crate::guard::Guard;
 use crate::keeper::KeeperSettings;
 use crate::lease::Lease;
 use crate::observe::activity::Activity;
+use crate::observe::denials::Denials;
 use crate::observe::hot_paths::HotPaths;
 use crate::observe::large_lists::{self, LargeLists};
 use crate::observe::metrics::Metrics;
@@ -224,6 +225,8 @@ pub struct Shared {
     pub hot_paths: Arc<HotPaths>,
     /// The reads of child lists near `jute.maxbuffer`.
     pub large_lists: LargeLists,
+    /// The reasons why requests have failed with NoAuth.
+    pub denials: Denials,
     /// Refuses growth before the memory or the disk ends.
     pub guard: Guard,
     /// Limits how long sessions are served without contact with the ensemble.
@@ -292,6 +295,7 @@ impl Shared {
             rate_limits: RateLimits::default(),
             hot_paths: Arc::default(),
             large_lists: LargeLists::default(),
+            denials: Denials::default(),
             guard: Guard::default(),
             lease: Lease::unlimited(settings.tick_ms),
             settings,

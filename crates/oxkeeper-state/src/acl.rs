@@ -39,6 +39,15 @@ pub fn permits_node(settings: &AuthSettings, acl: Option<&[Acl]>, wanted: i32, i
     }
 }
 
+/// The reason why a request has failed with NoAuth.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Denial {
+    /// The znode whose ACL was checked. For a create or a delete, that is the parent.
+    pub path: String,
+    /// The bits of [`perms`] of which the client has none.
+    pub wanted: i32,
+}
+
 /// Whether the connection's id `held` matches the ACL's id `granted`. Both have the same scheme.
 fn matches(settings: &AuthSettings, provider: Provider, held: &str, granted: &str) -> bool {
     match provider {

@@ -32,6 +32,7 @@ use oxkeeper_proto::txn::{DIGEST_VERSION, Payload, Txn, TxnDigest, TxnHeader};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId, Zxid};
 
 use crate::State;
+use crate::acl::Denial;
 use crate::auth::AuthSettings;
 use attempt::Attempt;
 pub use audit::{AuditRecord, audit_records};
@@ -167,6 +168,8 @@ pub struct Prepare {
     occupied: Option<(String, SessionId)>,
     /// See [`Prepare::take_exhausted`].
     exhausted: Option<String>,
+    /// See [`Prepare::take_denial`].
+    denial: Option<Box<Denial>>,
     /// Paths whose deletes are still to be repeated after the last closeSession.
     repeated: VecDeque<String>,
 }
@@ -182,6 +185,7 @@ impl Prepare {
             exceeded: None,
             occupied: None,
             exhausted: None,
+            denial: None,
             repeated: VecDeque::new(),
         }
     }
@@ -214,6 +218,12 @@ impl Prepare {
     #[inline]
     pub fn take_exhausted(&mut self) -> Option<String> {
         self.exhausted.take()
+    }
+
+    /// Takes the reason, if the last request has failed with NoAuth.
+    #[inline]
+    pub fn take_denial(&mut self) -> Option<Box<Denial>> {
+        self.denial.take()
     }
 
     /// Lets the caller change the settings for the requests that are prepared from now on.
@@ -275,7 +285,9 @@ impl Prepare {
         if self.has_repeated_deletes() {
             self.repeated = VecDeque::new();
         }
-        let Prepare { overlay, over_quota, exceeded, occupied, exhausted, settings, .. } = self;
+        let Prepare {
+            overlay, over_quota, exceeded, occupied, exhausted, denial, settings, ..
+        } = self;
         let size = Size::new(settings.max_txn_bytes);
         Attempt {
             overlay,
@@ -283,6 +295,7 @@ impl Prepare {
             exceeded,
             occupied,
             exhausted,
+            denial,
             state,
             request,
             settings,

@@ -57,6 +57,10 @@ pub(crate) use not_a_read;
 pub trait Reads {
     /// Reports a read of the znode at `path` that returned `bytes` of data or child names.
     fn read(&self, path: &str, bytes: usize);
+
+    /// Reports a NoAuth: the client has none of the permissions `wanted` on the znode at `path`.
+    /// A read that is built more than once may report it each time.
+    fn denied(&self, _path: &str, _wanted: i32) {}
 }
 
 /// Ignores all reads.
@@ -365,7 +369,11 @@ impl<'a> Read<'a> {
     /// Returns the node at `path`, if it exists and the client has one of the permissions `wanted`.
     fn readable(&self, path: &str, wanted: i32) -> Result<NodeId, ErrorCode> {
         let node = self.state.tree.lookup(path).ok_or(ErrorCode::NoNode)?;
-        if self.permits(node, wanted) { Ok(node) } else { Err(ErrorCode::NoAuth) }
+        if self.permits(node, wanted) {
+            return Ok(node);
+        }
+        self.context.reads.denied(path, wanted);
+        Err(ErrorCode::NoAuth)
     }
 
     fn watch_if(&self, wanted: bool, path: &str, modes: Modes) -> Result<(), ErrorCode> {

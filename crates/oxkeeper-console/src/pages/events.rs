@@ -51,6 +51,7 @@ fn recurs(event: &Event) -> bool {
     matches!(
         event.kind.as_str(),
         "slow_fsync"
+            | "no_auth"
             | "sessions_expired"
             | "election_retried"
             | "request_too_large"

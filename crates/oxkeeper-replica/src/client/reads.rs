@@ -12,10 +12,10 @@ use std::cell::Cell;
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::OpCode;
-use oxkeeper_proto::client::RequestHeader;
+use oxkeeper_proto::client::{Id, RequestHeader};
 use oxkeeper_state::State;
 use oxkeeper_state::serve::{
-    Dialect, LongRead, ReadCall, ReadContext, ReplyMemory, Served, Step, WatchesPosition,
+    Dialect, LongRead, ReadCall, ReadContext, Reads, ReplyMemory, Served, Step, WatchesPosition,
 };
 
 use super::estimate::{self, FIXED_BYTES};
@@ -26,7 +26,8 @@ use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
 use crate::flow::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
 use crate::flow::long_reads::QueuePosition;
-use crate::observe::activity::CountReads;
+use crate::observe::activity::{CountReads, Tally};
+use crate::observe::denials::DeniedRequest;
 use crate::shared::Shared;
 
 /// A read of a connection, and the server that answers it.
@@ -60,6 +61,26 @@ impl ReadRequest<'_> {
         self.state.has_ending_sessions()
             && self.shared.closes_finish.load(Ordering::Relaxed)
             && self.state.read_sees_ending(self.header.op, self.body)
+    }
+}
+
+/// Counts the parts of a read that succeed, and explains those that fail with NoAuth.
+struct ReportReads<'a> {
+    request: &'a ReadRequest<'a>,
+    ids: &'a [Id],
+    tally: &'a Tally,
+}
+
+impl Reads for ReportReads<'_> {
+    fn read(&self, path: &str, bytes: usize) {
+        CountReads(&self.request.shared.activity, self.tally).read(path, bytes);
+    }
+
+    fn denied(&self, path: &str, wanted: i32) {
+        let ReadRequest { client, shared, header, .. } = self.request;
+        let (session, address) = (client.session(), Some(client.peer));
+        let request = DeniedRequest { op: header.op, session, address, ids: self.ids };
+        shared.denials.note(request, path, wanted);
     }
 }
 
@@ -231,7 +252,7 @@ impl Inner {
             ids: &self.ids,
             settings: &shared.settings.auth,
             limits: multi_read,
-            reads: &CountReads(&shared.activity, &self.read),
+            reads: &ReportReads { request: &request, ids: &self.ids, tally: &self.read },
             memory,
             refusal,
         };

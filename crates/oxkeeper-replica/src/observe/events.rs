@@ -48,6 +48,7 @@ pub enum Kind {
     LeadershipTransfer,
     Control,
     QuotaExceeded,
+    NoAuth,
     Snapshot,
     SlowFsync,
     SessionsExpired,
@@ -85,6 +86,7 @@ impl Kind {
             Kind::LeadershipTransfer => "leadership_transfer",
             Kind::Control => "control",
             Kind::QuotaExceeded => "quota_exceeded",
+            Kind::NoAuth => "no_auth",
             Kind::Snapshot => "snapshot",
             Kind::SlowFsync => "slow_fsync",
             Kind::SessionsExpired => "sessions_expired",
@@ -114,6 +116,7 @@ impl Kind {
             | Kind::Leading
             | Kind::Control
             | Kind::QuotaExceeded
+            | Kind::NoAuth
             | Kind::Following
             | Kind::Observing
             | Kind::MembershipChanged

@@ -12,6 +12,7 @@ use super::in_flight::{Awaits, InFlight, InFlightKind, Write};
 use super::work::{Answer, ClientRequest};
 use super::{Now, Output, RefusedWrite, Replica, Sequencer};
 use crate::client::Client;
+use crate::observe::denials::DeniedRequest;
 use crate::session::Owner;
 
 /// A local session of this server may do anything but create ephemerals.
@@ -224,6 +225,11 @@ impl Replica {
             leading.prepare_request(&request, check, &self.shared, zab, &self.config.ensemble);
         if let Some(exceeded) = leading.prepare.take_exceeded_quota() {
             self.quota_warnings.report(now, *exceeded, &self.role_events.log);
+        }
+        if let Some(denial) = leading.prepare.take_denial() {
+            let address = self.connections.current(session).map(|client| client.peer);
+            let request = DeniedRequest { op, session, address, ids };
+            self.shared.denials.note(request, &denial.path, denial.wanted);
         }
         if let Some((path, owner)) = leading.prepare.take_occupied() {
             self.report_stale_owner(now, &path, owner);

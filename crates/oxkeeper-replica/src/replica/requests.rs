@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use oxkeeper_proto::client::perms;
 use oxkeeper_proto::quorum::Request;
 use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId};
 use oxkeeper_state::State;
 use oxkeeper_state::memory::rules::Verdict;
 use oxkeeper_state::prepare::{Growth, makes_ephemeral, may_change_members, parses};
+use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_state::watch::WatcherId;
 
 use super::in_flight::{Awaits, InFlight, InFlightKind, PendingSync, Write};
@@ -16,6 +18,7 @@ use super::protocol::request_packet;
 use super::work::{Answer, ClientRequest, refused_outcome};
 use super::{Now, Output, RefusedWrite, Replica, Sequencer, Serving};
 use crate::client::Client;
+use crate::observe::denials::DeniedRequest;
 
 impl Replica {
     /// Whether a write or sync of this connection may run. If not, the connection is closed, now or
@@ -117,6 +120,11 @@ impl Replica {
                 _ => ErrorCode::BadArguments,
             },
         };
+        if code == ErrorCode::NoAuth {
+            let (session, address) = (client.session(), Some(client.peer));
+            let denied = DeniedRequest { op: request.op, session, address, ids: &request.ids };
+            self.shared.denials.note(denied, CONFIG_NODE, perms::WRITE);
+        }
         self.decide(now, client, xid, Answer::Code(code));
         if code == ErrorCode::Ok {
             self.transfer_leadership(now, to.ok().filter(|to| *to != -1), out);

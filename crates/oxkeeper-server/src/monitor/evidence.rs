@@ -171,6 +171,11 @@ pub async fn gather(inspector: Arc<Inspector>, port: Arc<ClientPort>) {
         inspector.windows.sample(&port.shared, now.mono_ms);
         inspector.windows.sample_waits(&port.shared, &inspector.disk, now.mono_ms);
         znodes.report(&port.shared, &inspector.events, now);
+        for event in port.shared.denials.take(now.mono_ms) {
+            let detail = event.subject.as_ref().map(|it| it.sentence()).unwrap_or_default();
+            tracing::info!("{} {detail}", event.message);
+            inspector.events.record(now, event);
+        }
         if inspector.config().quorum.is_some() && second.is_multiple_of(PROBE_INTERVAL.as_secs()) {
             port.mailbox.push(Event::Query(Box::new(|replica, io| {
                 let zab = replica.zab().filter(|zab| zab.serving() && !zab.is_transferring());

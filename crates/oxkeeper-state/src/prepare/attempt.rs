@@ -30,6 +30,8 @@ pub(super) struct Attempt<'a> {
     pub(super) occupied: &'a mut Option<(String, oxkeeper_proto::SessionId)>,
     /// Receives the parent that has no sequence number left for a create.
     pub(super) exhausted: &'a mut Option<String>,
+    /// Receives the reason for a NoAuth.
+    pub(super) denial: &'a mut Option<Box<acl::Denial>>,
     pub(super) state: &'a State,
     pub(super) request: &'a WriteRequest<'a>,
     pub(super) settings: &'a PrepareSettings,
@@ -90,10 +92,24 @@ impl Attempt<'_> {
         self.overlay.get(self.state, path).ok_or(ErrorCode::NoNode)
     }
 
-    pub(super) fn permit(&self, record: &Record, wanted: i32) -> Result<(), ErrorCode> {
-        let acl = record.acl.list(self.state);
-        let (auth, ids) = (&self.settings.auth, self.request.ids);
-        if acl::permits_node(auth, acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
+    /// Whether the requester has one of the permissions `wanted` on a znode.
+    pub(super) fn may(&self, record: &Record, wanted: i32) -> bool {
+        acl::permits_node(&self.settings.auth, record.acl.list(self.state), wanted, self.request.ids)
+    }
+
+    /// Fails with NoAuth, and notes the reason, unless [`Self::may`] holds for the znode `path`.
+    pub(super) fn permit(
+        &mut self,
+        path: &str,
+        record: &Record,
+        wanted: i32,
+    ) -> Result<(), ErrorCode> {
+        if self.may(record, wanted) {
+            return Ok(());
+        }
+        std::hint::cold_path();
+        *self.denial = Some(Box::new(acl::Denial { path: path.to_owned(), wanted }));
+        Err(ErrorCode::NoAuth)
     }
 
     /// Returns the ACL to store. Expansion stops as soon as the list cannot fit into the
@@ -119,7 +135,7 @@ impl Attempt<'_> {
         }
         let (parent_path, _) = path::split(&path).ok_or(ErrorCode::BadArguments)?;
         let parent = self.get(parent_path)?;
-        self.permit(&parent, perms::DELETE)?;
+        self.permit(parent_path, &parent, perms::DELETE)?;
         let node = self.get(&path)?;
         check_version(node.stat.version, version)?;
         if node.children > 0 {
@@ -173,7 +189,7 @@ impl Attempt<'_> {
             return Err(ErrorCode::BadArguments);
         }
         let node = self.get(&path)?;
-        self.permit(&node, perms::WRITE)?;
+        self.permit(&path, &node, perms::WRITE)?;
         if !quota::accepts(&path, data) {
             return Err(ErrorCode::BadArguments);
         }
@@ -203,7 +219,7 @@ impl Attempt<'_> {
     /// Writes the new membership into `/zookeeper/config`.
     pub(super) fn reconfig<'b>(&mut self, text: &'b [u8]) -> Result<Txn<'b>, ErrorCode> {
         let node = self.get(CONFIG_NODE)?;
-        self.permit(&node, perms::WRITE)?;
+        self.permit(CONFIG_NODE, &node, perms::WRITE)?;
         if text.len() > size::MAX_CONFIG_BYTES {
             return Err(self.size.refuse(Excess::Config));
         }
@@ -231,7 +247,7 @@ impl Attempt<'_> {
         }
         let acl = self.expand(entries.as_deref())?;
         let node = self.get(&path)?;
-        self.permit(&node, perms::ADMIN)?;
+        self.permit(&path, &node, perms::ADMIN)?;
         check_version(node.stat.aversion, version)?;
         let acl = self.acl_to_set(&path, entries.as_deref(), acl);
         self.size.reserve(size::string(&path) + size::acl(&acl) + size::INT)?;
@@ -249,7 +265,7 @@ impl Attempt<'_> {
             return Err(ErrorCode::BadArguments);
         }
         let node = self.get(&path)?;
-        self.permit(&node, perms::READ)?;
+        self.permit(&path, &node, perms::READ)?;
         check_version(node.stat.version, version)?;
         self.size.reserve(size::string(&path) + size::INT)?;
         Ok(Txn::Check { path, version: self.next(node.stat.version) })

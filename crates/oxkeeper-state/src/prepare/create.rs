@@ -49,7 +49,7 @@ impl Attempt<'_> {
         let (parent_path, _) = path::split(&asked).ok_or(ErrorCode::BadArguments)?;
         let acl = self.expand(create.acl.as_deref())?;
         let parent = self.get(parent_path)?;
-        self.permit(&parent, perms::CREATE)?;
+        self.permit(parent_path, &parent, perms::CREATE)?;
         if flags.sequential && parent.stat.cversion == i32::MAX {
             // The counter cannot grow, so every further child would get the same number.
             *self.exhausted = Some(parent_path.to_owned());
@@ -83,7 +83,7 @@ impl Attempt<'_> {
         let acl = self.acl_to_create(parent_path, create.acl.as_deref(), acl);
         self.size.reserve(size::create(&path, create.data, &acl, mode))?;
         let raised = create.data.and_then(copying::counter_in);
-        let raised = raised.filter(|_| self.permit(&parent, perms::ADMIN).is_ok());
+        let raised = raised.filter(|_| self.may(&parent, perms::ADMIN));
         let parent_cversion = self.grow(parent_path, parent, raised);
         self.insert(&path, create.data, &acl, mode);
         let Create { op, data, .. } = create;

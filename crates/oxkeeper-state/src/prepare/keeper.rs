@@ -79,18 +79,18 @@ impl Attempt<'_> {
         Ok(Txn::Check { path, version: 0 })
     }
 
-    fn check_not_exists(&self, check: &CheckRequest<'_>) -> Result<(), ErrorCode> {
+    fn check_not_exists(&mut self, check: &CheckRequest<'_>) -> Result<(), ErrorCode> {
         let Ok(node) = self.get(&check.path) else { return Ok(()) };
-        self.permit(&node, perms::READ)?;
+        self.permit(&check.path, &node, perms::READ)?;
         match check_version(node.stat.version, check.version) {
             Ok(()) => Err(ErrorCode::NodeExists),
             Err(_) => Ok(()),
         }
     }
 
-    fn check_stat(&self, check: &CheckRequest<'_>, expected: &Stat) -> Result<(), ErrorCode> {
+    fn check_stat(&mut self, check: &CheckRequest<'_>, expected: &Stat) -> Result<(), ErrorCode> {
         let node = self.get(&check.path)?;
-        self.permit(&node, perms::READ)?;
+        self.permit(&check.path, &node, perms::READ)?;
         check_version(node.stat.version, check.version)?;
         let rules = self.state.tree.owner_rules();
         let actual = rules.client_stat(&node.stat, node.data_len, node.children);
@@ -111,8 +111,9 @@ impl Attempt<'_> {
         if has_valid_flags && self.overlay.exists(self.state, &path) {
             return Ok(None);
         }
-        let parent = self.get(path::parent(&path).unwrap_or("/"))?;
-        self.permit(&parent, perms::CREATE)?;
+        let parent_path = path::parent(&path).unwrap_or("/");
+        let parent = self.get(parent_path)?;
+        self.permit(parent_path, &parent, perms::CREATE)?;
         let kind = self.state.tree.owner_rules().kind(parent.stat.ephemeral_owner);
         if matches!(kind, OwnerKind::Ephemeral(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
@@ -140,7 +141,7 @@ impl Attempt<'_> {
         let parent_path = path::parent(top).filter(|_| !path::is_protected(top));
         let parent_path = parent_path.ok_or(ErrorCode::BadArguments)?;
         let Ok(parent) = self.get(parent_path) else { return Ok(()) };
-        self.permit(&parent, perms::DELETE)?;
+        self.permit(parent_path, &parent, perms::DELETE)?;
         let Ok(node) = self.get(top) else { return Ok(()) };
         self.size.reserve(size::string(top))?;
         let nodes = self.subtree(top, node, limit as usize)?;
@@ -164,7 +165,7 @@ impl Attempt<'_> {
         let mut next = 0;
         while let Some((path, node)) = nodes.get(next) {
             next += 1;
-            self.permit(node, perms::DELETE)?;
+            self.permit(path, node, perms::DELETE)?;
             let count = node.children as usize;
             if count == 0 {
                 continue;

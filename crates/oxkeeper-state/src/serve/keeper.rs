@@ -120,7 +120,7 @@ impl Read<'_> {
 
     /// Whether there is a znode at `path` that the client may not read.
     pub(super) fn is_protected(&self, path: &str) -> bool {
-        self.readable(path, perms::READ) == Err(ErrorCode::NoAuth)
+        self.state.tree.lookup(path).is_some_and(|node| !self.permits(node, perms::READ))
     }
 
     /// Answers one of the lists outside a multiRead.
@@ -250,6 +250,7 @@ impl Read<'_> {
             view: &mut ReadView::default(),
             settings: self.context.settings,
             ids: self.context.ids,
+            reads: self.context.reads,
             earlier_acls: None,
             spent: self.work.get(),
             limit: self.limit.get(),

@@ -137,6 +137,7 @@ impl KeeperStream {
             view: &mut view.lock(),
             settings: call.context.settings,
             ids: call.context.ids,
+            reads: call.context.reads,
             earlier_acls: Some(&acls),
             spent: 0,
             limit: limit.max(1),

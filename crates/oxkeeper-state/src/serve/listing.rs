@@ -13,7 +13,7 @@ use oxkeeper_proto::jute::{put_buffer, put_int};
 use oxkeeper_proto::keeper::{ChildFilter, KeeperRead};
 use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode, Stat};
 
-use super::work;
+use super::{Reads, work};
 use crate::auth::AuthSettings;
 use crate::cow_map::CowMap;
 use crate::tree::{Entry, ReadView, Siblings};
@@ -30,6 +30,8 @@ pub(super) struct ListStep<'a> {
     pub view: &'a mut ReadView,
     pub settings: &'a AuthSettings,
     pub ids: &'a [Id],
+    /// Receives the reason for a NoAuth.
+    pub reads: &'a dyn Reads,
     /// The ACL table as it was when the view was opened, for lists that no znode has any more.
     pub earlier_acls: Option<&'a CowMap<Arc<[Acl]>>>,
     /// The units of [`work`] done so far, and the number at which the step ends.
@@ -49,7 +51,11 @@ impl ListStep<'_> {
             return Err(ErrorCode::BadArguments);
         }
         let node = self.view.lookup(&self.state.tree, &read.path).ok_or(ErrorCode::NoNode)?;
-        if self.permits(self.entry(node).acl()) { Ok(node) } else { Err(ErrorCode::NoAuth) }
+        if self.permits(self.entry(node).acl()) {
+            return Ok(node);
+        }
+        self.reads.denied(&read.path, perms::READ);
+        Err(ErrorCode::NoAuth)
     }
 
     pub fn entry(&self, node: NodeId) -> Entry<'_> {
@@ -228,6 +234,9 @@ impl Listing {
         step.spent += work::CHILD_CHECK;
         let acl = step.view.entry(tree, child).acl();
         if (filter != ChildFilter::All || with_stat || with_data) && !self.may_read(step, acl) {
+            let parent = self.request.path.trim_end_matches('/');
+            let name = String::from_utf8_lossy(step.view.entry(tree, child).name());
+            step.reads.denied(&format!("{parent}/{name}"), perms::READ);
             step.view.end_children();
             return Err(ErrorCode::NoAuth);
         }

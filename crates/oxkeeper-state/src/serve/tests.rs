@@ -111,6 +111,28 @@ impl World {
     }
 }
 
+#[test]
+fn a_list_that_fails_at_a_child_reports_that_child() {
+    #[derive(Default)]
+    struct Denied(RefCell<Vec<(String, i32)>>);
+    impl Reads for Denied {
+        fn read(&self, _: &str, _: usize) {}
+        fn denied(&self, path: &str, wanted: i32) {
+            self.0.borrow_mut().push((path.to_owned(), wanted));
+        }
+    }
+    let (mut world, denied) = (World::new(), Denied::default());
+    world.make("/a");
+    world.create("/a/b", None, vec![Acl::new(perms::ALL, "digest", "a:b")], CreateMode::Persistent);
+    let context = &ReadContext { reads: &denied, ..world.context() };
+    let header = RequestHeader { xid: 1, op: OpCode::FilteredList.code() };
+    // The last byte selects the persistent children.
+    let body = &[path_and_watch("/a", 0), vec![1]].concat();
+    let call = ReadCall { state: &world.state, watches: &world.watches, header, body, context };
+    call.serve(Dialect::Keeper, usize::MAX, &mut Vec::new());
+    assert_eq!(denied.0.take(), [("/a/b".to_owned(), perms::READ)]);
+}
+
 fn path_and_watch(path: &str, watch: u8) -> Vec<u8> {
     let mut body = path.to_owned().to_bytes();
     body.push(watch);

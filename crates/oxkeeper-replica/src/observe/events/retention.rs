@@ -14,7 +14,7 @@ fn weight(kind: &str) -> usize {
         "snapshot" | "member_joined" | "request_too_large" | "large_child_list" => 16,
         "guard_refused" => 16,
         "slow_fsync" | "election_retried" | "following" | "observing" => 4,
-        "quota_exceeded" => 16,
+        "quota_exceeded" | "no_auth" => 16,
         _ => 1,
     }
 }
