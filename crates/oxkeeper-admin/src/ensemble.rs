@@ -202,6 +202,15 @@ impl Ensemble {
         ids
     }
 
+    /// Returns a copy without the subtrees, sessions and hosts that the guards have named to the
+    /// super user, or `None` if there are none.
+    pub fn without_guard_users(&self) -> Option<Ensemble> {
+        let has_any = self.servers.iter().any(|server| server.tracked.guard.is_some());
+        let mut copy = has_any.then(|| self.clone())?;
+        copy.servers.iter_mut().for_each(|server| server.tracked.guard = None);
+        Some(copy)
+    }
+
     /// Does any of them take requests of every kind?
     pub fn serves(&self) -> bool {
         self.servers.iter().any(Server::serves)

@@ -29,7 +29,7 @@ pub async fn show(request: Request) -> Outcome {
     let page = Page { banner: Some(banner(&now)), ..Page::new("Overview") }
         .live()
         .stack(8 - width, [links::panel(&now)])
-        .stack(width, [findings::panel(&now)])
+        .stack(width, [findings::panel(&now, request.is_admin())])
         .stack(4, [recent_events(&request, &now)])
         .full(members::panel(&request, &now))
         .full(traffic(&now));

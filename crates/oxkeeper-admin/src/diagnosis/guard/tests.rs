@@ -49,6 +49,9 @@ fn only_the_refused_users_are_named_and_each_once() {
         assert_eq!(text.matches(part).count(), 1, "{text}");
     }
     assert!(!text.contains("kafka") && !text.contains("prune"), "{text}");
+    let public = Ensemble { config: None, servers }.without_guard_users().unwrap();
+    let text = &problems(&public.servers)[0].text();
+    assert!(["leak", "10.0.0.7", "0x1"].iter().all(|part| !text.contains(part)), "{text}");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use oxkeeper_admin::health::Availability;
 use oxkeeper_admin::problem::{Group, Severity};
+use oxkeeper_admin::status::Overview;
 
 use super::checks;
 use crate::monitor::Snapshot;
@@ -9,8 +10,11 @@ use crate::pages::runbook;
 use crate::view::format::sentence;
 use crate::view::{Block, Cell, Finding, Panel, Span, Tone};
 
-pub fn panel(now: &Snapshot) -> Panel {
-    let status = &now.overview.status;
+pub fn panel(now: &Snapshot, is_admin: bool) -> Panel {
+    // The guard names subtrees and sessions regardless of ACLs.
+    let public = if is_admin { None } else { now.ensemble.without_guard_users() };
+    let public = public.map(|ensemble| Overview::of(&ensemble));
+    let status = &public.as_ref().unwrap_or(&now.overview).status;
     let is_serving = now.overview.health.availability == Availability::Serving;
     let tone =
         if is_serving && now.overview.situation.is_none() { Tone::Warning } else { Tone::Bad };
