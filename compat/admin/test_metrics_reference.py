@@ -38,10 +38,14 @@ def test_the_reference_has_the_type_labels_and_text_of_every_metric(tmp_path):
     with connect(group.leader(), wait_s=60) as client:
         client.call(*wire.create("/app", b"data")).ok()
         client.call(*wire.get_data("/app")).ok()
+        scrapes = [exported(server) for server in group]
+        # `hidden_paths` exists only below a protected root.
+        client.call(*wire.set_acl("/", [wire.ACL(wire.ALL, "ip", "127.0.0.1")])).ok()
+        scrapes.append(exported(group.leader()))
 
     page, seen = documented(), set()
-    for server in group:
-        for name, (kind, help_text, samples) in exported(server).items():
+    for scrape in scrapes:
+        for name, (kind, help_text, samples) in scrape.items():
             assert name in page, f"describe {name} in monitor/metrics/help.rs of the server"
             seen.add(name)
             page_kind, labels, quantiles, page_text = page[name]

@@ -16,9 +16,10 @@ use serde_json::Value;
 use self::causes::Causes;
 pub use self::causes::{ErrorRate, HerdRate, HostRate};
 use crate::admin_server::Answer;
-use crate::answers::{Connection, Metrics, Mode, SessionId, session_id};
+use crate::answers::{Connection, HIDDEN_PATHS, Metrics, Mode, SessionId, session_id};
 use crate::ensemble::{CONNECTIONS, Inspector, METRICS, QueryError, Server};
 use crate::join_all;
+use crate::missing_answers::hidden_paths;
 
 /// Request counts or rates. A field is `None` if the server does not count it separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -61,6 +62,8 @@ pub struct Activity {
     pub operations: BTreeMap<String, u64>,
     /// Requests by top-level znode.
     pub paths: BTreeMap<String, Counts<u64>>,
+    /// The number of top-level znodes that the server does not show to this caller.
+    hidden_paths: u64,
     /// Requests by session.
     pub clients: BTreeMap<SessionId, Client>,
     /// Whether this is the answer to Oxkeeper's `activity`, which counts each session's watches.
@@ -151,9 +154,11 @@ impl Counts<f64> {
     }
 }
 
-fn lacks_identities(answer: &Answer) -> bool {
+/// Whether the server has withheld identities or paths.
+fn lacks_details(answer: &Answer) -> bool {
     let first = answer.get("clients").and_then(|clients| clients.get(0));
     first.is_some_and(|client| client.get("identities").is_none())
+        || answer.contains_key(HIDDEN_PATHS)
 }
 
 /// A counter that is lower than before has begun anew: with another connection, or another process.
@@ -202,11 +207,11 @@ impl Activity {
         let access = inspector.admin_access();
         if server.admin.as_ref().is_some_and(|admin| admin.password_proof(&access).is_some())
             && let Ok(answer) = inspector.ask_own(server, &command.clone().authorized()).await
-            && !lacks_identities(&answer)
+            && !lacks_details(&answer)
         {
             return Ok(Activity::of_json(&answer));
         }
-        if let Ok(answer) = inspector.ask_in_detail(server, &command, lacks_identities).await {
+        if let Ok(answer) = inspector.ask_in_detail(server, &command, lacks_details).await {
             return Ok(Activity::of_json(&answer));
         }
         let (metrics, connections) =
@@ -255,6 +260,7 @@ impl Activity {
             paths: list("paths")
                 .filter_map(|value| Some((text(value, "path")?, Counts::of_json(value))))
                 .collect(),
+            hidden_paths: answer.get(HIDDEN_PATHS).and_then(Value::as_u64).unwrap_or(0),
             clients: list("clients").filter_map(client).collect(),
             is_own: true,
             causes: Causes::of_json(answer),
@@ -294,6 +300,7 @@ impl Activity {
             Some((connection.session?, client))
         };
         Activity {
+            hidden_paths: metrics.count(HIDDEN_PATHS).unwrap_or(0),
             operations: [("read", "readlatency"), ("write", "updatelatency")]
                 .into_iter()
                 .filter_map(operation)
@@ -406,6 +413,9 @@ impl Sample {
                     rates.add_clients(name, now, before);
                     with_clients += 1;
                 }
+            }
+            if now.hidden_paths > 0 {
+                missing.entry(("paths", hidden_paths(now.hidden_paths))).or_default().push(name);
             }
         }
         rates.add_causes(&intervals);

@@ -16,6 +16,9 @@ pub use oxkeeper_config::report::{Mode, Phase};
 /// A session's id, which servers write in hexadecimal in text, and in decimal in JSON.
 pub type SessionId = i64;
 
+/// The key and the metric by which a server says how many paths it has hidden from the caller.
+pub const HIDDEN_PATHS: &str = "hidden_paths";
+
 /// What a server says of itself in `srvr`, which is always allowed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {

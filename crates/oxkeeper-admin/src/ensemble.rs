@@ -29,7 +29,9 @@ pub(crate) use self::discovery::configured_addresses;
 pub use self::server::{Server, Unreachable, is_ours, lag, read_srvr};
 pub use self::tracked::{LastKnown, Tracked};
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
-use crate::answers::{self, Connection, Dump, Metrics, Mode, Phase, SessionId, Summary};
+use crate::answers::{
+    self, Connection, Dump, HIDDEN_PATHS, Metrics, Mode, Phase, SessionId, Summary,
+};
 use crate::four_letter::{self, Refusal};
 use crate::join_all;
 use crate::local_process;
@@ -338,6 +340,16 @@ impl Inspector {
             }
         };
         timeout(self.limit, asked).await.unwrap_or(Err(Unreachable::Timeout(self.limit).into()))
+    }
+
+    /// Asks for the metrics, and again as the super user if the server has hidden its namespaces.
+    pub async fn all_metrics(&self, server: &Server) -> Result<Metrics, QueryError> {
+        let metrics = self.ask(server, &METRICS).await?;
+        if metrics.count(HIDDEN_PATHS).is_none() {
+            return Ok(metrics);
+        }
+        let all = timeout(self.limit, self.ask_as_super_user(server, &METRICS)).await;
+        Ok(all.ok().and_then(Result::ok).unwrap_or(metrics))
     }
 
     /// Asks all servers at the same time; the answers are in their order.

@@ -5,6 +5,12 @@ use std::fmt::Display;
 use crate::ensemble::Server;
 use crate::text::{join_names, name_list};
 
+/// Returns the reason why a server has left `count` paths out of an answer.
+pub(crate) fn hidden_paths(count: u64) -> String {
+    let subject = if count == 1 { "1 path is".to_owned() } else { format!("{count} paths are") };
+    format!("{subject} hidden without the super user's credentials (--auth, --jaas or --cert)")
+}
+
 /// The answers that are missing from a result.
 #[derive(Default)]
 pub(crate) struct MissingAnswers<'a> {

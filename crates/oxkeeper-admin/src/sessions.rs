@@ -21,7 +21,7 @@ pub use self::watches::Watch;
 use crate::activity::Activity;
 use crate::answers::{Connection, Mode, SessionId};
 use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, QueryError, SETTINGS, Server};
-use crate::missing_answers::MissingAnswers;
+use crate::missing_answers::{MissingAnswers, hidden_paths};
 use crate::settings::Settings;
 use crate::{join_all, now_ms};
 
@@ -137,7 +137,7 @@ impl Clients {
             ..Clients::default()
         };
         let owners = owners.unwrap_or_default();
-        clients.next.ephemerals = owners.next;
+        clients.next.ephemerals = owners.rest.next;
         for (id, owner) in owners.sessions {
             let session = clients.session(id);
             (session.timeout_ms, session.ephemerals) = (owner.timeout_ms, owner.paths);
@@ -174,6 +174,9 @@ impl Clients {
             let Some(list) = gaps.take("the watches", server, answer) else { continue };
             if let Some(reason) = &list.cut_off {
                 gaps.add("all watches", server, reason);
+            }
+            if list.hidden > 0 {
+                gaps.add("all watches", server, hidden_paths(list.hidden));
             }
             if let Some(reason) = &list.lacks_kinds {
                 details.add("the child watches", server, reason);

@@ -27,11 +27,11 @@ pub type Object = Map<String, Value>;
 /// The callers that may ask a query on the AdminServer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// The answer shows no more than the open commands of Apache ZooKeeper, such as `dump`.
+    /// The answer has no znode path and no identity.
     Open,
     /// Everybody gets an answer, and an authorized caller gets more details.
     Graded,
-    /// The answer shows znode paths, client addresses or identities.
+    /// The answer shows znode paths regardless of ACLs, or identities.
     Private,
 }
 
@@ -57,7 +57,7 @@ pub const CONTROL: Query<Object> = Query::new("control", Private, &["request"]);
 /// The sessions that have ended recently.
 pub const ENDED_SESSIONS: Query<Ended> = Query::new("ended_sessions", Private, &[]);
 /// The ephemeral znodes, session by session.
-pub const EPHEMERAL_PAGE: Query<Page<Ephemeral>> = Query::new("ephemeral_page", Open, PAGED);
+pub const EPHEMERAL_PAGE: Query<Page<Ephemeral>> = Query::new("ephemeral_page", Graded, PAGED);
 /// The recent history of a server.
 pub const EVENTS: Query<Events> = Query::new("events", Graded, &["after"]);
 /// The state of the guard, with the users that have grown most.
@@ -67,7 +67,7 @@ pub const HOT_PATHS: Query<HotPaths> = Query::new("hot_paths", Private, &["secon
 /// The buckets of the latency histograms.
 pub const LATENCIES: Query<Latencies> = Query::new("latencies", Open, &[]);
 /// The most urgent locks.
-pub const LOCKS: Query<Object> = Query::new("locks", Open, &["path"]);
+pub const LOCKS: Query<Object> = Query::new("locks", Graded, &["path"]);
 /// The global sessions.
 pub const SESSION_PAGE: Query<Page<Session>> = Query::new("session_page", Open, PAGED);
 /// The largest children of a znode.

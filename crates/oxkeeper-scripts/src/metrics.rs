@@ -3,18 +3,22 @@
 use std::time::Duration;
 
 use clap::Args;
+use oxkeeper_admin::answers::HIDDEN_PATHS;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, errln, outln, output};
-use oxkeeper_client::Access;
+use oxkeeper_cli_common::{Failure, OutputArgs, ServersArgs, block_on, errln, outln, output};
+use oxkeeper_client::{Access, HostPort, diagnostics};
+use oxkeeper_files::escape;
 use oxkeeper_host::units::parse_timeout;
 use serde_json::{Map, Number, Value, json};
+use tokio::time::timeout;
 
 use crate::{environment, query};
 
 const AFTER_HELP: &str = "\
 Each line has the name of a metric, a tab, and its value. The server must have mntr in its \
 4lw.commands.whitelist, which it does not by default. The exit code is 1 if any server gave no \
-metrics.
+metrics. If not everybody may list the root, only the super user gets the metrics of top-level \
+znodes.
 
 Without a port, --connect or a context, the command queries the local server on port \
 $ZK_CLIENT_PORT or 2181. For a local server, --tls alone uses the key store and trust store from \
@@ -55,7 +59,9 @@ pub fn run(args: &MetricsArgs) -> Result<(), Failure> {
         };
         let answer = query::ask(&access, server, "mntr", args.timeout, is_valid)?;
         if has_metrics(&answer) {
-            return Ok(answer);
+            let is_partial = parse(&answer).contains_key(&format!("zk_{HIDDEN_PATHS}"));
+            let all = is_partial.then(|| as_super_user(&access, server, args.timeout));
+            return Ok(all.flatten().unwrap_or(answer));
         }
         let what = format!("{server} does not answer mntr, because it leads with leaderServes=no");
         if servers.len() == 1 {
@@ -83,6 +89,17 @@ pub fn run(args: &MetricsArgs) -> Result<(), Failure> {
         }
     }
     query::verdict(answers)
+}
+
+/// Returns all metrics in the form of `mntr`, or `None` unless `access` is the super user's.
+fn as_super_user(access: &Access, server: &HostPort, limit: Duration) -> Option<String> {
+    let query = async { timeout(limit, diagnostics::query(access, server, "monitor")).await };
+    let json = block_on(query).ok()?.ok()?.ok()?;
+    let line = |(name, value): (String, Value)| {
+        let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        format!("zk_{}\t{value}\n", escape::field(&name))
+    };
+    Some(serde_json::from_slice::<Map<_, _>>(&json).ok()?.into_iter().map(line).collect())
 }
 
 /// Returns the metrics in an answer to `mntr`. A value that JSON has no number for stays text.

@@ -23,6 +23,7 @@
 //! | [`quota`] | usage and limits |
 //! | [`memory`] | the live bytes of the state, and who has added them |
 //! | [`page`] | long listings, in bounded steps |
+//! | [`visibility`] | the names that monitoring may show without a login |
 //! | [`locks`] | the layouts of lock recipes, and a bounded search for them |
 //! | [`path`] | which paths are legal |
 //! | [`targets`] | the paths that a request names |
@@ -61,6 +62,7 @@ pub mod state;
 pub mod targets;
 pub mod tree;
 mod ttl_formats;
+pub mod visibility;
 pub mod walk;
 pub mod watch;
 mod x500;

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use oxkeeper_admin::answers::Metrics;
-use oxkeeper_admin::ensemble::{Inspector, METRICS, Server};
+use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_admin::status::Overview;
 use oxkeeper_admin::{join_all, local_process};
@@ -188,12 +188,16 @@ fn own_config(args: &BundleArgs) -> Result<(Source, Vec<Property>), String> {
 /// States, and metrics at two moments.
 async fn servers(inspector: &Arc<Inspector>, between: Duration) -> Vec<(String, String)> {
     let ensemble = inspector.look_with_outsiders(&mut inspector.find().await).await;
-    let first = inspector.ask_all(&ensemble.servers, &METRICS).await;
+    let metrics = |server: &Server| {
+        let (inspector, server) = (inspector.clone(), server.clone());
+        async move { inspector.all_metrics(&server).await }
+    };
+    let first = join_all(ensemble.servers.iter().map(metrics)).await;
     let words =
         join_all(ensemble.servers.iter().map(|server| tell(inspector.clone(), server.clone())))
             .await;
     tokio::time::sleep(between).await;
-    let last = inspector.ask_all(&ensemble.servers, &METRICS).await;
+    let last = join_all(ensemble.servers.iter().map(metrics)).await;
     let status = Overview::of(&ensemble);
     let mut files = vec![
         ("status.txt".to_owned(), Table(&status).to_string()),

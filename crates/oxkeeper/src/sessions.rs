@@ -30,7 +30,8 @@ AdminServer, or cons, dump and wchc in its 4lw.commands.whitelist.
 A session without an address has lost its connection, unless a note says that a server is missing. \
 It expires after its timeout, and its ephemeral znodes are then deleted.
 
-Identities, child watches and --ended need Oxkeeper and the super user. Each server remembers the \
+Identities, child watches and --ended need Oxkeeper and the super user. Oxkeeper also shows only to \
+the super user the paths below a znode that not everybody may read. Each server remembers the \
 last 1,024 closed sessions since it started, and at least as many expired ones.
 
 --close, --limit and --limits need the super user too. --close disconnects the client, and ends \

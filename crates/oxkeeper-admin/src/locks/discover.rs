@@ -16,7 +16,7 @@ use super::read::name;
 use super::{Rank, Recipe, counter_problem};
 use crate::answers::Dump;
 use crate::ensemble::{DUMP, Inspector, QueryError, Server, Unreachable, followers_first};
-use crate::missing_answers::MissingAnswers;
+use crate::missing_answers::{MissingAnswers, hidden_paths};
 
 /// How long a server may take for its search.
 const MAX_DURATION: Duration = Duration::from_secs(60);
@@ -55,6 +55,12 @@ pub struct Discovered {
 
 impl Discovered {
     fn new(listing: Listing, mut problems: Vec<String>) -> Discovered {
+        if listing.hidden_paths > 0 {
+            problems.push(format!(
+                "Cannot show all locks: {}. Name a lock's path to read it with your own credentials.",
+                hidden_paths(listing.hidden_paths as u64)
+            ));
+        }
         let counters =
             listing.locks.iter().filter_map(|it| counter_problem(&it.path, it.summary.sequence));
         problems.extend(counters.take(MAX_COUNTERS));
@@ -95,17 +101,17 @@ impl Parents {
         }
         locks.retain(|lock| contains(top, &lock.path));
         locks.sort_unstable();
-        Discovered::new(Listing { locks, omitted: 0 }, problems)
+        Discovered::new(Listing { locks, ..Listing::default() }, problems)
     }
 }
 
-/// Finds the queues at or below `top`, regardless of ACLs. Only a server that has no search of its
-/// own is asked for all ephemeral znodes (`dump`).
+/// Finds the queues at or below `top`, for the super user regardless of ACLs. Only a server that
+/// has no search of its own is asked for all ephemeral znodes (`dump`).
 pub async fn discover(inspector: &Inspector, servers: &[Server], top: &str) -> Discovered {
     let command = LOCKS.answered_by().request().with("path", top).lasting(MAX_DURATION);
     let (mut failures, mut without_search) = (Vec::new(), Vec::new());
     for server in followers_first(servers) {
-        match inspector.ask_own(server, &command).await {
+        match inspector.ask_in_detail(server, &command, |it: &Listing| it.hidden_paths > 0).await {
             Ok(listing) => return Discovered::new(listing, Vec::new()),
             Err(_) if !server.is_ours() && server.unreachable.is_none() => {
                 without_search.push(server)

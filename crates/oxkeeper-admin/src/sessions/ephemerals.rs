@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use oxkeeper_common::queries::{EPHEMERAL_PAGE, SESSION_PAGE};
 
-use super::pages::{self, Range, allows_fallback};
+use super::pages::{self, Range, Rest, allows_fallback};
 use super::{Detail, Selection};
 use crate::answers::{Dump, SessionId};
 use crate::ensemble::{DUMP, Inspector, QueryError, Server, Unreachable};
-use crate::missing_answers::MissingAnswers;
+use crate::missing_answers::{MissingAnswers, hidden_paths};
 
 #[derive(Default)]
 pub(super) struct Owner {
@@ -22,8 +22,8 @@ pub(super) struct Owner {
 #[derive(Default)]
 pub(super) struct Owners {
     pub sessions: BTreeMap<SessionId, Owner>,
-    /// The position of the next ephemerals, if the list ends early.
-    pub next: Option<String>,
+    /// The ephemerals that are not listed.
+    pub rest: Rest,
 }
 
 /// Returns the ids of all open sessions, or `None` if no member lists them.
@@ -36,7 +36,7 @@ pub async fn open_sessions(
     Some(owners.sessions.into_keys().collect())
 }
 
-/// Returns the ephemeral znodes of `sessions` with their owners, or `None` if no member lists them.
+/// Returns the ephemeral znodes of `sessions` with their owners, or `None` if no member lists all.
 pub(crate) async fn ephemerals_of(
     inspector: &Inspector,
     servers: &[Server],
@@ -44,7 +44,8 @@ pub(crate) async fn ephemerals_of(
 ) -> Option<Vec<(SessionId, String)>> {
     let sessions = Some(sessions.clone());
     let wanted = Selection { sessions, ephemerals: Detail::List, ..Selection::default() };
-    let owners = ask(inspector, servers, &wanted, &mut MissingAnswers::default()).await?.sessions;
+    let owners = ask(inspector, servers, &wanted, &mut MissingAnswers::default()).await;
+    let owners = owners.filter(|it| it.rest.hidden == 0)?.sessions;
     let paths = |(id, owner): (_, Owner)| owner.paths.into_iter().map(move |path| (id, path));
     Some(owners.into_iter().flat_map(paths).collect())
 }
@@ -65,7 +66,12 @@ pub(super) async fn ask<'a>(
     let mut errors = Vec::new();
     for server in servers {
         match in_pages(inspector, server, wanted).await {
-            Ok(owners) => return Some(owners),
+            Ok(owners) => {
+                if owners.rest.hidden > 0 {
+                    gaps.add("all ephemeral znodes", server, hidden_paths(owners.rest.hidden));
+                }
+                return Some(owners);
+            }
             Err(error) => errors.push((server, error)),
         }
     }
@@ -95,7 +101,7 @@ async fn in_pages(
     server: &Server,
     wanted: &Selection,
 ) -> Result<Owners, QueryError> {
-    let (mut sessions, mut next) = (BTreeMap::new(), None);
+    let (mut sessions, mut rest) = (BTreeMap::new(), Rest::default());
     let command = SESSION_PAGE.request();
     pages::list(inspector, server, command, (wanted, Range::default()), |id, row| {
         let owner = Owner {
@@ -108,7 +114,7 @@ async fn in_pages(
     .await?;
     if wanted.ephemerals == Detail::List {
         let (command, range) = (EPHEMERAL_PAGE.request(), wanted.range(&wanted.from.ephemerals));
-        next = pages::list(inspector, server, command, (wanted, range), |id, row| {
+        rest = pages::list(inspector, server, command, (wanted, range), |id, row| {
             sessions.entry(id).or_default().paths.push(row.path);
         })
         .await?;
@@ -119,7 +125,7 @@ async fn in_pages(
         paths.dedup();
         *count = (*count).max(paths.len() as u64);
     }
-    Ok(Owners { sessions, next })
+    Ok(Owners { sessions, rest })
 }
 
 fn of_dump(dump: Dump, wanted: &Selection) -> Owners {

@@ -27,15 +27,23 @@ pub(super) struct Range<'a> {
     pub limit: Option<usize>,
 }
 
-/// Passes the rows of the `wanted` sessions to `take`. Returns the position at which to continue,
-/// if the limit has stopped the listing.
+/// The part of a listing that was not read.
+#[derive(Default)]
+pub(super) struct Rest {
+    /// The position at which to continue, if the limit has stopped the listing.
+    pub next: Option<String>,
+    /// The number of rows that the server does not show to this caller.
+    pub hidden: u64,
+}
+
+/// Passes the rows of the `wanted` sessions to `take`.
 pub(super) async fn list<T: DeserializeOwned>(
     inspector: &Inspector,
     server: &Server,
     command: Request<Page<T>>,
     (wanted, range): (&Selection, Range<'_>),
     mut take: impl FnMut(SessionId, T),
-) -> Result<Option<String>, QueryError> {
+) -> Result<Rest, QueryError> {
     let command = range.path.into_iter().fold(command, |it, path| it.with("path", path));
     let command = range.limit.into_iter().fold(command, |it, limit| it.with("limit", limit));
     let commands = match &wanted.sessions {
@@ -44,12 +52,21 @@ pub(super) async fn list<T: DeserializeOwned>(
         }
         _ => vec![command],
     };
-    let mut taken = 0;
+    let (mut taken, mut hidden) = (0, 0);
     for command in commands {
         let mut from = range.from.map(str::to_owned);
         loop {
             let command = from.iter().fold(command.clone(), |it, from| it.with("from", from));
-            let Page { rows, next, .. } = inspector.ask_own(server, &command).await?;
+            // Once the credentials have not helped, they are not tried for further pages.
+            let Page { rows, next, hidden_paths, .. } = match hidden {
+                0 => {
+                    inspector
+                        .ask_in_detail(server, &command, |it| it.hidden_paths.is_some())
+                        .await?
+                }
+                _ => inspector.ask_own(server, &command).await?,
+            };
+            hidden += hidden_paths.unwrap_or(0);
             for Row { session, item } in rows {
                 if let Some(id) = session_id(&session).filter(|id| wanted.has_session(*id)) {
                     take(id, item);
@@ -61,12 +78,14 @@ pub(super) async fn list<T: DeserializeOwned>(
                 _ if next == from => {
                     return Err(QueryError::BadAnswer("the list does not advance".to_owned()));
                 }
-                _ if range.limit.is_some_and(|limit| limit <= taken) => return Ok(next),
+                _ if range.limit.is_some_and(|limit| limit <= taken) => {
+                    return Ok(Rest { next, hidden });
+                }
                 _ => next,
             };
         }
     }
-    Ok(None)
+    Ok(Rest { next: None, hidden })
 }
 
 /// Whether the servers list in pages, so that asking twice for a part costs less than asking once

@@ -39,6 +39,8 @@ pub(super) struct List {
     pub lacks_kinds: Option<String>,
     /// Why the list ends early, if it does.
     pub cut_off: Option<String>,
+    /// The number of watches that the server does not show to this caller.
+    pub hidden: u64,
 }
 
 /// Asks all servers at the same time. The answers are in their order.
@@ -86,10 +88,11 @@ async fn in_pages(
             }
         };
         let range = wanted.range(&wanted.from.watches);
-        list.next = pages::list(inspector, &server, command, (wanted, range), |id, row| {
+        let rest = pages::list(inspector, &server, command, (wanted, range), |id, row| {
             list.watches.push((id, Watch { path: row.path, kind: row.kind.map(String::from) }));
         })
         .await?;
+        (list.next, list.hidden) = (rest.next, rest.hidden);
         if list.next.is_some() && wanted.only_session().is_none() {
             let listed = list.watches.len();
             list.cut_off =
@@ -155,7 +158,13 @@ async fn at_once(
     let limit = wanted.limit.unwrap_or(usize::MAX);
     let cut_off = (watches.len() > limit).then(|| cut_off(limit, watches.len()));
     watches.truncate(limit);
-    Ok(List { watches, lacks_kinds: Some(reason), cut_off, counts: Some(counts), next: None })
+    Ok(List {
+        watches,
+        lacks_kinds: Some(reason),
+        cut_off,
+        counts: Some(counts),
+        ..List::default()
+    })
 }
 
 fn cut_off(listed: usize, total: usize) -> String {

@@ -119,6 +119,9 @@ pub struct Page<T> {
     /// In a list of watches, whether it shows their kinds and includes child watches.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_kinds: Option<bool>,
+    /// The number of rows of this page that the caller may not see, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hidden_paths: Option<u64>,
 }
 
 /// An item of a listing, with its session in hexadecimal.

@@ -15,7 +15,7 @@ pub(crate) use format::absolute;
 pub use keeper::keeper_refusal;
 pub use view::{
     Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Mode, Observer, Place,
-    Quorum, ServerView, Sessions, Summary, WatchSummary,
+    Quorum, ServerView, Sessions, Shown, Summary, WatchSummary, WatchesBySession,
 };
 pub(crate) use view::{Environment, MemoryLimit};
 

@@ -19,6 +19,8 @@ use oxkeeper_replica::ended::EndedSessions;
 use oxkeeper_replica::events::EventLog;
 use oxkeeper_replica::replica::{LearnerCounts, Restored};
 use oxkeeper_replica::{Client, FailedJoin, NewSessions, Now, Replica, Service};
+use oxkeeper_state::State;
+use oxkeeper_state::visibility::Visibility;
 use oxkeeper_storage::names;
 use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Vote, Zab};
 use parking_lot::Mutex;
@@ -43,7 +45,8 @@ use crate::monitor::evidence::runs::Restarts;
 use crate::monitor::four_letter::report::Report;
 use crate::monitor::four_letter::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
-    Observer, Place, Quorum, ServerView, Sessions, Summary, WatchSummary, Word,
+    Observer, Place, Quorum, ServerView, Sessions, Shown, Summary, WatchSummary, WatchesBySession,
+    Word,
 };
 use crate::monitor::http::QueryPermits;
 use crate::monitor::metrics::Metric;
@@ -295,7 +298,7 @@ impl Inspector {
     /// Every metric of the registry; without those of the role if the replica is busy. Blocks.
     pub fn gather(&self, port: &ClientPort, timeout: Duration) -> Vec<Metric> {
         let role = self.ask(timeout, look);
-        self.view(port, role.unwrap_or_default()).metrics()
+        self.view(port, role.unwrap_or_default(), false).metrics()
     }
 
     /// Returns a counter that rises while [`Inspector::gather`] lists quotas, which can take long.
@@ -304,15 +307,16 @@ impl Inspector {
     }
 
     /// Lets `look` see the server as it is now. Blocks; a replica that does not answer is not
-    /// serving.
+    /// serving. Only a caller that `is_authorized` sees the paths that ACLs protect.
     pub fn show<T>(
         &self,
         port: &ClientPort,
         timeout: Duration,
+        is_authorized: bool,
         look_at: impl FnOnce(&dyn ServerView) -> T,
     ) -> T {
         let role = self.ask(timeout, look).unwrap_or_default();
-        look_at(&self.view(port, role))
+        look_at(&self.view(port, role, is_authorized))
     }
 
     /// Like [`Self::show`], with the limits of the four-letter commands: long listings take turns.
@@ -320,10 +324,11 @@ impl Inspector {
         &self,
         port: &ClientPort,
         is_listing: bool,
+        is_authorized: bool,
         look_at: impl FnOnce(&dyn ServerView) -> T,
     ) -> T {
         let _turn = is_listing.then(|| self.listing.lock());
-        self.show(port, REPLICA_TIMEOUT, look_at)
+        self.show(port, REPLICA_TIMEOUT, is_authorized, look_at)
     }
 
     /// Returns the outcome of the last restore, or `None` if the replica is too busy to answer.
@@ -347,8 +352,9 @@ impl Inspector {
         *self.current_config.lock() = Arc::new(config);
     }
 
-    fn view<'a>(&'a self, port: &'a ClientPort, role: Role) -> View<'a> {
-        View { inspector: self, config: self.current_config(), port, role, disks: OnceCell::new() }
+    fn view<'a>(&'a self, port: &'a ClientPort, role: Role, is_authorized: bool) -> View<'a> {
+        let config = self.current_config();
+        View { inspector: self, config, port, role, is_authorized, disks: OnceCell::new() }
     }
 
     /// Moves the windows of all summaries on.
@@ -388,7 +394,7 @@ impl FourLetterCommands for Inspector {
         // Commands that do not depend on the role are answered even if the replica is stuck.
         let asks = allowed && !matches!(word, Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk);
         let answer = |role| {
-            let view = self.view(port, role);
+            let view = self.view(port, role, false);
             four_letter::answer(word, mask, &config.words, &view).unwrap_or_default()
         };
         let text = match asks {
@@ -514,6 +520,8 @@ struct View<'a> {
     config: Arc<ServerConfig>,
     port: &'a ClientPort,
     role: Role,
+    /// Whether the caller may see the paths that ACLs protect.
+    is_authorized: bool,
     disks: OnceCell<Disks>,
 }
 
@@ -525,6 +533,11 @@ impl View<'_> {
     /// Measures the data directories, once for each answer.
     fn disks(&self) -> &Disks {
         self.disks.get_or_init(|| self.inspector.directories.read())
+    }
+
+    /// Returns the paths of `state` that the caller may see.
+    fn visibility<'a>(&'a self, state: &'a State) -> Visibility<'a> {
+        Visibility::new(state, &self.port.shared.settings.auth, self.is_authorized)
     }
 
     fn mode(&self) -> Mode {
@@ -710,11 +723,11 @@ impl ServerView for View<'_> {
         )
     }
 
-    fn watches_by_session(&self) -> Vec<(SessionId, Vec<Arc<str>>)> {
+    fn watches_by_session(&self) -> Shown<WatchesBySession> {
         self.list_watches_by_session()
     }
 
-    fn watches_by_path(&self) -> Vec<(String, Vec<SessionId>)> {
+    fn watches_by_path(&self) -> Shown<Vec<(String, Vec<SessionId>)>> {
         self.list_watches_by_path()
     }
 

@@ -37,6 +37,13 @@ pub struct Listing {
     pub locks: Vec<Listed>,
     /// The number of less urgent entries that did not fit.
     pub omitted: usize,
+    /// The number of entries that the caller may not see.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub hidden_paths: usize,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 /// Names a znode between steps, during which another znode may take its slot.
@@ -80,8 +87,14 @@ impl LockScan {
         LockScan { top, slots: 0..tree.slots(), ..LockScan::default() }
     }
 
-    /// Visits about `budget` znodes. Returns the result when the search is complete.
-    pub fn step(&mut self, tree: &Tree, budget: usize) -> Option<Listing> {
+    /// Visits about `budget` znodes. Returns the result when the search is complete. An entry
+    /// for which `shows` is false is only counted.
+    pub fn step(
+        &mut self,
+        tree: &Tree,
+        budget: usize,
+        mut shows: impl FnMut(&Listed) -> bool,
+    ) -> Option<Listing> {
         let Some(top) = tree.lookup(&self.top) else { return Some(Listing::default()) };
         self.work = 0;
         while self.work <= budget {
@@ -99,10 +112,14 @@ impl LockScan {
                 let Some(node) = key.node(tree).filter(|_| self.listed.insert(key)) else {
                     continue;
                 };
-                let path = tree.path(node);
-                self.path_bytes += path.len();
-                self.work += path.len() / BYTES_PER_WORK;
-                self.listing.locks.push(Listed { summary, path });
+                let entry = Listed { summary, path: tree.path(node) };
+                self.work += entry.path.len() / BYTES_PER_WORK;
+                if shows(&entry) {
+                    self.path_bytes += entry.path.len();
+                    self.listing.locks.push(entry);
+                } else {
+                    self.listing.hidden_paths += 1;
+                }
             } else {
                 self.listing.omitted += self.best.len();
                 return Some(std::mem::take(&mut self.listing));
@@ -213,7 +230,7 @@ mod tests {
         queue(&mut tree, "pool-__lock__", "a__lock__", 3000);
         let mut scan = LockScan::begin(&tree, "/".to_owned());
         let listing = loop {
-            if let Some(listing) = scan.step(&tree, 100) {
+            if let Some(listing) = scan.step(&tree, 100, |_| true) {
                 break listing;
             }
             assert!(scan.work < 200 && scan.wide.len() <= 3 && scan.best.len() <= MAX_LISTED);
@@ -230,13 +247,13 @@ mod tests {
         queue(&mut tree, "stays", "lock-", 2);
         let mut scan = LockScan::begin(&tree, "/".to_owned());
         while scan.best.is_empty() {
-            scan.step(&tree, 0);
+            scan.step(&tree, 0, |_| true);
         }
         tree.remove(gone);
         for name in ["a", "b", "c"] {
             queue(&mut tree, name, "", 0);
         }
-        let locks = scan.step(&tree, 1000).unwrap().locks;
+        let locks = scan.step(&tree, 1000, |_| true).unwrap().locks;
         assert_eq!(Vec::from_iter(locks.iter().map(|it| &it.path)), ["/stays"]);
     }
 }

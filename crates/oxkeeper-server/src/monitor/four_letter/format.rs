@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use oxkeeper_files::escape;
 use oxkeeper_proto::SessionId;
@@ -12,7 +11,8 @@ use oxkeeper_proto::ensemble::Role;
 use oxkeeper_replica::client::statistics::Lengths;
 
 use super::view::{
-    Bucket, Conf, Connection, Dump, Environment, Mode, Sessions, Summary, WatchSummary,
+    Bucket, Conf, Connection, Dump, Environment, Mode, Sessions, Shown, Summary, WatchSummary,
+    WatchesBySession,
 };
 use crate::monitor::metrics::{self, Metric, real};
 
@@ -186,18 +186,26 @@ pub(super) fn dump(dump: &Dump) -> String {
         }
     }
     line!(out, "ephemeral nodes dump:");
-    line!(out, "Sessions with Ephemerals ({}):", dump.ephemerals.len());
-    for (session, paths) in &dump.ephemerals {
+    line!(out, "Sessions with Ephemerals ({}):", dump.ephemerals.list.len());
+    for (session, paths) in &dump.ephemerals.list {
         line!(out, "{session:#x}:");
         for path in paths {
             line!(out, "\t{}", listed(path));
         }
     }
+    hidden(&mut out, dump.ephemerals.hidden_paths);
     line!(out, "Connections dump:");
     sets(&mut out, "Connections", &dump.connections, |(remote, session)| {
         format!("ip: {} sessionId: {session:#x}", address(*remote))
     });
     out
+}
+
+/// Says how many paths a listing has left out, unless there are none.
+fn hidden(out: &mut String, paths: usize) {
+    if paths > 0 {
+        line!(out, "Paths that are hidden without a login: {paths}");
+    }
 }
 
 /// A path as one line of a listing. A client may watch any text, and an empty line ends the
@@ -228,26 +236,28 @@ pub(super) fn watch_summary(summary: &WatchSummary) -> String {
     format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
 }
 
-pub(super) fn watches_by_session(watches: &[(SessionId, Vec<Arc<str>>)]) -> String {
+pub(super) fn watches_by_session(watches: &Shown<WatchesBySession>) -> String {
     let mut out = String::new();
-    for (session, paths) in watches {
+    for (session, paths) in &watches.list {
         line!(out, "{session:#x}");
         for path in paths {
             line!(out, "\t{}", listed(path));
         }
     }
+    hidden(&mut out, watches.hidden_paths);
     out.push('\n');
     out
 }
 
-pub(super) fn watches_by_path(watches: &[(String, Vec<SessionId>)]) -> String {
+pub(super) fn watches_by_path(watches: &Shown<Vec<(String, Vec<SessionId>)>>) -> String {
     let mut out = String::new();
-    for (path, sessions) in watches {
+    for (path, sessions) in &watches.list {
         line!(out, "{}", listed(path));
         for session in sessions {
             line!(out, "\t{session:#x}");
         }
     }
+    hidden(&mut out, watches.hidden_paths);
     out.push('\n');
     out
 }

@@ -45,6 +45,10 @@ fn session() -> ConnectionSession {
     }
 }
 
+fn whole<T>(list: T) -> Shown<T> {
+    Shown { list, hidden_paths: 0 }
+}
+
 impl ServerView for Sample {
     fn serving(&self) -> bool {
         self.serving
@@ -118,7 +122,7 @@ impl ServerView for Sample {
                     entries: vec![0x0100_0018_a961_0000],
                 }]),
             },
-            ephemerals: vec![(0x0100_0018_a961_0000, vec!["/app/e-0000000000".to_owned()])],
+            ephemerals: whole(vec![(0x0100_0018_a961_0000, vec!["/app/e-0000000000".to_owned()])]),
             connections: vec![
                 Bucket { expires_ms, entries: vec![] },
                 Bucket { expires_ms: expires_ms + 10_000, entries: vec![connection] },
@@ -126,12 +130,12 @@ impl ServerView for Sample {
         }
     }
 
-    fn watches_by_session(&self) -> Vec<(i64, Vec<Arc<str>>)> {
-        vec![(0x0100_000e_557a_0002, vec!["/hello".into(), "/nope".into()])]
+    fn watches_by_session(&self) -> Shown<Vec<(i64, Vec<Arc<str>>)>> {
+        whole(vec![(0x0100_000e_557a_0002, vec!["/hello".into(), "/nope".into()])])
     }
 
-    fn watches_by_path(&self) -> Vec<(String, Vec<i64>)> {
-        vec![("/hello".to_owned(), vec![0x0100_000e_557a_0002])]
+    fn watches_by_path(&self) -> Shown<Vec<(String, Vec<i64>)>> {
+        whole(vec![("/hello".to_owned(), vec![0x0100_000e_557a_0002])])
     }
 
     fn watch_summary(&self) -> WatchSummary {

@@ -97,9 +97,9 @@ pub trait ServerView {
         None
     }
     /// The sorted paths of the data and exists watches of each connection's session; for `wchc`.
-    fn watches_by_session(&self) -> Vec<(SessionId, Vec<Arc<str>>)>;
+    fn watches_by_session(&self) -> Shown<WatchesBySession>;
     /// The sessions with a data or exists watch, sorted by path; for `wchp`.
-    fn watches_by_path(&self) -> Vec<(String, Vec<SessionId>)>;
+    fn watches_by_path(&self) -> Shown<Vec<(String, Vec<SessionId>)>>;
     /// For `wchs`.
     fn watch_summary(&self) -> WatchSummary;
     /// For `dirs`.
@@ -238,6 +238,25 @@ pub struct Conf<'a> {
     pub member: Option<Arc<EnsembleConfig>>,
 }
 
+/// The paths that each connection watches, with its session.
+pub type WatchesBySession = Vec<(SessionId, Vec<Arc<str>>)>;
+
+/// The part of a list of paths that the caller may see.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Shown<T> {
+    /// That part.
+    pub list: T,
+    /// The number of paths that [`oxkeeper_state::visibility`] has left out.
+    pub hidden_paths: usize,
+}
+
+impl<T> Shown<T> {
+    /// Converts the list.
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Shown<U> {
+        Shown { list: convert(self.list), hidden_paths: self.hidden_paths }
+    }
+}
+
 /// Sessions, ephemeral nodes, connections.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Dump {
@@ -246,7 +265,7 @@ pub struct Dump {
     /// Sessions.
     pub sessions: Sessions,
     /// Ephemeral nodes by session, sorted.
-    pub ephemerals: Vec<(SessionId, Vec<String>)>,
+    pub ephemerals: Shown<Vec<(SessionId, Vec<String>)>>,
     /// Connections by the time at which they are closed unless they begin a session.
     pub connections: Vec<Bucket<(SocketAddr, SessionId)>>,
 }

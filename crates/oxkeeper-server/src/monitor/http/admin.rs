@@ -51,7 +51,7 @@ use self::queries::{Cost, Render, Server, Start};
 use self::show::{Fields, Query};
 use super::{Http, METRICS_LIMIT, READY_LIMIT, Running};
 use crate::base::percent::decode;
-use crate::monitor::four_letter::{NOT_SERVING, ServerView, Word};
+use crate::monitor::four_letter::{NOT_SERVING, ServerView, Shown, Word};
 
 /// The client of an HTTP request.
 #[derive(Clone, Debug)]
@@ -87,7 +87,7 @@ enum Work {
     /// With GET.
     Look(Show),
     /// With GET. The answer can be very long.
-    List(fn(&dyn ServerView) -> Result<Listing, &'static str>),
+    List(fn(&dyn ServerView) -> Result<Shown<Listing>, &'static str>),
     /// With GET. The answer has a row for each connection.
     Rows(fn(&dyn ServerView, &Query) -> Render),
     /// With GET, by an asynchronous function.
@@ -138,8 +138,13 @@ impl Command {
                 Some(Answer { content, ..Answer::ok(Fields::new()) })
             }
             List(list) => match list(view) {
-                Ok(listing) => {
-                    Some(Answer { listing: Some(Box::new(listing)), ..Answer::ok(Fields::new()) })
+                Ok(Shown { list, hidden_paths }) => {
+                    let hidden =
+                        (hidden_paths > 0).then(|| ("hidden_paths".into(), hidden_paths.into()));
+                    Some(Answer {
+                        listing: Some(Box::new(list)),
+                        ..Answer::ok(Fields::from_iter(hidden))
+                    })
                 }
                 Err(error) => Some(error_of(self.names[0], error)),
             },
@@ -152,7 +157,8 @@ impl Command {
     async fn ask(&'static self, ask: Ask, server: Server, query: Query) -> Option<Answer> {
         if self.serving && server.port.shared.service() == Service::None {
             let Server { port, inspector, .. } = server.clone();
-            let check = move || inspector.show(&port, READY_LIMIT, |view| self.is_available(view));
+            let check =
+                move || inspector.show(&port, READY_LIMIT, false, |view| self.is_available(view));
             tokio::task::spawn_blocking(check).await.ok().filter(|available| *available)?;
         }
         Some(queries::run(server, ask.cost, ask.start, query).await)
@@ -384,7 +390,10 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
         return error_of(name, NOT_SERVING);
     };
     let answer = match command.work {
-        Look(_) | List(_) | Rows(_) => look(http, running, command, request.query).await,
+        Look(_) | List(_) | Rows(_) => {
+            let is_authorized = access::may_see_private(&running, &request);
+            look(http, running, command, request.query, is_authorized).await
+        }
         Work::Ask(ask) => {
             if ask.access == Access::Private
                 && let Err(refusal) = access::check_private(&running, &request)
@@ -427,6 +436,7 @@ async fn look(
     running: Running,
     command: &'static Command,
     query: Query,
+    is_authorized: bool,
 ) -> Option<Answer> {
     let looking = http.shown.looking.clone();
     let answer = async move {
@@ -434,7 +444,7 @@ async fn look(
         let work = move || {
             let _permit = permit;
             let look = |view: &dyn ServerView| command.look(view, &query);
-            running.inspector.show(&running.port, READY_LIMIT, look)
+            running.inspector.show(&running.port, READY_LIMIT, is_authorized, look)
         };
         tokio::task::spawn_blocking(work).await.ok()?
     };

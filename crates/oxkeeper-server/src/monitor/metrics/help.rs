@@ -108,6 +108,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("quota_count_usage_per_namespace", Gauge, "znodes", "Number of znodes that count against the quotas in a namespace.").label(NAMESPACE),
         entry("quota_bytes_usage_per_namespace", Gauge, "bytes", "Bytes of data that count against the quotas in a namespace.").label(NAMESPACE),
         entry("quota_exceeded_error_per_namespace", Counter, "requests", "Number of writes that this server refused, as leader or standalone server, because of a hard quota.").label(NAMESPACE),
+        entry("hidden_paths", Gauge, "namespaces", "Number of namespaces whose metrics are left out, because a client without a login may not list the root. It is absent if such a client may.").own(),
     ] },
     Section { title: "TLS", note: "The metrics whose names begin with `tls_` exist only if TLS is configured.", entries: &[
         entry("tls_certificate_seconds_left", Gauge, "seconds", "Seconds until the earliest expiry of a certificate that this server presents or trusts. It is negative once one has expired.").own(),

@@ -14,12 +14,14 @@ use std::time::Duration;
 use oxkeeper_proto::SessionId;
 use oxkeeper_replica::Replica;
 use oxkeeper_replica::session::SessionTracker;
+use oxkeeper_state::State;
 use oxkeeper_state::page::Page;
 use oxkeeper_state::quota::QuotaTotals;
 use oxkeeper_state::watch::WatcherId;
 
 use super::{REPLICA_TIMEOUT, View};
 use crate::driver::task::IoHandles;
+use crate::monitor::four_letter::{Shown, WatchesBySession};
 
 /// The budget of one page, in entries. It takes well under a millisecond.
 const PAGE: usize = 2048;
@@ -123,8 +125,26 @@ impl View<'_> {
     }
 
     /// Returns the sorted paths of the ephemerals of each session, by session.
-    pub(super) fn ephemerals(&self) -> Vec<(SessionId, Vec<String>)> {
-        group(collect(|from| self.port.shared.state.read().ephemerals_page(from, PAGE)))
+    pub(super) fn ephemerals(&self) -> Shown<Vec<(SessionId, Vec<String>)>> {
+        self.collect_shown(|state, from| state.ephemerals_page(from, PAGE), |(_, path)| path)
+            .map(group)
+    }
+
+    /// Like [`collect`], but holds the state's lock for each page, and only counts the items whose
+    /// `path` the caller may not see.
+    fn collect_shown<T, C>(
+        &self,
+        page: impl Fn(&State, Option<C>) -> Page<T, C>,
+        path: fn(&T) -> &String,
+    ) -> Shown<Vec<T>> {
+        let mut hidden_paths = 0;
+        let list = collect(|from| {
+            let state = self.port.shared.state.read();
+            let (mut page, mut visibility) = (page(&state, from), self.visibility(&state));
+            hidden_paths += page.items.extract_if(.., |it| !visibility.shows(path(it))).count();
+            page
+        });
+        Shown { list, hidden_paths }
     }
 
     /// Returns limits and usage of the quotas by namespace.
@@ -142,8 +162,8 @@ impl View<'_> {
     }
 
     /// Returns the paths that each connection watches, with its session.
-    pub(super) fn list_watches_by_session(&self) -> Vec<(SessionId, Vec<Arc<str>>)> {
-        let (paths, sessions) = self.watched_paths();
+    pub(super) fn list_watches_by_session(&self) -> Shown<WatchesBySession> {
+        let (Shown { list: paths, hidden_paths }, sessions) = self.watched_paths();
         let mut by_watcher = BTreeMap::<_, Vec<_>>::new();
         for (path, watchers) in paths {
             let path = Arc::<str>::from(path);
@@ -152,15 +172,17 @@ impl View<'_> {
             }
         }
         let session = |watcher| sessions.get(&watcher).copied().unwrap_or_default();
-        by_watcher.into_iter().map(|(watcher, paths)| (session(watcher), paths)).collect()
+        let list = by_watcher.into_iter().map(|(watcher, paths)| (session(watcher), paths));
+        Shown { list: list.collect(), hidden_paths }
     }
 
     /// Returns the sessions that watch each path.
-    pub(super) fn list_watches_by_path(&self) -> Vec<(String, Vec<SessionId>)> {
+    pub(super) fn list_watches_by_path(&self) -> Shown<Vec<(String, Vec<SessionId>)>> {
         let (paths, sessions) = self.watched_paths();
         let session = |watcher| sessions.get(&watcher).copied().unwrap_or_default();
         let sessions_of = |watchers: Vec<WatcherId>| watchers.into_iter().map(session).collect();
-        paths.into_iter().map(|(path, watchers)| (path, sessions_of(watchers))).collect()
+        let entry = |(path, watchers)| (path, sessions_of(watchers));
+        paths.map(|paths| paths.into_iter().map(entry).collect())
     }
 
     /// Whether a list of all watches and its text fit into the memory. A list by session repeats a
@@ -171,30 +193,31 @@ impl View<'_> {
             copies * path.len() + LISTED_BYTES * (2 + watchers.len())
         };
         let pages = collect(|from| {
-            let Page { items, next } = self.watched_page(from);
+            let Page { items, next } = self.watched_page(&self.port.shared.state.read(), from);
             Page { items: vec![items.iter().map(bytes_of).sum::<usize>()], next }
         });
         pages.into_iter().sum::<usize>() / 2 <= self.port.shared.guard.max_reply_bytes()
     }
 
-    fn watched_page(&self, from: Option<usize>) -> Page<WatchedPath, usize> {
-        // The replica locks the watches once for each transaction. The state's lock keeps a listing
-        // from getting a page in between every two transactions of a batch.
-        let _state = self.port.shared.state.read();
+    /// The replica locks the watches once for each transaction. The state's lock keeps a listing
+    /// from getting a page in between every two transactions of a batch.
+    fn watched_page(&self, _locked: &State, from: Option<usize>) -> Page<WatchedPath, usize> {
         self.port.shared.watches.lock().paths_page(from, PAGE)
     }
 
     /// Returns the watched paths with their watchers, both sorted, and the watchers' sessions.
-    fn watched_paths(&self) -> (Vec<WatchedPath>, HashMap<WatcherId, SessionId>) {
+    fn watched_paths(&self) -> (Shown<Vec<WatchedPath>>, HashMap<WatcherId, SessionId>) {
         let before = self.port.clients();
-        let mut paths = collect(|from| self.watched_page(from));
+        let mut shown =
+            self.collect_shown(|state, from| self.watched_page(state, from), |(path, _)| path);
+        let paths = &mut shown.list;
         paths.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         // A path whose watches fired and were set again during the listing may be there twice.
         paths.dedup_by(|(one, _), (other, _)| one == other);
         paths.iter_mut().for_each(|(_, watchers)| watchers.sort_unstable());
         // Connections may have been opened or closed during the listing.
         let clients = before.into_iter().chain(self.port.clients());
-        (paths, clients.map(|client| (client.id, client.session())).collect())
+        (shown, clients.map(|client| (client.id, client.session())).collect())
     }
 }
 

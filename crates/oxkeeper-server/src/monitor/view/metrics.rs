@@ -2,6 +2,7 @@
 //!
 //! Source: `docs/spec/operations.md` 4.4.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use oxkeeper_replica::Service;
@@ -247,7 +248,12 @@ impl View<'_> {
 
     fn by_namespace(&self, metrics: &mut Vec<Metric>) {
         let shared = &self.port.shared;
-        let totals = self.quota_totals();
+        let (totals, used) = (self.quota_totals(), shared.activity.namespaces());
+        if !self.visibility(&shared.state.read()).shows_children("/") {
+            let names = used.iter().map(|it| &*it.name).chain(totals.keys().map(String::as_str));
+            return metrics
+                .push(Metric::integer("hidden_paths", BTreeSet::from_iter(names).len() as i64));
+        }
         let mut quotas = |name, of: fn(&oxkeeper_state::quota::QuotaTotals) -> i64| {
             let quota = |(namespace, total)| Metric::integer(name, of(total)).of(namespace);
             metrics.extend(totals.iter().map(quota));
@@ -256,7 +262,6 @@ impl View<'_> {
         quotas("quota_bytes_limit_per_namespace", |total| total.bytes_limit);
         quotas("quota_count_usage_per_namespace", |total| total.count);
         quotas("quota_bytes_usage_per_namespace", |total| total.bytes);
-        let used = shared.activity.namespaces();
         for namespace in &used {
             let refused = load(&namespace.over_quota);
             if refused > 0 {

@@ -2,6 +2,7 @@
 //! host. It reads only counters. Source: `docs/spec/operations.md` 3.6.
 
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use oxkeeper_proto::SessionId;
@@ -27,6 +28,8 @@ pub(super) struct Activity {
     uptime_ms: u64,
     operations: Vec<Value>,
     paths: Rows<Arc<Namespace>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hidden_paths: Option<NonZeroUsize>,
     clients: Rows<Connection>,
     errors: Value,
     hosts: Rows<(u64, IpAddr, Traffic)>,
@@ -59,11 +62,15 @@ fn gather(server: &Server, session: Option<SessionId>) -> Activity {
         let name = name.trim_start_matches("op_count_");
         json!({ "name": name, "count": count })
     };
+    let mut paths = activity.namespaces();
+    let is_shown = server.visibility(&server.port.shared.state.read()).shows_children("/");
+    let hidden = if is_shown { Vec::new() } else { std::mem::take(&mut paths) };
     Activity {
         enabled: activity.by_namespace,
         uptime_ms: server.inspector.uptime_ms(&server.port),
         operations: operations.map(operation).collect(),
-        paths: Rows(activity.namespaces(), |it| namespace(it)),
+        paths: Rows(paths, |it| namespace(it)),
+        hidden_paths: NonZeroUsize::new(hidden.len()),
         clients: Rows(clients, if server.is_authorized { client_with_identities } else { client }),
         errors: errors(&usage.failures()),
         hosts: Rows(hosts.iter().map(|(serial, ip, it)| (serial, *ip, it.clone())).collect(), host),

@@ -10,7 +10,7 @@ use oxkeeper_proto::SessionId;
 use serde::Serialize;
 
 use super::show::Fields;
-use crate::monitor::four_letter::{ServerView, Sessions};
+use crate::monitor::four_letter::{ServerView, Sessions, Shown};
 
 /// The fields of such an answer, with the names that Apache ZooKeeper uses.
 #[derive(Serialize)]
@@ -28,7 +28,7 @@ pub(super) enum Listing {
     },
 }
 
-pub(super) fn dump(view: &dyn ServerView) -> Result<Listing, &'static str> {
+pub(super) fn dump(view: &dyn ServerView) -> Result<Shown<Listing>, &'static str> {
     let dump = view.dump();
     let buckets = match dump.sessions {
         Sessions::Expiring(buckets) => buckets,
@@ -36,20 +36,20 @@ pub(super) fn dump(view: &dyn ServerView) -> Result<Listing, &'static str> {
         Sessions::Known(_) => Vec::new(),
     };
     let by_time = buckets.into_iter().map(|it| (it.expires_ms.to_string(), it.entries.into()));
-    Ok(Listing::Dump {
+    Ok(dump.ephemerals.map(|list| Listing::Dump {
         expiry_time_to_session_ids: by_time.collect(),
-        session_id_to_ephemeral_paths: BTreeMap::from_iter(dump.ephemerals),
-    })
+        session_id_to_ephemeral_paths: BTreeMap::from_iter(list),
+    }))
 }
 
-pub(super) fn watches(view: &dyn ServerView) -> Result<Listing, &'static str> {
+pub(super) fn watches(view: &dyn ServerView) -> Result<Shown<Listing>, &'static str> {
     view.refuses_watch_list(true).map_or(Ok(()), Err)?;
-    Ok(Listing::Watches {
-        session_id_to_watched_paths: BTreeMap::from_iter(view.watches_by_session()),
-    })
+    let watches = view.watches_by_session().map(BTreeMap::from_iter);
+    Ok(watches.map(|session_id_to_watched_paths| Listing::Watches { session_id_to_watched_paths }))
 }
 
-pub(super) fn watches_by_path(view: &dyn ServerView) -> Result<Listing, &'static str> {
+pub(super) fn watches_by_path(view: &dyn ServerView) -> Result<Shown<Listing>, &'static str> {
     view.refuses_watch_list(false).map_or(Ok(()), Err)?;
-    Ok(Listing::WatchesByPath { path_to_session_ids: BTreeMap::from_iter(view.watches_by_path()) })
+    let watches = view.watches_by_path().map(BTreeMap::from_iter);
+    Ok(watches.map(|path_to_session_ids| Listing::WatchesByPath { path_to_session_ids }))
 }

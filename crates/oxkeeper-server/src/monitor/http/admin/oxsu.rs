@@ -45,7 +45,8 @@ pub async fn diagnostic_query(
         }
         // Another thread takes over this one's clients while it gathers and formats.
         work => block_in_place(|| {
-            inspector.show_on_client_port(&port, matches!(work, Work::List(_)), |view| {
+            let is_listing = matches!(work, Work::List(_));
+            inspector.show_on_client_port(&port, is_listing, super_user.is_ok(), |view| {
                 Some(command.look(view, &query)?.into_text())
             })
         }),

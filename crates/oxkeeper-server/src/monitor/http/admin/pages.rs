@@ -59,18 +59,24 @@ impl Wanted {
         all.filter(|(_, session)| *session != 0 && self.has(*session)).collect()
     }
 
-    /// Fills an answer. `step` gets a cursor and a budget, and takes the locks. Blocks.
+    /// Fills an answer. `step` gets a cursor and a budget, and takes the locks. It returns `None`
+    /// in place of an item that the caller may not see. Blocks.
     fn fill<T>(
         &self,
         path_bytes: fn(&T) -> usize,
-        mut step: impl FnMut(Option<Cursor>, usize) -> Page<(SessionId, T), Cursor>,
+        mut step: impl FnMut(Option<Cursor>, usize) -> Page<(SessionId, Option<T>), Cursor>,
     ) -> Listed<T> {
-        let (mut rows, mut next, mut bytes) = (Vec::new(), self.from, 0);
+        let (mut rows, mut next, mut bytes, mut hidden_paths) = (Vec::new(), self.from, 0, None);
         for _ in 0..MAX_STEPS {
-            // With a path, most entries may not match, and short steps would make little progress.
-            let budget = if self.top.is_some() { STEP } else { STEP.min(self.limit - rows.len()) };
+            // If most entries do not match or are hidden, short steps make little progress.
+            let is_sparse = self.top.is_some() || hidden_paths.is_some();
+            let budget = if is_sparse { STEP } else { STEP.min(self.limit - rows.len()) };
             let page = step(next, budget);
             for (session, item) in page.items.into_iter().filter(|(id, _)| self.has(*id)) {
+                let Some(item) = item else {
+                    *hidden_paths.get_or_insert(0) += 1;
+                    continue;
+                };
                 bytes += path_bytes(&item);
                 rows.push(Row { session: format!("{session:#x}"), item });
             }
@@ -80,7 +86,7 @@ impl Wanted {
             }
             std::thread::sleep(PAUSE);
         }
-        Listed { rows, next: next.map(|cursor| cursor.to_string()), has_kinds: None }
+        Listed { rows, next: next.map(|cursor| cursor.to_string()), has_kinds: None, hidden_paths }
     }
 }
 
@@ -97,7 +103,8 @@ pub(super) async fn sessions(server: Server, query: Query) -> Result<Listed<Sess
                     None => state.sessions_page(from.map(|it| it as SessionId), budget),
                 };
                 let row = |(id, timeout_ms)| {
-                    (id, Session { timeout_ms, ephemerals: state.ephemerals_count_of(id) as u64 })
+                    let ephemerals = state.ephemerals_count_of(id) as u64;
+                    (id, Some(Session { timeout_ms, ephemerals }))
                 };
                 let next = page.next.map(|id| id.cast_unsigned().into());
                 Page { items: page.items.into_iter().map(row).collect(), next }
@@ -123,11 +130,15 @@ pub(super) async fn ephemerals(
             |it: &Ephemeral| it.path.len(),
             |from, budget| {
                 let from = from.map(decode).or(first);
-                let Page { mut items, next } =
-                    server.port.shared.state.read().ephemerals_page(from, budget);
+                let state = server.port.shared.state.read();
+                let Page { mut items, next } = state.ephemerals_page(from, budget);
                 items.retain(|(_, path)| wanted.top.as_ref().is_none_or(|top| contains(top, path)));
+                let mut visibility = server.visibility(&state);
+                let row = |(id, path): (_, String)| {
+                    (id, visibility.shows(&path).then_some(Ephemeral { path }))
+                };
                 Page {
-                    items: items.into_iter().map(|(id, path)| (id, Ephemeral { path })).collect(),
+                    items: items.into_iter().map(row).collect(),
                     next: next.filter(|next| wanted.has(next.session)).map(encode),
                 }
             },
@@ -151,7 +162,7 @@ pub(super) async fn watch_counts(
                 let mut rest = connections.range(from.unwrap_or(0) as WatcherId..);
                 let some = rest.by_ref().take(budget);
                 let rows = some.map(|(id, session)| {
-                    (*session, WatchCount { watches: table.count_of(*id) as u64 })
+                    (*session, Some(WatchCount { watches: table.count_of(*id) as u64 }))
                 });
                 Page { items: rows.collect(), next: rest.next().map(|(id, _)| Cursor::from(*id)) }
             },
@@ -177,11 +188,17 @@ pub(super) async fn watches(server: Server, query: Query) -> Result<Listed<Watch
                     (Some(_), Some(newest)) => table.watches_page_of(*newest, top, from, budget),
                     (None, _) => table.watches_page(top, from, budget),
                 };
-                drop((table, state));
+                drop(table);
+                let mut visibility = server.visibility(&state);
+                let shown = Vec::from_iter(page.items.iter().map(|it| visibility.shows(&it.path)));
+                drop(state);
                 let mut items = Vec::new();
-                for ListedWatch { watcher, path, modes } in page.items {
+                for (ListedWatch { watcher, path, modes }, is_shown) in
+                    page.items.into_iter().zip(shown)
+                {
                     let Some(&session) = connections.get(&watcher) else { continue };
-                    let row = |kind| (session, Watch { path: path.clone(), kind });
+                    let row =
+                        |kind| (session, is_shown.then(|| Watch { path: path.clone(), kind }));
                     if server.is_authorized {
                         items.extend(modes.kinds().map(|kind| Some(kind.into())).map(row));
                     } else if modes.intersects(Modes::DATA_TABLE) {

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use oxkeeper_replica::Shared;
+use oxkeeper_state::State;
+use oxkeeper_state::visibility::Visibility;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -49,6 +50,13 @@ pub(super) struct QueryError {
     /// The status of the AdminServer's response, and the answer's `error_code`.
     pub status: StatusCode,
     pub text: String,
+}
+
+impl Server {
+    /// Returns the paths of `state` that the caller may see.
+    pub fn visibility<'a>(&'a self, state: &'a State) -> Visibility<'a> {
+        Visibility::new(state, &self.port.shared.settings.auth, self.is_authorized)
+    }
 }
 
 impl QueryError {
@@ -164,12 +172,12 @@ pub(super) async fn blocking<T: Send + 'static>(
 pub(super) async fn in_steps<S: Send + 'static, T: Send + 'static>(
     server: &Server,
     mut search: S,
-    step: fn(&mut S, &Shared) -> Option<T>,
+    step: fn(&mut S, &Server) -> Option<T>,
 ) -> Result<(S, T), QueryError> {
     loop {
-        let shared = server.port.shared.clone();
+        let server = server.clone();
         let work = move || {
-            let result = step(&mut search, &shared);
+            let result = step(&mut search, &server);
             std::thread::sleep(PAUSE);
             (search, result)
         };

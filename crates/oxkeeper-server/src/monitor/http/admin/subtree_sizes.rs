@@ -28,8 +28,9 @@ pub(super) async fn answer(
     let scan = blocking(begin).await?.ok_or_else(|| {
         QueryError::new(StatusCode::NOT_FOUND, format!("The znode {path} does not exist"))
     })?;
-    let steps = in_steps(&server, scan, |scan, shared| {
-        Some(scan.step(&shared.state.read(), STEP_WORK)).filter(|it| *it != ScanStep::Continues)
+    let steps = in_steps(&server, scan, |scan, server| {
+        let state = server.port.shared.state.read();
+        Some(scan.step(&state, STEP_WORK)).filter(|it| *it != ScanStep::Continues)
     });
     let (scan, progress) = steps.await?;
     if progress == ScanStep::Lost {

@@ -29,7 +29,8 @@ pub(super) async fn answer(server: Server, query: Query) -> Result<Watchers, Que
         let wanted = connections.filter(|(_, of)| *of != 0 && session.is_none_or(|it| it == *of));
         WatchSearch::new(top.as_deref(), wanted, limit)
     };
-    let steps = in_steps(&server, blocking(begin).await?, |search, shared| {
+    let steps = in_steps(&server, blocking(begin).await?, |search, server| {
+        let shared = &server.port.shared;
         // The replica locks the watches once for each transaction. The state's lock keeps this
         // search from getting a page in between every two transactions of a batch.
         let _state = shared.state.read();
