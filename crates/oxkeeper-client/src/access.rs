@@ -174,7 +174,7 @@ impl Access {
             )
         })?;
         let connected =
-            explain_refusal(TlsConnector::from(tls.config::<Arc<_>>()).connect(name, socket)).await;
+            explain_refusal(TlsConnector::from(tls.config()).connect(name, socket)).await;
         Ok(Stream::Tls(Box::new(connected.map_err(explain_handshake)?)))
     }
 }

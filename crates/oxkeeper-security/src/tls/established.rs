@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
+use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::{CertificateError, ClientConfig};
 
 use super::describe_refusal;
 use super::trust::Trust;
@@ -18,12 +18,6 @@ pub struct Handshake<C> {
     pub config: Arc<C>,
     /// Takes the connection after the handshake. It is `None` if revocation is not checked.
     pub revocations: Option<Revocations>,
-}
-
-impl From<Handshake<ClientConfig>> for Arc<ClientConfig> {
-    fn from(handshake: Handshake<ClientConfig>) -> Arc<ClientConfig> {
-        handshake.config
-    }
 }
 
 /// A connection whose handshake is complete.

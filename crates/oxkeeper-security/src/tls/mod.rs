@@ -178,11 +178,15 @@ impl ClientTls {
         Tls::start(settings, Usage::Server, client)
     }
 
-    /// The newest configuration, for the next connection: a [`Handshake`], or only its
-    /// `Arc<ClientConfig>` if a revocation need not end the connection.
-    pub fn config<T: From<Handshake<ClientConfig>>>(&self) -> T {
+    /// The newest configuration, for a connection that a revocation need not end.
+    pub fn config(&self) -> Arc<ClientConfig> {
+        self.current.load().config.clone()
+    }
+
+    /// The newest configuration, for a connection that a revocation ends.
+    pub fn next_handshake(&self) -> Handshake<ClientConfig> {
         let current = self.current.load();
-        self.handshake(current.config.clone(), &current.trust).into()
+        self.handshake(current.config.clone(), &current.trust)
     }
 }
 

@@ -326,7 +326,7 @@ fn nobody_gets_in_with_the_certificate_of_another() {
             for (key, allowed) in [(&stolen.key, true), (&own.key, false)] {
                 let shown =
                     CertifiedKey::new(stolen.chain.clone(), any_supported_type(key).unwrap());
-                let mut config = (*site.client(&[]).config::<Arc<ClientConfig>>()).clone();
+                let mut config = (*site.client(&[]).config()).clone();
                 config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(shown));
                 let done = connect("localhost", &server, Arc::new(config));
                 match done {
@@ -357,8 +357,7 @@ fn p384_is_for_clients_that_exchange_keys_in_no_other_way() {
                 .with_safe_default_protocol_versions()
                 .unwrap()
                 .with_root_certificates(anchors.clone());
-            let resolver =
-                site.client(&[]).config::<Arc<ClientConfig>>().client_auth_cert_resolver.clone();
+            let resolver = site.client(&[]).config().client_auth_cert_resolver.clone();
             let client = client.with_client_cert_resolver(resolver);
             let done = connect("localhost", &server, Arc::new(client)).unwrap();
             assert_eq!(done.group, Some(chosen), "{protocol}");
@@ -504,7 +503,7 @@ fn a_revocation_ends_a_connection_also_after_its_expiry_or_during_its_handshake(
     site.write("list", authority.revoke(1, 2100));
     let list = site.0.path().join("list").display().to_string();
     let tls = site.client(&[("ssl.crl", "true"), ("oxkeeper.ssl.crl.files", &list)]);
-    let begin = || tls.config::<Handshake<_>>();
+    let begin = || tls.next_handshake();
     let finish = |handshake: Handshake<_>, serial: u64, last_year| {
         let pem = authority.issue("peer", |params| {
             params.serial_number = Some(serial.into());

@@ -94,7 +94,7 @@ impl Transports {
                 let unnamed = TlsSettings { check_server_name: false, ..settings.clone() };
                 let tls = Arc::new(ClientTls::load(&unnamed)?);
                 keys.follow(&tls, settings, "connections to other servers");
-                let config = Arc::new(move || tls.config());
+                let config = Arc::new(move || tls.next_handshake());
                 transports.peers.connector =
                     Connector::Tls(TlsConnector { config, threads: threads.handle() });
             }

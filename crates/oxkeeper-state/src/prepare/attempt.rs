@@ -94,7 +94,12 @@ impl Attempt<'_> {
 
     /// Whether the requester has one of the permissions `wanted` on a znode.
     pub(super) fn may(&self, record: &Record, wanted: i32) -> bool {
-        acl::permits_node(&self.settings.auth, record.acl.list(self.state), wanted, self.request.ids)
+        acl::permits_node(
+            &self.settings.auth,
+            record.acl.list(self.state),
+            wanted,
+            self.request.ids,
+        )
     }
 
     /// Fails with NoAuth, and notes the reason, unless [`Self::may`] holds for the znode `path`.

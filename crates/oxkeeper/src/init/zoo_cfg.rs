@@ -132,7 +132,7 @@ impl Writer<'_> {
         let options = &self.plan.options;
         self.comment(
             "Read-only four-letter commands for the oxkeeper tools, health checks and Solr.\n\
-             ACLs do not apply: stat, cons, dump and wchc show clients and znode paths.",
+             stat, cons, dump and wchc show clients, and the paths that everybody may list.",
         );
         self.set(
             "4lw.commands.whitelist",
@@ -140,7 +140,7 @@ impl Writer<'_> {
         );
         self.comment(
             "The AdminServer has /livez, /readyz, snapshots and diagnostics. It also shows\n\
-             clients and znode paths, so open its port only to operators.",
+             clients and unprotected paths, so open its port only to operators.",
         );
         self.set("admin.serverPort", options.admin_port);
         self.listen_address("admin.serverAddress");

@@ -81,7 +81,7 @@ fn ours(store: &Path, chain: &[CertificateDer<'static>], key: &KeyPair) -> [Resu
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
     let mut server = ServerConnection::new(server.into()).unwrap();
-    let client: std::sync::Arc<_> = ClientTls::load(&settings).unwrap().config();
+    let client = ClientTls::load(&settings).unwrap().config();
     let mut client = ClientConnection::new(client, "localhost".try_into().unwrap()).unwrap();
     pass(&mut client, &mut server).unwrap();
     let as_server = pass(&mut server, &mut client);
