@@ -44,7 +44,8 @@ def test_older_data_comes_back_under_the_present_lock_down(case):  # noqa: F811
     case.do(ops.create(top), ops.create(f"{top}/open", b"old"), ops.create(f"{top}/own", acl=[OWNER]))
     case.mark()
     lock_down(case, top, APP)
-    case.do(ops.delete(f"{top}/open"), ops.delete(f"{top}/own"), ops.create(f"{top}/new"), ops.create(f"{top}/new/keys"))
+    case.do(ops.delete(f"{top}/open"), ops.delete(f"{top}/own"))
+    case.do(ops.create(f"{top}/new"), ops.create(f"{top}/new/keys"))
     lock_down(case, f"{top}/new/keys", KEEPER)
     before = acls(case)
     report = case.json("--yes", "--delete-extra", *AS_SUPER)
@@ -113,7 +114,10 @@ class Walk:
             assert self.case.contents()[path][1] == acl, "an application's own ACL is stored as it is"
 
     def set_acl(self):
-        self.case.do(ops.set_acl(self.some_path(), self.rng.choice([ops.OPEN_ACL, [OWNER]])))
+        # With equal ACLs, the consent of `-y` would merge the two lock-downs.
+        path = self.some_path()
+        own = [OWNER, KEEPER] if path == self.keys else [OWNER]
+        self.case.do(ops.set_acl(path, self.rng.choice([ops.OPEN_ACL, own])))
 
     def delete(self):
         if (path := self.some_path()) not in (self.case.top, self.keys):
@@ -139,7 +143,8 @@ class Walk:
 
     def restore(self):
         self.case.zxid = self.rng.choice(self.points)
-        self.case.json("--yes", "--overwrite-recreated", *AS_SUPER, *self.rng.sample(["--delete-extra"], self.rng.randrange(2)))
+        extra = self.rng.choice([[], ["--delete-extra"]])
+        self.case.json("--yes", "--overwrite-recreated", *AS_SUPER, *extra)
 
     def check(self):
         found = {path: acl for path, (_, acl) in self.case.contents().items()}
@@ -153,6 +158,7 @@ class Walk:
 def test_random_steps_keep_the_promises(case, seed, tmp_path):  # noqa: F811
     walk = Walk(case, seed, tmp_path)
     cheap = [walk.create, walk.create, walk.set_acl, walk.delete]
-    for step in walk.rng.choices([*cheap * 3, walk.save, walk.reap, walk.change_outer, walk.import_, walk.restore], k=80):
+    steps = [*cheap * 3, walk.save, walk.reap, walk.change_outer, walk.import_, walk.restore]
+    for step in walk.rng.choices(steps, k=80):
         step()
         walk.check()

@@ -23,9 +23,7 @@ SNAPSHOT_TOOLS = [
 
 def same(name, *words, script=None):
     """Both do the same; returns exit code and output."""
-    code, text = reference(name, *words, script=script)
-    # Since Java 20, a narrow space stands before AM and PM. Oxkeeper prints a plain one, as Java 17 does.
-    expected = code, text.replace("\u202f", " ")
+    expected = reference(name, *words, script=script)
     assert ours(name, *words, script=script) == expected
     return expected
 

@@ -29,7 +29,9 @@ def reference(name, *words, script=None):
     """What the reference does under this name."""
     java = ["java", *harness.JVM_FLAGS, f"-Dlogback.configurationFile={QUIET}", "-Duser.timezone=UTC"]
     main = f"org.apache.zookeeper.server.{CLASSES[name]}"
-    return run(*java, "-cp", harness.classpath("apache-3.9.5"), main, *words, script=script)
+    code, text = run(*java, "-cp", harness.classpath("apache-3.9.5"), main, *words, script=script)
+    # Since Java 20, a narrow space stands before AM and PM. Oxkeeper prints a plain one, as Java 17 does.
+    return code, text.replace("\u202f", " ")
 
 
 def ours(name, *words, script=None):

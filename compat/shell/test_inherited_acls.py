@@ -93,7 +93,8 @@ def test_the_marker_is_shown_in_words_and_a_useless_permission_is_named(server, 
     done = shell(server, "setAcl", "--inherit", top, "auth::cdrwa,ip:10.0.0.1:c").ok()
     assert "ip:10.0.0.1 may create znodes, but may not both read and write them" in done.errors
     shown = shell(server, "getAcl", top).ok()
-    assert shown.text.splitlines()[-2:] == ["ip:0.0.0.3:", "ip:0.0.0.4:"] and "is the inheritance marker" in shown.errors
+    assert shown.text.splitlines()[-2:] == ["ip:0.0.0.3:", "ip:0.0.0.4:"]
+    assert "is the inheritance marker" in shown.errors
     assert shell(server, "getAcl", "--json", top).ok().json["inherit"] is True
 
 
@@ -184,7 +185,7 @@ def test_a_change_stops_at_a_nested_lock_down(server, app, top, flags):
     app.create(f"{top}/vault/key", makepath=True)
     app.create(f"{top}/plain")
     protect(server, f"{top}/vault").ok()
-    protect(server, top).ok()
+    protect(server, top, "auth::cdrwa,ip:10.0.0.1:r").ok()
     wider = "world:anyone:r" if flags == ["--add"] else "auth::cdrwa,world:anyone:r"
     done = shell(server, "setAcl", "-R", *flags, top, wider).ok()
     assert f"1 nested lock-down, such as {top}/vault" in done.errors, done
@@ -201,6 +202,14 @@ def test_a_marked_acl_that_is_neither_old_nor_new_needs_consent(server, app, top
     assert refused.code == 1 and f"such as {top}/vault" in refused.errors and acl(app, top) == before, refused
     protect(server, top, wider + "w", "-y").ok()
     assert acl(app, f"{top}/vault") == acl(app, top)[:-1]
+
+
+def test_a_copy_of_the_top_entry_escapes_no_change(server, app, top):
+    protect(server, top, "auth::cdrwa,ip:10.0.0.1:r").ok()
+    app.create(f"{top}/copy/leaf", acl=acl(app, top), makepath=True)
+    assert protect(server, top).code == 1, "it may also be a nested lock-down"
+    shell(server, "setAcl", "--remove", "-R", top, "ip:10.0.0.1").ok()
+    assert [acl(app, top + path) for path in ("", "/copy", "/copy/leaf")] == [LOCKED, INHERITED, INHERITED]
 
 
 def test_a_plain_set_acl_reports_what_was_stored(server, app, top):
@@ -248,7 +257,8 @@ def test_sessions_that_would_be_shut_out_are_named_first(tmp_path, clients):
     new.create("/app/locks/new", ephemeral=True)
     words = ["shell", "-c", server.address, "--auth", "digest:super:test", "setAcl", "--inherit", "-R", "/app"]
     refused = oxkeeper(*words, f"digest:{APP.id.id}:cdrwa")
-    assert refused.code == 1 and refused.errors.count("warning: session") == 1 and f"{old.client_id[0]:#x}" in refused.errors, refused
+    assert refused.code == 1 and refused.errors.count("warning: session") == 1, refused
+    assert f"{old.client_id[0]:#x}" in refused.errors, refused
     assert acl(old, "/app") == OPEN_ACL_UNSAFE
     # Without the super user's view, no session is known to be safe.
     assert protect(server, "/app").errors.count("warning: session") == 2

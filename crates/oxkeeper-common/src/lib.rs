@@ -15,8 +15,7 @@ pub use quoting::{quote, quote_literal, shell_word};
 pub use tasks::join_all;
 
 /// The sentence that every tool adds to the error BadArguments, which is also the guard's refusal.
-pub const GUARD_HINT: &str =
-    "`oxkeeper status` shows whether the server is out of memory or disk space.";
+pub const GUARD_HINT: &str = "`oxkeeper status` shows whether the server is out of memory or disk space, or has lost its log.";
 
 /// Returns this machine's Unix time in milliseconds, or 0 if its clock is before 1970.
 pub fn now_ms() -> i64 {

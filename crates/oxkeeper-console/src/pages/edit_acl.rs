@@ -122,12 +122,14 @@ pub fn acl_text(acl: &[Acl]) -> String {
     acl.iter().map(|entry| escape(&entry_text(entry)) + "\n").collect()
 }
 
-/// Writes control and bidirectional characters as `\u{a}`. An id may contain a line break, which
-/// would otherwise begin another entry. The backslashes of x509 names stay as they are.
+/// Writes control and bidirectional characters as `\u{a}`. An id may contain a line break or a
+/// comma, which would otherwise begin another entry.
+/// The backslashes of x509 names stay as they are.
 fn escape(entry: &str) -> String {
     let mut escaped = String::new();
     for (at, c) in entry.char_indices() {
-        match is_unsafe(c) || entry[at..].starts_with(ESCAPE) {
+        let ends_entry = c == ',' && !entry.starts_with("x509:");
+        match is_unsafe(c) || ends_entry || entry[at..].starts_with(ESCAPE) {
             true => escaped.extend(c.escape_unicode()),
             false => escaped.push(c),
         }

@@ -21,6 +21,9 @@ pub struct Change {
     pub edit: Edit,
     /// Whether the ACLs that are neither open nor marked stay as they are.
     pub keeps_own: bool,
+    /// The ACL of the subtree's top before the change. A descendant with this very ACL is not taken
+    /// for a nested lock-down, because applications and release 0.6.0 copy the top entry too.
+    pub old: Vec<Acl>,
 }
 
 impl Change {
@@ -57,6 +60,7 @@ pub type WithAcl = (String, Vec<Acl>, Stat);
 /// Reads the ACLs below a znode piece by piece, parents first, outside nested lock-downs.
 pub struct Descendants<'a> {
     bulk: &'a Bulk<'a>,
+    change: &'a Change,
     paths: std::vec::IntoIter<String>,
     /// The tops of the nested lock-downs that were passed.
     pub nested: Vec<String>,
@@ -69,7 +73,7 @@ pub struct Descendants<'a> {
 impl Descendants<'_> {
     /// Returns the next znodes, or `None` at the end. Fails if a reply stays lost.
     pub async fn next_piece(&mut self) -> Result<Option<Vec<WithAcl>>, Failed> {
-        let Descendants { bulk, paths, nested, unreadable, unlisted } = self;
+        let Descendants { bulk, change, paths, nested, unreadable, unlisted } = self;
         let is_below = |top: &String, path: &str| line(path).any(|above| above == top);
         let some = Vec::from_iter(paths.take(WINDOW));
         if some.is_empty() {
@@ -83,7 +87,9 @@ impl Descendants<'_> {
                 return Ok(());
             }
             match known(&path, answer, unreadable)? {
-                Some((acl, _)) if is_declared_top(&acl) => nested.push(path),
+                Some((acl, _)) if is_declared_top(&acl) && !is_alike(&acl, &change.old) => {
+                    nested.push(path)
+                }
                 Some((acl, stat)) => piece.push((path, acl, stat)),
                 None => {}
             }
@@ -109,7 +115,7 @@ impl Bulk<'_> {
             Ok::<_, Failed>(())
         };
         let above = Vec::from_iter(line(path).filter(|above| *above != path));
-        self.each(None, above, |path| self.client.get_acl(path), take).await?;
+        self.each(Some("Checking"), above, |path| self.client.get_acl(path), take).await?;
         Ok(inherited)
     }
 
@@ -118,13 +124,25 @@ impl Bulk<'_> {
     /// # Errors
     ///
     /// Fails if `top` cannot be listed, or if a reply stays lost.
-    pub async fn descendants(&self, top: &str, depth: usize) -> Result<Descendants<'_>, Failed> {
+    pub async fn descendants<'a>(
+        &'a self,
+        top: &str,
+        depth: usize,
+        change: &'a Change,
+    ) -> Result<Descendants<'a>, Failed> {
         let is_reserved = |path: &str| is_system(&graft(self.chroot, path));
         let tree = self.list(top, false, depth).await?;
         let mut paths = tree.paths();
         paths.retain(|path| path != top && (is_reserved(top) || !is_reserved(path)));
         let (paths, unlisted) = (paths.into_iter(), tree.refused());
-        Ok(Descendants { bulk: self, paths, nested: Vec::new(), unreadable: Vec::new(), unlisted })
+        Ok(Descendants {
+            bulk: self,
+            change,
+            paths,
+            nested: Vec::new(),
+            unreadable: Vec::new(),
+            unlisted,
+        })
     }
 
     /// Applies `change` to the descendants of `top`. The caller must have changed `top`.
@@ -137,7 +155,7 @@ impl Bulk<'_> {
         for _ in 0..MAX_PASSES {
             let Protected { changed, recreated, .. } = result;
             result = Protected { changed, recreated, is_settled: true, ..Protected::default() };
-            let mut descendants = self.descendants(top, usize::MAX).await?;
+            let mut descendants = self.descendants(top, usize::MAX, change).await?;
             let mut reported = None;
             // Each write follows its read closely, so that the znode is seldom recreated between.
             while let Some(piece) = descendants.next_piece().await? {

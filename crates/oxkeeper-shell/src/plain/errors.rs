@@ -163,7 +163,7 @@ fn known(code: ErrorCode) -> Option<(&'static str, &'static str)> {
             "the server rejected the arguments",
             "Check the path for forbidden characters, and the size of the data. The znodes / and \
              /zookeeper cannot be deleted. `oxkeeper status` shows whether the server is out of \
-             memory or disk space.",
+             memory or disk space, or has lost its log.",
         ),
         ErrorCode::Unimplemented => (
             "the server does not support this operation",

@@ -49,10 +49,16 @@ impl Run<'_> {
             version = stat.aversion;
         }
         let new = edit.applied_to(&old);
+        if !is_replacement && new.iter().all(|entry| entry.perms == 0) {
+            return Err(Fail::advice(
+                format!("nothing was changed, because nobody would keep a permission on {path}"),
+                "Add another entry first, or replace the whole ACL.",
+            ));
+        }
         if new.iter().any(hides_digest) {
             return Err(Fail::Refused(Error::Refused(ErrorCode::NoAuth), path.to_owned()));
         }
-        let mut change = Change { edit, keeps_own: inherits };
+        let mut change = Change { edit, keeps_own: inherits, old: old.clone() };
         let mut nested = Vec::new();
         if is_recursive || has_marker(&old) || has_marker(&new) {
             let survey = self.survey(&old, &new, &change).await?;

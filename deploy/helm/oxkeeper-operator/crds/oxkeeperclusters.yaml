@@ -626,7 +626,8 @@ spec:
                         minimum: 0
                         description: >-
                           Consents to restore a timeline that a later one has replaced. The refusal in
-                          the log of the container `restore` names the number.
+                          the log of the container `restore` names the number. 0 gives no consent.
+                        default: 0
                         maximum: 2147483647
                     description: >-
                       Starts a new cluster from a backup. It has no effect once an ensemble id is

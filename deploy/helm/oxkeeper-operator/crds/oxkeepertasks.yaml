@@ -159,7 +159,8 @@ spec:
                     minimum: 0
                     description: >-
                       Consents to restore a timeline that a later one has replaced. The refusal in
-                      the log of the container `restore` names the number.
+                      the log of the container `restore` names the number. 0 gives no consent.
+                    default: 0
                     maximum: 2147483647
                 required:
                 - ensembleId

@@ -28,7 +28,7 @@ pub(super) struct Survey {
     /// The tops of nested lock-downs, which the command leaves out.
     pub(super) nested: Vec<String>,
     /// The znodes whose marked ACL is neither the old nor the new one, and would be changed. They
-    /// may be lock-downs of release 0.6.0, or outdated copies.
+    /// may be lock-downs, or copies that are outdated or have the top entry.
     doubtful: Vec<String>,
     /// By their owners, the ephemeral znodes whose parent would not let everybody delete them.
     ephemerals: BTreeMap<SessionId, Vec<(String, Sides)>>,
@@ -45,7 +45,7 @@ impl Run<'_> {
         let (top, is_recursive, bulk) = (self.p.path(), self.p.has("R"), self.bulk());
         let mut survey = Survey::default();
         let mut descendants =
-            match bulk.descendants(top, if is_recursive { usize::MAX } else { 1 }).await {
+            match bulk.descendants(top, if is_recursive { usize::MAX } else { 1 }, change).await {
                 // The command may be the one that lets this session read the znode.
                 Err((_, Error::Refused(ErrorCode::NoAuth))) => return Ok(survey),
                 descendants => descendants?,
@@ -114,14 +114,14 @@ impl Run<'_> {
         let mut hints = Vec::new();
         if let Some(first) = survey.doubtful.first() {
             self.show.note(&format!(
-                "warning: this changes {}, such as {first}, whose marked ACL is neither the old nor \
-                 the new one of {}",
+                "warning: this changes {}, such as {first}, which may be the top of another lock-down \
+                 than that of {}",
                 plain_count(survey.doubtful.len(), "znode"),
                 self.p.path()
             ));
             hints.push(
-                "If a marked ACL is stricter on purpose, first set it again with `setAcl --inherit`. \
-                 -R then leaves that znode's subtree out.",
+                "To keep such a lock-down, first run `setAcl --inherit` on it, with an ACL that \
+                 differs from the one above. -R then leaves it out.",
             );
         }
         let shut_out = self.shut_out(survey, settings).await?;

@@ -152,7 +152,8 @@ fn a_top_is_not_reaped() {
     assert_eq!(search.page(&world.state, usize::MAX).items, ["/app/copy"]);
     // A znode can become a top after the search has found it.
     for path in ["/old", "/app/nested"] {
-        let outcome = world.run(OpCode::DeleteContainer, &path.to_owned().to_bytes());
-        assert_eq!(outcome, Outcome::Failed(ErrorCode::BadVersion.code()), "{path}");
+        let prepared =
+            world.prepare(0, OpCode::DeleteContainer.code(), &path.to_owned().to_bytes());
+        assert!(matches!(prepared, Prepared::Refused(ErrorCode::BadVersion)), "{path}");
     }
 }
