@@ -81,7 +81,8 @@ pub struct MaintenanceLimits {
     /// Maximum number of sessions that are checked for expiry. A session that has expired counts
     /// as several, and each of its ephemerals as one more.
     pub expiry_checks: usize,
-    /// A session with at most this many ephemerals is closed in a single transaction.
+    /// A session with at most this many ephemerals is closed in a single transaction, if the list of
+    /// their paths fits into it.
     pub close_at_once: usize,
     /// Maximum number of ephemerals that one step deletes for a session above `close_at_once`.
     pub close_deletions: usize,

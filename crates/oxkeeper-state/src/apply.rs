@@ -101,11 +101,6 @@ pub enum Outcome {
     Failed(i32),
 }
 
-/// Maximum number of unlisted ephemerals that a closeSession deletes in the order of their paths.
-/// More are deleted as they lie in memory, because sorting them and looking each one up would
-/// stall the server several times as long.
-const MAX_SORTED_EPHEMERALS: usize = 10_000;
-
 /// Number of znodes whose index entries are prefetched together in a transaction that changes many.
 pub(crate) const PREFETCHED: usize = 64;
 
@@ -463,14 +458,14 @@ impl State {
         Outcome::SessionClosed
     }
 
-    /// Deletes all ephemerals of a session: a few in the order of their paths, many in slot order.
-    fn delete_ephemerals(&mut self, zxid: Zxid, session: SessionId, changes: &mut dyn Changes) {
-        if self.ephemerals.get(&session).is_some_and(|slots| slots.len() <= MAX_SORTED_EPHEMERALS) {
-            for path in self.ephemerals(session) {
-                self.delete(zxid, &path, changes);
-            }
-            return;
-        }
+    /// Deletes all ephemerals of a session, in slot order. It holds one path at a time, because the
+    /// paths together can be far larger than the tree, which stores each name once.
+    pub(crate) fn delete_ephemerals(
+        &mut self,
+        zxid: Zxid,
+        session: SessionId,
+        changes: &mut dyn Changes,
+    ) {
         let slots = Vec::from_iter(self.ephemerals.remove(&session).unwrap_or_default());
         self.ephemerals_count -= slots.len();
         let mut paths = PathBuffer::default();

@@ -74,6 +74,9 @@ pub struct PrepareSettings {
     /// Longest payload of a transaction, with header and digest, in bytes: `jute.maxbuffer` plus
     /// `jute.maxbuffer.extrasize`. A request that needs more fails with `BadArguments`.
     pub max_txn_bytes: usize,
+    /// Maximum bytes of the deletes that are repeated after a closeSession whose list did not fit.
+    /// The leader holds all of their paths at once, so this must follow the memory limit.
+    pub max_repeated_bytes: usize,
     /// `closeSessionTxn.enabled`: whether a closeSession record lists the session's ephemerals.
     pub close_session_lists_paths: bool,
     /// Whether the inheritance marker of an ACL has its effect. It is false only in simulations of
@@ -94,6 +97,7 @@ impl Default for PrepareSettings {
             reap_never_used_ms: 0,
             versions_skip_any: false,
             max_txn_bytes: 2 * DEFAULT_MAX_BUFFER,
+            max_repeated_bytes: 128 << 20,
             close_session_lists_paths: true,
         }
     }

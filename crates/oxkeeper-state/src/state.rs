@@ -403,9 +403,7 @@ impl State {
             );
         }
         for session in orphans {
-            for path in self.ephemerals(session) {
-                self.delete(self.last_zxid, &path, &mut ());
-            }
+            self.delete_ephemerals(self.last_zxid, session, &mut ());
         }
     }
 

@@ -181,7 +181,7 @@ impl Leading {
     fn is_blocked(&self, work: &Work, shared: &Shared) -> bool {
         self.backlog.parked().precedes(work)
             || self.closes.blocks(work, &self.prepare, shared)
-            || self.closes.exceeds_limits(work, shared)
+            || self.closes.exceeds_limits(work, &self.prepare, shared)
     }
 
     /// Removes the oldest work in the backlog that may run now. Older work that waits for a session
@@ -204,7 +204,7 @@ impl Leading {
     /// Unlike [`Backlog::unpark`], this does not recheck thousands of other parked closes.
     pub fn next_parked_work(&mut self, is_congested: bool, shared: &Shared) -> Option<Work> {
         let oldest = self.backlog.parked().oldest()?;
-        if self.closes.exceeds_limits(oldest, shared) {
+        if self.closes.exceeds_limits(oldest, &self.prepare, shared) {
             return None;
         }
         if is_congested || self.closes.blocks(oldest, &self.prepare, shared) {

@@ -59,6 +59,12 @@ impl BufferLimits {
         (self.memory / 4).min(512 << 20)
     }
 
+    /// The maximum size of the deletes that are repeated after a large closeSession, in bytes. The
+    /// leader holds their paths, and they must stay well below what it queues for a learner.
+    pub fn repeated_deletes(&self) -> usize {
+        (self.queue / 4).min(128 << 20)
+    }
+
     fn within(memory: usize, max_record: usize) -> BufferLimits {
         let queue = (memory / 4).clamp(MIN_QUEUED_BYTES, MAX_QUEUED_BYTES);
         BufferLimits {
@@ -87,6 +93,7 @@ mod tests {
         for memory in [2 << 30, usize::MAX] {
             let limits = BufferLimits::within(memory, 2 << 20);
             assert_eq!((limits.queue, limits.flow), (MAX_QUEUED_BYTES, FlowLimits::DEFAULT));
+            assert_eq!(limits.repeated_deletes(), 128 << 20);
         }
     }
 

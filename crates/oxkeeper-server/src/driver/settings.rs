@@ -60,7 +60,7 @@ pub fn node_settings(
     NodeSettings {
         store,
         clients: client_port_settings(config, buffers),
-        replica: replica_config(config, audit),
+        replica: replica_config(config, buffers, audit),
         zab: config.quorum.as_ref().map(|quorum| zab_config(config, quorum, buffers)),
         guard: guard_mode(config),
         watch_seed: random(),
@@ -100,7 +100,11 @@ fn zab_config(
     }
 }
 
-fn replica_config(config: &ServerConfig, audit: Option<Arc<dyn Audit>>) -> ReplicaConfig {
+fn replica_config(
+    config: &ServerConfig,
+    buffers: BufferLimits,
+    audit: Option<Arc<dyn Audit>>,
+) -> ReplicaConfig {
     let (rules, quorum) = (&config.rules, config.quorum.as_ref());
     ReplicaConfig {
         awaits_founding: false,
@@ -115,6 +119,7 @@ fn replica_config(config: &ServerConfig, audit: Option<Arc<dyn Audit>>) -> Repli
             reap_never_used_ms: rules.container_never_used_ms,
             versions_skip_any: config.compat.versions_skip_any,
             max_txn_bytes: config.max_record(),
+            max_repeated_bytes: buffers.repeated_deletes(),
             close_session_lists_paths: rules.close_session_lists_paths,
         },
         reap_interval_ms: rules.container_check_ms,

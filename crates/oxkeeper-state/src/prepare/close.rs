@@ -24,7 +24,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::txn::Txn;
-use oxkeeper_proto::{OpCode, Zxid};
+use oxkeeper_proto::{OpCode, SessionId, Zxid};
 
 use super::attempt::Attempt;
 use super::size::{self, Size};
@@ -33,9 +33,6 @@ use crate::apply::PREFETCHED;
 use crate::tree::PathBuffer;
 use crate::{NodeId, State, Tree, path};
 
-/// Maximum bytes of repeated deletes after one close. They are proposed at once, so they must
-/// stay well below what a leader queues for a learner.
-const MAX_REPEATED_BYTES: usize = 128 << 20;
 /// Deletes that are not [`Ephemeral::essential`] are repeated only up to this total, in bytes,
 /// newest ephemeral first. A replay needs them only for znodes created while the snapshot was
 /// being written.
@@ -49,6 +46,16 @@ enum Source {
     Stored(NodeId),
     /// At this index of [`Deleted::proposed`].
     Proposed(u32),
+}
+
+/// The parent of an ephemeral. The path of a stored one is not kept, because the paths of all
+/// parents together can be far larger than the tree.
+#[derive(Debug, PartialEq, Eq, Hash)]
+enum Parent {
+    /// The parent of a [`Source::Stored`].
+    Stored(NodeId),
+    /// The path of the parent of a [`Source::Proposed`].
+    Proposed(String),
 }
 
 /// An ephemeral that a close deletes.
@@ -69,8 +76,8 @@ pub(super) struct Deleted {
     ephemerals: Vec<Ephemeral>,
     /// The paths of those that a pending proposal creates or changes.
     proposed: Vec<String>,
-    /// The number of deleted children, by the path of their parent.
-    parents: HashMap<String, u32, FixedState>,
+    /// The number of deleted children, by their parent.
+    parents: HashMap<Parent, u32, FixedState>,
     /// Bytes of all paths in the list of a closeSession.
     list_bytes: usize,
 }
@@ -86,16 +93,21 @@ impl Deleted {
     }
 
     /// Adds the ephemeral at `path`. `stored` is its znode, unless a proposal has changed it.
-    pub(super) fn add(&mut self, stored: Option<NodeId>, path: &str, stat: &StatPersisted) {
-        let mut essential = stat.mzxid != stat.czxid || stat.version != 0 || stat.aversion != 0;
-        let parent = parent_of(path);
-        match self.parents.get_mut(parent) {
-            Some(children) => *children += 1,
-            None => {
-                self.parents.insert(parent.to_owned(), 1);
-                essential = true;
-            }
-        }
+    pub(super) fn add(
+        &mut self,
+        tree: &Tree,
+        stored: Option<NodeId>,
+        path: &str,
+        stat: &StatPersisted,
+    ) {
+        let parent = match stored.and_then(|node| tree.parent(node)) {
+            Some(node) => Parent::Stored(node),
+            None => Parent::Proposed(parent_of(path).to_owned()),
+        };
+        let children = self.parents.entry(parent).or_default();
+        *children += 1;
+        let essential =
+            *children == 1 || stat.mzxid != stat.czxid || stat.version != 0 || stat.aversion != 0;
         let source = stored.map(Source::Stored).unwrap_or_else(|| {
             self.proposed.push(path.to_owned());
             Source::Proposed(self.proposed.len() as u32 - 1)
@@ -132,7 +144,7 @@ impl Deleted {
         let mut bytes = 0;
         let fits = |node: &&Ephemeral| {
             bytes += node.delete_bytes as usize;
-            bytes <= if node.essential { max_bytes } else { max_optional_bytes }
+            bytes <= if node.essential { max_bytes } else { max_optional_bytes.min(max_bytes) }
         };
         let count = self.ephemerals.iter().take_while(fits).count();
         self.ephemerals.truncate(count);
@@ -164,26 +176,39 @@ impl Attempt<'_> {
         let longest = Size::new(self.settings.max_txn_bytes).left() - size::INT;
         // A path from a time with a higher limit may not fit even alone.
         deleted.ephemerals.retain(|node| node.delete_bytes as usize <= longest);
-        self.unlisted = Some(deleted.into_repeated(tree, MAX_REPEATED_BYTES, MAX_OPTIONAL_BYTES));
+        let max_bytes = self.settings.max_repeated_bytes;
+        self.unlisted = Some(deleted.into_repeated(tree, max_bytes, MAX_OPTIONAL_BYTES));
         Txn::CloseSession { paths: Some(Vec::new()) }
     }
 
     /// Takes the ephemerals out of their parents. The order of the parents has no effect.
     pub(super) fn shrink_parents(&mut self, deleted: &Deleted) {
-        let zxid = self.zxid();
-        for (parent_path, count) in &deleted.parents {
-            // A parent is missing only if it is an ephemeral that is gone itself. No server
-            // creates children of ephemerals, but data written by other tools may have some.
-            let Ok(parent) = self.get(parent_path) else { continue };
-            let mut changed = parent.clone();
-            changed.children -= count;
-            changed.stat.pzxid = changed.stat.pzxid.max(zxid.0);
-            self.overlay.put(zxid, parent_path, Some(&parent), Some(changed));
+        let (zxid, state) = (self.zxid(), self.state);
+        for (parent, count) in &deleted.parents {
+            let path = match parent {
+                Parent::Stored(node) => Cow::Owned(state.tree.path(*node)),
+                Parent::Proposed(path) => Cow::Borrowed(path.as_str()),
+            };
+            self.overlay.remove_children(state, zxid, &path, *count);
         }
     }
 }
 
 impl Prepare {
+    /// Returns the share of one record that the list of the session's applied ephemerals needs, in
+    /// units of which a record has `units`. The result is above `units` if the list does not fit.
+    pub fn list_share(&self, state: &State, session: SessionId, units: usize) -> usize {
+        let capacity = Size::new(self.settings.max_txn_bytes).left() - size::INT;
+        let (mut paths, mut bytes) = (PathBuffer::default(), 0);
+        for node in state.ephemeral_nodes(session) {
+            bytes += size::string(paths.path(&state.tree, node));
+            if capacity < bytes {
+                break;
+            }
+        }
+        bytes.saturating_mul(units).div_ceil(capacity)
+    }
+
     /// Whether [`Prepare::repeated_deletes`] must be proposed next. This is the case after a
     /// closeSession whose paths did not fit into its record.
     ///
@@ -221,13 +246,8 @@ impl Prepare {
         }
         let mut last_parent = None;
         for parent_path in deletes.iter().filter_map(Txn::path).map(parent_of) {
-            if last_parent.replace(parent_path) != Some(parent_path)
-                && let Some(parent) = self.overlay.get(state, parent_path)
-                && parent.stat.pzxid < zxid.0
-            {
-                let mut changed = parent.clone();
-                changed.stat.pzxid = zxid.0;
-                self.overlay.put(zxid, parent_path, Some(&parent), Some(changed));
+            if last_parent.replace(parent_path) != Some(parent_path) {
+                self.overlay.remove_children(state, zxid, parent_path, 0);
             }
         }
         let op = OpCode::Multi.code();

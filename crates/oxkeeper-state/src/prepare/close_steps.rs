@@ -156,7 +156,7 @@ impl Attempt<'_> {
                     break;
                 }
                 self.overlay.delete_ending(state, node, path);
-                deleted.add(Some(node), path, &state.tree.persisted(node));
+                deleted.add(&state.tree, Some(node), path, &state.tree.persisted(node));
             }
             cursor.next_slot = slot + 1;
             if max_znodes.max(1) <= deleted.len() || MAX_STEP_BYTES <= self.size.used() {

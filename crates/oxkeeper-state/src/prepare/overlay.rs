@@ -72,6 +72,8 @@ struct Entry {
 #[derive(Debug)]
 enum Trace {
     Node(Arc<str>),
+    /// This node of the state has lost children.
+    Shrunk(NodeId),
     /// A path was added to the ephemerals that a close of this session must consider.
     Ephemeral(SessionId),
     Closing(SessionId),
@@ -91,6 +93,10 @@ struct Undo {
 #[derive(Debug)]
 pub(super) struct Overlay {
     nodes: HashMap<Arc<str>, Entry, FixedState>,
+    /// Nodes of the state that have lost ephemerals: the zxid that deleted the last one, and the
+    /// number of children that are left. They are kept without their paths, so that the end of a
+    /// session needs no memory for those. An entry in `nodes` is newer, and takes precedence.
+    shrunk: HashMap<NodeId, (Zxid, u32), FixedState>,
     /// In zxid order; the front is forgotten first.
     traces: VecDeque<(Zxid, Trace)>,
     /// Paths that became ephemerals of a session, in zxid order. Some may be gone again.
@@ -112,6 +118,7 @@ impl Overlay {
         let hasher = FixedState::default;
         Overlay {
             nodes: HashMap::with_hasher(hasher()),
+            shrunk: HashMap::with_hasher(hasher()),
             traces: VecDeque::new(),
             ephemerals: HashMap::with_hasher(hasher()),
             closing: HashSet::with_hasher(hasher()),
@@ -150,6 +157,11 @@ impl Overlay {
                         self.siblings.iter_mut().for_each(|index| index.update(&path, false));
                     }
                 }
+                Trace::Shrunk(node) => {
+                    if self.shrunk.get(&node).is_some_and(|(last, _)| *last <= zxid) {
+                        self.shrunk.remove(&node);
+                    }
+                }
                 Trace::Ephemeral(session) => {
                     let Some(paths) = self.ephemerals.get_mut(&session) else { continue };
                     paths.pop_front();
@@ -176,6 +188,7 @@ impl Overlay {
         let capacity = KEPT_CAPACITY.max(2 * self.traces.len());
         self.traces.shrink_to(capacity);
         self.nodes.shrink_to(capacity);
+        self.shrunk.shrink_to(capacity);
         self.closing.shrink_to(capacity);
         self.removed.shrink_to(capacity);
         self.ephemerals.shrink_to(capacity);
@@ -272,9 +285,15 @@ impl Overlay {
 
     fn load(&self, state: &State, node: NodeId, path: &str) -> Record {
         let counts = self.digests && digest::counts(path);
+        let (mut stat, mut children) = (state.tree.persisted(node), state.tree.child_count(node));
+        if !self.shrunk.is_empty()
+            && let Some((zxid, left)) = self.shrunk.get(&node)
+        {
+            (stat.pzxid, children) = (stat.pzxid.max(zxid.0), *left);
+        }
         Record {
-            stat: state.tree.persisted(node),
-            children: state.tree.child_count(node),
+            stat,
+            children,
             data_len: state.tree.data(node).map_or(0, <[u8]>::len),
             acl: AclRef::Stored(state.tree.acl(node)),
             prefix: if counts { state.tree.digest_prefix(node, path) } else { 0 },
@@ -294,11 +313,7 @@ impl Overlay {
         old: Option<&Record>,
         new: Option<Record>,
     ) {
-        if self.digests && digest::counts(path) {
-            let part = |record: &Record| digest::finish(record.prefix, &record.stat);
-            let (old, new) = (old.map_or(0, part), new.as_ref().map_or(0, part));
-            self.digest = self.digest.wrapping_sub(old).wrapping_add(new);
-        }
+        self.change_digest(path, old, new.as_ref());
         let has_record = new.is_some();
         let entry = Entry { zxid, record: new };
         let (path, old) = match self.nodes.entry_ref(path) {
@@ -317,6 +332,36 @@ impl Overlay {
             undo.entries.push((path.clone(), old));
         }
         self.traces.push_back((zxid, Trace::Node(path)));
+    }
+
+    fn change_digest(&mut self, path: &str, old: Option<&Record>, new: Option<&Record>) {
+        if self.digests && digest::counts(path) {
+            let part = |record: &Record| digest::finish(record.prefix, &record.stat);
+            let (old, new) = (old.map_or(0, part), new.map_or(0, part));
+            self.digest = self.digest.wrapping_sub(old).wrapping_add(new);
+        }
+    }
+
+    /// Takes `count` ephemerals out of the node at `path`, and raises its pzxid to `zxid`.
+    pub(super) fn remove_children(&mut self, state: &State, zxid: Zxid, path: &str, count: u32) {
+        assert!(self.undo.is_none(), "a multi does not end a session");
+        // A parent is missing only if it is an ephemeral that is gone itself. No server creates
+        // children of ephemerals, but data written by other tools may have some.
+        let Some(old) = self.get(state, path) else { return };
+        let mut new = old.clone();
+        new.children -= count;
+        new.stat.pzxid = new.stat.pzxid.max(zxid.0);
+        // A close looks only in `nodes` for the changes of an ephemeral.
+        let is_plain = |node: &NodeId| {
+            !self.nodes.contains_key(path)
+                && !matches!(state.tree.owner_kind(*node), OwnerKind::Ephemeral(_))
+        };
+        let Some(node) = state.tree.lookup(path).filter(is_plain) else {
+            return self.put(zxid, path, Some(&old), Some(new));
+        };
+        self.change_digest(path, Some(&old), Some(&new));
+        self.shrunk.insert(node, (zxid, new.children));
+        self.traces.push_back((zxid, Trace::Shrunk(node)));
     }
 
     /// Notes that `path` becomes an ephemeral of `session`.
@@ -350,7 +395,7 @@ impl Overlay {
             if self.digests {
                 self.digest = self.digest.wrapping_sub(state.tree.digest(node, path));
             }
-            deleted.add(Some(node), path, &state.tree.persisted(node));
+            deleted.add(&state.tree, Some(node), path, &state.tree.persisted(node));
         }
         let proposed = self.ephemerals.get(&session).into_iter().flatten();
         changed.extend(proposed.map(|path| path.to_string()));
@@ -361,7 +406,7 @@ impl Overlay {
                     == OwnerKind::Ephemeral(session)
             {
                 self.put(zxid, &path, Some(&node), None);
-                deleted.add(None, &path, &node.stat);
+                deleted.add(&state.tree, None, &path, &node.stat);
             }
         }
         deleted
@@ -429,10 +474,17 @@ impl Overlay {
         maps.max(self.closing.capacity()).max(self.traces.capacity())
     }
 
+    /// Bytes of the paths that have a record.
+    #[cfg(test)]
+    pub(super) fn path_bytes(&self) -> usize {
+        self.nodes.keys().map(|path| path.len()).sum()
+    }
+
     /// Whether the overlay holds no pending change.
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
         self.nodes.is_empty()
+            && self.shrunk.is_empty()
             && self.traces.is_empty()
             && self.ephemerals.is_empty()
             && self.closing.is_empty()

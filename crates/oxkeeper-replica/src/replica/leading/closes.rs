@@ -1,4 +1,5 @@
-//! Ends a session with very many ephemerals in steps, so that other clients are served meanwhile.
+//! Ends a session in steps if its ephemerals are very many or have long paths, so that other clients
+//! are served meanwhile.
 //!
 //! The leader logs that the session is ending, deletes its ephemerals in multis, and then closes
 //! it. Each server holds back the reads that would see a remaining ephemeral, and the leader holds
@@ -29,8 +30,8 @@ const URGENT_FACTOR: usize = 4;
 /// limit exists because every request is checked against each such session. Other large sessions
 /// wait to close, and keep all their ephemerals meanwhile.
 const MAX_ENDING_SESSIONS: usize = 16;
-/// A new closeSession waits while the closeSession transactions in flight delete more than
-/// `close_at_once / IN_FLIGHT_DIVISOR` ephemerals in total.
+/// A new closeSession waits while the closeSession transactions in flight have a total [`weight`]
+/// above `close_at_once / IN_FLIGHT_DIVISOR`.
 const IN_FLIGHT_DIVISOR: usize = 8;
 
 /// The sessions that this leader or standalone server is closing in steps.
@@ -40,7 +41,7 @@ pub struct Closes {
     /// The zxids of the delete steps that are proposed and not applied yet.
     in_flight: VecDeque<Zxid>,
     /// Tracks the ordinary closeSession transactions in flight that delete ephemerals: the newest
-    /// zxid, and the total of their ephemerals. Reset to `None` when that zxid is applied.
+    /// zxid, and the total of their weights. Reset to `None` when that zxid is applied.
     at_once: Option<(Zxid, usize)>,
     /// When the next step is due, or `None` if the step waits for a commit.
     pub next_ms: Option<u64>,
@@ -103,6 +104,15 @@ pub fn is_step(state: &State, header: &TxnHeader) -> bool {
         && state.is_ending(header.client_id)
 }
 
+/// Measures the work of closing a session at once, in ephemerals. Long paths count for more than
+/// one, so that the weight is above `close_at_once` if the list does not fit into one record.
+fn weight(state: &State, session: SessionId, prepare: &Prepare, close_at_once: usize) -> usize {
+    match state.ephemerals_count_of(session) {
+        count if close_at_once < count => count,
+        count => count.max(prepare.list_share(state, session, close_at_once)),
+    }
+}
+
 impl Closes {
     /// Whether some close is in [`Stage::Beginning`], during which all writes must wait.
     pub fn is_beginning(&self) -> bool {
@@ -113,7 +123,7 @@ impl Closes {
         self.sessions.is_empty() && self.at_once.is_none()
     }
 
-    /// Starts to close the session in steps, if it has many ephemerals and all members support
+    /// Starts to close the session in steps, if its [`weight`] is high and all members support
     /// that. Returns the transaction to submit in place of the closeSession `request`. `None` means
     /// an ordinary closeSession, whose ephemerals count towards [`Self::exceeds_limits`].
     pub fn begin(
@@ -125,22 +135,23 @@ impl Closes {
     ) -> Option<Proposal> {
         let (session, zxid) = (request.session, request.zxid);
         let state = shared.state.read();
-        let ephemerals = state.ephemerals_count_of(session);
-        if ephemerals <= shared.settings.maintenance.close_at_once
+        let close_at_once = shared.settings.maintenance.close_at_once;
+        let weight = weight(&state, session, prepare, close_at_once);
+        if weight <= close_at_once
             || state.session(session).is_none()
             || state.is_ending(session)
             || prepare.is_closing(session)
             || !zab.is_none_or(|zab| all_members_hide_ending_sessions(zab, shared))
         {
-            if ephemerals > 0 {
-                let earlier = self.at_once.map_or(0, |(_, count)| count);
-                self.at_once = Some((zxid, earlier + ephemerals));
+            if weight > 0 {
+                let earlier = self.at_once.map_or(0, |(_, total)| total);
+                self.at_once = Some((zxid, earlier + weight));
             }
             return None;
         }
         tracing::info!(
             session = format_args!("{session:#x}"),
-            ephemerals,
+            ephemerals = state.ephemerals_count_of(session),
             "Deleting the ephemeral znodes of a session in steps. Requests that would see them \
              wait until all are deleted"
         );
@@ -191,16 +202,19 @@ impl Closes {
 
     /// Whether the work ends a session with ephemerals, and must wait for earlier closes.
     /// Many sessions that close together would otherwise pause the server like one large session.
-    pub fn exceeds_limits(&self, work: &Work, shared: &Shared) -> bool {
+    pub fn exceeds_limits(&self, work: &Work, prepare: &Prepare, shared: &Shared) -> bool {
         let close_at_once = shared.settings.maintenance.close_at_once;
-        let max_ephemerals = match self.at_once {
+        let max_weight = match self.at_once {
             Some((_, in_flight)) if close_at_once / IN_FLIGHT_DIVISOR < in_flight => 0,
             _ if MAX_ENDING_SESSIONS <= self.sessions.len() => close_at_once,
             _ => return false,
         };
         work.closed_session().is_some_and(|session| {
+            let state = shared.state.read();
+            // The count is known at once, and usually decides.
             !self.sessions.contains_key(&session)
-                && max_ephemerals < shared.state.read().ephemerals_count_of(session)
+                && (max_weight < state.ephemerals_count_of(session)
+                    || max_weight < weight(&state, session, prepare, close_at_once))
         })
     }
 

@@ -169,3 +169,37 @@ fn a_read_between_two_writes_that_were_taken_before_a_close_precedes_its_deletes
     let answers = ["set /a one -> ok", "get /e -> \"old\"", "set /a two -> ok"];
     assert_eq!(heard(&mut world, "A"), answers);
 }
+
+#[test]
+fn a_session_whose_paths_do_not_fit_into_a_record_ends_in_steps() {
+    for (rules, server) in
+        [("standalone", 1), ("ensemble 3 failover", 1), ("ensemble 3 failover", 3)]
+    {
+        let mut world = with_client(&format!("{rules} max-buffer 500"), server);
+        let owner = owners(&mut world, server, 1).remove(0);
+        for number in 0..4 {
+            run(&mut world, &format!("{owner}: create /{number:0300} x ephemeral"));
+        }
+        // Only a close in steps makes this write wait.
+        run(&mut world, &format!("{owner}: close | A: create /{owner} new"));
+        assert_eq!(heard(&mut world, "A"), NOTHING);
+        run(&mut world, "pass 50");
+        assert_eq!(heard(&mut world, "A"), [format!("create /{owner} new -> ok")]);
+    }
+}
+
+#[test]
+fn closes_with_long_paths_are_proposed_in_turns() {
+    let mut world = with_client("ensemble 3 max-buffer 500", 3);
+    let owners = owners(&mut world, 3, 4);
+    for name in &owners {
+        run(&mut world, &format!("{name}: create /{name:x<300} x ephemeral"));
+    }
+    run(&mut world, "hold");
+    owners.iter().for_each(|name| run(&mut world, &format!("{name}: close")));
+    assert_eq!(world.replica(3).outstanding_proposals(), 1);
+    run(&mut world, "release");
+    for name in &owners {
+        assert!(heard(&mut world, name).contains(&"close -> ok".to_owned()));
+    }
+}

@@ -173,7 +173,7 @@ fn changed_and_new_ephemerals_are_repeated_first() {
         let mut deleted = Deleted::with_capacity(0);
         for (czxid, version) in [(1, 0), (2, 1), (3, 0), (4, 0)] {
             let stat = StatPersisted { czxid, mzxid: czxid, version, ..Default::default() };
-            deleted.add(None, &format!("/e{czxid}"), &stat);
+            deleted.add(&State::new(1).tree, None, &format!("/e{czxid}"), &stat);
         }
         deleted.into_repeated(&State::new(1).tree, max_bytes, max_optional_bytes)
     };
@@ -181,6 +181,7 @@ fn changed_and_new_ephemerals_are_repeated_first() {
     assert_eq!(repeated(60, 45), ["/e2", "/e1", "/e4"]);
     assert_eq!(repeated(60, 0), ["/e2", "/e1"]);
     assert_eq!(repeated(15, 0), ["/e2"]);
+    assert_eq!(repeated(30, 60), ["/e2", "/e1"]);
 }
 
 #[test]
@@ -194,7 +195,6 @@ fn without_close_session_txn_the_digest_follows_the_header() {
     assert_eq!(world.state.ephemerals_count(), 0);
 }
 
-/// Above 10,000 ephemerals, applying the close takes another route.
 #[test]
 fn a_very_large_close_reports_each_deletion_once_and_updates_each_parent() {
     struct Reported(Vec<String>);
@@ -224,4 +224,38 @@ fn a_very_large_close_reports_each_deletion_once_and_updates_each_parent() {
     paths.sort_unstable();
     deleted.0.sort_unstable();
     assert!(deleted.0 == paths, "{} deletions were reported", deleted.0.len());
+}
+
+#[test]
+fn a_close_keeps_no_path_of_a_parent_and_repeats_only_what_its_limit_allows() {
+    let mut world = World::new();
+    let top = format!("/{}", "x".repeat(100));
+    world.make(&top);
+    for n in 10..60 {
+        world.make(&format!("{top}/{n}"));
+        world.run(OpCode::Create, &create(&format!("{top}/{n}/e"), None, 1));
+    }
+    let settings = world.prepare.settings_mut();
+    (settings.max_txn_bytes, settings.max_repeated_bytes) = (LIMIT, 400);
+    let mut log = propose(&mut world, SESSION, OpCode::CloseSession, &[]);
+    assert_eq!(log.len(), 1 + 3, "each delete takes 118 bytes, and one fits into a record");
+    assert_eq!(world.prepare.overlay.path_bytes(), 0);
+
+    // Later requests see the parents without their children, also between two applies.
+    log.extend(propose(&mut world, OTHER, OpCode::Delete, &delete(&format!("{top}/10"), -1)));
+    world.apply(&log.remove(0));
+    log.extend(propose(&mut world, OTHER, OpCode::Delete, &delete(&format!("{top}/59"), -1)));
+    log.iter().for_each(|payload| drop(world.apply(payload)));
+    assert_eq!((world.stat(&top).num_children, world.state.digest_mismatches()), (48, 0));
+}
+
+#[test]
+fn the_share_of_a_list_is_above_the_whole_exactly_if_the_list_does_not_fit() {
+    let mut world = world();
+    let list: usize = world.state.ephemerals(SESSION).map(|path| 4 + path.len()).sum();
+    let mut share = |limit| {
+        world.prepare.settings_mut().max_txn_bytes = 48 + limit;
+        world.prepare.list_share(&world.state, SESSION, 10)
+    };
+    assert_eq!([share(2 * list), share(list), share(list - 1)], [5, 10, 11]);
 }
