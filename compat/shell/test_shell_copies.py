@@ -6,6 +6,8 @@ import time
 import pytest
 
 END = 2**31 - 1
+MAX_BUFFER = 2**20 - 1
+OPEN = "world:anyone:cdrwa"
 
 
 def import_queue(own, counter):
@@ -55,3 +57,22 @@ def test_an_incomplete_export_replaces_nothing(own, tmp_path, acl):
     assert own.run("export", "/app", str(tmp_path / "earlier")).returncode == 1
     assert (tmp_path / "earlier").read_text() == "complete"
     assert '"end"' not in own.run("export", "/app").stdout
+
+
+@pytest.mark.parametrize("exists", [False, True], ids=["create", "overwrite"])
+def test_an_import_names_a_znode_that_is_too_large_before_it_writes(own, exists):
+    def run(size):
+        znodes = [{"path": path, "data": "x" * size * (path == "/b"), "acl": [OPEN]} for path in ("", "/a", "/b")]
+        lines = [{"subtree": "/app", "version": 2}, *znodes, {"end": 3}]
+        return own.run("import", "-x", "overwrite", "-", script="".join(json.dumps(line) + "\n" for line in lines))
+
+    if exists:
+        own.ok(script="create /app\ncreate /app/b\n")
+    # The request has a header, a path, the length of the data, and a version or flags and an ACL.
+    largest = MAX_BUFFER - (26 if exists else 53)
+    refused = run(largest + 1)
+    words = " ".join(refused.stderr.split())
+    assert refused.returncode == 1 and "nothing was imported: /app/b is too large" in words, refused
+    assert f"jute.maxbuffer to at least {MAX_BUFFER + 1}" in words
+    assert own.run("stat", "/app/a" if exists else "/app").returncode != 0
+    assert run(largest).returncode == 0

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode};
+use oxkeeper_proto::jute::put_vec;
 use oxkeeper_proto::lockdown::is_declared_top;
 
 use super::{Bulk, Failed, note};
@@ -10,6 +11,11 @@ use crate::acl::is_alike;
 use crate::lockdown::{Above, Choice, Inherited, to_send};
 use crate::path::parent;
 use crate::request::{self, Content, is_lost};
+
+/// Bytes of a request's xid, its opcode, and the length of its path.
+const REQUEST_START: usize = 12;
+/// A request of at most this many bytes is taken to fit, because no usable limit is lower.
+const SMALL_REQUEST: usize = 1024;
 
 /// A znode as it is kept in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -146,6 +152,49 @@ fn has_same_data(znode: &Znode, Content { data, .. }: &Content, has_root: bool) 
     let is_blank = |data: &Option<Vec<u8>>| data.as_ref().is_none_or(Vec::is_empty);
     let is_top = matches!(znode.path.as_str(), "" | "/");
     *data == znode.data || (has_root && is_top && is_blank(data) && is_blank(&znode.data))
+}
+
+/// Returns the path of the znode with the longest request, and the bytes of that request, if it is
+/// above the servers' `jute.maxbuffer`. `missing` is for [`create`], and `others` for [`overwrite`].
+///
+/// No request tells that limit, and a server closes the connection at a longer one. This therefore
+/// sends a read of the same length, which changes nothing.
+pub async fn find_too_large<'a>(
+    bulk: &Bulk<'_>,
+    missing: &'a [Placed],
+    others: &'a [Placed],
+) -> Result<Option<(&'a str, usize)>, Failed> {
+    let data = |znode: &Znode| 4 + znode.data.as_ref().map_or(0, Vec::len);
+    let acl = |znode: &Znode| {
+        let mut encoded = Vec::new();
+        put_vec(&mut encoded, &znode.acl);
+        encoded.len()
+    };
+    let ttl = |znode: &Znode| if matches!(znode.mode(), CreateMode::Ttl(_)) { 8 } else { 0 };
+    let creates = missing.iter().map(|(path, it)| (path, data(it) + acl(it) + ttl(it)));
+    let changes = others.iter().map(|(path, it)| (path, data(it).max(acl(it))));
+    // Each of these requests also has four bytes of flags or a version.
+    let lengths = creates.chain(changes).map(|(path, rest)| (path, path.len() + rest + 4));
+    let longest = lengths.max_by_key(|(_, len)| *len).filter(|(_, len)| SMALL_REQUEST < *len);
+    let Some((path, len)) = longest else { return Ok(None) };
+    // The slash and the flag for a watch take one byte each.
+    let padded = format!("/{}", "x".repeat(len - 2));
+    let error = match lost_read(bulk, &padded).await {
+        None => return Ok(None),
+        // The length is the cause only if a short request is answered.
+        Some(Error::ConnectionLoss(_)) => lost_read(bulk, "/").await,
+        other => other,
+    };
+    match error {
+        Some(error) => Err((path.clone(), error)),
+        None => Ok(Some((path, REQUEST_START + bulk.chroot.len() + len))),
+    }
+}
+
+/// Asks whether `path` exists, and returns the error if the reply stays lost.
+async fn lost_read(bulk: &Bulk<'_>, path: &str) -> Option<Error> {
+    let ask = || bulk.client.exists(path, false);
+    bulk.retry(ask(), ask).await.err().filter(is_lost)
 }
 
 /// Creates znodes in their order, and calls `step` after each. Returns those that were refused.

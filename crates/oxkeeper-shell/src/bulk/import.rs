@@ -1,14 +1,16 @@
 //! `import`: creates the znodes of an export file.
 //!
 //! A znode that already matches the file counts as imported, so an interrupted import can be
-//! repeated. Conflicts are found before anything is changed.
+//! repeated. Conflicts, and a znode that is too large, are found before anything is changed.
 
 use std::fs::File;
 use std::io;
 
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_live_tree::bulk::import::{Options, Placed, Znode, compare, create, overwrite};
+use oxkeeper_live_tree::bulk::import::{
+    Options, Placed, Znode, compare, create, find_too_large, overwrite,
+};
 use oxkeeper_live_tree::path::{graft, without_trailing_slash};
 use serde_json::json;
 
@@ -90,6 +92,19 @@ pub async fn run(run: &Run<'_>) -> Done {
             hint: "Pass -x skip to keep them, or -x overwrite to replace them.",
             paths: other.collect(),
         });
+    }
+    let others = if overwrites { found.other.as_slice() } else { &[] };
+    if let Some((path, bytes)) = find_too_large(&bulk, &found.missing, others).await? {
+        return Err(Fail::advice(
+            format!(
+                "nothing was imported: {path} is too large. It needs a request of {bytes} bytes, \
+                 and the server closes the connection at a request of that size"
+            ),
+            format!(
+                "Raise jute.maxbuffer to at least {bytes} on all servers, or remove the znode from \
+                 the file."
+            ),
+        ));
     }
     if let Some((first, _)) = found.missing.first().filter(|(path, _)| path != "/") {
         run.make_parents(first).await?;
