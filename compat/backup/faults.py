@@ -151,7 +151,6 @@ class Scene:
             threading.Thread(target=self.bucket.serve_forever, args=(0.1,), daemon=True).start()
             for end in (self.bucket.shutdown, self.bucket.closed.set, self.group.kill_all):
                 stack.callback(end)
-            (self.directory / "mount").mkdir()
             if self.fault.is_initial:
                 self.fault.inject(self)
             self.group.start(LIMIT_S)

@@ -98,7 +98,12 @@ class Backup:
         return ["--store", self.url, *(["--endpoint", self.endpoint] if self.endpoint else [])]
 
     def settings(self, **options: object) -> dict[str, object]:
-        """Lines for zoo.cfg. An option without a dot is a backup setting, and None leaves it out."""
+        """Lines for zoo.cfg. An option without a dot is a backup setting, and None leaves it out.
+
+        It creates the folder of a local backup, as a user must before a first start.
+        """
+        if self.endpoint is None and not self.folder.exists():
+            self.folder.mkdir(mode=0o700, parents=True)
         options = {"url": self.url, "endpoint": self.endpoint, "interval": INTERVAL} | options
         return {key if "." in key else PREFIX + key: value for key, value in options.items() if value is not None}
 

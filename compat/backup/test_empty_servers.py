@@ -64,6 +64,38 @@ def test_an_unreadable_store_delays_a_first_start_but_not_a_join(tmp_path):
         server.start()
     wait_for_finding(servers[0], "has not been able to read")
     store.unlink()
+    store.mkdir()
     servers[0].wait_serving(LIMIT_S)
     servers[2].settings = {**servers[2].settings, "oxkeeper.backup.url": f"file://{servers[0].config}"}
     start(servers[2:])
+
+
+@pytest.mark.parametrize("members", [1, 3])
+def test_a_missing_folder_delays_a_first_start_and_is_not_created(members, tmp_path):
+    backup = Backup(str(tmp_path / "share/store"))
+    settings = backup.settings()
+    shutil.rmtree(tmp_path / "share")
+    standalone = [Server("oxkeeper", tmp_path / "server", settings=settings)]
+    servers = standalone if members == 1 else list(Ensemble(["oxkeeper"] * 3, tmp_path, settings))
+    for server in servers:
+        server.start()
+    for server in servers:
+        wait_for_finding(server, "mount its file system, or create the folder")
+        assert f"{backup.folder} does not exist" in server.log_text()
+    assert not (tmp_path / "share").exists()
+    backup.folder.mkdir(parents=True)
+    servers[0].wait_serving(LIMIT_S)
+    write(servers[0], "/first")
+    backup.wait_for(last_zxid(servers[0]))
+
+
+def test_a_server_with_data_creates_the_folder_of_its_new_backup(tmp_path):
+    backup, server = Backup(str(tmp_path / "store")), Server("oxkeeper", tmp_path / "server")
+    start([server])
+    write(server, "/precious")
+    server.stop()
+    server.settings = {**server.settings, **backup.settings()}
+    backup.folder.rmdir()
+    start([server])
+    backup.wait_for(last_zxid(server))
+    assert "has failed" not in server.log_text()

@@ -95,7 +95,9 @@ def test_a_stop_uploads_the_last_writes(backup, tmp_path):
 def test_check_does_not_touch_the_store(backup, tmp_path):
     server = Server("oxkeeper", tmp_path / "server", settings=backup.settings())
     server.write_config()
+    backup.folder.rmdir()
     assert "dataDir" in oxkeeper("check", server.config).text
+    assert "A server without data waits" in " ".join(oxkeeper("check", server.config).text.split())
     assert not backup.folder.exists()
 
 

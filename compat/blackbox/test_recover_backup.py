@@ -17,6 +17,7 @@ URL = "oxkeeper.backup.url"
 def site(tmp_path):
     """A serving ensemble with a backup. Server 1 has /early."""
     settings = {URL: tmp_path / "the store", "oxkeeper.backup.interval": "200ms"}
+    settings[URL].mkdir()
     with harness.borrowed_ports(), Site(tmp_path, **settings) as site:
         site.form(site[1:])
         site.form(site[:1])

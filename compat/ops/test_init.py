@@ -222,6 +222,8 @@ class Site:
 
     def start(self, steps):
         """Starts the servers as the printed steps say."""
+        for line in re.findall(r"mkdir -p .*", steps):
+            self.shell(line).ok()
         for line in re.findall(r"oxkeeper server .*", steps):
             with self.log.open("a") as log:
                 server = subprocess.Popen(line.split(), cwd=self.root, env=self.environment, stdout=log, stderr=log)

@@ -4,19 +4,17 @@ use oxkeeper_backup::Catalog;
 use oxkeeper_config::BackupStoreConfig;
 use oxkeeper_proto::Zxid;
 
-use crate::{OpenError, open};
+use crate::open;
 
-/// Returns the number of the newest timeline with any transaction. A folder or a bucket that does
-/// not exist yet has none. It blocks until the store answers.
+/// Returns the number of the newest timeline with any transaction. A bucket that does not exist
+/// has none. It blocks until the store answers.
 ///
 /// # Errors
 ///
-/// Fails if the store or one of its timelines cannot be read.
+/// Fails if the store or one of its timelines cannot be read. That includes a folder that does not
+/// exist, because its file system may not be mounted yet.
 pub fn newest_timeline(config: &BackupStoreConfig) -> Result<Option<u32>, String> {
-    let store = match open(config) {
-        Err(OpenError::NoFolder(_)) => return Ok(None),
-        opened => opened.map_err(|error| error.to_string())?,
-    };
+    let store = open(config).map_err(|error| error.to_string())?;
     let catalog = match Catalog::read(&store) {
         Err(_) if store.has_found_no_bucket() => return Ok(None),
         read => read.map_err(|error| error.to_string())?,

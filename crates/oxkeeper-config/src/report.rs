@@ -120,7 +120,9 @@ impl BackupWait {
             Some(_) => {
                 "If no member has the data, stop all servers and run `oxkeeper backup restore`"
             }
-            None => "Run `oxkeeper backup list` with its configuration to see the cause",
+            None => {
+                "Run `oxkeeper backup list` with its configuration to see the cause. If the backup is a folder, mount its file system, or create the folder for a first start"
+            }
         };
         format!(
             "It can still join a leader. {step}. To begin with an empty tree, start it once with OXKEEPER_ALLOW_NEW_ENSEMBLE=yes"

@@ -74,7 +74,7 @@ backup:
   endpoint: ""             # The address of an S3-compatible store, such as https://s3.storage.svc:9000.
   region: ""
   # A volume that all pods can write, such as {persistentVolumeClaim: {claimName: …}}. It is mounted at
-  # /var/lib/zookeeper-backup.
+  # /var/lib/zookeeper-backup. Use that as `url`, or create a subfolder first: a new ensemble waits for it.
   volume: {}
 
   # A Secret whose keys are variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.

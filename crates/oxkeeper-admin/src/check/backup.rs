@@ -26,11 +26,9 @@ pub fn check(config: &ServerConfig, limit: Duration) -> Option<Finding> {
 }
 
 fn examine(folder: &Path, must_be_shared: bool) -> Finding {
-    // The server creates the folder. A missing parent suggests a forgotten mount.
-    let lacks_parent = folder.parent().is_some_and(|it| matches!(it.try_exists(), Ok(false)));
-    if must_be_shared && lacks_parent {
-        let remedy = "mount the file system that all members share, create the folder there, and \
-                      make the user that runs the server its owner";
+    if matches!(folder.try_exists(), Ok(false)) {
+        let remedy = "mount its file system, create the folder there, and make the user that runs \
+                      the server its owner. A server without data waits until the folder exists";
         return Finding::warning(OF, format!("{} does not exist", folder.display()), remedy);
     }
     let mut found = directory(OF, folder, true);

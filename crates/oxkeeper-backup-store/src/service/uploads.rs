@@ -59,7 +59,7 @@ pub(super) fn run(shared: &Shared, name: &str, source: &mut impl Source) {
     let mut pause = Duration::ZERO;
     while shared.sleep(pause) == Phase::Running {
         shared.state.lock().step_deadline.get_or_insert(Instant::now() + step_limit);
-        uploads.open();
+        uploads.open(source);
         pause = uploads.step(source).unwrap_or(MIN_REOPEN_PAUSE);
         let state = &mut *shared.state.lock();
         state.step_deadline.take_if(|_| state.status.error.is_none());
@@ -71,7 +71,7 @@ pub(super) fn run(shared: &Shared, name: &str, source: &mut impl Source) {
 impl Uploads<'_> {
     /// Opens the store if it is not open, and again after a failure or a reload, to pick up rotated
     /// credentials.
-    fn open(&mut self) {
+    fn open(&mut self, source: &mut impl Source) {
         let pause = self.shared.config.interval.max(MIN_REOPEN_PAUSE);
         let is_needed = self.store.is_none() || self.has_failed;
         let is_due = is_needed && self.opened.is_none_or(|opened| opened.elapsed() >= pause);
@@ -83,7 +83,16 @@ impl Uploads<'_> {
         (self.opened, self.has_failed) = (Some(Instant::now()), false);
         let opened = match &self.mount {
             Some(mount) => crate::site::reopen_folder(&config, mount),
-            None => crate::open_or_create(&config),
+            None => match crate::open(&config) {
+                // A server without data waits for a missing folder, and would take a new one for an
+                // empty backup. The folder is therefore created only for a server that serves.
+                Err(crate::OpenError::NoFolder(_)) if source.position().is_none() => {
+                    self.opened = None;
+                    return;
+                }
+                Err(crate::OpenError::NoFolder(_)) => crate::open_or_create(&config),
+                opened => opened,
+            },
         };
         // The old store is dropped outside the lock, because that waits for its threads.
         let old = std::mem::replace(&mut self.shared.state.lock().store, opened.clone().ok());
@@ -142,7 +151,7 @@ impl Uploads<'_> {
             return;
         }
         let Some(target) = source.position() else { return };
-        self.open();
+        self.open(source);
         self.uploader.hurry();
         while let Some(pause) = self.step(source) {
             let Status { role, zxid, error, .. } = self.uploader.status();

@@ -213,3 +213,11 @@ fn folders_and_buckets_accept_the_same_names() {
         assert_eq!(crate::request::object_path(name), in_bucket, "{name:?}");
     }
 }
+
+#[test]
+fn a_missing_folder_is_not_taken_for_an_empty_backup() {
+    let share = tempfile::tempdir().unwrap();
+    let error = crate::newest_timeline(&in_folder(&share.path().join("zk"))).unwrap_err();
+    assert!(error.contains("does not exist"), "{error}");
+    assert_eq!(crate::newest_timeline(&in_folder(share.path())), Ok(None));
+}

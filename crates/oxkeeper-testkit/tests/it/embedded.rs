@@ -133,6 +133,7 @@ fn the_threads_of_a_backup_end_also_while_its_store_hangs() {
         assert!(threads().iter().all(|name| !name.starts_with("backup")), "{:?}", threads());
 
         let folder = files.path().join("backup");
+        std::fs::create_dir(&folder).unwrap();
         let settings = [("oxkeeper.backup.url", folder.to_str().unwrap())];
         let mut server = TestServer::start_with(&settings).unwrap();
         create(&connect(&server.connect_string()).await, "/a", CreateMode::Persistent)

@@ -116,6 +116,10 @@ impl Steps<'_> {
         let plan = self.plan;
         if plan.options.local {
             self.provide_backup_credentials(members);
+            if let Some(BackupLocation::Folder(folder)) = plan.options.backup_location() {
+                let create = format!("mkdir -p {}", quote(&folder.display().to_string()));
+                self.add("Create the backup folder, for which new servers wait:", [create]);
+            }
             let start = |member| {
                 format!("oxkeeper server {}", shell_path(plan.installed(member, "zoo.cfg")))
             };
