@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_config::ServerConfig;
+use oxkeeper_files::bounded;
 use oxkeeper_host::port_owner::{self, PortOwner};
 
 /// Returns the process that listens at `address`, or at a wildcard address with the same port.
@@ -54,7 +55,7 @@ fn open_files(pid: u32) -> impl Iterator<Item = PathBuf> {
 }
 
 fn arguments(pid: u32) -> Vec<PathBuf> {
-    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let line = bounded::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     line.split(|byte| *byte == 0).map(|word| Path::new(OsStr::from_bytes(word)).into()).collect()
 }
 

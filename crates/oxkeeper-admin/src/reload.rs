@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use oxkeeper_config::reload::{Answer, Outcome, Request, pid_in_socket_name};
+use oxkeeper_files::bounded;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 
@@ -53,7 +54,7 @@ pub async fn reload(
 
 /// Connects to the one server that `target` selects, and returns its process id too.
 async fn connect(target: Target<'_>, request: Request) -> Result<(u32, UnixStream), Error> {
-    let table = std::fs::read(SOCKET_TABLE).map_err(|error| {
+    let table = bounded::read_up_to(SOCKET_TABLE, bounded::TABLE).map_err(|error| {
         Error::failed(format!("cannot look for servers in {SOCKET_TABLE}: {error}"))
     })?;
     let table = String::from_utf8_lossy(&table);

@@ -71,12 +71,8 @@ pub enum OpenError {
     Unavailable(String),
 }
 
-/// Maximum size of a file with credentials, keys or certificates, in bytes.
-const MAX_FILE_BYTES: u64 = 4 << 20;
-
 /// Reads a text file that a setting names. `what` names the file in errors.
 fn read_text(what: &str, path: &std::path::Path) -> Result<String, OpenError> {
-    use std::io::Read;
     let failed = |reason: &dyn std::fmt::Display| {
         // A key may have been given instead of the name of its file.
         let name = path.display().to_string();
@@ -85,11 +81,5 @@ fn read_text(what: &str, path: &std::path::Path) -> Result<String, OpenError> {
             "cannot read the {what} {name}: {reason}. Check the path and its permissions"
         ))
     };
-    let mut bytes = Vec::new();
-    let file = std::fs::File::open(path).map_err(|error| failed(&error))?;
-    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).map_err(|error| failed(&error))?;
-    if bytes.len() as u64 > MAX_FILE_BYTES {
-        return Err(failed(&"it is larger than 4 MiB"));
-    }
-    Ok(oxkeeper_files::text::decode(&bytes).map_err(|error| failed(&error))?.text)
+    oxkeeper_files::text::read(path).map_err(|error| failed(&error))
 }

@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use oxkeeper_config::{BackupLocation, BackupStoreConfig};
+use oxkeeper_files::bounded;
 use oxkeeper_storage::{Dir, Disk};
 
 use crate::{OpenError, Remote, is_backup_folder};
@@ -14,7 +15,7 @@ use crate::{OpenError, Remote, is_backup_folder};
 /// A copy on the same machine has another device or inode number. A cloned machine has the same
 /// numbers, but another boot id.
 pub fn directory_id(disk: &impl Disk) -> String {
-    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    let boot = bounded::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let metadata = fs::metadata(disk.path(Dir::Logs, ""));
     let (device, inode) = metadata.map_or((0, 0), |metadata| (metadata.dev(), metadata.ino()));
     format!("{}:{device:x}:{inode:x}", boot.trim())

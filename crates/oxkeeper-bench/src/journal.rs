@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, ServersArgs, output};
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode, Event, Reply, Settings};
+use oxkeeper_files::bounded;
 use oxkeeper_host::units::parse_timeout;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
@@ -341,7 +342,7 @@ fn refused(request: &str, path: &str, error: &Error) -> Failure {
 /// Returns the numbers of the `ack` lines, which may be text or JSON. Other lines are ignored.
 fn acknowledged(lines: impl BufRead) -> Result<Vec<u64>, Failure> {
     let mut numbers = Vec::new();
-    for line in lines.lines() {
+    for line in bounded::lines(lines) {
         let line =
             line.map_err(|error| Failure::new(format!("cannot read standard input: {error}")))?;
         // Some editors and shells start a file with a byte-order mark.

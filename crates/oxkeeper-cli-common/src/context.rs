@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use oxkeeper_client::Access;
-use oxkeeper_files::text;
+use oxkeeper_files::{bounded, text};
 use serde::{Deserialize, Serialize};
 
 use crate::access::AccessArgs;
@@ -59,7 +59,7 @@ impl Context {
     pub fn access(&self) -> Result<Access, Failure> {
         let access = self.access.access()?;
         let read = |file: &PathBuf| {
-            let text = fs::read(file).and_then(|bytes| Ok(text::secret(&bytes)?));
+            let text = bounded::read(file).and_then(|bytes| Ok(text::secret(&bytes)?));
             text.map_err(|error| {
                 Failure::usage(format!(
                     "cannot read the credentials in {}: {error}",
@@ -116,7 +116,7 @@ impl ContextFile {
         let Some(path) = path() else { return Ok(ContextFile::default()) };
         let about =
             |error: &dyn std::fmt::Display| Failure::new(format!("{}: {error}", path.display()));
-        let bytes = match fs::read(&path) {
+        let bytes = match bounded::read(&path) {
             Ok(bytes) => bytes,
             // In a container the home may be another user's.
             Err(error) if matches!(error.kind(), NotFound | PermissionDenied | NotADirectory) => {

@@ -1,6 +1,7 @@
 //! The signals after which a command cleans up before it ends.
 
 use oxkeeper_data_files::scratch;
+use oxkeeper_files::bounded;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
@@ -21,7 +22,7 @@ pub fn remove_scratch_first() {
 
 /// Whether the process ignores `signal`, or `None` on a system without `/proc`.
 pub fn is_ignored(signal: i32) -> Option<bool> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let status = bounded::read_to_string("/proc/self/status").ok()?;
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
     Some(u64::from_str_radix(mask.trim(), 16).ok()? & (1 << (signal - 1)) != 0)
 }

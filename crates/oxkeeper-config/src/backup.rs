@@ -7,6 +7,7 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
+use oxkeeper_files::bounded;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, Role};
 
@@ -157,7 +158,7 @@ impl BackupSettings {
     /// Neither the data directory nor `myid` has to exist.
     pub fn load(path: &Path) -> Result<BackupSettings, LoadError> {
         let file = path.display().to_string();
-        let bytes = fs::read(path)
+        let bytes = bounded::read(path)
             .map_err(|source| LoadError::Unreadable { path: file.clone(), source })?;
         let parsed = PropertiesFile::parse(&file, &bytes)?;
         let entries = parsed.properties();

@@ -22,10 +22,9 @@
 //! This crate is internal, but `oxkeeper-server` re-exports all of it, so its API must not break.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_files::text;
+use oxkeeper_files::{bounded, text};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_replica::KeeperSettings;
@@ -193,7 +192,7 @@ impl ServerConfig {
         assumed_id: Option<ServerId>,
     ) -> Result<Loaded, LoadError> {
         let file = path.display().to_string();
-        let bytes = fs::read(path)
+        let bytes = bounded::read(path)
             .map_err(|source| LoadError::Unreadable { path: file.clone(), source })?;
         let parsed = PropertiesFile::parse(&file, &bytes)?;
         let mut loaded = ServerConfig::load_parsed(file, &parsed, properties, assumed_id)

@@ -3,11 +3,10 @@
 //! Source: `docs/spec/operations.md` 1.2, 1.3, 1.6, 1.7.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::path::Path;
 
-use oxkeeper_files::text;
+use oxkeeper_files::{bounded, text};
 use oxkeeper_names as names;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{ConfigError, EnsembleConfig, HostPort, Role};
@@ -65,7 +64,7 @@ fn read_dynamic(
     multi: bool,
 ) -> Result<Membership, LoadError> {
     let file = &setting.text;
-    let bytes = fs::read(file).map_err(|error| {
+    let bytes = bounded::read(file).map_err(|error| {
         setting.wrong(
             format!("cannot read the dynamic configuration file {file}: {error}"),
             "Correct the path or the file's permissions",
@@ -358,7 +357,9 @@ pub fn read_my_id(data_dir: &Path) -> Result<Option<ServerId>, LoadError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         // `dataDir` itself is judged later.
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Ok(None),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge) =>
+        {
             return Err(LoadError::of_file(&file, error.to_string(), HINT));
         }
         Err(error) => {

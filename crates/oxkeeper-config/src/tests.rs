@@ -2,6 +2,7 @@ use super::*;
 use oxkeeper_proto::ensemble::Role;
 use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 use oxkeeper_storage::Compression;
+use std::fs;
 use std::path::PathBuf;
 
 mod backup;

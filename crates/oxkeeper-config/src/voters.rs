@@ -4,9 +4,10 @@
 //! changes, and Apache ZooKeeper ignores it. Source: `docs/spec/storage-formats.md` 10.8.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
+use oxkeeper_files::bounded;
 use oxkeeper_proto::ServerId;
 
 /// Why the `voters` file cannot be used.
@@ -27,7 +28,7 @@ pub fn path(data_dir: &Path) -> PathBuf {
 
 /// Returns the ids in the file, or an empty set if there is no file.
 pub fn read(data_dir: &Path) -> Result<BTreeSet<ServerId>, VotersError> {
-    let text = match fs::read_to_string(path(data_dir)) {
+    let text = match bounded::read_to_string(path(data_dir)) {
         Ok(text) => text,
         Err(error)
             if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>

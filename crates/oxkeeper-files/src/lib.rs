@@ -1,5 +1,5 @@
 //! Files that a user has named: [`text`] decodes them, and [`replace`] replaces them atomically.
-//! [`escape`] makes untrusted text safe to print.
+//! [`bounded`] limits how much of one is read, and [`escape`] makes untrusted text safe to print.
 //!
 //! Writing a temporary file and renaming it is atomic, but the rename replaces whatever has the
 //! name, and the new file has a new mode and owner. This crate does it with these rules:
@@ -10,6 +10,7 @@
 //! - The new file gets the mode, owner and group of the old one, as far as the process may set them.
 //! - The temporary file has a name that no other file has, and is removed after a failure.
 
+pub mod bounded;
 pub mod escape;
 pub mod text;
 

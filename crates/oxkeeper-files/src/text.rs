@@ -6,9 +6,12 @@
 //! are refused with an error that names the cause.
 
 use std::borrow::Cow;
-use std::io::{self, ErrorKind};
+use std::collections::VecDeque;
+use std::fmt;
+use std::io::{self, BufRead, Chain, Cursor, ErrorKind, Read};
 use std::path::Path;
-use std::{fmt, fs};
+
+use crate::bounded;
 
 /// The byte-order mark, in UTF-8.
 const MARK: &[u8] = b"\xef\xbb\xbf";
@@ -108,13 +111,13 @@ impl From<Error> for io::Error {
     }
 }
 
-/// Reads a text file. It replaces [`fs::read_to_string`] for files that people write.
+/// Reads a text file. It replaces [`bounded::read_to_string`] for files that people write.
 ///
 /// # Errors
 ///
-/// Fails if the file cannot be read, and with [`ErrorKind::InvalidData`] if [`decode`] fails.
+/// Fails as [`bounded::read`] does, and with [`ErrorKind::InvalidData`] if [`decode`] fails.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
-    Ok(decode(&fs::read(path)?)?.text)
+    Ok(decode(&bounded::read(path)?)?.text)
 }
 
 /// Decodes the contents of a text file.
@@ -157,15 +160,24 @@ pub fn secret(bytes: &[u8]) -> Result<String, Error> {
 ///
 /// Fails for UTF-32, for damaged UTF-16 and for binary data.
 pub fn normalize(bytes: &[u8]) -> Result<(Cow<'_, [u8]>, Encoding), Error> {
-    let (bytes, mut encoding) = match utf16(bytes)? {
-        Some(text) => (Cow::Owned(text.into_bytes()), Encoding::Utf16),
+    normalize_part(bytes, byte_order(bytes)?, 1)
+}
+
+/// Like [`normalize`], for whole lines of a file with this byte order, from the number `line` on.
+fn normalize_part(
+    bytes: &[u8],
+    order: Option<ByteOrder>,
+    mut line: usize,
+) -> Result<(Cow<'_, [u8]>, Encoding), Error> {
+    let (bytes, mut encoding) = match order {
+        Some(unit) => (Cow::Owned(utf16(bytes, unit)?.into_bytes()), Encoding::Utf16),
         None => (Cow::Borrowed(bytes), Encoding::Utf8),
     };
     if !bytes.iter().any(|byte| matches!(*byte, 0 | b'\r' | 0xef)) {
         return Ok((bytes, encoding));
     }
     let mut clean = Vec::with_capacity(bytes.len());
-    let (mut rest, mut line) = (&bytes[..], 1);
+    let mut rest = &bytes[..];
     while !rest.is_empty() {
         // Files that were joined with `cat` have a mark at the start of each part.
         while let Some(unmarked) = rest.strip_prefix(MARK) {
@@ -188,20 +200,87 @@ pub fn normalize(bytes: &[u8]) -> Result<(Cow<'_, [u8]>, Encoding), Error> {
     Ok((Cow::Owned(clean), encoding))
 }
 
-/// Decodes `bytes` if they are UTF-16. Without a byte-order mark, UTF-16 is recognized by the zero
-/// byte in its first character, which is ASCII in every configuration format.
-fn utf16(bytes: &[u8]) -> Result<Option<String>, Error> {
-    let unit: fn([u8; 2]) -> u16 = match bytes {
+/// Reads a text file of any size line by line, and gives each line as [`normalize`] would.
+pub struct Lines<R> {
+    /// The bytes that showed the encoding, and the rest of the file.
+    source: Chain<Cursor<Vec<u8>>, R>,
+    order: Option<ByteOrder>,
+    /// Lines that were read together, because they end in CR.
+    pending: VecDeque<Vec<u8>>,
+    /// The number of the last line that was returned.
+    number: usize,
+}
+
+impl<R: BufRead> Lines<R> {
+    /// Reads the first bytes of `source`, to find its encoding.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `source` does, and with [`ErrorKind::InvalidData`] for UTF-32.
+    pub fn new(mut source: R) -> io::Result<Lines<R>> {
+        let mut start = Vec::new();
+        source.by_ref().take(4).read_to_end(&mut start)?;
+        let (order, source) = (byte_order(&start)?, Cursor::new(start).chain(source));
+        Ok(Lines { source, order, pending: VecDeque::new(), number: 0 })
+    }
+
+    /// Returns the next line without its ending, and its number, which starts at 1.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`ErrorKind::FileTooLarge`] if no LF comes within `limit` bytes, and with
+    /// [`ErrorKind::InvalidData`] if [`normalize`] fails.
+    pub fn next_line(&mut self, limit: u64) -> io::Result<Option<(Vec<u8>, usize)>> {
+        while self.pending.is_empty() {
+            let part = self.read_part(limit)?;
+            if part.is_empty() {
+                return Ok(None);
+            }
+            let (part, _) = normalize_part(&part, self.order, self.number + 1)?;
+            let lines = part.split_inclusive(|byte| *byte == b'\n');
+            self.pending.extend(lines.map(|it| it.strip_suffix(b"\n").unwrap_or(it).to_vec()));
+        }
+        self.number += 1;
+        Ok(self.pending.pop_front().map(|line| (line, self.number)))
+    }
+
+    /// Reads the bytes up to and including the next LF of the file's encoding.
+    fn read_part(&mut self, limit: u64) -> io::Result<Vec<u8>> {
+        let mut part = Vec::new();
+        while bounded::append_line(&mut self.source, &mut part, limit)? > 0
+            && let Some(unit) = self.order
+        {
+            // In UTF-16 the byte of an LF may be either half of any character.
+            let missing = part.len() as u64 % 2;
+            self.source.by_ref().take(missing).read_to_end(&mut part)?;
+            if part.last_chunk().is_some_and(|pair| unit(*pair) == u16::from(b'\n')) {
+                break;
+            }
+        }
+        Ok(part)
+    }
+}
+
+/// Turns two bytes of UTF-16 into their code unit.
+type ByteOrder = fn([u8; 2]) -> u16;
+
+/// Returns the byte order of a file that begins with `bytes`, if it is UTF-16. Without a byte-order
+/// mark, UTF-16 is recognized by the zero byte in its first character, which is ASCII in every
+/// configuration format.
+fn byte_order(bytes: &[u8]) -> Result<Option<ByteOrder>, Error> {
+    match bytes {
         [0xff, 0xfe, 0, 0, ..]
         | [0, 0, 0xfe, 0xff, ..]
         | [1..=0x7f, 0, 0, 0, ..]
-        | [0, 0, 0, 1..=0x7f, ..] => {
-            return Err(Error::Utf32);
-        }
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => u16::from_be_bytes,
-        _ => return Ok(None),
-    };
+        | [0, 0, 0, 1..=0x7f, ..] => Err(Error::Utf32),
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => Ok(Some(u16::from_le_bytes)),
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => Ok(Some(u16::from_be_bytes)),
+        _ => Ok(None),
+    }
+}
+
+/// Decodes UTF-16.
+fn utf16(bytes: &[u8], unit: ByteOrder) -> Result<String, Error> {
     let (pairs, []) = bytes.as_chunks::<2>() else { return Err(Error::BrokenUtf16) };
     // Lines that a script appended in ASCII would decode as valid CJK characters and be lost.
     let is_ascii = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
@@ -212,7 +291,7 @@ fn utf16(bytes: &[u8]) -> Result<Option<String>, Error> {
         return Err(Error::BrokenUtf16);
     }
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    text.map(Some).map_err(|_| Error::BrokenUtf16)
+    text.map_err(|_| Error::BrokenUtf16)
 }
 
 #[cfg(test)]
@@ -223,6 +302,15 @@ mod tests {
 
     fn little(text: &str) -> Vec<u8> {
         text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+    }
+
+    fn streamed(bytes: &[u8]) -> io::Result<String> {
+        let (mut lines, mut text) = (Lines::new(bytes)?, String::new());
+        while let Some((line, number)) = lines.next_line(bounded::TEXT)? {
+            text += &format!("{}\n", str::from_utf8(&line).unwrap());
+            assert_eq!(number, text.lines().count());
+        }
+        Ok(text)
     }
 
     fn big(text: &str) -> Vec<u8> {
@@ -241,6 +329,7 @@ mod tests {
                 ] {
                     let clean = Text { text: CLEAN.into(), encoding, non_utf8_lines: vec![] };
                     assert_eq!(decode(&bytes), Ok(clean));
+                    assert_eq!(streamed(&bytes).unwrap(), CLEAN);
                 }
             }
         }
@@ -281,10 +370,12 @@ mod tests {
             for appended in ["b=2\n", "b=22\n", "b=22"] {
                 let bytes = [&start, appended.as_bytes()].concat();
                 assert_eq!(decode(&bytes), Err(Error::BrokenUtf16), "{appended}");
+                assert!(streamed(&bytes).is_err(), "{appended}");
             }
         }
         let bytes = [b"a=1\n".to_vec(), little("b=2\n")].concat();
         assert_eq!(decode(&bytes), Err(Error::Nul { line: 2 }));
+        assert!(streamed(&bytes).unwrap_err().to_string().starts_with("line 2 has a NUL"));
     }
 
     #[test]

@@ -3,8 +3,9 @@
 //! In a container with its own cgroup namespace, the limit is at the root of the mounted hierarchy.
 //! Under systemd it is in the unit's directory or in a slice above it, and the lowest one applies.
 
-use std::fs;
 use std::path::{Component, Path, PathBuf};
+
+use oxkeeper_files::bounded;
 
 /// Version 1 shows "no limit" as a number near `i64::MAX`. No real limit is this large.
 const UNLIMITED: u64 = 1 << 62;
@@ -40,7 +41,7 @@ fn memory_in(process: &Path) -> Option<GroupMemory> {
 }
 
 fn limits_in(process: &Path) -> Option<Vec<GroupMemory>> {
-    let read = |path: &Path| Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned());
+    let read = |path: &Path| Some(String::from_utf8_lossy(&bounded::read(path).ok()?).into_owned());
     Some(limits(&read(&process.join("cgroup"))?, &read(Path::new("/proc/self/mountinfo"))?))
 }
 
@@ -97,7 +98,7 @@ impl Mount {
     }
 
     fn limit_in(&self, directory: &Path) -> Option<GroupMemory> {
-        let read = |name| fs::read_to_string(directory.join(name)).ok();
+        let read = |name| bounded::read_to_string(directory.join(name)).ok();
         let number = |name| read(name)?.trim().parse::<u64>().ok();
         let (limit, used) = match self.is_v2 {
             true => {
@@ -126,6 +127,8 @@ fn has_memory(controllers: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const V1: &str = "cgroup cgroup rw,memory";

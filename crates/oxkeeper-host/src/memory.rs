@@ -1,5 +1,7 @@
 //! Reads how much memory this process uses, and how much it may use.
 
+use oxkeeper_files::bounded;
+
 use crate::{control_group, machine};
 
 /// How large the anonymous memory of this process may become, in bytes.
@@ -24,7 +26,7 @@ pub struct Headroom {
 pub fn headroom() -> Headroom {
     let before = anonymous_bytes().unwrap_or(0);
     let groups = control_group::own_limits().into_iter().map(|group| {
-        let stat = std::fs::read_to_string(group.directory.join("memory.stat"));
+        let stat = bounded::read_to_string(group.directory.join("memory.stat"));
         (group.limit, unreclaimable_bytes(&stat.unwrap_or_default()))
     });
     let (groups, available) = (Vec::from_iter(groups), machine::available_memory());
@@ -47,7 +49,7 @@ pub fn anonymous_bytes() -> Option<u64> {
 
 /// Returns the first of these fields that `/proc/self/status` has.
 fn status_bytes(names: &[&str]) -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let status = bounded::read_to_string("/proc/self/status").ok()?;
     let field = |name: &&str| status.lines().find_map(|line| line.strip_prefix(name));
     let size = names.iter().find_map(field)?;
     Some(size.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)

@@ -7,6 +7,8 @@ use std::fmt;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use oxkeeper_files::bounded;
+
 /// A process that listens on a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PortOwner {
@@ -35,7 +37,8 @@ pub fn find(port: u16) -> Option<PortOwner> {
 /// wildcard `address` matches every listener on its port. Returns `None` if /proc does not show it.
 pub fn find_at(address: SocketAddr) -> Option<PortOwner> {
     // The second table is absent if IPv6 is disabled.
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string);
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"]
+        .map(|table| bounded::read_up_to(table, bounded::TABLE).and_then(bounded::utf8));
     let rows = tables.iter().flatten().flat_map(|table| table.lines());
     let inodes: HashSet<_> = rows.filter_map(|row| listening_socket(row, address)).collect();
     if inodes.is_empty() {
@@ -79,7 +82,7 @@ fn holds_one_of(pid: u32, inodes: &HashSet<String>) -> bool {
 }
 
 fn program(pid: u32) -> String {
-    let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    let words = bounded::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let first = words.split(|byte| *byte == 0).next().unwrap_or_default();
     match String::from_utf8_lossy(first).rsplit('/').next() {
         Some(name) if !name.is_empty() => name.to_owned(),

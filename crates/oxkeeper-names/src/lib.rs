@@ -12,6 +12,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
+use oxkeeper_files::bounded;
 use oxkeeper_proto::ensemble::HostPort;
 use tokio::time::timeout;
 
@@ -139,7 +140,7 @@ pub async fn names_of(ip: IpAddr) -> Vec<String> {
 
 async fn names_with(ip: IpAddr, files: Files<'_>) -> Vec<String> {
     let ip = ip.to_canonical();
-    let hosts = std::fs::read(files.hosts).unwrap_or_default();
+    let hosts = bounded::read_up_to(files.hosts, bounded::TABLE).unwrap_or_default();
     let listed = String::from_utf8_lossy(&hosts).lines().find_map(|line| {
         let mut words = line.split('#').next()?.split_whitespace();
         let address = literal::parse(words.next()?, 0)?.ok()?;
@@ -179,7 +180,8 @@ fn without_dns(address: &HostPort, hosts: &Path) -> Option<io::Result<Vec<Socket
     }
     let name = host.strip_suffix('.').unwrap_or(host);
     // Without the file there are no names in it.
-    let listed = in_hosts(name, *port, &std::fs::read(hosts).unwrap_or_default());
+    let listed =
+        in_hosts(name, *port, &bounded::read_up_to(hosts, bounded::TABLE).unwrap_or_default());
     if !listed.is_empty() {
         return Some(Ok(unique(listed)));
     }

@@ -3,10 +3,11 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
-use std::{env, fs, io};
+use std::{env, io};
 
 use hickory_proto::ProtoError;
 use hickory_proto::rr::{Label, Name};
+use oxkeeper_files::bounded;
 
 use crate::literal;
 
@@ -43,7 +44,7 @@ impl ResolvConf {
     /// Reads the file and the variables `LOCALDOMAIN` and `RES_OPTIONS`, which override it. A file
     /// that cannot be read counts as empty.
     pub fn read(path: &Path, port: u16) -> ResolvConf {
-        let (mut text, problem) = match fs::read(path) {
+        let (mut text, problem) = match bounded::read(path) {
             Ok(text) => (text, "it has no nameserver line".to_owned()),
             Err(error) => (Vec::new(), error.to_string()),
         };

@@ -1,12 +1,13 @@
 //! Detects the DNS domain of the Kubernetes cluster in which the operator runs.
 
-use std::fs;
 use std::sync::LazyLock;
+
+use oxkeeper_files::bounded;
 
 /// Returns the domain, or an empty string outside a pod.
 pub fn detect() -> String {
     static SETTINGS: LazyLock<String> =
-        LazyLock::new(|| fs::read_to_string("/etc/resolv.conf").unwrap_or_default());
+        LazyLock::new(|| bounded::read_to_string("/etc/resolv.conf").unwrap_or_default());
     parse(&SETTINGS).unwrap_or_default().to_owned()
 }
 

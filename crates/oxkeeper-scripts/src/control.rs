@@ -17,6 +17,7 @@ use oxkeeper_admin::four_letter;
 use oxkeeper_cli_common::{Failure, errln, out, outln};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_config::properties::{self, Property};
+use oxkeeper_files::bounded;
 use rustix::process::Pid;
 
 use self::pid_file::{is_server, read_pid, terminate, write_pid};
@@ -478,7 +479,7 @@ pub(crate) fn read(file: &Path) -> Vec<Property> {
 /// Returns the entries of a configuration file, or a message that names the file and the cause.
 pub(super) fn try_read(file: &Path) -> Result<Vec<Property>, String> {
     let failed = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
-    let bytes = fs::read(file).map_err(|error| failed(&error))?;
+    let bytes = bounded::read(file).map_err(|error| failed(&error))?;
     properties::parse_file(&bytes).map_err(|error| failed(&error))
 }
 

@@ -12,6 +12,7 @@ use clap::Args;
 use oxkeeper_cli_common::output;
 use oxkeeper_cli_common::{Activity, Failure, OutputArgs, errln, outln};
 use oxkeeper_config::properties;
+use oxkeeper_files::bounded;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_storage::purge::MIN_RETAIN;
 use oxkeeper_storage::{Dir, Disk, RealDisk, names};
@@ -223,7 +224,7 @@ fn parse(
 /// The directories that a configuration file names: of logs, of snapshots.
 pub(super) fn configured(file: &Path) -> Result<(PathBuf, PathBuf), String> {
     let shown = file.display();
-    let text = fs::read(file).map_err(|error| format!("cannot read {shown}: {error}"))?;
+    let text = bounded::read(file).map_err(|error| format!("cannot read {shown}: {error}"))?;
     let entries = properties::parse_file(&text).map_err(|error| format!("{shown}: {error}"))?;
     let value = |key: &str| {
         let found = entries.iter().rev().find(|entry| entry.key == key && !entry.value.is_empty());

@@ -13,9 +13,11 @@ pub mod shell;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
+
+use oxkeeper_files::bounded;
 
 use crate::{environment, flags, script};
 
@@ -272,10 +274,7 @@ pub fn read_text(path: &Path) -> io::Result<String> {
     if !fs::metadata(path)?.is_file() && fs::canonicalize(path)? != Path::new("/dev/null") {
         return Err(io::Error::other("it is not a regular file"));
     }
-    let mut bytes = Vec::new();
-    if File::open(path)?.take(MAX_FILE + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE {
-        return Err(io::Error::other("it is larger than 1 MiB"));
-    }
+    let bytes = bounded::read_up_to(path, MAX_FILE)?;
     let decoded = oxkeeper_files::text::decode(&bytes)?;
     let line = |(line, number): (&str, usize)| match decoded.non_utf8_lines.binary_search(&number) {
         Ok(_) => line.replace(|c: char| !c.is_ascii(), "\u{fffd}"),

@@ -10,6 +10,7 @@ use std::time::Duration;
 use oxkeeper_cli_common::{context, errln, out, outln};
 use oxkeeper_client::{Access, AccessError, LoginError};
 use oxkeeper_config::properties;
+use oxkeeper_files::bounded;
 use oxkeeper_shell::{Settings, plain};
 
 use crate::environment;
@@ -167,7 +168,7 @@ fn prepare(words: Vec<String>) -> Result<(Settings, Vec<String>), ExitCode> {
         properties.of_words(&flags);
     }
     if let Some(file) = &call.configuration {
-        let text = std::fs::read(file).map_err(|error| error.to_string());
+        let text = bounded::read(file).map_err(|error| error.to_string());
         if let Err(error) = text.and_then(|text| properties.of_file(&text)) {
             tell(&format!("Error processing {file}: {error}"));
             return Err(2.into());

@@ -4,7 +4,7 @@ use std::fs::OpenOptions;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 
-use oxkeeper_files::escape;
+use oxkeeper_files::{bounded, escape};
 use tokio::net::unix::pipe::Receiver;
 
 /// Returns whether standard input is a terminal, where somebody can answer.
@@ -31,7 +31,6 @@ pub async fn ask(question: &str) -> bool {
     if let Ok(input) = input.and_then(Receiver::from_owned_fd_unchecked) {
         let _ = input.readable().await;
     }
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer).is_ok()
-        && matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")
+    let answer = bounded::read_line(io::stdin().lock()).ok().flatten().unwrap_or_default();
+    matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")
 }

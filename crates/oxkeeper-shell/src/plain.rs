@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use oxkeeper_cli_common::{Failure, errln, outln};
+use oxkeeper_files::bounded;
 use reedline::ExternalPrinter;
 use tokio::runtime::{Builder, Runtime};
 
@@ -127,10 +128,13 @@ fn pipe(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
     let (mut code, mut text) = (0, String::new());
     // `Stdin::lines` would hold the lock, which `@-`, `import -` and a confirmation need too.
     for number in 1u64.. {
-        let mut next = String::new();
-        match io::stdin().read_line(&mut next) {
-            Ok(0) => break,
-            Ok(_) => {}
+        let next = match text.len() as u64 <= bounded::TEXT {
+            true => bounded::read_line(io::stdin().lock()),
+            false => Err(bounded::too_large("the unfinished command", bounded::TEXT)),
+        };
+        let next = match next {
+            Ok(None) => break,
+            Ok(Some(next)) => next,
             Err(error) => {
                 show.select_json(None);
                 let what = format!("cannot read line {number} of the commands: {error}");
@@ -138,12 +142,9 @@ fn pipe(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
                 text.clear();
                 break;
             }
-        }
-        let next = next
-            .strip_suffix('\n')
-            .map_or(next.as_str(), |line| line.strip_suffix('\r').unwrap_or(line));
+        };
         // A script that was saved on Windows may begin with a byte-order mark.
-        text.push_str(if text.is_empty() { next.trim_start_matches('\u{feff}') } else { next });
+        text.push_str(if text.is_empty() { next.trim_start_matches('\u{feff}') } else { &next });
         if text.trim_start().starts_with('#') {
             text.clear();
         } else if line::is_open(&text) {

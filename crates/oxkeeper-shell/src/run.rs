@@ -6,7 +6,6 @@ mod reconfig;
 mod subtree;
 
 use std::borrow::Cow;
-use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use base64::prelude::BASE64_STANDARD_NO_PAD;
 use oxkeeper_client::{
     ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Reply, Stat, WatchKind,
 };
+use oxkeeper_files::bounded;
 use oxkeeper_live_tree::path::parent;
 use oxkeeper_live_tree::request::is_lost;
 use oxkeeper_proto::ensemble::EnsembleConfig;
@@ -27,8 +27,6 @@ use crate::fail::{Done, Fail, unless};
 use crate::format::check_path;
 
 const CONFIG: &str = "/zookeeper/config";
-/// Longest data that is read from a file, so that an endless input ends with an error.
-const MAX_DATA: u64 = 256 << 20;
 
 /// A command with a session.
 pub struct Run<'a> {
@@ -134,25 +132,20 @@ impl Run<'_> {
         if name.starts_with('@') {
             return Ok(name.as_bytes().into());
         }
-        let source: Result<Box<dyn Read>, _> = match name {
-            "-" => Ok(Box::new(std::io::stdin().lock())),
-            name => std::fs::File::open(name).map(|file| Box::new(file) as Box<dyn Read>),
+        let data = match name {
+            "-" => bounded::read_from(std::io::stdin().lock(), bounded::DATA),
+            name => bounded::read_up_to(name, bounded::DATA),
         };
-        let mut data = Vec::new();
-        let read = source.and_then(|source| source.take(MAX_DATA + 1).read_to_end(&mut data));
-        read.map_err(|error| {
-            Fail::advice(
+        data.map(Into::into).map_err(|error| match error.kind() {
+            std::io::ErrorKind::FileTooLarge => Fail::advice(
+                format!("{name} is larger than {} MiB", bounded::DATA >> 20),
+                "Split the data. By default, a znode holds at most 1 MB (jute.maxbuffer).",
+            ),
+            _ => Fail::advice(
                 format!("cannot read {name}: {error}"),
                 format!("{word} names a file. To store text that begins with @, write @{word}."),
-            )
-        })?;
-        if data.len() as u64 > MAX_DATA {
-            return Err(Fail::advice(
-                format!("{name} is larger than {} MiB", MAX_DATA >> 20),
-                "Split the data. By default, a znode holds at most 1 MB (jute.maxbuffer).",
-            ));
-        }
-        Ok(data.into())
+            ),
+        })
     }
 
     pub async fn ls(&self) -> Done {

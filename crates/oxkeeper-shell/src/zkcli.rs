@@ -1,6 +1,6 @@
 //! The shell as scripts type it: in the words, and with the streams and exit codes, of the reference.
 
-use std::io::{BufRead, IsTerminal, Write};
+use std::io::{IsTerminal, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use oxkeeper_client::{Client, ErrorCode, Event, Stat, State, WatchKind};
-use oxkeeper_files::escape;
+use oxkeeper_files::{bounded, escape};
 use oxkeeper_live_tree::bulk::Subtree;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -59,7 +59,7 @@ fn talk(runtime: &Runtime, settings: Settings, command: &[String], show: &Arc<Zk
     }
     show.out(b"Welcome to ZooKeeper!\nJLine support is enabled\n");
     let mut code = 0;
-    let mut lines = std::io::stdin().lock().lines();
+    let mut lines = bounded::lines(std::io::stdin().lock());
     while !shell.quit {
         let state = prompt_state(shell.session.current().map(Client::state));
         let server = &shell.session.settings.server;

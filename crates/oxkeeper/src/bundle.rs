@@ -21,6 +21,7 @@ use oxkeeper_cli_common::{
 use oxkeeper_client::Target;
 use oxkeeper_config::properties::{self, Property};
 use oxkeeper_config::{Invocation, ServerConfig};
+use oxkeeper_files::bounded;
 use oxkeeper_host::units::parse_timeout;
 use oxkeeper_scripts::environment;
 
@@ -178,7 +179,7 @@ fn collect(
 /// Reads the configuration of the server on this machine, or says why it cannot.
 fn own_config(args: &BundleArgs) -> Result<(Source, Vec<Property>), String> {
     let source = Source::find(args.config.as_deref(), true)?;
-    let read = fs::read(&source.path).map_err(|error| error.to_string());
+    let read = bounded::read(&source.path).map_err(|error| error.to_string());
     match read.and_then(|text| properties::parse_file(&text).map_err(|error| error.to_string())) {
         Ok(entries) => Ok((source, entries)),
         Err(error) => Err(format!("cannot read {}: {error}", source.path.display())),
@@ -359,7 +360,7 @@ fn server_process(config: &ServerConfig) -> Option<u32> {
 /// Returns the directory of a process's control group. In a container that is the root.
 fn control_group(pid: u32) -> PathBuf {
     let root = PathBuf::from("/sys/fs/cgroup");
-    let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+    let groups = bounded::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
     let own = groups.lines().find_map(|line| line.strip_prefix("0::/"));
     own.map(|own| root.join(own)).filter(|own| own.is_dir()).unwrap_or(root)
 }

@@ -9,6 +9,7 @@ use oxkeeper_cli_common::time::iso;
 use oxkeeper_cli_common::variables::super_auth;
 use oxkeeper_cli_common::{AskArgs, Failure, OutputArgs, block_on, errln, outln, output};
 use oxkeeper_console::{Console, Error, Notice, Options, Role, SignIn, Tls, user_line};
+use oxkeeper_files::bounded;
 use oxkeeper_security::secret::Secret;
 use serde_json::json;
 
@@ -169,7 +170,7 @@ fn options(args: &ConsoleArgs) -> Result<Options, Failure> {
 fn with_ipv6(listen: SocketAddr) -> SocketAddr {
     let has_ipv6 = || std::net::UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
     let is_dual_stack =
-        || std::fs::read("/proc/sys/net/ipv6/bindv6only").is_ok_and(|it| it.starts_with(b"0"));
+        || bounded::read("/proc/sys/net/ipv6/bindv6only").is_ok_and(|it| it.starts_with(b"0"));
     match listen.ip().is_unspecified() && has_ipv6() && is_dual_stack() {
         true => (Ipv6Addr::UNSPECIFIED, listen.port()).into(),
         false => listen,

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal};
 
 use clap::Args;
 use oxkeeper_cli_common::{Failure, OutputArgs, errln, outln, output};
+use oxkeeper_files::bounded;
 use serde_json::json;
 
 const AFTER_HELP: &str = "\
@@ -74,7 +75,10 @@ fn credentials(argument: &str) -> Result<Vec<String>, Failure> {
 fn read_users() -> Result<Vec<String>, Failure> {
     let mut lines = match io::stdin().is_terminal() {
         true => Vec::from_iter(read_secret("USER:PASSWORD: ")?),
-        false => io::stdin().lines().collect::<Result<_, _>>().map_err(unreadable)?,
+        false => {
+            let text = bounded::read_from(io::stdin(), bounded::TEXT).and_then(bounded::utf8);
+            text.map_err(unreadable)?.lines().map(str::to_owned).collect()
+        }
     };
     lines.retain(|line| !line.is_empty());
     if lines.is_empty() || !lines.iter().all(|line| line.contains(':')) {
@@ -87,7 +91,7 @@ fn read_users() -> Result<Vec<String>, Failure> {
 /// Reads a line, or `None` at the end of the input. A terminal hides the line, and asks twice.
 pub fn read_secret(prompt: &str) -> Result<Option<String>, Failure> {
     if !io::stdin().is_terminal() {
-        return io::stdin().lines().next().transpose().map_err(unreadable);
+        return bounded::read_line(io::stdin().lock()).map_err(unreadable);
     }
     let secret = rpassword::prompt_password(prompt).map_err(unreadable)?;
     match secret == rpassword::prompt_password("Repeat it: ").map_err(unreadable)? {

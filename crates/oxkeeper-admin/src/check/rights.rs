@@ -6,6 +6,7 @@ use std::path::Path;
 use std::{fs, io, thread};
 
 use oxkeeper_config::ServerConfig;
+use oxkeeper_files::bounded;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use rustix::process::geteuid;
@@ -60,7 +61,7 @@ struct Account {
 
 /// Returns the fields of each line. The C library's lookups crash in a static executable.
 fn table(path: &str) -> Vec<Vec<String>> {
-    let bytes = fs::read(path).unwrap_or_default();
+    let bytes = bounded::read_up_to(path, bounded::TABLE).unwrap_or_default();
     let fields = |line: &str| line.split(':').map(str::to_owned).collect();
     String::from_utf8_lossy(&bytes).lines().map(fields).collect()
 }

@@ -1,13 +1,13 @@
 //! Loads the configuration file as the server does, and warns of settings that are rarely intended.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_config::{
     Invocation, Level as Loudness, LoadError, Loaded, Place, ServerConfig, Warning, WarningKind,
     properties, read_my_id,
 };
+use oxkeeper_files::bounded;
 use oxkeeper_proto::ServerId;
 
 use super::rights;
@@ -77,7 +77,10 @@ fn load(
         Err(LoadError::MissingMyId { .. }) => {}
         // Only the server's user may enter the data directory of a packaged server.
         Err(LoadError::Setting { place: Place::File(file), .. })
-            if config_only && file.ends_with("/myid") && fs::read(&file).is_err() => {}
+            if config_only
+                && file.ends_with("/myid")
+                && bounded::read(&file)
+                    .is_err_and(|it| it.kind() != std::io::ErrorKind::FileTooLarge) => {}
         Err(
             LoadError::Unreadable { path: file, .. }
             | LoadError::Setting { place: Place::File(file), .. },
@@ -160,7 +163,7 @@ fn obstacle(loaded: Result<Loaded, LoadError>) -> Option<String> {
 /// Returns the ids of the `server.N` lines. Errors are left for the loader to report.
 fn member_ids(path: &Path) -> BTreeSet<ServerId> {
     let read = |path: &Path| {
-        properties::parse_file(&fs::read(path).unwrap_or_default()).unwrap_or_default()
+        properties::parse_file(&bounded::read(path).unwrap_or_default()).unwrap_or_default()
     };
     let mut entries = read(path);
     if let Some(dynamic) = entries.iter().rfind(|entry| entry.key == "dynamicConfigFile") {

@@ -1,5 +1,6 @@
 //! Finds out how much memory this process can use without being killed.
 
+use oxkeeper_files::bounded;
 use oxkeeper_host::control_group;
 use rustix::process::{Resource, getrlimit};
 
@@ -8,7 +9,7 @@ const FALLBACK_BYTES: u64 = 4 << 30;
 
 /// The lowest of the host's available memory, the container's limit and `ulimit -v`, in bytes.
 pub fn available() -> u64 {
-    let host = std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| available_in(&text));
+    let host = bounded::read_to_string("/proc/meminfo").ok().and_then(|text| available_in(&text));
     let container = control_group::own_memory().map(|memory| memory.limit);
     // Buffers that grow reserve more address space than they use.
     let address_space = getrlimit(Resource::As).current.map(|bytes| bytes / 2);

@@ -1,12 +1,12 @@
 //! Finds what an ensemble uses, and what must change before its first member is replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
 use oxkeeper_config::ServerConfig;
 use oxkeeper_config::properties::{self, Property};
+use oxkeeper_files::bounded;
 use oxkeeper_host::units::{plain_count, size};
 
 use super::versions;
@@ -106,7 +106,7 @@ pub fn plan_caveats(ensemble: &Ensemble) -> Vec<String> {
 
 /// Lists the optional features that the zoo.cfg at `path` uses.
 pub fn features(path: &Path) -> Option<Finding> {
-    let entries = properties::parse_file(&fs::read(path).ok()?).ok()?;
+    let entries = properties::parse_file(&bounded::read(path).ok()?).ok()?;
     let has = |test: &dyn Fn(&Property) -> bool| entries.iter().any(test);
     let is = |key: &'static str, value: &'static str| {
         move |entry: &Property| entry.key == key && entry.value.eq_ignore_ascii_case(value)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use oxkeeper_client::{Client, ConnectString, Settings};
+use oxkeeper_files::bounded;
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::compare::{self, Compared, Depth, Hasher, Side};
 use oxkeeper_proto::Zxid;
@@ -289,7 +290,7 @@ async fn sessions(
             "Name a writable file that does not exist yet, or one that an earlier run has written.",
         )
     };
-    let before: Option<SavedSessions> = match fs::read(file) {
+    let before: Option<SavedSessions> = match bounded::read_up_to(file, bounded::TABLE) {
         Ok(bytes) => Some(serde_json::from_slice(&bytes).map_err(|error| failed(&error))?),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         Err(error) => return Err(failed(&error)),

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use oxkeeper_config::properties::{self, Property};
+use oxkeeper_files::bounded;
 
 use super::versions::numbers;
 use crate::Finding;
@@ -21,7 +22,7 @@ pub fn findings(file: &Path, ensemble: Option<&Ensemble>) -> Vec<Finding> {
     if running.chain(installed(file)).min().is_some_and(|oldest| oldest >= UNDERSTOOD_FROM) {
         return Vec::new();
     }
-    let read = |file: &Path| properties::parse_file(&fs::read(file).ok()?).ok();
+    let read = |file: &Path| properties::parse_file(&bounded::read(file).ok()?).ok();
     let mut entries = read(file).unwrap_or_default();
     let dynamic = entries.iter().rfind(|entry| entry.key == "dynamicConfigFile");
     entries

@@ -7,9 +7,10 @@ use std::error::Error;
 use std::fmt::Display;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
-use std::{env, fs, io};
+use std::{env, io};
 
 use oxkeeper_client::{Client, Election, Lock, LockError, Naming, Settings, State};
+use oxkeeper_files::bounded;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{sleep, timeout};
 
@@ -20,11 +21,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
     let plan = env::args().nth(1).ok_or("the argument must be the file of a plan")?;
-    for line in fs::read_to_string(plan)?.lines() {
+    for line in bounded::read_to_string(plan)?.lines() {
         tokio::spawn(Contender::parse(line)?.run());
     }
     tokio::spawn(report_pauses());
-    tokio::task::spawn_blocking(|| io::read_to_string(io::stdin())).await??;
+    tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())).await??;
     Ok(())
 }
 

@@ -3,15 +3,16 @@
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
 use std::time::Duration;
 
 use oxkeeper_admin::admin_server::{Admin, AdminAddress};
 use oxkeeper_cli_common::{Failure, errln};
 use oxkeeper_client::{Access, ConnectString};
+use oxkeeper_files::bounded;
 use oxkeeper_proto::recording::{Changes, HEAD, Recorded, rewrite};
-use oxkeeper_proto::{Decode, OpCode, Reader};
+use oxkeeper_proto::{Decode, OpCode};
 
 /// No recording is longer, in us.
 const MOST_TIME: i64 = 30 * 86_400 * 1_000_000;
@@ -79,21 +80,33 @@ impl Recording {
     pub fn read(file: &Path) -> Result<Recording, Failure> {
         let shown = file.display();
         let wrong = |what: String| Failure::new(format!("{shown}: {what}"));
-        let bytes = fs::read(file)
-            .map_err(|error| Failure::new(format!("cannot read {shown}: {error}")))?;
-        let requests = bytes.strip_prefix(HEAD).ok_or_else(|| {
-            wrong("the file is not a recording from `oxkeeper bench --record`".to_owned())
-        })?;
-        let mut requests = Reader::new(requests);
+        let unreadable = |error: io::Error| Failure::new(format!("cannot read {shown}: {error}"));
+        let mut source = BufReader::new(File::open(file).map_err(unreadable)?);
+        // Returns the next `len` bytes, or fewer at the end of the file.
+        let mut next = |len: u64| {
+            bounded::read_from((&mut source).take(len), bounded::DATA).map_err(unreadable)
+        };
+        if next(HEAD.len() as u64)? != HEAD {
+            return Err(wrong(
+                "the file is not a recording from `oxkeeper bench --record`".to_owned(),
+            ));
+        }
         let (mut recording, mut needs) = (Recording::default(), Needs::default());
         let mut places = HashMap::new();
-        while requests.remaining() > 0 {
-            let at = HEAD.len() + requests.position();
-            let Ok(frame) = requests.buffer() else {
+        let mut end = HEAD.len();
+        loop {
+            let (at, prefix) = (end, next(4)?);
+            if prefix.is_empty() {
+                break;
+            }
+            let len = prefix.first_chunk().map(|bytes| u64::from(u32::from_be_bytes(*bytes)));
+            let frame = next(len.filter(|len| *len <= bounded::DATA).unwrap_or(0))?;
+            if len != Some(frame.len() as u64) {
                 errln!("warning: {shown} is truncated at byte {at}; using the requests before it");
                 break;
-            };
-            let entry = Recorded::from_bytes(frame.unwrap_or_default())
+            }
+            end += prefix.len() + frame.len();
+            let entry = Recorded::from_bytes(&frame)
                 .map_err(|error| wrong(format!("damaged record at byte {at}: {error}")))?;
             let connections = &mut recording.connections;
             let place = *places.entry(entry.connection).or_insert_with(|| {

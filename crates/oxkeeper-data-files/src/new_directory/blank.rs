@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use oxkeeper_files::bounded;
 use oxkeeper_files::sync_directory;
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
@@ -47,7 +48,7 @@ impl Target {
 fn is_blank(directory: &Path, name: &str) -> bool {
     match name {
         "acceptedEpoch" | "currentEpoch" => {
-            fs::read_to_string(directory.join(name)).is_ok_and(|epoch| epoch.trim() == "0")
+            bounded::read_to_string(directory.join(name)).is_ok_and(|epoch| epoch.trim() == "0")
         }
         ACKNOWLEDGED | BACKUP_HOLD => true,
         _ if names::snapshot_zxid(name).is_some_and(|zxid| zxid.0 == 0) => {

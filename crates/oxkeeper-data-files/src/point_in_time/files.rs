@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use oxkeeper_files::bounded;
 use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Zxid};
 use oxkeeper_storage::log_file::{LogFile, Step};
@@ -77,7 +78,7 @@ impl Files {
     /// one snapshot, its epoch, and no sign that a server has logged anything since.
     pub fn lacks_logs(&self) -> bool {
         let directory = directory_of(self.newest_snapshot());
-        let epoch = std::fs::read_to_string(directory.join("currentEpoch")).unwrap_or_default();
+        let epoch = bounded::read_to_string(directory.join("currentEpoch")).unwrap_or_default();
         let is_new = matches!(self.snapshots[..], [(zxid, _)]
             if 0 < zxid.epoch() && epoch.trim().parse() == Ok(zxid.epoch()))
             && !directory.join(DATA_MARKER).exists();

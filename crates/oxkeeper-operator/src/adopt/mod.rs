@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use oxkeeper_cli_common::{Failure, OutputArgs, outln, output};
+use oxkeeper_files::bounded;
 use serde_json::{Map, Value};
 
 use self::installation::Installation;
@@ -78,6 +79,6 @@ fn read_values(path: &Path) -> Result<Map<String, Value>, Failure> {
         let cause = error.lines().next().unwrap_or_default();
         Failure::usage(format!("cannot read {}: {cause}", path.display()))
     };
-    let text = std::fs::read_to_string(path).map_err(|error| failure(error.to_string()))?;
+    let text = bounded::read_to_string(path).map_err(|error| failure(error.to_string()))?;
     serde_saphyr::from_str(&text).map_err(|error| failure(error.to_string()))
 }

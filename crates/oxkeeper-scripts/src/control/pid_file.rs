@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use oxkeeper_files::bounded;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{DETACHED, read, value};
@@ -21,7 +22,7 @@ const MAIN_CLASSES: [&str; 2] = [
 /// Returns the number in `file`, if it can name a process.
 pub fn read_pid(file: &Path) -> Option<Pid> {
     // 0 and negative numbers mean groups of processes.
-    Pid::from_raw(fs::read_to_string(file).ok()?.trim().parse().ok().filter(|pid| *pid > 0)?)
+    Pid::from_raw(bounded::read_to_string(file).ok()?.trim().parse().ok().filter(|pid| *pid > 0)?)
 }
 
 /// Creates or replaces `file`.
@@ -39,7 +40,7 @@ pub fn write_pid(file: &Path, pid: u32) -> std::io::Result<()> {
 /// Whether `pid` is a running server, and not that of another data directory than `data_dir`.
 pub fn is_server(pid: Pid, data_dir: &Path) -> bool {
     let process = PathBuf::from(format!("/proc/{}", pid.as_raw_nonzero()));
-    let command = fs::read(process.join("cmdline")).unwrap_or_default();
+    let command = bounded::read(process.join("cmdline")).unwrap_or_default();
     let command = String::from_utf8_lossy(&command);
     let words: Vec<_> = command.split_terminator('\0').collect();
     let is_a_server = match words[..] {
@@ -78,7 +79,7 @@ pub fn terminate(pid: Pid, data_dir: &Path) -> Result<(), String> {
 fn has_threads(pid: Pid) -> bool {
     let threads = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero()));
     threads.into_iter().flatten().flatten().any(|thread| {
-        let status = fs::read_to_string(thread.path().join("status"));
+        let status = bounded::read_to_string(thread.path().join("status"));
         status.is_ok_and(|status| !status.contains("\nState:\tZ"))
     })
 }

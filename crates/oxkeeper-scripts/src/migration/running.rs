@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use oxkeeper_admin::Finding;
 use oxkeeper_config::properties::Property;
+use oxkeeper_files::bounded;
 
 use super::flags::{OF, lost_restrictions};
 use crate::flags::{Flag, Flags, Launcher, java, listed, property, settings};
@@ -85,7 +86,8 @@ pub fn property(proc: &Path, config: &Path, name: &str) -> Option<String> {
 
 /// Returns the systemd unit of the JVM under `proc` that runs with the file `config`.
 pub fn unit(proc: &Path, config: &Path) -> Option<String> {
-    jvms(proc, config).find_map(|jvm| unit_of(&fs::read_to_string(jvm.dir.join("cgroup")).ok()?))
+    jvms(proc, config)
+        .find_map(|jvm| unit_of(&bounded::read_to_string(jvm.dir.join("cgroup")).ok()?))
 }
 
 /// Finds ZooKeeper's system unit in the text of `/proc/PID/cgroup`.
@@ -100,7 +102,7 @@ fn unit_of(cgroups: &str) -> Option<String> {
 
 /// Reads a file of `/proc` that holds texts, each ended by NUL.
 fn read_list(path: &Path) -> Option<Vec<String>> {
-    let text = String::from_utf8_lossy(&fs::read(path).ok()?).into_owned();
+    let text = String::from_utf8_lossy(&bounded::read(path).ok()?).into_owned();
     Some(text.split_terminator('\0').map(str::to_owned).collect())
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use oxkeeper_files::bounded;
 use rustix::fs::{Access, access};
 
 use super::{Finding, MARK, ScriptEnv, profile, read_text};
@@ -506,7 +507,7 @@ fn either(old: &str, new: &str, mark: &str) -> String {
 
 /// Returns whether a file has a byte-order mark, Windows line endings or UTF-16.
 fn needs_decoding(path: &Path) -> bool {
-    let bytes = std::fs::read(path).unwrap_or_default();
+    let bytes = bounded::read(path).unwrap_or_default();
     oxkeeper_files::text::normalize(&bytes).is_ok_and(|(plain, _)| *plain != *bytes)
 }
 

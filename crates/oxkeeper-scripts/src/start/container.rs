@@ -12,6 +12,7 @@ use std::{fs, io};
 
 use oxkeeper_cli_common::{errln, output};
 use oxkeeper_config::properties::{self, Property};
+use oxkeeper_files::bounded;
 use oxkeeper_security::secret::is_secret;
 use rustix::fs::{Access, Mode, access};
 use rustix::process::{geteuid, umask};
@@ -286,8 +287,8 @@ impl Layout {
     /// Removes the zoo.cfg of [`write_config`] unless it was edited, because the command may have
     /// set further variables. If that fails, the file counts like any other.
     fn discard_unedited(&self) {
-        let Ok(original) = fs::read(self.unedited()) else { return };
-        if fs::read(&self.config).is_ok_and(|found| found == original) {
+        let Ok(original) = bounded::read(self.unedited()) else { return };
+        if bounded::read(&self.config).is_ok_and(|found| found == original) {
             let _ = fs::remove_file(&self.config);
         }
         let _ = fs::remove_file(self.unedited());

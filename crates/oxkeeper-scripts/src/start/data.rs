@@ -12,6 +12,7 @@ use std::{fs, io};
 use oxkeeper_backup::restore::EPOCH_MARGIN;
 use oxkeeper_config::properties::Property;
 use oxkeeper_config::read_my_id;
+use oxkeeper_files::bounded;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_proto::{Acl, Epoch};
 use oxkeeper_storage::ReadOnlyDisk;
@@ -112,7 +113,8 @@ pub fn check_alone(entries: &[Property], variables: &Variables) -> Result<Option
 fn epoch(data_dir: &Path, log_dir: &Path) -> Option<String> {
     // A standalone server that was started as a member, but never met a leader, has epoch 0.
     let has_own_log = has_file(log_dir, &["log."]).unwrap_or(false);
-    let shows_membership = |name: &&str| match fs::read(data_dir.join("version-2").join(name)) {
+    let shows_membership = |name: &&str| match bounded::read(data_dir.join("version-2").join(name))
+    {
         Ok(epoch) => !(has_own_log && epoch.trim_ascii() == b"0"),
         Err(error) => error.kind() == io::ErrorKind::PermissionDenied,
     };
@@ -127,7 +129,7 @@ fn epoch(data_dir: &Path, log_dir: &Path) -> Option<String> {
 fn is_restored(data_dir: &Path) -> bool {
     let files = data_dir.join("version-2");
     let [current, accepted] = EPOCH_FILES
-        .map(|name| fs::read_to_string(files.join(name)).ok()?.trim().parse::<Epoch>().ok());
+        .map(|name| bounded::read_to_string(files.join(name)).ok()?.trim().parse::<Epoch>().ok());
     let newest_snapshot = || {
         let disk = ReadOnlyDisk::open(data_dir, data_dir).ok()?;
         Some(snapshot_files(&disk).ok()?.first()?.0.epoch())
@@ -154,7 +156,7 @@ fn foreign_id(data_dir: &Path, own_ids: &[&str], variables: &Variables) -> Optio
 /// Describes the other voters that the directory has a record of, if there are any.
 fn other_voters(data_dir: &Path) -> Option<String> {
     // Apache ZooKeeper does not write this file, but its snapshots hold the members.
-    let (record, voters) = match fs::read_to_string(data_dir.join("voters")) {
+    let (record, voters) = match bounded::read_to_string(data_dir.join("voters")) {
         Ok(ids) => ("file voters", ids.lines().count()),
         Err(_) => ("newest snapshot", voters_in_snapshot(data_dir)?),
     };

@@ -5,10 +5,10 @@
 //! data, and variables only if there is no data yet. If two places have data, the variables and the
 //! times of the files must agree on one.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use oxkeeper_files::bounded;
 use rustix::fs::{Access, access};
 
 use super::variables::Variables;
@@ -82,7 +82,7 @@ pub struct Container {
 impl Container {
     /// Returns the container that this process runs in.
     pub fn this() -> Container {
-        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+        let mounts = bounded::read_to_string("/proc/self/mountinfo").unwrap_or_default();
         Container { variables: Variables::of_process(), root: "/".into(), mounts }
     }
 

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use oxkeeper_admin::text::quote_literal;
 use oxkeeper_config::properties::escape;
+use oxkeeper_files::bounded;
 use rustix::fs::MemfdFlags;
 use rustix::process::geteuid;
 
@@ -294,7 +295,7 @@ fn write_all(dir: &Path, files: &[(&str, String)]) -> io::Result<()> {
 /// Gives `path` this text: a reader sees the old or the new, never a part. What is right already is
 /// left alone.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
-    if path.is_file() && fs::read(path).is_ok_and(|found| found == text.as_bytes()) {
+    if path.is_file() && bounded::read(path).is_ok_and(|found| found == text.as_bytes()) {
         return Ok(());
     }
     oxkeeper_files::replace(path, text.as_bytes(), oxkeeper_files::Access::Keep(0o666))

@@ -2,9 +2,8 @@
 //!
 //! Source: `docs/spec/kubernetes.md` 1, 4.1.
 
-use std::fs;
-
 use oxkeeper_config::properties::Property;
+use oxkeeper_files::bounded;
 
 /// The host that a server runs on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,7 +28,7 @@ impl Host {
     pub fn this() -> Host {
         let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
         // Without the file there is no domain, as with a file that does not name this host.
-        Host::new(&name, &fs::read_to_string("/etc/hosts").unwrap_or_default())
+        Host::new(&name, &bounded::read_to_string("/etc/hosts").unwrap_or_default())
     }
 
     /// The host called `name` where `hosts` is the text of `/etc/hosts`: its domain is that of the

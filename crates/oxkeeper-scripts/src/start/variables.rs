@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_files::text;
+use oxkeeper_files::{bounded, text};
 
 /// Variables outside `ZOO_…` whose value Bitnami's image also reads from a file.
 const WITH_FILE: [&str; 3] = ["JVMFLAGS", "ALLOW_ANONYMOUS_LOGIN", "ALLOW_EMPTY_PASSWORD"];
@@ -65,7 +65,7 @@ impl Variables {
             let failed = |error: &dyn std::fmt::Display| {
                 format!("cannot read {path}, which {name} names: {error}")
             };
-            let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
+            let bytes = bounded::read(path).map_err(|error| failed(&error))?;
             let text = text::decode(&bytes).and_then(|text| text.utf8_except(|_| false));
             let text = text.map_err(|error| failed(&error))?;
             all.0.insert(short.to_owned(), text.trim_matches('\n').to_owned());

@@ -1,13 +1,14 @@
 //! `zkSnapshotComparer.sh`: compares two snapshots level by level, and prints the znodes that only
 //! one of them has and the subtrees whose sizes differ.
 
-use std::io::{self, BufRead};
+use std::io;
 use std::path::Path;
 use std::time::Instant;
 
 use oxkeeper_cli_common::{Out, errln};
 use oxkeeper_data_files::java::compare;
 use oxkeeper_data_files::snapshot::tree::{Id, Sum, Tree};
+use oxkeeper_files::bounded;
 
 use super::options::{Known, parse};
 use super::{End, load};
@@ -170,7 +171,7 @@ impl Comparer {
     }
 
     fn converse(&mut self) -> Result<(), End> {
-        let mut lines = io::stdin().lock().lines();
+        let mut lines = bounded::lines(io::stdin().lock());
         let (mut current, end) = (0, self.depth());
         while current < end {
             self.out.line(format_args!("Current depth is {current}"));

@@ -4,13 +4,14 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli_common::{Out, ProgressBar, errln, outln, output, time};
 use oxkeeper_config::decode_long;
 use oxkeeper_data_files::java::op_name;
 use oxkeeper_data_files::progress::TrackedFile;
+use oxkeeper_files::bounded;
 use oxkeeper_proto::jute::{Reader, decode_utf8};
 use oxkeeper_proto::txn::{CreateMode, Payload, Txn};
 use oxkeeper_proto::{Acl, DecodeError, Zxid};
@@ -231,17 +232,13 @@ impl Dump<'_> {
     fn ask(&mut self) -> Result<bool, End> {
         loop {
             self.write("Would you like to fix it (Yes/No/Abort) ? ");
-            let mut answer = String::new();
-            match io::stdin().lock().read_line(&mut answer) {
-                Ok(0) | Err(_) => {
-                    return Err(End::new(
-                        1,
-                        "error: standard input ended before the question was answered. Use -y to \
-                         repair all checksums without asking",
-                    ));
-                }
-                Ok(_) => {}
-            }
+            let Ok(Some(answer)) = bounded::read_line(io::stdin().lock()) else {
+                return Err(End::new(
+                    1,
+                    "error: standard input ended before the question was answered. Use -y to \
+                     repair all checksums without asking",
+                ));
+            };
             match answer.trim_start().chars().next().map(|letter| letter.to_ascii_uppercase()) {
                 Some('Y') => return Ok(true),
                 Some('N') => return Ok(false),

@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use oxkeeper_files::text;
+use oxkeeper_files::{bounded, text};
 
 /// Returns the file that `setting`, a value of `java.security.auth.login.config`, names.
 ///
@@ -33,7 +33,7 @@ fn percent_decoded(text: &str) -> Option<String> {
 ///
 /// Fails if the file cannot be read or is not text.
 pub fn read(path: &Path) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&text::normalize(&fs::read(path)?)?.0).into_owned())
+    Ok(String::from_utf8_lossy(&text::normalize(&bounded::read(path)?)?.0).into_owned())
 }
 
 /// Returns the value that a JVM gives the system property `name` when no `-D` flag sets it.

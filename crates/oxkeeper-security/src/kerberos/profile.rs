@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use oxkeeper_files::bounded;
 use oxkeeper_files::text::{self, Encoding};
 
 /// The result of reading a `krb5.conf`.
@@ -90,7 +91,7 @@ impl Reader {
             return Ok(());
         }
         self.seen.push(canonical);
-        let decoded = text::decode(&fs::read(path)?)?;
+        let decoded = text::decode(&bounded::read(path)?)?;
         if decoded.encoding != Encoding::Utf8 {
             let problem = format!(
                 "the file is {}, which the Kerberos library and Java misread. Save it as UTF-8 \

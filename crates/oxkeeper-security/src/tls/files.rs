@@ -3,16 +3,15 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
+
+use oxkeeper_files::bounded;
 
 use super::TlsError;
 use super::settings::{Password, StoreFile, TlsSettings};
 use crate::store::{StoreError, StoreKind};
-
-/// No store or list is longer.
-const LONGEST: u64 = 64 << 20;
 
 /// Contents by path.
 #[derive(Default, PartialEq, Eq)]
@@ -97,13 +96,5 @@ fn read_secret(folder: &Path) -> io::Result<Vec<u8>> {
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let mut content = Vec::new();
-    File::open(path)?.take(LONGEST + 1).read_to_end(&mut content)?;
-    if content.len() as u64 > LONGEST {
-        return Err(io::Error::new(
-            io::ErrorKind::FileTooLarge,
-            format!("the file is larger than the limit of {} MiB", LONGEST >> 20),
-        ));
-    }
-    Ok(content)
+    bounded::read_up_to(path, bounded::TABLE)
 }

@@ -15,6 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_files::Access;
+use oxkeeper_files::bounded;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
 use oxkeeper_zab::Membership;
@@ -83,7 +84,7 @@ impl MemberFiles {
 
     fn back_up(&self) -> Written {
         let failed = |error| (self.config.clone(), error);
-        let text = fs::read(&self.config).map_err(failed)?;
+        let text = bounded::read(&self.config).map_err(failed)?;
         // zoo.cfg may hold passwords.
         let original = fs::metadata(&self.config).map_err(failed)?;
         replace_with(self.beside(".bak"), &text, Access::Like(&original))
@@ -111,7 +112,7 @@ impl MemberFiles {
     /// Takes the members out of zoo.cfg, and names the file that has them.
     fn point_to(&self, dynamic: &Path, members: &EnsembleConfig) -> Written {
         let failed = |error| (self.config.clone(), error);
-        let old = fs::read(&self.config).map_err(failed)?;
+        let old = bounded::read(&self.config).map_err(failed)?;
         let dynamic = absolute(dynamic).map_err(|error| (dynamic.to_owned(), error))?;
         let own = members.servers.get(&self.me);
         let rewrite = Rewrite {

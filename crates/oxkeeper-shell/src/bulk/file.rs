@@ -28,7 +28,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use oxkeeper_client::Acl;
 use oxkeeper_data_files::snapshot::{EXPORT_VERSION, ExportedZnode, ZnodeKind};
-use oxkeeper_files::text;
+use oxkeeper_files::{bounded, text};
 use oxkeeper_live_tree::bulk::import::Znode;
 use oxkeeper_live_tree::path::is_system;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
@@ -45,6 +45,10 @@ const MAGIC: &[u8; 7] = b"OXKTREE";
 const GZIP: &[u8; 2] = &[0x1f, 0x8b];
 /// Longest record that is read: the client's longest frame, and some more for the path and ACL.
 const MAX_RECORD: usize = 260 << 20;
+/// Longest line with a znode that is read: [`MAX_RECORD`] bytes as base64, and some more.
+const MAX_LINE: u64 = 384 << 20;
+/// How a line of `snapshot export` begins.
+const ZNODE_START: &[u8] = b"{\"path\"";
 
 #[derive(Serialize, Deserialize)]
 struct Begin {
@@ -221,39 +225,51 @@ fn unknown_version(version: impl std::fmt::Display) -> String {
     )
 }
 
-fn read_lines(mut source: impl Read) -> Result<Contents, String> {
-    let mut bytes = Vec::new();
-    source.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    let (bytes, _) = text::normalize(&bytes).map_err(|error| format!("{FOREIGN}: {error}"))?;
-    let lines = bytes.split(|byte| *byte == b'\n').zip(1..);
-    let mut lines = lines.filter(|(line, _)| !line.trim_ascii().is_empty());
-    let (line, at) = lines.next().ok_or_else(|| format!("{FOREIGN}: it is empty"))?;
+/// A line of the file, and its number.
+type Numbered = (Vec<u8>, usize);
+
+fn read_lines(mut source: impl BufRead) -> Result<Contents, String> {
+    let unreadable = |error: io::Error| match error.kind() {
+        io::ErrorKind::InvalidData | io::ErrorKind::FileTooLarge => format!("{FOREIGN}: {error}"),
+        _ => error.to_string(),
+    };
+    // A first line that is no znode is short, so a foreign file is refused early.
+    let begins_with_znode = source.fill_buf().map_err(unreadable)?.starts_with(ZNODE_START);
+    let mut limit = if begins_with_znode { MAX_LINE } else { bounded::TEXT };
+    let mut source = text::Lines::new(source).map_err(unreadable)?;
+    let lines = std::iter::from_fn(|| {
+        source.next_line(std::mem::replace(&mut limit, MAX_LINE)).map_err(unreadable).transpose()
+    });
+    let mut lines =
+        lines.filter(|it| !it.as_ref().is_ok_and(|(line, _)| line.trim_ascii().is_empty()));
+    let (line, at) = lines.next().ok_or_else(|| format!("{FOREIGN}: it is empty"))??;
     // A newer version of `snapshot export` may have changed all other keys.
-    let first: Value = serde_json::from_slice(line).unwrap_or_default();
+    let first: Value = serde_json::from_slice(&line).unwrap_or_default();
     if let Some(version) = first.get("format_version").filter(|it| **it != EXPORT_VERSION) {
         return Err(unknown_version(version));
     }
-    let is_cut_znode = |error: serde_json::Error| error.is_eof() && line.starts_with(b"{\"path\"");
-    if serde_json::from_slice::<ExportedZnode<'_>>(line).err().is_none_or(is_cut_znode) {
-        return read_snapshot_export(std::iter::once((line, at)).chain(lines));
+    let is_cut_znode = |error: serde_json::Error| error.is_eof() && line.starts_with(ZNODE_START);
+    if serde_json::from_slice::<ExportedZnode<'_>>(&line).err().is_none_or(is_cut_znode) {
+        return read_snapshot_export(std::iter::once(Ok((line, at))).chain(lines));
     }
-    let begin: Begin = serde_json::from_slice(line).map_err(|_| {
+    let begin: Begin = serde_json::from_slice(&line).map_err(|_| {
         format!(r#"{FOREIGN}: line {at} is not of the form {{"subtree":"/path","version":1}}"#)
     })?;
     if !(1..=VERSION).contains(&begin.version) {
         return Err(unknown_version(begin.version));
     }
     let mut znodes = Vec::new();
-    while let Some((line, at)) = lines.next() {
+    while let Some((line, at)) = lines.next().transpose()? {
         let line =
-            str::from_utf8(line).map_err(|_| text::Error::NotUtf8 { line: at }.to_string())?;
+            str::from_utf8(&line).map_err(|_| text::Error::NotUtf8 { line: at }.to_string())?;
         if let Ok(End { end }) = serde_json::from_str(line) {
-            return match lines.find(|(line, _)| serde_json::from_slice::<Begin>(line).is_ok()) {
-                Some((_, at)) => {
-                    Err(format!("line {at}: a second export begins. Split the file there"))
+            for rest in lines {
+                let (line, at) = rest?;
+                if serde_json::from_slice::<Begin>(&line).is_ok() {
+                    return Err(format!("line {at}: a second export begins. Split the file there"));
                 }
-                None => whole(begin.subtree, znodes, end),
-            };
+            }
+            return whole(begin.subtree, znodes, end);
         }
         let wrong = |what: String| format!("line {at}: {what}");
         let line: Line = serde_json::from_str(line).map_err(|error| wrong(error.to_string()))?;
@@ -264,14 +280,15 @@ fn read_lines(mut source: impl Read) -> Result<Contents, String> {
 
 /// Reads the numbered lines of `oxkeeper snapshot export`. As in an `export` of `/`, ephemeral
 /// znodes and those below `/zookeeper` are left out.
-fn read_snapshot_export<'a>(
-    lines: impl Iterator<Item = (&'a [u8], usize)>,
+fn read_snapshot_export(
+    lines: impl Iterator<Item = Result<Numbered, String>>,
 ) -> Result<Contents, String> {
     let mut contents = Contents { subtree: "/".to_owned(), znodes: Vec::new(), ephemerals: 0 };
     let mut lacks_end = false;
-    for (number, (line, at)) in lines.enumerate() {
+    for (number, line) in lines.enumerate() {
+        let (line, at) = line?;
         let wrong = |what: String| format!("line {at}: {what}");
-        let znode: ExportedZnode<'_> = serde_json::from_slice(line).map_err(|error| {
+        let znode: ExportedZnode<'_> = serde_json::from_slice(&line).map_err(|error| {
             wrong(if error.is_eof() { CUT.to_owned() } else { error.to_string() })
         })?;
         if lacks_end && znode.format_version.is_some() {
@@ -367,7 +384,7 @@ fn read_binary(mut source: impl Read) -> Result<Contents, String> {
     let mut end = [0; 8];
     source.read_exact(&mut end).map_err(cut)?;
     // Reads the checksum too.
-    source.read_to_end(&mut Vec::new()).map_err(cut)?;
+    io::copy(&mut source, &mut io::sink()).map_err(cut)?;
     whole(subtree, znodes, u64::from_be_bytes(end))
 }
 
@@ -492,6 +509,14 @@ mod tests {
         assert!(error.starts_with("line 8: a second export begins"), "{error}");
         let latin1 = b"{\"subtree\":\"/a\",\"version\":1}\n\n{\"path\":\"/\xf6\",\"acl\":[]}\n";
         assert!(read(&latin1[..]).unwrap_err().starts_with("line 3 is not valid UTF-8"));
+    }
+
+    #[test]
+    fn an_endless_foreign_file_is_refused_at_its_first_line() {
+        for start in ["", "a log\n"] {
+            let error = read(start.as_bytes().chain(io::repeat(b'x'))).unwrap_err();
+            assert!(error.starts_with(FOREIGN), "{error}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use nu_ansi_term::{Color, Style};
 use oxkeeper_client::{ConnectString, State};
-use oxkeeper_files::escape;
+use oxkeeper_files::{bounded, escape};
 use reedline::{
     ColumnarMenu, Emacs, ExternalPrinter, FileBackedHistory, Highlighter, History, HistoryItem,
     KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode, PromptHistorySearch, Reedline,
@@ -181,7 +181,7 @@ fn history_file() -> Option<PathBuf> {
 /// Reads the last lines, and writes them anew if there are more, or if one should not be there. Only its owner may
 /// read the file, whoever made it.
 fn open_history(path: &Path) -> io::Result<(Vec<String>, File)> {
-    let text = match std::fs::read(path) {
+    let text = match bounded::read(path) {
         Ok(text) => String::from_utf8_lossy(&text).into_owned(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         Err(error) => return Err(error),

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use oxkeeper_cli_common::Failure;
 use oxkeeper_files::Access;
+use oxkeeper_files::bounded;
 use oxkeeper_security::certificate::Certificate;
 use oxkeeper_security::store::{self, StoreKind};
 use rcgen::{
@@ -95,7 +96,7 @@ impl Authority {
     pub fn open(folder: &Path) -> Result<Authority, Failure> {
         let read = |name: &str| {
             let path = folder.join(name);
-            fs::read_to_string(&path).map_err(|error| {
+            bounded::read_to_string(&path).map_err(|error| {
                 let failure = Failure::new(format!("cannot read {}: {error}", path.display()));
                 match error.kind() {
                     ErrorKind::NotFound => failure.hint(format!(

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli_common::Failure;
+use oxkeeper_files::bounded;
 use rcgen::{RevokedCertParams, SerialNumber};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
@@ -88,7 +89,7 @@ fn read_lists(
         Failure::new(format!("cannot read the revocation list {}: {cause}", file.display()))
             .hint("Nothing was revoked. Restore the file, for example from a server.")
     };
-    let text = match fs::read_to_string(file) {
+    let text = match bounded::read_up_to(file, bounded::TABLE).and_then(bounded::utf8) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(String::new()),
         text => text.map_err(|error| unusable(&error))?,
     };
@@ -122,7 +123,8 @@ fn serial_number(authority: &Authority, file: &Path) -> Result<SerialNumber, Fai
         Failure::new(format!("cannot read a certificate from {}: {cause}", file.display()))
             .hint("Nothing was revoked. Name the PEM file, such as oxkeeper-init/zk1/server.pem.")
     };
-    let der = CertificateDer::from_pem_file(file).map_err(|error| unusable(&error))?;
+    let pem = bounded::read(file).map_err(|error| unusable(&error))?;
+    let der = CertificateDer::from_pem_slice(&pem).map_err(|error| unusable(&error))?;
     let parsed = x509_parser::parse_x509_certificate(&der);
     let (_, certificate) = parsed.map_err(|error| unusable(&error))?;
     if certificate.is_ca() {

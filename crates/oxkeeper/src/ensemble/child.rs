@@ -6,6 +6,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use oxkeeper_cli_common::Failure;
+use oxkeeper_files::bounded;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::layout::Member;
@@ -103,7 +104,7 @@ impl Server {
         let read = File::open(self.member.log()).and_then(|mut log| {
             let end = log.seek(SeekFrom::End(0))?;
             log.seek(SeekFrom::Start(self.log_start.max(end.saturating_sub(64 << 10))))?;
-            log.read_to_end(&mut text)
+            log.take(bounded::TEXT).read_to_end(&mut text)
         });
         if let Err(error) = read {
             return format!("  (cannot read the log: {error})\n");

@@ -12,10 +12,11 @@
 //! ```
 
 use std::fs::{self, File, TryLockError};
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_cli_common::Failure;
+use oxkeeper_files::bounded;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::certificates::Certificates;
@@ -215,9 +216,7 @@ fn read_member(id: usize, dir: PathBuf) -> Result<(Member, usize), Failure> {
         Failure::new(format!("{}: {what}", path.display()))
             .hint("Correct the file, or remove the ensemble's directory to start over.")
     };
-    let mut text = String::new();
-    File::open(&path)
-        .and_then(|mut file| file.read_to_string(&mut text))
+    let text = bounded::read_to_string(&path)
         .map_err(|error| bad(format!("cannot read the file: {error}")))?;
     let mut config = EnsembleConfig::default();
     let (mut client_port, mut secure_port) = (None, None);
@@ -376,9 +375,8 @@ pub fn lock(dir: &Path) -> Result<DirLock, Failure> {
     match file.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
-            let mut pid = String::new();
             // Only for the message.
-            let _ = file.read_to_string(&mut pid);
+            let pid = bounded::read_to_string(&path).unwrap_or_default();
             let pid = pid.trim();
             return Err(Failure::new(format!(
                 "{} is in use by another `oxkeeper ensemble` (pid {pid})",

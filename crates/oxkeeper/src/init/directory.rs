@@ -18,6 +18,7 @@ use std::path::Path;
 
 use oxkeeper_cli_common::Failure;
 use oxkeeper_config::read_my_id;
+use oxkeeper_files::bounded;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{
@@ -98,14 +99,14 @@ pub fn read(dir: &Path) -> Result<Plan, Failure> {
 
 /// Returns the content of a file, or `None` if it does not exist.
 pub fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
-    match fs::read(path) {
+    match bounded::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         content => content.map(Some).map_err(cannot("read", path)),
     }
 }
 
 fn read_saved(path: &Path) -> io::Result<Saved> {
-    let saved: serde_json::Value = serde_json::from_slice(&fs::read(path)?)?;
+    let saved: serde_json::Value = serde_json::from_slice(&bounded::read(path)?)?;
     if saved["version"] != VERSION {
         return Err(io::Error::other(format!("this release reads only format version {VERSION}")));
     }
@@ -134,7 +135,10 @@ pub fn member_files(
         files.push((SERVER_CERTIFICATE, pem.into()));
         for name in [ANCHOR].into_iter().chain(plan.has_revocation_list.then_some(LIST)) {
             let path = plan.dir.join(name);
-            files.push((name, fs::read(&path).map_err(cannot("read", &path))?));
+            files.push((
+                name,
+                bounded::read_up_to(&path, bounded::TABLE).map_err(cannot("read", &path))?,
+            ));
         }
     }
     files.extend(plan.jaas.clone().map(|jaas| (JAAS_FILE, jaas)));

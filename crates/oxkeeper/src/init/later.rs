@@ -1,11 +1,11 @@
 //! `--add` and `--rebuild`: the files of one member of an ensemble that already exists.
 
-use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_admin::Level;
 use oxkeeper_cli_common::{Failure, errln, output, terminal};
+use oxkeeper_files::bounded;
 use oxkeeper_security::certificate::Certificate;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -117,7 +117,9 @@ fn unknown(args: &InitArgs, plan: &Plan) -> Vec<String> {
 /// Reports further names in the certificate that was last issued for `host`.
 fn earlier_names(plan: &Plan, host: &str) -> Option<String> {
     let files = [authority::file_name(host).ok()?, format!("{host}/{SERVER_CERTIFICATE}")];
-    let der = files.iter().find_map(|file| CertificateDer::from_pem_file(plan.path(file)).ok())?;
+    let der = files.iter().find_map(|file| {
+        CertificateDer::from_pem_slice(&bounded::read(plan.path(file)).ok()?).ok()
+    })?;
     let names = Certificate::read(&der).ok()?.describe_hosts();
     (names != host).then(|| {
         format!(
@@ -151,7 +153,8 @@ fn other_list(plan: &Plan, zoo_cfg: &Path) -> Option<String> {
 /// Returns the file `name` next to `zoo_cfg`, if it differs from that in the plan's directory.
 fn differing_file(plan: &Plan, zoo_cfg: &Path, name: &str) -> Option<PathBuf> {
     let theirs = zoo_cfg.with_file_name(name);
-    (fs::read(&theirs).ok()? != fs::read(plan.path(name)).ok()?).then_some(theirs)
+    let read = |path: &Path| bounded::read_up_to(path, bounded::TABLE).ok();
+    (read(&theirs)? != read(Path::new(&plan.path(name)))?).then_some(theirs)
 }
 
 fn summary(plan: &Plan, member: &Member, origin: &str, missing: &[String]) -> String {

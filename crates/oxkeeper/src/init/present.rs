@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use oxkeeper_cli_common::Failure;
 use oxkeeper_config::catalog::{self, Kind};
 use oxkeeper_config::properties::{self, ParseError, escape, escape_key};
+use oxkeeper_files::bounded;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::directory::{cannot, read_if_present};
@@ -235,7 +236,7 @@ fn members_in(path: &Path, settings: &Settings) -> Result<EnsembleConfig, Failur
 }
 
 fn read_settings(path: &Path) -> Result<(Vec<u8>, Settings), Failure> {
-    let text = fs::read(path).map_err(cannot("read", path))?;
+    let text = bounded::read(path).map_err(cannot("read", path))?;
     let entries = properties::parse_file(&text).map_err(|error| invalid(path, error))?;
     Ok((text, entries.into_iter().map(|entry| (entry.key, entry.value)).collect()))
 }

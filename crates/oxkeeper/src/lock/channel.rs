@@ -9,6 +9,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
+use oxkeeper_files::bounded;
 use rustix::cmsg_space;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
@@ -87,5 +88,5 @@ pub fn receive_input() -> io::Result<OwnedFd> {
 
 /// Waits for the next message. Returns `None` if `oxkeeper lock` has ended.
 pub fn receive() -> Option<Message> {
-    serde_json::from_str(&stdin().lines().next()?.ok()?).ok()
+    serde_json::from_str(&bounded::read_line(stdin().lock()).ok()??).ok()
 }

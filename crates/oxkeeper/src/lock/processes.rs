@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 use oxkeeper_cli_common::signals::is_ignored;
+use oxkeeper_files::bounded;
 use rustix::io::Errno;
 use rustix::process::{
     Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process, set_child_subreaper, wait,
@@ -141,7 +142,7 @@ fn parent_of(pid: Pid) -> Option<Pid> {
 
 /// Reads a field of `/proc/PID/stat`. `index` counts after the name, which may contain any bytes.
 fn stat_field(pid: Pid, index: usize) -> Option<Pid> {
-    let stat = fs::read(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
+    let stat = bounded::read(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
     parse_pid(String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(index)?)
 }
 

@@ -1,3 +1,5 @@
+use std::fs;
+
 use super::*;
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];

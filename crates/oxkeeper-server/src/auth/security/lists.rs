@@ -6,14 +6,15 @@
 //! Source: RFC 5280, 4.2.1.13 and 5; `docs/spec/operations.md` 8.3.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::http::{self, StatusCode, Uri};
+use oxkeeper_files::bounded;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_security::tls::Tls;
 use tokio::net::TcpStream;
@@ -158,14 +159,10 @@ fn local_path(url: &str) -> Option<PathBuf> {
 
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     // Opening a FIFO would block, and a device may never end.
-    let metadata = fs::metadata(path)?;
-    if !metadata.is_file() || metadata.len() > LONGEST as u64 {
-        let text = format!("it is not a regular file of at most {} MiB", LONGEST >> 20);
-        return Err(io::Error::other(text));
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
     }
-    let mut list = Vec::new();
-    File::open(path)?.take(LONGEST as u64).read_to_end(&mut list)?;
-    Ok(list)
+    bounded::read_up_to(path, LONGEST as u64)
 }
 
 /// Downloads `url` over HTTP, following at most `redirects` redirects.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use oxkeeper_files::escape;
+use oxkeeper_files::{bounded, escape};
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::{ServerId, SessionId};
 use oxkeeper_replica::AuditEvent;
@@ -179,7 +179,7 @@ fn users(auth: &AuthSettings, ids: &[Id]) -> Option<String> {
 /// The name of the user that this process runs as, or the number, if it has no name.
 pub(super) fn own_user() -> String {
     let uid = rustix::process::getuid().as_raw().to_string();
-    let accounts = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let accounts = bounded::read_to_string("/etc/passwd").unwrap_or_default();
     let name = accounts.lines().find_map(|line| {
         let mut fields = line.split(':');
         let name = fields.next()?;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use oxkeeper_files::bounded;
 use oxkeeper_node::Op;
 use oxkeeper_storage::{Dir, Disk, FileState, Inventory, RealDisk};
 
@@ -50,7 +51,7 @@ pub(super) fn watch(
     lifecycle: &Arc<Lifecycle>,
 ) -> std::io::Result<Saver> {
     let myid = Path::new(&disk.path(Dir::Snapshots, "")).with_file_name("myid");
-    let myid = fs::read(&myid).ok().map(|id| (myid, id));
+    let myid = bounded::read(&myid).ok().map(|id| (myid, id));
     let saver = Saver { disk, queue, stats, myid };
     let (watched, server) = (saver.clone(), lifecycle.clone());
     lifecycle.spawn("files", move || {

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use oxkeeper_files::bounded;
 use oxkeeper_names as names;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
@@ -147,7 +148,7 @@ impl Pods {
     /// The number of pods according to [`POD_COUNT_FILE`], or 0 without that variable.
     fn declared_count(&self) -> Result<ServerId, String> {
         let Some(path) = &self.count_file else { return Ok(0) };
-        let count = std::fs::read_to_string(path)
+        let count = bounded::read_to_string(path)
             .map_err(|error| error.to_string())
             .and_then(|text| text.trim().parse::<u8>().map_err(|error| error.to_string()));
         count.map(ServerId::from).map_err(|error| {

@@ -1,7 +1,7 @@
 //! Gathers the `process_*` and `jvm_*` metrics of the Prometheus endpoint
 //! (`docs/spec/operations.md` 4.3). Their types and HELP texts are in `metrics/catalog.rs`.
 
-use std::fs;
+use oxkeeper_files::bounded;
 
 use crate::monitor::four_letter::MemoryLimit;
 use crate::monitor::metrics::{Family, NO_JAVA, catalog};
@@ -15,14 +15,14 @@ const TICKS: f64 = 100.0;
 /// `guarded` is the guard's used bytes and its budget, which stand for the heap. The usual alert at
 /// 80% then fires before the first refusal. A server that is still loading its data has neither.
 pub(super) fn families(guarded: Option<[i64; 2]>) -> Vec<Family> {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let status = bounded::read_to_string("/proc/self/status").unwrap_or_default();
     let field = |name: &str| status.lines().find_map(|line| first_number(line.strip_prefix(name)?));
     let bytes = |name: &str| field(name).map(|kib| kib * 1024.0);
-    let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let stat = bounded::read_to_string("/proc/self/stat").unwrap_or_default();
     // The command's name, in brackets, may hold blanks.
     let stat = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
     let ticks = |at: usize| stat.split_whitespace().nth(at)?.parse::<f64>().ok();
-    let machine = fs::read_to_string("/proc/stat").unwrap_or_default();
+    let machine = bounded::read_to_string("/proc/stat").unwrap_or_default();
     let boot = machine.lines().find_map(|line| first_number(line.strip_prefix("btime ")?));
     let Descriptors { open, limit } = Descriptors::look();
 
