@@ -11,7 +11,7 @@ TOP = "/" + "x" * 50_000
 #: The paths of this many ephemerals take 143 MiB together.
 COUNT = 3000
 MAX_GROWTH_MIB = 80
-EPHEMERAL, CLOSE_SESSION = 1, -11
+EPHEMERAL = 1
 
 
 @pytest.mark.slow
@@ -43,7 +43,9 @@ def test_neither_a_close_nor_its_replay_holds_all_paths(in_steps, tmp_path):
         for number in range(COUNT):
             client.call(*wire.create(f"{TOP}/{number}")).ok()
             client.call(*wire.create(f"{TOP}/{number}/e", flags=EPHEMERAL)).ok()
-        client.call(CLOSE_SESSION, b"").ok()
+        # `close` would send a ping while it waits, which nothing answers after a closeSession.
+        client.send(*wire.close_session())
+        client.recv(LIMIT_S).ok()
     assert_closed()
     assert any("of a session in steps" in server.log_text() for server in servers) == in_steps
     for server in servers:
