@@ -80,7 +80,7 @@ impl Keys {
         let invalid = || failed("cannot be decrypted, because it is not an intact age file");
         let identities = self.identities.iter().map(|key| &**key as &dyn age::Identity);
         let opened = Decryptor::new_buffered(ciphertext).and_then(|it| it.decrypt(identities));
-        let mut reader = opened.map_err(|error| match error {
+        let reader = opened.map_err(|error| match error {
             DecryptError::NoMatchingKeys => failed(&format!(
                 "cannot be decrypted, because {} has the wrong key. Use the private key of one of \
                  the recipients to which the backup was encrypted",
@@ -89,7 +89,8 @@ impl Keys {
             _ => invalid(),
         })?;
         let mut plaintext = Vec::with_capacity(ciphertext.len());
-        reader.read_to_end(&mut plaintext).map_err(|_| invalid())?;
+        // A plaintext is always shorter than its ciphertext.
+        reader.take(ciphertext.len() as u64).read_to_end(&mut plaintext).map_err(|_| invalid())?;
         Ok(plaintext)
     }
 }

@@ -286,7 +286,7 @@ fn utf16(bytes: &[u8], unit: ByteOrder) -> Result<String, Error> {
     let is_ascii = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
     let appended = pairs.iter().rev().take_while(|pair| pair.iter().all(is_ascii)).count();
     let (before, tail) = pairs.split_at(pairs.len() - appended);
-    let starts_line = before.last().is_some_and(|pair| unit(*pair) == u16::from(b'\n'));
+    let starts_line = before.last().is_none_or(|pair| unit(*pair) == u16::from(b'\n'));
     if tail.len() > 1 && (starts_line || bytes.ends_with(b"\n")) {
         return Err(Error::BrokenUtf16);
     }

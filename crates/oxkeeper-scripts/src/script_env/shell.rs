@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::io::{self, Read, Seek};
+use std::io::{self, Seek};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use oxkeeper_admin::text::quote_literal;
+use oxkeeper_files::bounded;
 use rustix::fs::{MemfdFlags, Mode, memfd_create};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 
@@ -106,9 +107,8 @@ fn report(
     let mut command = Command::new(bash);
     command.args(["--norc", "-c", &script]).args(arguments).envs(variables);
     let status = command.stdout(output.try_clone()?).status()?;
-    let mut report = Vec::new();
     output.rewind()?;
-    output.read_to_end(&mut report)?;
+    let report = bounded::read_from(output, bounded::TEXT)?;
     match report.ends_with(b"\0end\0\0\0") {
         true => Ok(report),
         false => Err(io::Error::other(format!(

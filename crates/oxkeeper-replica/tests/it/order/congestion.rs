@@ -168,22 +168,35 @@ fn a_standalone_server_holds_requests_back_while_its_disk_is_behind() {
 
 #[test]
 fn the_deletes_of_a_large_session_do_not_overflow_the_queues() {
-    let mut world = with_client(&format!("{SMALL_QUEUES} max-buffer 5000"), 1);
-    let path = |number| format!("/{}{number}", "x".repeat(4000));
-    for number in 0..60 {
-        run(&mut world, &format!("A: create {} data ephemeral", path(number)));
+    for in_steps in [false, true] {
+        let mut world = with_client(&format!("{SMALL_QUEUES} max-buffer 5000 observers 1"), 1);
+        let path = |number| format!("/{}{number}", "x".repeat(4000));
+        for number in 0..60 {
+            run(&mut world, &format!("A: create {} data ephemeral", path(number)));
+        }
+        // While a member is missing, a session ends at once, and its deletes are repeated.
+        if !in_steps {
+            run(&mut world, "crash 4");
+        }
+        run(&mut world, "B connects 3 | hold | A: close");
+        run(&mut world, &format!("B: create {} data | release", path(59)));
+        if in_steps {
+            run(&mut world, "pass 200");
+        }
+        run(&mut world, &format!("B: exists {}", path(59)));
+        assert_no_role_ended(&world);
+        let answers = heard(&mut world, "B");
+        assert!(answers.len() == 3 && answers[1..].iter().all(|line| line.ends_with("-> ok")));
+        let deletes = |payload: &Bytes| match Payload::decode(payload).expect("a payload") {
+            Payload { header, txn: Txn::Multi(parts), .. }
+                if (header.client_id != 0) == in_steps =>
+            {
+                parts.len()
+            }
+            _ => 0,
+        };
+        assert_eq!(world.log(3).iter().map(|it| deletes(&it.payload)).sum::<usize>(), 60);
     }
-    run(&mut world, "B connects 3 | hold | A: close");
-    run(&mut world, &format!("B: create {} data | release", path(59)));
-    run(&mut world, &format!("B: exists {}", path(59)));
-    assert_no_role_ended(&world);
-    let answers = heard(&mut world, "B");
-    assert!(answers.len() == 3 && answers[1..].iter().all(|line| line.ends_with("-> ok")));
-    let deletes = |payload: &Bytes| match Payload::decode(payload).expect("a payload").txn {
-        Txn::Multi(parts) => parts.len(),
-        _ => 0,
-    };
-    assert_eq!(world.log(3).iter().map(|it| deletes(&it.payload)).sum::<usize>(), 60);
 }
 
 #[test]
