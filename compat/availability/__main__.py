@@ -7,6 +7,7 @@ the files of that run are kept. A missed performance target is only shown in the
 
 from compat.availability.bench import (
     applications,
+    crowds,
     equal_load,
     kills,
     neighbours,
@@ -25,6 +26,7 @@ BENCHMARKS = {
     "grey": campaign,
     "stalls": stalls,
     "neighbours": neighbours,
+    "crowds": crowds,
     "steady": steady,
     "clients": applications,
     "equal-load": equal_load,

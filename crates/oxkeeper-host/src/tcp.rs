@@ -45,3 +45,8 @@ pub fn unsent_bytes(socket: &impl AsFd) -> io::Result<usize> {
 pub fn is_full(socket: &impl AsFd) -> bool {
     poll(&mut [PollFd::new(socket, PollFlags::OUT)], Some(&Timespec::default())) == Ok(0)
 }
+
+/// Whether the peer has closed its side of `socket`, even if input from before that is unread.
+pub fn has_hung_up(socket: &impl AsFd) -> bool {
+    poll(&mut [PollFd::new(socket, PollFlags::RDHUP)], Some(&Timespec::default())) == Ok(1)
+}

@@ -49,7 +49,7 @@ use oxkeeper_state::watch::WatcherId;
 use parking_lot::Mutex;
 
 use crate::connection::{ClientOutput, Connection, Written};
-use crate::flow::admission::{Abandoned, Ticket};
+use crate::flow::admission::Place;
 use crate::flow::pause::{Limit, Pause};
 use crate::observe::activity::{Operations, Tally};
 use crate::replica::Input;
@@ -59,6 +59,7 @@ use queue::RequestQueue;
 use reads::Unfinished;
 use request::Batch;
 use request::long::LongRequest;
+use request::upload::Upload;
 use session_slot::SessionSlot;
 use statistics::ClientStats;
 use turn::Turn;
@@ -76,20 +77,24 @@ const MAX_ID_BYTES: usize = 64 << 10;
 pub struct Progress {
     /// The number of input bytes that were handled, which the caller must discard.
     pub consumed: usize,
-    /// Whether the input is only a part of a request above `jute.maxbuffer`. If so, call
-    /// [`Client::on_input`] again within a second even without input, to detect a stalled client.
+    /// Whether the consumed input is only a part of a request above `jute.maxbuffer`.
     pub is_partial: bool,
+    /// The length to which the remaining input may grow, because its first request has its memory.
+    /// Beyond that, the caller may read [`FlowLimits::free_bytes`](crate::FlowLimits::free_bytes),
+    /// or more while the server [has spare memory](Shared::has_spare_input).
+    pub granted: usize,
+    /// Whether a large request holds memory for which [others may wait](Client::delays_requests).
+    pub holds_grant: bool,
     /// Why the connection takes no more input for now. Call [`Client::on_input`] again after taking
     /// output, when woken, and at [`Pause::until_us`].
     pub pause: Option<Pause>,
     /// Whether the task should leave its thread to other clients for about a millisecond, once it
     /// has written the output.
     pub rests: bool,
-    /// Whether the call has done more work than a brief turn allows.
-    pub was_long: bool,
-    /// Whether a brief turn has left work undone. The caller must then call [`Client::on_input`]
-    /// without waiting for a wake-up.
-    pub needs_full_turn: bool,
+    /// Whether the task must let all other tasks run before its next call.
+    pub yields: bool,
+    /// Whether the call has done a whole turn's work, so that the task queues for its next turn.
+    pub is_used_up: bool,
     /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,
     /// Whether the reason for `close` is a session's request above `jute.maxbuffer`. That request
@@ -141,19 +146,19 @@ struct Inner {
     pending: RequestQueue,
     /// The progress of the first read in `pending`, if that read is answered in several steps.
     unfinished: Option<Box<Unfinished>>,
-    /// Present while a request above `jute.maxbuffer` is received and answered.
+    /// Present while a request above `jute.maxbuffer` arrives.
     long_request: Option<Box<LongRequest>>,
+    upload: Upload,
     /// See [`Client::is_closed_by_ending_session`].
     closed_by_ending_session: bool,
     /// See [`Client::is_closed_by_guard`].
     closed_by_guard: bool,
     /// Units of [`work`] that the connection's task has done since it was last asked to yield.
     worked: usize,
-    /// The position in the admission queue, while the next request waits for capacity.
-    ticket: Option<Arc<Ticket>>,
-    /// Keeps the bytes of unanswered requests reserved after the connection has ended. The replica
-    /// drops the client, and this reservation with it, once those requests are finished.
-    abandoned: Option<Box<Abandoned>>,
+    /// Present while the next request of the input waits for its memory.
+    request_place: Option<Place>,
+    /// Present while the first read in `pending` waits for the memory of its reply.
+    reply_place: Option<Place>,
     ids: Arc<Vec<Id>>,
     /// The xid of the SASL request whose token the driver is evaluating.
     login: Option<i32>,
@@ -233,8 +238,9 @@ impl Client {
                 closed_by_ending_session: false,
                 closed_by_guard: false,
                 worked: 0,
-                ticket: None,
-                abandoned: None,
+                upload: Upload::default(),
+                request_place: None,
+                reply_place: None,
                 ids: Arc::new(vec![auth::ip_identity(peer.ip())]),
                 login: None,
                 throttled_since_ms: None,
@@ -278,12 +284,14 @@ impl Client {
         self.session.keep_alive(now_ms);
     }
 
-    /// Whether the next request waits for the server's capacity, or has just been granted it. The
-    /// task must then call [`Self::on_input`] when woken, even if its socket is full, because other
-    /// connections wait for the capacity that this one was granted.
+    /// Whether a request waits for memory, or is being answered with memory that others may wait
+    /// for. The task must then call [`Self::on_input`] when woken, even if its socket is full, and
+    /// must not queue for a turn.
     pub fn awaits_admission(&self) -> bool {
         let inner = self.inner.lock();
-        inner.ticket.is_some() || inner.unfinished.as_ref().is_some_and(|read| read.is_long_read())
+        inner.request_place.is_some()
+            || inner.reply_place.is_some()
+            || inner.unfinished.as_ref().is_some_and(|read| read.is_long_read())
     }
 
     /// The number of paths handled by the setWatches in progress, or `None` if there is none.
@@ -343,28 +351,6 @@ impl Client {
         now_us: u64,
         inputs: &mut Vec<Input>,
     ) -> Progress {
-        self.take_turn(shared, buf, now_us, inputs, Turn::of_task(&shared.settings.flow))
-    }
-
-    /// Like [`Self::on_input`], but does only a little work; see [`Progress::needs_full_turn`].
-    pub fn on_input_briefly(
-        self: &Arc<Self>,
-        shared: &Shared,
-        buf: &[u8],
-        now_us: u64,
-        inputs: &mut Vec<Input>,
-    ) -> Progress {
-        self.take_turn(shared, buf, now_us, inputs, Turn::brief(&shared.settings.flow))
-    }
-
-    fn take_turn(
-        self: &Arc<Self>,
-        shared: &Shared,
-        buf: &[u8],
-        now_us: u64,
-        inputs: &mut Vec<Input>,
-        mut turn: Turn,
-    ) -> Progress {
         // The state must be locked before the client. Both locks are held for the whole turn.
         let state = shared.state.read();
         let mut inner = self.inner.lock();
@@ -375,12 +361,11 @@ impl Client {
         let held_ms =
             inner.throttled_since_ms.take().map_or(0, |since_ms| now_us / 1000 - since_ms);
         let waited_too_long = limit_ms > 0 && held_ms > limit_ms;
-        let turn = &mut turn;
+        let turn = &mut Turn::of_task(&shared.settings.flow);
         inner.continue_pinned_read(self, shared, &state, turn);
         if inner.pending.is_deferred() {
             inner.drain_in_turn(self, shared, &state, now_us, turn);
         }
-        inner.release_long_request();
         let batch = Batch {
             client: self,
             shared,
@@ -392,7 +377,7 @@ impl Client {
             reads: 0,
             operations: Operations::default(),
             login: None,
-            reservation: None,
+            frame_bytes: 0,
         };
         let mut progress = batch.take(&mut inner, buf);
         if inner.has_more_output() {
@@ -403,17 +388,21 @@ impl Client {
         inner.out.measure(shared);
         inner.wake.set_paused(progress.pause.is_some());
         inner.close_if_view_is_lost(self, &state);
-        inner.release_stalled_read(shared);
+        if !turn.awaits_memory || inner.is_closing() {
+            // The client must read first, and others must not wait for that.
+            inner.reply_place = None;
+        }
+        if inner.is_closing() {
+            inner.unfinished = None;
+        }
         // Add up the work of all calls. Otherwise a task with endless small inputs never yields.
         inner.worked += turn.spent();
-        progress.was_long = Turn::brief(&shared.settings.flow).limit() < turn.spent();
-        progress.needs_full_turn = turn.is_interrupted() && !turn.is_full;
-        if progress.needs_full_turn {
-            return progress;
-        }
-        if turn.is_interrupted() || shared.settings.flow.turn_work <= inner.worked {
+        progress.is_used_up = turn.is_used_up();
+        progress.yields = turn.is_interrupted()
+            || turn.is_used_up()
+            || shared.settings.flow.step_work <= inner.worked;
+        if progress.yields {
             inner.worked = 0;
-            self.connection.end_turn();
         }
         if turn.is_interrupted() {
             self.connection.wake();
@@ -496,11 +485,6 @@ impl Client {
         self.inner.lock().out.is_in_frame()
     }
 
-    /// Whether other connections wait for memory held by this client's oversized multiRead.
-    pub fn delays_long_requests(&self) -> bool {
-        self.inner.lock().long_request.as_ref().is_some_and(|it| it.share.delays_others())
-    }
-
     /// Drops the unanswered requests, output and watches of a connection whose task has ended.
     pub fn disconnected(&self, shared: &Shared) {
         self.disconnected_keeping_watches(shared);
@@ -514,17 +498,11 @@ impl Client {
         inner.phase = ConnectionPhase::Closing;
         inner.unfinished = None;
         let long_request = inner.long_request.take();
-        let limits = shared.settings.flow;
-        shared.admission.cancel(&limits, &mut inner.ticket);
-        let reservation = inner.pending.abandon(shared);
-        if reservation.bytes() > 0 {
-            let admission = shared.admission.clone();
-            inner.abandoned = Some(Box::new(Abandoned { admission, limits, reservation }));
-        }
+        (inner.request_place, inner.reply_place, inner.upload) = Default::default();
+        inner.pending.abandon(shared);
         inner.out = Outgoing::default();
         drop(inner);
         drop(long_request);
-        shared.output_budget.forget(self.id);
         if self.report_usage(shared).written_bytes > 0 {
             shared.usage.add_closed_writer(self.session(), self.peer);
         }
@@ -652,7 +630,7 @@ impl Client {
 /// The argument is an id, because keeping the [`Client`] alive would also keep the bytes of its
 /// last requests reserved.
 pub fn remove_some_watches(shared: &Shared, connection: WatcherId) -> bool {
-    let max_paths = (shared.settings.flow.turn_work / work::WATCH).max(1);
+    let max_paths = (shared.settings.flow.step_work / work::WATCH).max(1);
     shared.watches.lock().unregister_some(connection, max_paths)
 }
 

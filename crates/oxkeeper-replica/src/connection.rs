@@ -7,9 +7,6 @@ pub trait Connection: Send + Sync {
     /// This method is also called when a request that waited for capacity is admitted. That call
     /// may come from any thread with locks held, so do not call back into the `Client`.
     fn wake(&self);
-    /// Asks the connection's task to let all other tasks run before it next calls
-    /// `Client::on_input`. `on_input` itself calls this method.
-    fn end_turn(&self) {}
     /// Takes the client's output, and writes as much as the socket accepts without blocking.
     fn write(&self, client: &dyn ClientOutput) -> Written;
     /// The capacity of the connection's write buffer in bytes, including unwritten output.

@@ -27,6 +27,9 @@ use crate::observe::large_lists::{self, LargeLists};
 use crate::observe::metrics::Metrics;
 use crate::observe::usage::Usage;
 
+/// The size of each of the two pools for requests above `jute.maxbuffer`, in bytes.
+const LONG_REQUEST_BYTES: usize = 64 << 20;
+
 /// Settings of the client port.
 #[derive(Clone, Debug)]
 pub struct ClientPortSettings {
@@ -247,8 +250,12 @@ pub struct Shared {
     shutting_down: AtomicBool,
     /// Requests taken from clients and not answered yet.
     outstanding: AtomicI64,
-    /// Bounds the bytes of writes and syncs in flight.
+    /// Bounds the bytes of the writes and syncs in flight, and of the large requests that arrive.
     pub(crate) admission: Arc<Admission>,
+    /// Bounds the bytes of the requests above `jute.maxbuffer`, which are Keeper's multiReads.
+    pub(crate) long_requests: Arc<Admission>,
+    /// See [`FlowLimits::spare_bytes`].
+    pub(crate) spare: Arc<Admission>,
     /// Shortens the pipelines of heavy connections while quiet clients are active.
     pub(crate) fairness: Fairness,
     pub(crate) pins: Pins,
@@ -258,7 +265,7 @@ pub struct Shared {
     /// Whether the leader will finish closing partly closed sessions, so reads may wait for them.
     pub(crate) closes_finish: AtomicBool,
     /// Bounds the unsent output of all connections.
-    pub output_budget: Arc<OutputBudget>,
+    pub output_budget: OutputBudget,
     /// The notifications that connections share.
     pub(crate) notifications: Blocks,
     /// Bytes of large requests in flight.
@@ -291,6 +298,9 @@ impl Shared {
                 settings.limits.unsent_output_bytes,
                 settings.limits.max_buffer.saturating_mul(4),
             ),
+            admission: Admission::new(settings.flow.light_server_bytes, settings.flow.server_bytes),
+            long_requests: Admission::new(LONG_REQUEST_BYTES, LONG_REQUEST_BYTES),
+            spare: Admission::new(0, settings.flow.spare_bytes),
             activity: Activity::new(settings.activity),
             usage: Usage::new(seed),
             rate_limits: RateLimits::default(),
@@ -308,7 +318,6 @@ impl Shared {
             has_role: AtomicBool::new(false),
             shutting_down: AtomicBool::new(false),
             outstanding: AtomicI64::new(0),
-            admission: Arc::default(),
             fairness: Fairness::default(),
             pins: Pins::default(),
             leader_serves_keeper_writes: AtomicBool::new(false),
@@ -351,7 +360,12 @@ impl Shared {
         self.leader_serves_keeper_writes.swap(serves, Ordering::Relaxed)
     }
 
-    /// Bytes of the writes and syncs that this server has admitted and not finished.
+    /// Whether less than [`FlowLimits::spare_bytes`] divided by `divisor` is in use.
+    pub fn has_spare_input(&self, divisor: usize) -> bool {
+        !self.spare.has_reached(divisor)
+    }
+
+    /// Bytes that are granted to requests which this server has not finished.
     pub fn admitted_bytes(&self) -> usize {
         self.admission.bytes()
     }

@@ -12,10 +12,8 @@
 //! | [`audit`] | writes the audit log |
 //! | [`registry`] | counts the open connections and enforces their limits |
 //! | [`connection`] | runs the task of one connection |
-//! | `full_turns` | keeps thousands of busy connections from delaying all other tasks |
 //! | [`diagnostics`] | authenticates the super user for a diagnostic query |
 //! | [`socket`] | writes a connection's output, from its task or from the replica task |
-//! | `upload_slots` | limits the large requests of one host while the memory is short |
 //! | [`parked`] | holds the output of stalled clients, and stores equal replies once |
 //! | [`large_buffers`] | frees large output in steps |
 //! | [`liveness`] | keeps the session of a connection alive while it is held back |
@@ -26,7 +24,6 @@ pub mod audit;
 pub mod close_reason;
 pub mod connection;
 pub mod diagnostics;
-mod full_turns;
 mod handshakes;
 pub mod large_buffers;
 pub mod listeners;
@@ -38,4 +35,3 @@ pub mod recorder;
 pub mod registry;
 pub mod socket;
 mod unsent;
-mod upload_slots;

@@ -249,6 +249,7 @@ impl Features {
                 light_connection_bytes: bytes(0, 400),
                 light_server_bytes: bytes(0, 1_000),
                 output_bytes: bytes(0, 500),
+                free_bytes: 100,
                 ..FlowLimits::DEFAULT
             },
             false => FlowLimits::DEFAULT,
@@ -263,7 +264,7 @@ impl Features {
         // draws of a seed as they are.
         let mut turns = Rng::new(seed.rotate_left(32) ^ STREAM);
         if turns.one_in(2) {
-            flow_limits.turn_work = turns.pick(&[1, 2, 4, 30, 200]);
+            flow_limits.step_work = turns.pick(&[1, 2, 4, 30, 200]);
         }
         Features {
             used,

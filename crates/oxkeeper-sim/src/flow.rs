@@ -13,5 +13,6 @@ pub fn lower_limits(seed: u64, limits: &mut FlowLimits) {
     let mut rng = Rng::new(!seed ^ STREAM);
     limits.notification_part_bytes = rng.pick(&[33, 50, 100, 400]);
     limits.fair_work = rng.pick(&[1, 2, 10]);
-    limits.unreserved_bytes = rng.pick(&[0, 150, 1_000]);
+    limits.free_bytes = rng.pick(&[0, 150, 1_000]);
+    limits.spare_bytes = rng.pick(&[0, 0, 3_000]);
 }

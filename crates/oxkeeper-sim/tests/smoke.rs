@@ -79,7 +79,7 @@ fn shared_notifications_and_short_pipelines_keep_every_order() {
         "output taken in parts",
         "pipeline filled the fair window",
         "read pinned before a write",
-        "connection queued for a full turn",
+        "request granted before it arrived",
     ];
     run_until_events(0..6, &wishes, &events);
 }

@@ -44,11 +44,11 @@ impl Inner {
             // A getData would copy its data whatever the limit is.
             Some(_) if header.op == OpCode::GetData.code() => None,
             Some(_) => self.read_at_once(request, turn.limit(), turn),
-            None => self.read_at_once(request, flow.turn_work, turn),
+            None => self.read_at_once(request, flow.step_work, turn),
         };
         let has_memory = match bytes {
             Some(bytes)
-                if has_outgrown(expected, bytes) && flow.unreserved_bytes <= self.out.queued() =>
+                if has_outgrown(expected, bytes) && flow.free_bytes <= self.out.queued() =>
             {
                 self.out.share_last_reply(shared, bytes)
             }
@@ -73,7 +73,7 @@ impl Inner {
         let budget = &request.shared.output_budget;
         let mut pin = pin.unwrap_or_else(|| request.shared.pins.take_beyond_limit());
         let read = self.new_long_read(request);
-        let has_memory = pin.reservation.cover(budget, expected, read.reply_bytes());
+        let has_memory = budget.cover(&mut pin.reservation, expected, read.reply_bytes());
         if has_memory {
             self.pin_read(request, read, pin);
         }

@@ -9,7 +9,8 @@ use super::backlog::{Backlog, Sizes};
 use super::fanout::{HEAD_BYTES, Notification};
 use super::pinned::PinnedRead;
 use super::statistics::FrameSizes;
-use crate::flow::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
+use crate::flow::admission::{Class, Grant};
+use crate::flow::budget::LARGE_OUTPUT;
 use crate::flow::limits::FlowLimits;
 use crate::shared::Shared;
 
@@ -23,7 +24,7 @@ const MAX_UNPACED_BYTES: usize = 64 << 20;
 pub(super) const REPLY_HEAD: usize = 20;
 
 /// Maximum capacity that an empty output buffer reserves in advance.
-const MAX_RESERVED_BYTES: usize = 16 << 10;
+const MAX_RESERVED_BYTES: usize = FlowLimits::DEFAULT.free_bytes;
 
 /// Encoded frames that the connection's writer has not taken yet.
 #[derive(Debug, Default)]
@@ -40,8 +41,8 @@ pub(super) struct Outgoing {
     /// Bytes that were reserved for replies but not used. They count as output until the output is
     /// taken, because a refused multiRead has a short reply but still costs the time and memory.
     dropped: usize,
-    /// Covers [`Self::queued`] if that is large, or if the replica has built it.
-    pub reservation: ReplyReservation,
+    /// Covers [`Self::queued`] unless that is below [`FlowLimits::free_bytes`].
+    pub reservation: Grant,
     taken: Taken,
     /// The notifications held back while a read is answered in steps. `None` at other times.
     held: Option<Box<Held>>,
@@ -64,7 +65,7 @@ struct Held {
 /// Output that the connection's writer has taken and still holds in memory.
 #[derive(Debug, Default)]
 struct Taken {
-    reservation: ReplyReservation,
+    reservation: Grant,
     /// The bytes of this output that back-pressure does not bound, such as notifications (see
     /// [`Outgoing::unpaced_len`]).
     unpaced: usize,
@@ -108,14 +109,6 @@ impl Outgoing {
     /// Bytes that the writer has not taken yet, as the budget counts them.
     pub fn queued(&self) -> usize {
         self.bytes.len() + self.dropped + self.sum(|backlog| backlog.sizes().own)
-    }
-
-    /// Extends the reservation over output that no read has reserved, such as the replies to
-    /// writes.
-    pub fn count_if_large(&mut self, shared: &Shared) {
-        if let bytes @ LARGE_OUTPUT.. = self.queued() {
-            self.reservation.overdraw(&shared.output_budget, bytes);
-        }
     }
 
     /// Notes that a reply has `bytes`, although `reserved` bytes were asked for it.
@@ -173,13 +166,11 @@ impl Outgoing {
         let budget = &shared.output_budget;
         let is_small = self.queued() < LARGE_OUTPUT && !self.has_kept_replies();
         let start = self.bytes.len() - bytes;
-        self.reservation.shrink_to(self.queued() - bytes + REPLY_HEAD);
+        self.reservation.shrink_to(self.queued() - bytes + REPLY_HEAD, Class::Heavy);
         let body = budget.bodies.share(&self.bytes[start + REPLY_HEAD..], || {
-            let mut reservation = ReplyReservation::default();
-            if is_small {
-                reservation.overdraw(budget, bytes);
-            }
-            reservation.try_grow(budget, bytes, Claim::Outgrown).then_some(reservation)
+            let mut reservation = Grant::default();
+            let expected = if is_small { bytes } else { 0 };
+            budget.cover(&mut reservation, expected, bytes).then_some(reservation)
         });
         let Some(body) = body else {
             self.bytes.truncate(start);
@@ -356,11 +347,10 @@ impl Outgoing {
     }
 
     /// Puts the reply to [`Self::next_gap`] in its place.
-    pub fn fill_gap(&mut self, shared: &Shared, reply: Vec<u8>, reservation: ReplyReservation) {
+    pub fn fill_gap(&mut self, shared: &Shared, reply: Vec<u8>, reservation: Grant) {
         record_frames(shared, &reply);
         self.backlog.get_or_insert_default().replace_pinned(reply);
         self.reservation.absorb(reservation);
-        self.count_if_large(shared);
     }
 
     /// Queues notification frames to be sent when the current read ends.
@@ -381,8 +371,11 @@ impl Outgoing {
     /// Counts the newly appended frames in the budget and the statistics, and returns the unused
     /// part of the reservation. Call it once per batch.
     pub fn measure(&mut self, shared: &Shared) {
-        self.count_if_large(shared);
-        self.reservation.shrink_to(self.queued());
+        // Rounding keeps most replies to writes away from the counter, which all threads share.
+        let (queued, free) = (self.queued(), shared.settings.flow.free_bytes.max(1));
+        let bytes = if queued < free { 0 } else { queued.next_multiple_of(free) };
+        shared.output_budget.overdraw(&mut self.reservation, bytes);
+        self.reservation.shrink_to(bytes, Class::Heavy);
         if SLOW_READER_BYTES <= self.unread() {
             shared.unread.fetch_add(self.bytes.len() - self.measured, Ordering::Relaxed);
         }

@@ -53,7 +53,9 @@ impl Inner {
         turn.spend(work);
         turn.interrupt();
         match step {
-            Step::Continues => pin.reservation.overdraw(&shared.output_budget, read.reply_bytes()),
+            Step::Continues => {
+                shared.output_budget.overdraw(&mut pin.reservation, read.reply_bytes())
+            }
             Step::Done(reply) => {
                 let body = std::mem::take(body);
                 let lacks_memory = read.lacks_memory();

@@ -13,8 +13,7 @@ use oxkeeper_state::serve::work;
 
 use super::estimate::{self, Estimate, FIXED_BYTES};
 use super::turn::Turn;
-use crate::flow::admission::Reservation;
-use crate::flow::budget::{Claim, ReplyReservation};
+use crate::flow::admission::{Class, Grant};
 use crate::flow::fairness::Load;
 use crate::flow::limits::FlowLimits;
 use crate::flow::pins::Pin;
@@ -22,15 +21,17 @@ use crate::shared::Shared;
 
 /// A connection with this many unanswered requests takes no more input.
 const MAX_REQUESTS: usize = 4096;
+/// A queue keeps the capacity for this many requests.
+const KEPT_REQUESTS: usize = 16;
 
 /// A request that is not answered yet.
 #[derive(Debug)]
 pub(super) enum Pending {
     /// A write that the replica is handling. `large` is its share of `largeRequestMaxBytes`.
     /// `parts` estimates its work: the operations of a multi, plus the descendants that it removes.
-    Write { xid: i32, op: i32, large: i64, parts: u32, reservation: Reservation },
+    Write { xid: i32, op: i32, large: i64, parts: u32, bytes: usize },
     /// A sync that the replica is handling. `body` is the path that its reply echoes.
-    Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },
+    Sync { xid: i32, body: Box<[u8]>, bytes: usize },
     /// A read that waits for earlier requests. `expected` estimates the size of its reply, and
     /// `work` its cost. Both are 0 until a write or sync is about to be queued after the read. A
     /// read that is too costly to be answered at once gets a `pin` instead.
@@ -49,21 +50,12 @@ impl Pending {
         matches!(self, Pending::Write { .. } | Pending::Sync { .. })
     }
 
-    fn reservation(&self) -> Reservation {
-        match self {
-            Pending::Write { reservation, .. } | Pending::Sync { reservation, .. } => *reservation,
-            Pending::Read { .. }
-            | Pending::Failed { .. }
-            | Pending::Authed { .. }
-            | Pending::Ended { .. } => Reservation::default(),
-        }
-    }
-
     /// Bytes that count towards the connection's limit.
     fn bytes(&self) -> usize {
         match self {
             Pending::Read { body, .. } => body.len(),
-            _ => self.reservation().bytes(),
+            Pending::Write { bytes, .. } | Pending::Sync { bytes, .. } => *bytes,
+            Pending::Failed { .. } | Pending::Authed { .. } | Pending::Ended { .. } => 0,
         }
     }
 
@@ -96,12 +88,14 @@ struct Totals {
     /// Number of znodes in multis and recursive removals.
     parts: usize,
     bytes: usize,
+    /// How many of `bytes` belong to writes and syncs.
+    bytes_in_flight: usize,
     /// Estimated bytes of the replies to reads.
     expected: usize,
     /// Estimated work of the reads.
     work: usize,
-    /// Covers `expected`, unless that is below [`FlowLimits::unreserved_bytes`].
-    reservation: ReplyReservation,
+    /// Covers `expected`, unless that is below [`FlowLimits::free_bytes`].
+    reservation: Grant,
 }
 
 impl Totals {
@@ -116,7 +110,7 @@ impl Totals {
     ) -> Option<(usize, usize, Option<Pin>)> {
         let limits = &shared.settings.flow;
         let fits = |bytes, work| {
-            self.expected + bytes <= limits.output_bytes && self.work + work <= limits.turn_work
+            self.expected + bytes <= limits.output_bytes && self.work + work <= limits.step_work
         };
         // Even a pinned read is parsed at once.
         let parsing = work::REQUEST + work::parse(body.len());
@@ -124,7 +118,7 @@ impl Totals {
             return None;
         }
         let Estimate { bytes, work, can_pin } =
-            estimate::of_read(state, op, body, largest_write, limits.turn_work)?;
+            estimate::of_read(state, op, body, largest_write, limits.step_work)?;
         let work = work.filter(|work| fits(bytes, *work));
         let is_cheap = work.is_some_and(|work| work <= Turn::of_replica(limits).limit());
         if can_pin
@@ -135,12 +129,12 @@ impl Totals {
         }
         let work = work?;
         let total = self.expected + bytes;
-        let is_reserved = total < limits.unreserved_bytes
-            || self.reservation.try_grow(&shared.output_budget, total, Claim::Planned(bytes));
+        let is_reserved = total < limits.free_bytes
+            || shared.output_budget.plan(&mut self.reservation, total, bytes);
         is_reserved.then_some((bytes, work, None))
     }
 
-    /// Takes a request out of the sums, and releases what it has reserved.
+    /// Takes a request out of the sums.
     fn remove(&mut self, shared: &Shared, request: &Pending) {
         self.bytes -= request.bytes();
         if let Pending::Read { expected, work, .. } = request {
@@ -150,7 +144,7 @@ impl Totals {
             self.in_flight -= 1;
             self.parts -= request.parts();
             request.release_large_bytes(shared);
-            shared.admission.release(&shared.settings.flow, request.reservation());
+            self.bytes_in_flight -= request.bytes();
         }
     }
 }
@@ -164,6 +158,8 @@ pub(super) struct RequestQueue {
     /// The size in bytes of the largest write or sync queued since `totals.in_flight` was last 0.
     largest_write: usize,
     deferred: bool,
+    /// Covers [`Self::bytes_to_grant`].
+    pub grant: Grant,
 }
 
 /// The requests after the last write or sync, newest first.
@@ -186,13 +182,30 @@ impl RequestQueue {
         self.totals.bytes
     }
 
+    /// The bytes of the writes and syncs in flight that need a grant, if `more` are added.
+    pub fn bytes_to_grant(&self, limits: &FlowLimits, more: usize) -> usize {
+        (self.totals.bytes_in_flight + more).saturating_sub(limits.free_bytes)
+    }
+
+    /// Returns the part of the grant that no request needs. The oldest bytes go first, so that a
+    /// heavy connection keeps no part of the light pool.
+    pub fn trim_grant(&mut self, limits: &FlowLimits) {
+        self.grant.shrink_to(self.bytes_to_grant(limits, 0), Class::Light);
+    }
+
+    /// The memory of the requests that are not in flight.
+    pub fn waiting_bytes(&self) -> usize {
+        let Totals { in_flight, bytes, bytes_in_flight, .. } = self.totals;
+        bytes - bytes_in_flight + (self.len() - in_flight) * size_of::<Waiting>()
+    }
+
     /// Whether the connection must wait before it takes another request. Operations in queued
     /// multis are limited too, because the replica prepares, and later applies, all of them in one
     /// step.
     pub fn is_full(&self, limits: &FlowLimits) -> bool {
         MAX_REQUESTS <= self.requests.len()
             || limits.connection_bytes <= self.totals.bytes
-            || limits.turn_work < self.totals.parts * work::REQUEST
+            || limits.step_work < self.totals.parts * work::REQUEST
     }
 
     /// The writes and syncs in flight.
@@ -220,6 +233,13 @@ impl RequestQueue {
         }
     }
 
+    /// Frees most of the capacity that a burst of requests has left.
+    pub fn shrink_after_burst(&mut self) {
+        if KEPT_REQUESTS.max(8 * self.len()) < self.requests.capacity() {
+            self.requests.shrink_to(KEPT_REQUESTS.max(self.len()));
+        }
+    }
+
     /// The bytes that the queue and the bodies of its requests occupy.
     pub fn memory(&self) -> usize {
         let body = |waiting: &Waiting| match &waiting.request {
@@ -239,6 +259,7 @@ impl RequestQueue {
             let before = if self.has_in_flight() { self.largest_write } else { 0 };
             self.largest_write = before.max(request.bytes());
             self.totals.in_flight += 1;
+            self.totals.bytes_in_flight += request.bytes();
             self.totals.parts += request.parts();
         }
         self.totals.bytes += request.bytes();
@@ -253,12 +274,13 @@ impl RequestQueue {
     pub fn pop(&mut self, shared: &Shared) -> Option<Waiting> {
         let waiting = self.requests.pop_front()?;
         self.totals.remove(shared, &waiting.request);
+        self.trim_grant(&shared.settings.flow);
         self.drop_plans_unless_needed();
         Some(waiting)
     }
 
     /// Returns the part of the reservation that belongs to reads that have left the queue.
-    pub fn take_unneeded_reservation(&mut self) -> ReplyReservation {
+    pub fn take_unneeded_reservation(&mut self) -> Grant {
         let Totals { reservation, expected, .. } = &mut self.totals;
         reservation.split_off(reservation.bytes().saturating_sub(*expected))
     }
@@ -269,7 +291,7 @@ impl RequestQueue {
         if self.has_in_flight() {
             return;
         }
-        self.totals.reservation.shrink_to(0);
+        self.totals.reservation.shrink_to(0, Class::Light);
         if 0 < std::mem::take(&mut self.totals.expected) {
             self.totals.work = 0;
             for request in after_last_write(&mut self.requests) {
@@ -343,6 +365,7 @@ impl RequestQueue {
         let Some(request) = found else { return false };
         self.totals.remove(shared, request);
         *request = answer;
+        self.trim_grant(&shared.settings.flow);
         self.drop_plans_unless_needed();
         true
     }
@@ -367,16 +390,13 @@ impl RequestQueue {
         self.deferred
     }
 
-    /// Drops all requests unanswered. Returns what they have reserved, for the caller to release.
-    #[must_use]
-    pub fn abandon(&mut self, shared: &Shared) -> Reservation {
+    /// Drops all requests unanswered, but keeps their grant. They stay in the queues of the leader
+    /// and the disk, so a client could otherwise exceed every limit by reconnecting.
+    pub fn abandon(&mut self, shared: &Shared) {
         self.resume(shared);
         shared.add_outstanding(-(self.len() as i64));
-        let mut reserved = Reservation::default();
-        for Waiting { request, .. } in std::mem::take(self).requests {
-            request.release_large_bytes(shared);
-            reserved.add(request.reservation());
-        }
-        reserved
+        let RequestQueue { requests, grant, .. } = std::mem::take(self);
+        requests.iter().for_each(|waiting| waiting.request.release_large_bytes(shared));
+        self.grant = grant;
     }
 }

@@ -11,6 +11,7 @@ use oxkeeper_proto::{OpClass, OpCode};
 
 use super::request::{Batch, next_frame, split_request};
 use super::{ConnectionPhase, Inner};
+use crate::flow::limits::FlowLimits;
 use crate::flow::pause::{Limit, Pause};
 use crate::flow::rate_limits::{Bucket, MAX_DELAY_US};
 
@@ -23,8 +24,8 @@ const EXEMPT: [OpCode; 6] = {
 const DELAYS_PER_TIMEOUT: u64 = 6;
 /// While the guard closes connections, a new one waits this many µs with its first write.
 const FIRST_WRITE_US: u64 = 1_000_000;
-/// With this many bytes behind the delayed request, the driver may have left a ping in the socket.
-const DEEP_PIPELINE_BYTES: usize = 32 << 10;
+/// With this many bytes of input, the driver may have left a ping in the socket.
+const DEEP_PIPELINE_BYTES: usize = FlowLimits::DEFAULT.free_bytes;
 /// Such a connection gets up to this many replies to unseen pings in one session timeout.
 const HEARTBEATS_PER_TIMEOUT: u64 = 16;
 
@@ -45,12 +46,14 @@ pub(super) struct Pacer {
 }
 
 impl Batch<'_> {
-    /// Returns the delay of `frame`, the first request of `input`, if it must wait.
+    /// Returns the delay of the first request of `input`, if it must wait. That request has `len`
+    /// bytes, not all of which need to have arrived.
     #[inline]
-    pub(super) fn delay(&self, inner: &mut Inner, frame: &[u8], input: &[u8]) -> Option<Pause> {
+    pub(super) fn delay(&self, inner: &mut Inner, len: usize, input: &[u8]) -> Option<Pause> {
+        let frame = &input[4..input.len().min(4 + len)];
         if inner.meter.penalty.is_some()
             && opcode(inner, frame).is_some_and(|op| !EXEMPT.contains(&op))
-            && let Some(until_us) = inner.penalty_end_us(self.now_us, frame.len())
+            && let Some(until_us) = inner.penalty_end_us(self.now_us, len)
         {
             self.client.keep_alive(self.now_us / 1000);
             return Some(Pause::Delay { limit: Limit::Guard, until_us });
@@ -64,7 +67,7 @@ impl Batch<'_> {
         match self.shared.rate_limits.generation() {
             0 => None,
             generation => {
-                let until_us = self.pace(inner, generation, frame, input)?;
+                let until_us = self.pace(inner, generation, (frame, len), input)?;
                 Some(Pause::Delay { limit: Limit::Rate, until_us })
             }
         }
@@ -82,7 +85,13 @@ impl Batch<'_> {
     }
 
     #[cold]
-    fn pace(&self, inner: &mut Inner, generation: u64, frame: &[u8], input: &[u8]) -> Option<u64> {
+    fn pace(
+        &self,
+        inner: &mut Inner,
+        generation: u64,
+        (frame, len): (&[u8], usize),
+        input: &[u8],
+    ) -> Option<u64> {
         let op = opcode(inner, frame).filter(|_| inner.phase == ConnectionPhase::Established)?;
         let pacer = inner.pacer.get_or_insert_default();
         if pacer.chosen_for != (generation, inner.ids.len()) {
@@ -97,20 +106,20 @@ impl Batch<'_> {
         pacer.slot.take_if(|(counted, _)| *counted != number);
         let (_, at_us) = *pacer.slot.get_or_insert_with(|| {
             let counted = std::mem::replace(&mut pacer.counted_reply_bytes, inner.stats.read_bytes);
-            let bytes = frame.len() as u64 + inner.stats.read_bytes - counted;
+            let bytes = len as u64 + inner.stats.read_bytes - counted;
             let at_us = pacer.buckets.iter().map(|it| it.reserve(self.now_us, bytes)).max();
             let longest_us = MAX_DELAY_US.min(self.timeout_us() / DELAYS_PER_TIMEOUT);
             (number, at_us.unwrap_or(0).min(self.now_us + longest_us))
         });
         (self.now_us < at_us).then(|| {
-            self.answer_pings(inner, input.get(4 + frame.len()..).unwrap_or_default());
+            self.answer_pings(inner, input);
             at_us
         })
     }
 
-    /// Answers the new pings in `waiting`, the input behind a delayed request.
-    fn answer_pings(&self, inner: &mut Inner, waiting: &[u8]) {
-        let (mut rest, mut pings) = (waiting, 0_usize);
+    /// Answers the new pings in `input`, which begins with a delayed request.
+    fn answer_pings(&self, inner: &mut Inner, input: &[u8]) {
+        let (mut rest, mut pings) = (input, 0_usize);
         while let Ok(Some(frame)) = next_frame(rest, usize::MAX) {
             pings += usize::from(opcode(inner, frame) == Some(OpCode::Ping));
             rest = &rest[4 + frame.len()..];
@@ -118,7 +127,7 @@ impl Batch<'_> {
         let Some(pacer) = &mut inner.pacer else { return };
         let mut replies = pings.saturating_sub(pacer.answered_pings);
         pacer.answered_pings += replies;
-        if DEEP_PIPELINE_BYTES <= waiting.len() && pacer.next_heartbeat_us <= self.now_us {
+        if DEEP_PIPELINE_BYTES <= input.len() && pacer.next_heartbeat_us <= self.now_us {
             pacer.next_heartbeat_us = self.now_us + self.timeout_us() / HEARTBEATS_PER_TIMEOUT;
             replies = replies.max(1);
         }

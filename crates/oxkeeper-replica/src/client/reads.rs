@@ -24,8 +24,8 @@ use super::reply_grant::ReplyGrant;
 use super::stream::{self, Stream};
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
-use crate::flow::budget::{Claim, LARGE_OUTPUT, ReplyReservation};
-use crate::flow::long_reads::QueuePosition;
+use crate::flow::admission::{Class, Grant, Place};
+use crate::flow::budget::{LARGE_OUTPUT, MAX_LONG_READS, class_of};
 use crate::observe::activity::{CountReads, Tally};
 use crate::observe::denials::DeniedRequest;
 use crate::shared::Shared;
@@ -51,7 +51,8 @@ impl ReadRequest<'_> {
         } else {
             estimate::of_read(state, op, body, 0, 0).map_or(LARGE_OUTPUT, |read| read.bytes)
         };
-        bytes.min(shared.guard.max_reply_bytes())
+        let share = shared.output_budget.limit().div_ceil(MAX_LONG_READS);
+        bytes.min(shared.guard.max_reply_bytes()).max(share)
     }
 
     /// Whether the read must wait because it would show an ephemeral of a session that is being
@@ -88,13 +89,12 @@ impl Reads for ReportReads<'_> {
 #[derive(Debug)]
 pub(super) enum Unfinished {
     SetWatches(WatchesPosition),
-    /// A read that will be answered in steps, and waits for its turn among such reads.
-    Queued(QueuePosition),
+    /// A read that will be answered in steps, and waits for this many bytes of memory.
+    Queued(usize),
     /// A read that is being answered in steps.
     Running {
         read: LongRead,
-        reservation: ReplyReservation,
-        _position: QueuePosition,
+        reservation: Grant,
     },
     /// A ClickHouse Keeper read that is answered in steps. Its reply may be sent in parts.
     Stream(Box<Stream>),
@@ -116,8 +116,8 @@ impl Inner {
         limit: usize,
         turn: &mut Turn,
     ) -> Option<usize> {
-        let grant = ReplyGrant::for_read_before_write(&mut self.out, request);
-        let (Served::Done, bytes) = self.serve(request, grant, None, limit, turn) else {
+        let grant = ReplyGrant::for_read_before_write(&mut self.out, request.shared);
+        let (Served::Done, bytes, _) = self.serve(request, grant, None, limit, turn) else {
             return None;
         };
         self.stats.reads += 1;
@@ -129,7 +129,7 @@ impl Inner {
     pub(super) fn try_read(&mut self, request: ReadRequest<'_>, turn: &mut Turn) -> bool {
         let header = request.header;
         let sets_watches = [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code);
-        if !turn.is_full && (self.unfinished.is_some() || sets_watches.contains(&header.op)) {
+        if !turn.is_task && (self.unfinished.is_some() || sets_watches.contains(&header.op)) {
             turn.interrupt();
         }
         if !turn.admits_more() {
@@ -144,7 +144,7 @@ impl Inner {
         let done = match self.unfinished.take().map(|unfinished| *unfinished) {
             None => self.read_within_turn(request, None, turn),
             Some(Unfinished::SetWatches(at)) => self.read_within_turn(request, Some(at), turn),
-            Some(Unfinished::Queued(position)) => self.begin_long_read(request, position, turn),
+            Some(Unfinished::Queued(bytes)) => self.begin_long_read(request, bytes, turn),
             Some(Unfinished::Stream(stream)) => self.continue_stream(request, stream, turn),
             Some(running @ Unfinished::Running { .. }) => {
                 self.continue_long_read(request, running, turn)
@@ -160,8 +160,13 @@ impl Inner {
         from: Option<WatchesPosition>,
         turn: &mut Turn,
     ) -> bool {
-        let grant = ReplyGrant::for_waiting_read(&mut self.out, request, turn);
-        let (served, bytes) = self.serve(request, grant, from, turn.limit(), turn);
+        let granted = Place::redeem(&mut self.reply_place);
+        if self.reply_place.is_some() {
+            turn.awaits_memory = true;
+            return false;
+        }
+        let grant = ReplyGrant::for_waiting_read(&mut self.out, request.shared, turn, granted);
+        let (served, bytes, asked) = self.serve(request, grant, from, turn.limit(), turn);
         self.out.note_paced(bytes);
         let unfinished = match served {
             Served::Done => {
@@ -174,21 +179,35 @@ impl Inner {
                 self.out.hold_notifications();
                 Some(Unfinished::SetWatches(position))
             }
-            // Leave the read to a full turn, whose higher limits may be enough.
-            Served::TooCostly | Served::NoMemory if !turn.is_full => None,
-            // The budget wakes the connection.
-            Served::NoMemory => return false,
-            Served::TooCostly => {
-                let queue = &request.shared.output_budget.long_reads;
-                Some(Unfinished::Queued(queue.join(&request.client.connection)))
+            // The connection's task has higher limits, and can wait.
+            Served::TooCostly | Served::NoMemory if !turn.is_task => None,
+            Served::NoMemory => {
+                self.queue_for_reply(request, asked, turn);
+                return false;
             }
+            Served::TooCostly => Some(Unfinished::Queued(request.long_reply_bytes(self.dialect()))),
         };
         self.unfinished = unfinished.map(Box::new);
         turn.interrupt();
         false
     }
 
-    /// Runs the read within the work `limit`. Returns its progress and the bytes appended.
+    /// Queues a read that was refused `asked` bytes. If the connection has other output, the read
+    /// is tried again once that is written, and may then need no grant.
+    #[cold]
+    fn queue_for_reply(&mut self, request: ReadRequest<'_>, asked: usize, turn: &mut Turn) {
+        let ReadRequest { client, shared, state, header, body } = request;
+        if self.out.queued() == 0 {
+            let estimate = estimate::of_read(state, header.op, body, 0, 0);
+            let bytes = asked.max(estimate.map_or(0, |read| read.bytes));
+            let replies = &shared.output_budget.admission;
+            let place = Place::join(replies, bytes, class_of(bytes), &client.connection);
+            (self.reply_place, turn.awaits_memory) = (Some(place), true);
+        }
+    }
+
+    /// Runs the read within the work `limit`. Returns its progress, the bytes appended, and the
+    /// most bytes that it has asked for.
     fn serve(
         &mut self,
         request: ReadRequest<'_>,
@@ -196,7 +215,7 @@ impl Inner {
         from: Option<WatchesPosition>,
         limit: usize,
         turn: &mut Turn,
-    ) -> (Served, usize) {
+    ) -> (Served, usize, usize) {
         let dialect = self.dialect();
         let (served, bytes) = self.with_call(request, &grant, |call, out| {
             let out = out.frames();
@@ -209,14 +228,14 @@ impl Inner {
             turn.spend(work);
             (served, out.len() - before)
         });
-        grant.finish(&mut self.out, bytes);
+        let asked = grant.finish(&mut self.out, bytes);
         if bytes == REPLY_HEAD {
             let out = self.out.frames();
             self.meter.note_read(request.shared, request.header.op, &out[out.len() - bytes..]);
         }
         self.note_large_reply(request, bytes);
         self.stats.read_bytes += bytes as u64;
-        (served, bytes)
+        (served, bytes, asked)
     }
 
     /// Looks for large child lists in a reply. ClickHouse's client has no limit on their size.
@@ -272,33 +291,22 @@ impl Inner {
         read
     }
 
-    /// Begins a long read, unless it must wait for other long reads or for the output budget. The
-    /// connection is woken when either wait ends.
-    fn begin_long_read(
-        &mut self,
-        request: ReadRequest<'_>,
-        position: QueuePosition,
-        turn: &mut Turn,
-    ) -> bool {
+    /// Begins a long read, unless it must queue for its `bytes`.
+    fn begin_long_read(&mut self, request: ReadRequest<'_>, bytes: usize, turn: &mut Turn) -> bool {
         let ReadRequest { client, shared, header, .. } = request;
-        if !position.may_run() {
-            self.unfinished = Some(Box::new(Unfinished::Queued(position)));
-            return false;
-        }
-        let mut reservation = ReplyReservation::default();
-        let bytes = request.long_reply_bytes(self.dialect());
-        let claim = Claim::Waiting(client.id, &client.connection);
-        if LARGE_OUTPUT <= bytes && !reservation.try_grow(&shared.output_budget, bytes, claim) {
-            // Drop `position`, so that reads with small replies do not wait behind this read.
+        let (replies, mut reservation) = (&shared.output_budget.admission, Grant::default());
+        let place = &mut self.reply_place;
+        if !reservation.grow_or_queue(replies, (bytes, Class::Heavy), place, &client.connection) {
+            self.unfinished = Some(Box::new(Unfinished::Queued(bytes)));
+            turn.awaits_memory = true;
             return false;
         }
         self.out.hold_notifications();
         if self.dialect().streams(header.op) {
-            return self.begin_stream(request, reservation, position, turn);
+            return self.begin_stream(request, reservation, turn);
         }
         let read = self.new_long_read(request);
-        let running = Unfinished::Running { read, reservation, _position: position };
-        self.continue_long_read(request, running, turn)
+        self.continue_long_read(request, Unfinished::Running { read, reservation }, turn)
     }
 
     fn continue_long_read(
@@ -308,7 +316,7 @@ impl Inner {
         turn: &mut Turn,
     ) -> bool {
         let ReadRequest { client, shared, state, .. } = request;
-        let Unfinished::Running { read, reservation, .. } = &mut running else {
+        let Unfinished::Running { read, reservation } = &mut running else {
             unreachable!("only a running read is continued")
         };
         let (step, work) =
@@ -316,7 +324,7 @@ impl Inner {
         turn.spend(work);
         match step {
             Step::Continues => {
-                reservation.overdraw(&shared.output_budget, read.reply_bytes());
+                shared.output_budget.overdraw(reservation, read.reply_bytes());
                 self.unfinished = Some(Box::new(running));
                 turn.interrupt();
                 false
@@ -328,7 +336,6 @@ impl Inner {
                 self.out.put_long_reply(reply);
                 self.out.note_paced(bytes);
                 self.out.release_notifications(shared, 0);
-                self.out.count_if_large(shared);
                 true
             }
             Step::Lost => {
@@ -360,15 +367,5 @@ impl Inner {
              read. The client can reconnect and read again"
         );
         self.phase = ConnectionPhase::Closing;
-    }
-
-    /// Drops an unfinished read that would block other connections without making progress: either
-    /// the connection is closing, or the read cannot begin until the client reads its output.
-    pub(super) fn release_stalled_read(&mut self, shared: &Shared) {
-        let Some(unfinished) = self.unfinished.as_deref() else { return };
-        let is_queued = matches!(unfinished, Unfinished::Queued(_));
-        if self.is_closing() || is_queued && self.out.is_full(&shared.settings.flow) {
-            self.unfinished = None;
-        }
     }
 }

@@ -192,6 +192,8 @@ impl Inner {
         self.read.flush_reads();
         self.meter.flush(shared);
         self.out.measure(shared);
+        self.pending.shrink_after_burst();
+        self.count_input(shared);
     }
 
     /// Appends the reply to a request that needs nothing from the replica. Returns the request as

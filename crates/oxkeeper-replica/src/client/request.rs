@@ -3,6 +3,7 @@
 mod keeper;
 mod limits;
 pub(super) mod long;
+pub(super) mod upload;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,7 +21,6 @@ use super::queue::Pending;
 use super::reads::ReadRequest;
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner, Progress};
-use crate::flow::admission::Reservation;
 use crate::flow::pause::{Limit, Pause};
 use crate::keeper::SystemPath;
 use crate::observe::activity::Operations;
@@ -46,8 +46,8 @@ pub(super) struct Batch<'a> {
     pub operations: Operations,
     /// See [`Progress::login`].
     pub login: Option<Vec<u8>>,
-    /// The bytes reserved for the current frame, until it is queued.
-    pub reservation: Option<Reservation>,
+    /// The bytes that the current frame counts while it is in flight.
+    pub frame_bytes: usize,
 }
 
 impl Batch<'_> {
@@ -69,13 +69,14 @@ impl Batch<'_> {
             if progress.pause.is_some() || inner.is_closing() {
                 break;
             }
-            if inner.is_in_long_request() {
+            if inner.long_request.is_some() {
                 self.continue_long_request(inner, buf, &mut progress);
                 break;
             }
             match self.next_request(inner, &buf[progress.consumed..]) {
                 Ok(None) => {
                     self.begin_long_request(inner, buf, &mut progress);
+                    self.admit_upload(inner, buf, &mut progress);
                     break;
                 }
                 Ok(Some(frame)) => {
@@ -86,9 +87,8 @@ impl Batch<'_> {
                     progress.consumed += 4 + frame.len();
                     progress.close = self.frame(inner, frame).err();
                     self.turn.spend(work::REQUEST);
-                    if let Some(refused) = self.reservation.take() {
-                        self.shared.admission.release(flow, refused);
-                    }
+                    inner.request_place = None;
+                    inner.upload.note_taken(!inner.pending.is_empty());
                     if progress.consumed < buf.len()
                         && fairness.must_rest(session, read_bytes(inner), self.now_ms())
                     {
@@ -108,8 +108,9 @@ impl Batch<'_> {
         }
         if progress.pause != Some(Pause::Limit(Limit::ServerQueue)) {
             // The connection is not waiting for admission, so free its capacity for others.
-            self.shared.admission.cancel(flow, &mut inner.ticket);
+            inner.request_place = None;
         }
+        inner.pending.trim_grant(flow);
         self.count_pause(inner, &progress, buf);
         progress.login = self.login.take();
         progress.reads = self.reads;
@@ -132,11 +133,8 @@ impl Batch<'_> {
         if inner.is_closing() {
             progress.consumed = buf.len();
         }
+        inner.note_input(self.shared, buf.len() - progress.consumed, &mut progress);
         progress
-    }
-
-    fn take_reservation(&mut self) -> Reservation {
-        self.reservation.take().expect("a write or sync has reserved its bytes")
     }
 
     /// Handles one frame. An error is the reason to close the connection at once.
@@ -394,8 +392,7 @@ impl Batch<'_> {
             Some(path) => put_java_string(&mut echo, &path),
             None => None::<&[u8]>.encode(&mut echo),
         }
-        let reservation = self.take_reservation();
-        let sync = Pending::Sync { xid: header.xid, body: echo.into(), reservation };
+        let sync = Pending::Sync { xid: header.xid, body: echo.into(), bytes: self.frame_bytes };
         inner.pending.push_in_flight(self.shared, self.now_us, sync);
         self.inputs.push(Input::Sync {
             client: self.client.clone(),
@@ -430,10 +427,9 @@ impl Batch<'_> {
         self.shared.add_outstanding(1);
         inner.stats.writes += 1;
         inner.stats.written_bytes += body.len() as u64;
-        let reservation = self.take_reservation();
         let (op, WriteCost { znodes, .. }) = self.classify_write(inner, op, body);
         let (op, parts) = (op.code(), u32::try_from(znodes).unwrap_or(u32::MAX));
-        let write = Pending::Write { xid, op, large, parts, reservation };
+        let write = Pending::Write { xid, op, large, parts, bytes: self.frame_bytes };
         inner.pending.push_in_flight(self.shared, self.now_us, write);
         self.inputs.push(Input::Request {
             client: self.client.clone(),

@@ -6,8 +6,7 @@ use oxkeeper_state::serve::{KeeperStream, StreamLimits};
 use super::reads::{ReadRequest, Unfinished};
 use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
-use crate::flow::budget::ReplyReservation;
-use crate::flow::long_reads::QueuePosition;
+use crate::flow::admission::{Class, Grant};
 use crate::shared::Shared;
 
 /// A reply is sent in parts if it is larger than this multiple of `FlowLimits::output_bytes`.
@@ -22,10 +21,7 @@ pub(super) fn whole_reply_bytes(shared: &Shared) -> usize {
 #[derive(Debug)]
 pub(super) struct Stream {
     read: KeeperStream,
-    reservation: ReplyReservation,
-    /// The read's slot among the concurrent long reads. A large read releases the slot (`None`), so
-    /// that a slow client does not delay other reads. Only the output budget limits such reads.
-    position: Option<QueuePosition>,
+    reservation: Grant,
 }
 
 impl Inner {
@@ -33,8 +29,7 @@ impl Inner {
     pub(super) fn begin_stream(
         &mut self,
         request: ReadRequest<'_>,
-        reservation: ReplyReservation,
-        position: QueuePosition,
+        reservation: Grant,
         turn: &mut Turn,
     ) -> bool {
         let (shared, dialect) = (request.shared, self.dialect());
@@ -44,7 +39,7 @@ impl Inner {
         };
         let read =
             self.with_call(request, &(), |call, _| KeeperStream::begin(dialect, call, limits));
-        let stream = Box::new(Stream { read, reservation, position: Some(position) });
+        let stream = Box::new(Stream { read, reservation });
         self.continue_stream(request, stream, turn)
     }
 
@@ -76,11 +71,14 @@ impl Inner {
         }
         // Only recursive lists can outgrow the reservation, because their paths stay in memory.
         let needed = stream.read.memory();
-        if !stream.reservation.cover(&shared.output_budget, whole_reply_bytes(shared), needed) {
+        if !shared.output_budget.cover(&mut stream.reservation, whole_reply_bytes(shared), needed) {
             self.close_for_outgrown_reply(client);
             return false;
         }
-        stream.position.take_if(|_| stream.read.has_steady_memory());
+        if stream.read.has_steady_memory() {
+            // A slow client must not keep a long read's share of the budget.
+            stream.reservation.shrink_to(needed.max(whole_reply_bytes(shared)), Class::Heavy);
+        }
         self.unfinished = Some(Box::new(Unfinished::Stream(stream)));
         turn.interrupt();
         false

@@ -6,6 +6,7 @@ mod judge;
 mod keeper;
 mod pinned;
 mod turns;
+mod uploads;
 mod usage;
 
 use std::sync::atomic::AtomicUsize;

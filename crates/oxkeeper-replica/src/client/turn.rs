@@ -1,56 +1,49 @@
 //! Limits how much work one connection may do at a time, so that it cannot starve other clients.
 //!
-//! A *turn* is one stretch of request handling under the state's lock. After
-//! [`FlowLimits::turn_work`] units of work, the connection's task unlocks and yields to all other
-//! tasks. A client that pipelines many requests thus gets the same share as any other busy client,
-//! and delays another client's request by only a few turns.
+//! A *turn* is one stretch of request handling under the state's lock. A connection that has used
+//! it up queues for its next one. A client that pipelines many requests thus gets the same share as
+//! any other busy client, and delays another client's request by only a few turns.
 //!
 //! The replica task also answers reads, if they were queued behind a write. It serves many
-//! connections under the write lock, so its turns are shorter. Each connection's task does the
-//! rest.
-//!
-//! While many connections have much to do, the driver first gives each a *brief* turn. That is
-//! enough for a ping or a few small requests. A connection with more work then queues for a full
-//! turn.
+//! connections under the write lock, so it leaves costly reads and waits to the connection's task.
 
 use crate::flow::limits::FlowLimits;
 
-/// The replica task's work limit for one connection is `turn_work` divided by this.
-const REPLICA_DIVISOR: usize = 8;
-/// The work limit of a brief turn is `turn_work` divided by this: about 25 plain reads, or 32 KiB.
-const BRIEF_DIVISOR: usize = 64;
+/// A turn's work is [`FlowLimits::step_work`] divided by this: about 200 plain reads, or 256 KiB.
+const TURNS_PER_STEP: usize = 8;
 
 /// The work that one connection may do before it yields, in [`oxkeeper_state::serve::work`] units.
 #[derive(Debug)]
 pub(super) struct Turn {
+    length: usize,
+    /// See [`Self::limit`].
     limit: usize,
     spent: usize,
-    /// Whether the turn has the whole limit. A shorter one leaves costly reads to a full one.
-    pub is_full: bool,
+    /// Whether the connection's own task takes the turn.
+    pub is_task: bool,
+    /// Whether the turn ended with a read that is queued for the memory of its reply.
+    pub awaits_memory: bool,
     /// Whether the turn ended with work left that can continue in the next turn.
     interrupted: bool,
 }
 
 impl Turn {
     pub fn of_task(limits: &FlowLimits) -> Turn {
-        Turn { limit: limits.turn_work.max(1), spent: 0, is_full: true, interrupted: false }
+        Turn { limit: limits.step_work.max(1), is_task: true, ..Turn::of_replica(limits) }
     }
 
     pub fn of_replica(limits: &FlowLimits) -> Turn {
-        Turn::shortened(limits, REPLICA_DIVISOR)
+        let length = (limits.step_work / TURNS_PER_STEP).max(1);
+        let (is_task, awaits_memory, interrupted) = (false, false, false);
+        Turn { length, limit: length, spent: 0, is_task, awaits_memory, interrupted }
     }
 
-    pub fn brief(limits: &FlowLimits) -> Turn {
-        Turn::shortened(limits, BRIEF_DIVISOR)
-    }
-
-    fn shortened(limits: &FlowLimits, divisor: usize) -> Turn {
-        let limit = (limits.turn_work / divisor).max(1);
-        Turn { limit, spent: 0, is_full: false, interrupted: false }
+    pub fn is_used_up(&self) -> bool {
+        self.length <= self.spent
     }
 
     /// The most work that one read may do. Work already spent is not deducted, so that a read
-    /// behaves the same anywhere in a pipeline. A whole turn can therefore cost twice this limit.
+    /// behaves the same anywhere in a pipeline.
     pub fn limit(&self) -> usize {
         self.limit
     }
@@ -74,7 +67,7 @@ impl Turn {
 
     /// Whether one more request may be handled in this turn. If not, the turn is interrupted.
     pub fn admits_more(&mut self) -> bool {
-        self.interrupted |= self.limit <= self.spent;
+        self.interrupted |= self.is_used_up();
         !self.interrupted
     }
 }

@@ -66,14 +66,15 @@ impl Default for LimitSettings {
 /// Back-pressure limits on bytes and work. A connection that reaches one is paused. Only
 /// `unread_bytes` closes connections, because notifications cannot be paused.
 ///
-/// A server has at most `server_bytes + light_server_bytes` bytes in flight, plus one request.
+/// A server has at most `server_bytes + light_server_bytes` bytes in flight, plus one request for
+/// each of the two, plus `free_bytes` for each connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FlowLimits {
     /// New writes and syncs wait once this server has this many bytes of them in flight.
     pub server_bytes: usize,
     /// A connection takes no more input once its unanswered requests total this many bytes.
     pub connection_bytes: usize,
-    /// A connection with at most this many bytes unanswered is light: it does not wait for
+    /// A connection with fewer bytes than this unanswered is light: it does not wait for
     /// `server_bytes`.
     pub light_connection_bytes: usize,
     /// Extra bytes beyond `server_bytes`, shared by connections within `light_connection_bytes`.
@@ -81,19 +82,20 @@ pub struct FlowLimits {
     /// A connection's reads wait while its unread output exceeds this many bytes. If the reads
     /// before a write are expected to return more, they must be pinned, or the write waits.
     pub output_bytes: usize,
-    /// The replica builds this much output for a connection without a reservation. It answers
-    /// thousands of connections before their sockets take anything, so this is far below
-    /// `output_bytes`.
-    pub unreserved_bytes: usize,
+    /// A connection holds about this many bytes of requests, and of replies, without a grant.
+    pub free_bytes: usize,
+    /// The memory for input that is not admitted yet. It saves system calls, and nobody waits for
+    /// it: while it is used up, the input stays in the sockets.
+    pub spare_bytes: usize,
     /// The slowest clients are closed before the unread notifications of all take this much memory.
     pub unread_bytes: usize,
     /// Maximum bytes of shared notifications that are copied for one socket at once.
     pub notification_part_bytes: usize,
-    /// Units of [`work`](oxkeeper_state::serve::work) after which a connection yields to others. A
+    /// Units of [`work`](oxkeeper_state::serve::work) that one read may do at once. A
     /// costlier read is answered in steps. If the reads before a write are expected to exceed this
     /// limit, they must be pinned, or the write waits. A connection also waits while its multis in
     /// flight exceed the limit.
-    pub turn_work: usize,
+    pub step_work: usize,
     /// Units of work in writes and syncs that a connection may have in flight even while quiet
     /// clients are active, in addition to one request.
     pub fair_work: usize,
@@ -107,10 +109,11 @@ impl FlowLimits {
         light_connection_bytes: 64 << 10,
         light_server_bytes: 16 << 20,
         output_bytes: 1 << 20,
-        unreserved_bytes: 8 << 10,
+        free_bytes: 2 << 10,
+        spare_bytes: 64 << 20,
         unread_bytes: 256 << 20,
         notification_part_bytes: 60 << 10,
-        turn_work: 16_384,
+        step_work: 16_384,
         fair_work: 160,
     };
 }

@@ -11,8 +11,8 @@ pub enum Pause {
     Login,
     /// The earlier writes of the resumed session are not applied yet.
     Barrier,
-    /// The next request must be alone in the queue. It detects Keeper's features, or is a multiRead
-    /// above `jute.maxbuffer`.
+    /// The next request must be alone in the queue. It detects Keeper's features, is a multiRead
+    /// above `jute.maxbuffer`, or follows a large read that holds a grant.
     EarlierRequests,
     /// The connection has used up its turn, and other tasks run first.
     Turn,

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::budget::{Claim, OutputBudget, ReplyReservation};
+use super::admission::Grant;
+use super::budget::OutputBudget;
 
 /// Maximum number of reads on a server that are pinned by plan. Each view makes every write a
 /// little more expensive, and building this many replies takes longer than a flush anyway.
@@ -16,7 +17,7 @@ pub(crate) struct Pins(Arc<()>);
 #[derive(Debug)]
 pub(crate) struct Pin {
     _counted: Arc<()>,
-    pub reservation: ReplyReservation,
+    pub reservation: Grant,
 }
 
 impl Pins {
@@ -29,16 +30,16 @@ impl Pins {
     /// Returns a pin for a read that has become costly since it was planned. Only the budget limits
     /// their number.
     pub fn take_beyond_limit(&self) -> Pin {
-        Pin { _counted: self.0.clone(), reservation: ReplyReservation::default() }
+        Pin { _counted: self.0.clone(), reservation: Grant::default() }
     }
 
     /// Returns a pin for a read whose reply is expected to have `bytes`. The replies of all such
     /// pins fit into half of the `budget`.
-    pub fn plan(&self, budget: &Arc<OutputBudget>, bytes: usize) -> Option<Pin> {
+    pub fn plan(&self, budget: &OutputBudget, bytes: usize) -> Option<Pin> {
         if budget.limit() / 2 / MAX_PINS < bytes {
             return None;
         }
         let mut pin = self.take()?;
-        pin.reservation.try_grow(budget, bytes, Claim::Planned(bytes)).then_some(pin)
+        budget.plan(&mut pin.reservation, bytes, bytes).then_some(pin)
     }
 }

@@ -10,14 +10,14 @@ use std::sync::{Arc, Weak};
 use foldhash::fast::FixedState;
 use parking_lot::Mutex;
 
-use super::budget::ReplyReservation;
+use super::admission::Grant;
 use crate::Map;
 
 /// The body of a reply. It counts towards the budget until the last connection has taken it.
 #[derive(Debug)]
 pub(crate) struct ReplyBody {
     pub bytes: Box<[u8]>,
-    _reservation: ReplyReservation,
+    _reservation: Grant,
 }
 
 /// The stored bodies by their hashes. A collision costs only a second copy.
@@ -29,7 +29,7 @@ impl ReplyBodies {
     pub fn share(
         &self,
         bytes: &[u8],
-        reserve: impl FnOnce() -> Option<ReplyReservation>,
+        reserve: impl FnOnce() -> Option<Grant>,
     ) -> Option<Arc<ReplyBody>> {
         let hash = FixedState::default().hash_one(bytes);
         let stored = self.0.lock().get(&hash).and_then(Weak::upgrade);

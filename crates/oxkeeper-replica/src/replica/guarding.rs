@@ -153,6 +153,7 @@ impl Replica {
         shared.guard.publish(status, taken, is_enforced);
         let output_bytes = shared.settings.limits.unsent_output_bytes;
         shared.output_budget.set_limit(shared.guard.fit(output_bytes));
+        shared.spare.set_limits(0, shared.guard.fit(shared.settings.flow.spare_bytes));
     }
 
     fn record_report(&self, now: Now, Report { event, line }: Report) {

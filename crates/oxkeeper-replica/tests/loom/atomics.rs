@@ -5,10 +5,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use loom::thread;
-use oxkeeper_replica::{ClientOutput, Connection, FlowLimits, Written};
+use oxkeeper_replica::{ClientOutput, Connection, Written};
 
-use crate::admission::Admission;
-use crate::budget::{Claim, LARGE_OUTPUT, OutputBudget, ReplyReservation};
+use crate::admission::{Admission, Class, Grant};
 use crate::lease::Lease;
 use crate::session_slot::SessionSlot;
 
@@ -60,49 +59,34 @@ fn a_connection_sees_a_renewal_of_the_lease_whole_or_not_at_all() {
     });
 }
 
-/// Lets a connection ask for the main pool, while another thread releases the whole pool.
-fn ask_during_release(cancels: bool) {
+/// Lets a connection of `class` ask for memory, while another thread releases the whole main pool.
+fn ask_during_release(class: Class, cancels: bool) {
     loom::model(move || {
-        let limits =
-            FlowLimits { server_bytes: 10, light_connection_bytes: 0, ..FlowLimits::DEFAULT };
-        let (admission, (sleeper, connection)) = (Arc::new(Admission::default()), sleeper());
-        let all = admission.reserve(&limits, 10, 0, &mut None, &connection).unwrap();
-        let released = admission.clone();
-        let replica = thread::spawn(move || released.release(&limits, all));
-        let mut ticket = None;
-        let mut reserved = admission.reserve(&limits, 3, 0, &mut ticket, &connection);
+        let (admission, (sleeper, connection)) = (Admission::new(0, 10), sleeper());
+        let (mut all, mut own, mut place) = (Grant::default(), Grant::default(), None);
+        all.overdraw(&admission, 10, Class::Heavy);
+        let replica = thread::spawn(move || drop(all));
+        let _ = own.grow_or_queue(&admission, (3, class), &mut place, &connection);
         if cancels {
-            admission.cancel(&limits, &mut ticket);
+            place = None;
         }
         replica.join().unwrap();
-        if ticket.is_some() {
+        if place.is_some() {
             assert!(sleeper.0.load(Relaxed), "the wake-up was lost");
-            reserved = admission.reserve(&limits, 3, 0, &mut ticket, &connection);
+            assert!(own.grow_or_queue(&admission, (3, class), &mut place, &connection));
         }
-        assert!(cancels || reserved.is_some());
-        assert_eq!(admission.bytes(), reserved.unwrap_or_default().bytes());
+        assert!(cancels || own.bytes() == 3);
+        assert_eq!(admission.bytes(), own.bytes());
     });
 }
 
 #[test]
 fn a_request_that_waits_for_admission_is_woken_by_a_concurrent_release() {
-    ask_during_release(false);
+    ask_during_release(Class::Heavy, false);
+    ask_during_release(Class::Light, false);
 }
 
 #[test]
 fn a_ticket_that_is_cancelled_while_it_is_granted_keeps_no_bytes() {
-    ask_during_release(true);
-}
-
-#[test]
-fn a_read_that_waits_for_the_output_budget_is_woken_by_a_concurrent_release() {
-    loom::model(|| {
-        let (budget, (sleeper, connection)) = (OutputBudget::new(LARGE_OUTPUT, 0), sleeper());
-        let (mut all, mut own) = (ReplyReservation::default(), ReplyReservation::default());
-        all.overdraw(&budget, LARGE_OUTPUT);
-        let writer = thread::spawn(move || drop(all));
-        let is_reserved = own.try_grow(&budget, LARGE_OUTPUT, Claim::Waiting(1, &connection));
-        writer.join().unwrap();
-        assert!(is_reserved || sleeper.0.load(Relaxed), "the wake-up was lost");
-    });
+    ask_during_release(Class::Heavy, true);
 }

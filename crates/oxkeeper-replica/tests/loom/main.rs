@@ -7,8 +7,6 @@
 
 #[path = "../../src/flow/admission.rs"]
 mod admission;
-#[path = "../../src/flow/budget.rs"]
-mod budget;
 #[path = "../../src/lease.rs"]
 mod lease;
 #[path = "../../src/client/session_slot.rs"]
@@ -18,19 +16,6 @@ mod atomics;
 mod sync;
 mod wake;
 
-use oxkeeper_replica::{Map, flow};
-
 mod connection {
     pub use oxkeeper_replica::Connection;
-}
-
-// `budget` stores these types, but does not use them.
-mod input_budget {
-    pub type InputBudget = ();
-}
-mod long_reads {
-    pub type LongReadQueue = ();
-}
-mod reply_bodies {
-    pub type ReplyBodies = ();
 }

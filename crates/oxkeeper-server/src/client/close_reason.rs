@@ -47,6 +47,12 @@ pub enum CloseReason {
     /// The client's output cannot be parked, or keeps that of other clients from being parked.
     #[error("the client does not read its replies, and the memory for unread replies is used up")]
     UnreadReplies,
+    /// The client's large request holds memory that other clients wait for.
+    #[error(
+        "the client sends a large request or reads its reply too slowly, and other clients wait \
+         for the memory of that request"
+    )]
+    StalledRequest,
     /// The client's certificate or one of its requests was refused. The text is only shown to
     /// operators.
     #[error("{0}")]

@@ -1,44 +1,34 @@
 //! The task of one client connection: moves bytes between its socket and its [`Client`].
 
-pub(super) mod backlog;
-mod busy;
 mod full_socket;
-mod uploads;
+mod input;
+mod waits;
 
-use std::cell::RefCell;
-use std::future::poll_fn;
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::flow::pause::Pause;
 use oxkeeper_replica::{Client, Input, Login, Progress};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::close_reason::CloseReason;
 use super::diagnostics;
 use super::large_buffers;
-use super::liveness::{self, CheckTimer};
+use super::liveness::CheckTimer;
 use super::oversized::{self, Head};
-use super::parked::Reservation;
 use super::port::ClientPort;
 use super::socket::Socket;
-use super::upload_slots::Slot;
 use crate::auth::identities::Exchange;
 use crate::driver::task::Event;
 use crate::net::stream::{ReadHalf, WriteHalf};
 use crate::net::transport;
+use input::Upload;
+pub(super) use waits::TURNS_AT_ONCE;
 
-/// Bytes read at once.
-const READ_AT_ONCE: usize = 64 * 1024;
-/// Memory for up to this many bytes of a large request is reserved before they arrive.
-const MAX_RESERVED: usize = 1 << 20;
 /// After writing more bytes than this at once, a task with more to do lets other tasks run.
 const LONG_WRITE: usize = 256 << 10;
 /// See [`Progress::rests`]. The timer rounds this up to its next millisecond.
@@ -47,43 +37,8 @@ const REST: Duration = Duration::from_micros(1);
 const MANY_INPUTS: usize = 16;
 /// A client that is being closed gets this long to read what is left for it.
 const CLOSE_GRACE: Duration = Duration::from_secs(2);
-/// A client whose memory others need is closed when it has read nothing for this long.
+/// A client whose memory others need is closed when it has moved no byte for this long.
 const STALL_LIMIT: Duration = Duration::from_secs(2);
-
-thread_local! {
-    /// A read buffer that all connections of a thread share. Input is copied from here to its
-    /// connection.
-    static ARRIVAL: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_AT_ONCE].into());
-}
-
-/// Appends up to `limit` bytes that have arrived to `input`; says how many that was, 0 at the end.
-fn poll_read(
-    half: &mut ReadHalf,
-    input: &mut Vec<u8>,
-    limit: usize,
-    context: &mut Context<'_>,
-) -> Poll<io::Result<usize>> {
-    ARRIVAL.with_borrow_mut(|arrival| {
-        let mut arrival = ReadBuf::new(&mut arrival[..limit.min(READ_AT_ONCE)]);
-        ready!(Pin::new(half).poll_read(context, &mut arrival))?;
-        if input.len() >= READ_AT_ONCE && input.capacity() < MAX_RESERVED {
-            // Growing by doubling would leave as much free memory in the heap as the request needs.
-            let needed = liveness::input_limit(input, MAX_RESERVED) + READ_AT_ONCE;
-            input.reserve_exact(needed.saturating_sub(input.len()));
-        }
-        input.extend_from_slice(arrival.filled());
-        Poll::Ready(Ok(arrival.filled().len()))
-    })
-}
-
-/// Why the input has ended, if `read` says that it has.
-fn end_of_input(read: io::Result<usize>) -> Option<CloseReason> {
-    match read {
-        Ok(0) => Some(CloseReason::ClosedByClient),
-        Ok(_) => None,
-        Err(error) => Some(error.into()),
-    }
-}
 
 /// One connection's task.
 pub(super) struct Task<'a> {
@@ -93,10 +48,12 @@ pub(super) struct Task<'a> {
     read_half: ReadHalf,
     /// Received, not yet consumed.
     input: Vec<u8>,
-    /// Lets `input` grow beyond its usual limit while the socket is full.
-    more_input: Option<Reservation>,
-    /// Lets the large request at the start of `input` arrive while the memory is short.
-    upload_slot: Option<Slot>,
+    /// See [`Progress::granted`].
+    granted: usize,
+    /// Present while the task waits for a client whose large request holds a grant.
+    upload: Option<Upload>,
+    /// Whether the last read has left input in the socket, because the server is busy.
+    has_more_input: bool,
     /// Requests to the replica; empty between batches, kept for its memory.
     inputs: Vec<Input>,
     login: Exchange,
@@ -104,12 +61,9 @@ pub(super) struct Task<'a> {
     greeted: bool,
     /// Whether that frame has asked for an existing session.
     resumes_session: bool,
-    /// Why the input has ended, if reading ahead has found its end. The requests before the end
-    /// are still served.
+    /// Why the input has ended, if it has. The requests before the end are still served.
     input_end: Option<CloseReason>,
     checks: CheckTimer,
-    /// Whether the task has queued for its next turn, which is therefore a full one.
-    has_queued: bool,
     /// When the socket was first full during a reply that is sent in parts.
     long_reply_since: Option<Instant>,
 }
@@ -127,15 +81,15 @@ impl<'a> Task<'a> {
             socket,
             read_half,
             input: Vec::new(),
-            more_input: None,
-            upload_slot: None,
+            granted: 0,
+            upload: None,
+            has_more_input: false,
             inputs: Vec::new(),
             login: Exchange::default(),
             greeted: false,
             resumes_session: false,
             input_end: None,
             checks: CheckTimer::default(),
-            has_queued: false,
             long_reply_since: None,
         }
     }
@@ -157,17 +111,8 @@ impl<'a> Task<'a> {
 
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
-        let has_queued = std::mem::take(&mut self.has_queued);
-        let is_full = has_queued || self.port.pipelines.has_spare();
-        if !is_full && self.has_long_pipeline() {
-            Box::pin(self.queue_for_turn()).await;
-            return Ok(());
-        }
         let since_us = self.port.clock.mono_us();
-        let progress = self.take_turn(since_us, is_full).await?;
-        if progress.was_long && is_full && !has_queued {
-            self.port.pipelines.count_long_turn();
-        }
+        let progress = self.take_input(since_us).await?;
         let (written, complete) = self.write()?;
         if progress.reads > 0 {
             let took_us = self.port.clock.mono_us() - since_us;
@@ -180,27 +125,22 @@ impl<'a> Task<'a> {
             Box::pin(self.write_slowly()).await?;
             if self.client.has_backlog() {
                 // The socket may be full again after each part, and requests must still arrive.
-                self.read_ahead().await;
+                self.read_allowed_input().await;
             }
         }
         let is_paused = progress.pause.is_some();
         if progress.rests {
             Box::pin(sleep(REST)).await;
         }
+        let is_busy = std::mem::take(&mut self.has_more_input) && !is_paused || progress.is_used_up;
+        if is_busy && !progress.holds_grant && !self.is_admitted() {
+            Box::pin(self.queue_for_turn()).await;
+        } else if progress.yields || is_paused && written > LONG_WRITE {
+            // A client that reads as fast as its replies are built never makes this task wait.
+            Box::pin(self.wait_for_server(yield_now(), is_paused)).await;
+        }
         if !complete {
             return Ok(());
-        }
-        if progress.needs_full_turn {
-            Box::pin(self.queue_for_turn()).await;
-            return Ok(());
-        }
-        if self.socket.take_turn_ended() || is_paused && written > LONG_WRITE {
-            // A client that reads as fast as its replies are built never makes this task wait. Its
-            // pings are not parsed meanwhile, and other tasks need the thread.
-            if is_paused {
-                self.keep_alive();
-            }
-            yield_now().await;
         }
         if is_paused && self.client.has_backlog() && !self.client.awaits_pinned_read() {
             return Box::pin(self.send_backlog()).await;
@@ -209,29 +149,22 @@ impl<'a> Task<'a> {
             // The pause may have been due to the output that was just written, or to the login.
             Some(_) if written > 0 || progress.login.is_some() => Ok(()),
             // The replica must not move a session to a connection that its client has given up.
-            Some(Pause::Handshake) if self.resumes_session && !self.input_is_full() => {
+            Some(Pause::Handshake) if self.resumes_session && 0 < self.allowed_input() => {
                 self.wait_for_input().await
             }
-            Some(pause) => self.wait_for_server(pause.until_us()).await,
-            None if progress.is_partial => Box::pin(self.wait_for_next_part()).await,
-            None if self.lacks_upload_slot() => {
-                Box::pin(self.wait_for_upload_slot()).await;
+            Some(pause) => {
+                Box::pin(self.wait_for_wake_up(pause)).await;
                 Ok(())
             }
+            None if progress.holds_grant => Box::pin(self.wait_for_upload()).await,
             None => self.wait_for_input().await,
         }
     }
 
-    /// Takes a full turn without queueing, for a connection whose socket is full.
-    async fn take_input(&mut self, now_us: u64) -> Result<Progress, CloseReason> {
-        self.take_turn(now_us, true).await
-    }
-
     /// Gives the buffered input to the client, and its writes to the replica. Answers a login.
-    async fn take_turn(&mut self, now_us: u64, is_full: bool) -> Result<Progress, CloseReason> {
-        let on_input = if is_full { Client::on_input } else { Client::on_input_briefly };
-        let mut progress =
-            on_input(self.client, &self.port.shared, &self.input, now_us, &mut self.inputs);
+    async fn take_input(&mut self, now_us: u64) -> Result<Progress, CloseReason> {
+        let shared = &self.port.shared;
+        let mut progress = self.client.on_input(shared, &self.input, now_us, &mut self.inputs);
         self.long_reply_since.take_if(|_| !self.client.is_in_long_reply());
         if self.greeted && !progress.is_partial && self.port.recorder.is_on() {
             let (recorder, frames) = (&self.port.recorder, &self.input[..progress.consumed]);
@@ -241,14 +174,7 @@ impl<'a> Task<'a> {
             }
         }
         self.greeted |= progress.consumed > 0;
-        match progress.consumed == self.input.len() {
-            // Most connections are idle most of the time.
-            true => (self.input, self.more_input) = (Vec::new(), None),
-            false => drop(self.input.drain(..progress.consumed)),
-        }
-        if self.upload_slot.take_if(|_| progress.consumed > 0).is_some() {
-            self.input.shrink_to_fit();
-        }
+        self.discard_input(&progress);
         if matches!(self.inputs.first(), Some(Input::Connect { session, .. }) if *session != 0) {
             self.resumes_session = true;
             // After a pause of this server, the client may have given up already.
@@ -310,56 +236,6 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Waits for input or a wake-up.
-    async fn wait_for_input(&mut self) -> Result<(), CloseReason> {
-        if let Some(reason) = self.input_end.take() {
-            return Err(reason);
-        }
-        let Task { read_half, input, port, .. } = self;
-        let read = tokio::select! {
-                    biased;
-                    () = self.socket.notify.notified() => return Ok(()),
-                    read = poll_fn(|context| {
-        let limit = busy::read_limit(port, input);
-        poll_read(read_half, input, limit, context)
-        }) => read,
-                };
-        if liveness::begins_long_request(&self.input) {
-            self.keep_alive();
-        }
-        end_of_input(read).map_or(Ok(()), Err)
-    }
-
-    /// Like [`Self::wait_for_input`] within a long request, where a stall must be noticed.
-    async fn wait_for_next_part(&mut self) -> Result<(), CloseReason> {
-        timeout(STALL_LIMIT / 4, self.wait_for_input()).await.unwrap_or(Ok(()))
-    }
-
-    /// Waits for a wake-up while the server holds the connection back. With `resume_us`, it waits
-    /// at most until then or until the next check, so that the pings of a delayed client are seen.
-    async fn wait_for_server(&mut self, resume_us: Option<u64>) -> Result<(), CloseReason> {
-        let resume_at = resume_us.map(|us| self.port.clock.instant(us.div_ceil(1000)));
-        let mut timer = resume_at.map(|at| Box::pin(sleep_until(at.into())));
-        loop {
-            tokio::select! {
-                biased;
-                // The check comes first, or a connection that is woken often would never have one.
-                () = self.checks.due(self.client) => {}
-                () = self.socket.notify.notified() => return Ok(()),
-                Some(()) = async { timer.as_mut()?.await; Some(()) } => return Ok(()),
-            }
-            let arrived = self.read_ahead().await;
-            // A request above `jute.maxbuffer` fills the input before it is complete.
-            let waits = liveness::has_whole_request(&self.input) || self.input_is_full();
-            if arrived || self.input_end.is_none() && waits {
-                self.keep_alive();
-            }
-            if timer.is_some() {
-                return Ok(());
-            }
-        }
-    }
-
     /// Writes what the socket takes at once. Returns how many bytes it took, and whether that was
     /// all. The error says why this output was the last.
     fn write(&self) -> Result<(usize, bool), CloseReason> {
@@ -369,26 +245,6 @@ impl<'a> Task<'a> {
             return Err(CloseReason::ClosedByServer);
         }
         Ok((written, writer.is_empty()))
-    }
-
-    /// Buffers the input that has arrived, without waiting. Returns whether there was any.
-    async fn read_ahead(&mut self) -> bool {
-        let before = self.input.len();
-        while self.input_end.is_none() && !self.input_is_full() {
-            let Task { read_half, input, .. } = self;
-            match poll_fn(|context| Poll::Ready(poll_read(read_half, input, READ_AT_ONCE, context)))
-                .await
-            {
-                Poll::Ready(read) => self.input_end = end_of_input(read),
-                Poll::Pending => break,
-            }
-        }
-        self.input.len() > before
-    }
-
-    fn input_is_full(&self) -> bool {
-        liveness::input_is_full(&self.input, self.port.shared.settings.limits.max_buffer)
-            || self.lacks_upload_slot()
     }
 
     fn keep_alive(&self) {

@@ -5,7 +5,7 @@
 //!
 //! | the task waits for | the client counts as alive if |
 //! |---|---|
-//! | the server | bytes have arrived, or a whole request waits to be taken |
+//! | the server | a request waits, and the client has not closed its socket |
 //! | the socket | the socket has taken bytes, or bytes have arrived |
 //!
 //! So the timeout of a dead client starts when the server has taken its last request. A client
@@ -22,8 +22,6 @@ use tokio::time::{Instant, Sleep, sleep};
 const CHECKS_PER_TIMEOUT: u32 = 8;
 /// The shortest and the longest time between two checks.
 const CHECK_PERIOD: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
-/// Bytes beyond the next request that a waiting task reads in order to notice pings.
-const READ_AHEAD: usize = 64 << 10;
 /// A request of more bytes than this may need longer than a ping interval on a slow link.
 const LONG_REQUEST: usize = 4 << 10;
 /// A client that has read nothing for this many session timeouts is hung, even if it still pings.
@@ -58,21 +56,6 @@ pub(super) fn input_counts(client: &Client, unread_for: Duration) -> bool {
     unread_for < timeout(client) * MAX_UNREAD_TIMEOUTS
 }
 
-/// Whether a waiting task must leave further input in the socket.
-pub(super) fn input_is_full(input: &[u8], max_buffer: usize) -> bool {
-    input.len() >= input_limit(input, max_buffer)
-}
-
-/// The number of bytes that a task buffers while it cannot take the first request of `input`.
-pub(super) fn input_limit(input: &[u8], max_buffer: usize) -> usize {
-    next_frame_len(input).min(max_buffer) + READ_AHEAD
-}
-
-/// Whether `input` holds a complete request, which the client's pings cannot overtake.
-pub(super) fn has_whole_request(input: &[u8]) -> bool {
-    input.len().checked_sub(4).is_some_and(|available| available >= next_frame_len(input))
-}
-
 /// Whether `input` begins with a long request, whose parts count as heartbeats because the client
 /// cannot send a ping in the middle of it. Authentication never counts as a heartbeat.
 pub(super) fn begins_long_request(input: &[u8]) -> bool {
@@ -81,6 +64,6 @@ pub(super) fn begins_long_request(input: &[u8]) -> bool {
         && op().is_some_and(|op| op != OpCode::Auth.code() && op != OpCode::Sasl.code())
 }
 
-pub(super) fn next_frame_len(input: &[u8]) -> usize {
+fn next_frame_len(input: &[u8]) -> usize {
     input.first_chunk().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize)
 }

@@ -41,7 +41,7 @@ pub struct Pool {
 }
 
 /// Other memory of a stalled connection, which counts towards the pool until this value is dropped.
-pub struct Reservation {
+struct Reservation {
     pool: Arc<Pool>,
     bytes: usize,
 }
@@ -79,13 +79,6 @@ impl Pool {
     /// The bytes that the pool takes.
     pub fn memory(&self) -> usize {
         self.used.load(Relaxed)
-    }
-
-    /// Reserves `bytes` that a connection can do without, if the pool is mostly empty.
-    pub fn reserve_spare(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
-        self.charge(bytes, self.limit.load(Relaxed) / 4)
-            .ok()
-            .map(|()| Reservation { pool: self.clone(), bytes })
     }
 
     /// Lets the callers pass one by one, with all other tasks in between. All clients that send

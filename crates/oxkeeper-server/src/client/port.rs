@@ -26,14 +26,12 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::close_reason::CloseReason;
-use super::connection::{Task, backlog};
-use super::full_turns::FullTurns;
+use super::connection::{TURNS_AT_ONCE, Task};
 use super::handshakes::Handshakes;
 use super::large_buffers;
 use super::parked::Pool;
 use super::registry::{LimitReached, Registry};
 use super::socket::{CloseOnDrop, Socket, Writer};
-use super::upload_slots::UploadSlots;
 use crate::auth::identities::Identities;
 use crate::base::clock::Clock;
 use crate::base::logging::connection_line;
@@ -112,7 +110,6 @@ pub struct ClientPort {
     pub entries: Entries,
     /// The output of stalled clients.
     pub parked: Arc<Pool>,
-    pub(super) upload_slots: UploadSlots,
     handshakes: Handshakes,
     pub(super) recorder: Arc<Recorder>,
     pub(super) clock: Clock,
@@ -124,12 +121,8 @@ pub struct ClientPort {
     connections: Mutex<Registry>,
     /// Limits the connections that stay open after the answer to a four-letter command.
     pub(super) lingering: Semaphore,
-    /// Limits the connections that send their [`backlog`] at the same time.
-    pub(super) backlog_turns: Semaphore,
-    /// The full turns of connections with many requests.
-    pub(super) pipelines: Arc<FullTurns>,
-    /// The full turns of connections with a few costly reads, while `pipelines` has none to spare.
-    pub(super) costly_reads: Arc<FullTurns>,
+    /// The queue of the connections that have used up a turn.
+    pub(super) turns: Semaphore,
     /// The monotonic time in ms from which the next refusal is logged as a warning.
     refusals_told_ms: AtomicU64,
     /// This port, for the diagnostic queries that hand it to other threads.
@@ -158,7 +151,6 @@ impl ClientPort {
             mailbox,
             entries: Entries::default(),
             parked,
-            upload_slots: UploadSlots::default(),
             handshakes: Handshakes::default(),
             recorder: Arc::default(),
             clock,
@@ -169,9 +161,7 @@ impl ClientPort {
             next_id: AtomicU64::new(1),
             connections: Mutex::default(),
             lingering: Semaphore::new(MAX_LINGERING),
-            backlog_turns: Semaphore::new(backlog::AT_ONCE),
-            pipelines: FullTurns::start(),
-            costly_reads: FullTurns::start(),
+            turns: Semaphore::new(TURNS_AT_ONCE),
             refusals_told_ms: AtomicU64::new(0),
             me: me.clone(),
         })

@@ -5,7 +5,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use oxkeeper_replica::{ClientOutput, Connection, Written};
 use parking_lot::Mutex;
@@ -40,15 +39,6 @@ pub struct Socket {
     pub writer: Mutex<Writer>,
     /// Wakes the connection's task.
     pub notify: Notify,
-    /// Set by [`Connection::end_turn`]. Only the connection's task uses it.
-    turn_ended: AtomicBool,
-}
-
-impl Socket {
-    /// Whether the task was asked to yield since the last call.
-    pub fn take_turn_ended(&self) -> bool {
-        self.turn_ended.load(Ordering::Relaxed) && self.turn_ended.swap(false, Ordering::Relaxed)
-    }
 }
 
 /// Only its holder writes to the socket, so output leaves in the order in which it was taken.
@@ -72,10 +62,6 @@ pub struct Writer {
 impl Connection for Socket {
     fn wake(&self) {
         self.notify.notify_one();
-    }
-
-    fn end_turn(&self) {
-        self.turn_ended.store(true, Ordering::Relaxed);
     }
 
     fn write(&self, client: &dyn ClientOutput) -> Written {

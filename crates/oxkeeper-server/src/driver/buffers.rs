@@ -42,7 +42,7 @@ pub struct BufferLimits {
     pub diff: usize,
     /// The unsent large replies of all clients, unless the configuration's limit is lower.
     pub output: usize,
-    /// The writes in flight and the unread notifications of this server's clients.
+    /// The requests and the unread notifications of this server's clients.
     pub flow: FlowLimits,
 }
 
@@ -77,6 +77,7 @@ impl BufferLimits {
             flow: FlowLimits {
                 server_bytes: queue / 16,
                 light_server_bytes: queue / 32,
+                spare_bytes: queue / 8,
                 unread_bytes: queue / 2,
                 ..FlowLimits::DEFAULT
             },

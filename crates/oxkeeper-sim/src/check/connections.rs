@@ -53,13 +53,13 @@ pub fn check_flow(
     Ok(())
 }
 
-/// Checks the bytes of the requests in flight on a server. The request that crosses a limit is
-/// still admitted.
+/// Checks the bytes of the requests in flight on a server. The request that crosses the limit of a
+/// pool is still admitted.
 pub fn check_admitted(cluster: &Cluster, ledger: &Ledger, server: usize) -> Result<(), Violation> {
     let longest = ledger.longest_request;
     let Some(process) = &cluster.servers[server].process else { return Ok(()) };
     let limits = cluster.plan.features.flow_limits;
-    let most = limits.server_bytes + limits.light_server_bytes + longest + REQUEST_OVERHEAD;
+    let most = limits.server_bytes + limits.light_server_bytes + 2 * (longest + REQUEST_OVERHEAD);
     match process.shared.admitted_bytes() {
         bytes if bytes <= most => Ok(()),
         bytes => Err(Rule::Bounds.broken(format!(

@@ -20,6 +20,9 @@ use crate::world::{Due, Event, World};
 /// A ping that arrives this much later than it is due still counts as punctual, in µs.
 const PING_JITTER: u64 = 5_000;
 
+/// The bytes that a task reads beyond a grant, at least. They hold the head of a request.
+const MIN_READ: usize = 64;
+
 /// An accepted connection.
 #[derive(Debug)]
 pub struct Accepted {
@@ -32,8 +35,8 @@ pub struct Accepted {
     pub opened_at: u64,
     /// Bytes have arrived since its task last ran.
     arrived: bool,
-    /// Whether its last turn was brief, and has left work undone.
-    needs_full_turn: bool,
+    /// The length to which its task may read the input, if the server is short of memory.
+    allowed: usize,
     replies: Replies,
     /// When bytes last arrived, in µs.
     arrived_at: u64,
@@ -102,7 +105,7 @@ impl World<'_> {
                         partial_reply: Vec::new(),
                         opened_at: self.cluster.now,
                         arrived: false,
-                        needs_full_turn: false,
+                        allowed: MIN_READ,
                         arrived_at: self.cluster.now,
                         punctual_since: self.cluster.now,
                         lease_disconnects,
@@ -166,13 +169,15 @@ impl World<'_> {
         let client = accepted.client.clone();
         let served = client.session() != 0 && !client.is_closing();
         let queued = client.queued();
-        // Every other connection finds the server busy, and begins with a brief turn.
+        // Every other connection finds the server busy, and leaves its input in the socket.
         let is_busy = self.cluster.plan.features.has(Feature::Flow) && id.is_multiple_of(2);
-        let is_brief = is_busy && !accepted.needs_full_turn;
-        let on_input = if is_brief { Client::on_input_briefly } else { Client::on_input };
-        let progress =
-            on_input(&client, &process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
-        accepted.needs_full_turn = progress.needs_full_turn;
+        let seen = accepted.input.len().min(if is_busy { accepted.allowed } else { usize::MAX });
+        let input = &accepted.input[..seen];
+        let progress = client.on_input(&process.shared, input, mono_ms * 1000, &mut inputs);
+        let reads_on = progress.pause.is_none() && seen < accepted.input.len();
+        let free = process.shared.settings.flow.free_bytes.max(MIN_READ);
+        let more = if progress.pause.is_none() { free } else { 0 };
+        accepted.allowed = ((seen - progress.consumed).max(progress.granted) + more).max(free);
         let mut taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
         if client.is_closed_by_guard() {
             self.ledger.closed_by_guard.insert(id);
@@ -275,9 +280,11 @@ impl World<'_> {
             inputs.len(),
             progress.pause,
         )?;
-        if progress.needs_full_turn {
-            self.summary.count_event("connection queued for a full turn");
-            self.after(300, Event::ClientTask { conn: id });
+        if progress.holds_grant {
+            self.summary.count_event("request granted before it arrived");
+        }
+        if reads_on {
+            self.after(10, Event::ClientTask { conn: id });
         }
         if exhausts_budget {
             self.summary.count_event("output budget exhausted");

@@ -137,7 +137,7 @@ impl Batch<'_> {
     ) -> (OpCode, WriteCost) {
         let may_extend = op == OpCode::Multi && inner.features == Features::ALL;
         let extended = if may_extend { OpCode::KeeperMulti } else { op };
-        let enough = self.shared.settings.flow.turn_work / work::REQUEST;
+        let enough = self.shared.settings.flow.step_work / work::REQUEST;
         let cost = WriteCost::of(&self.state.tree, extended, body, enough);
         self.turn.spend(cost.znodes.min(enough));
         (if cost.uses_keeper { extended } else { op }, cost)

@@ -4,6 +4,7 @@ use oxkeeper_proto::OpCode;
 
 use super::{Batch, count, split_request};
 use crate::client::{ConnectionPhase, Inner, Progress, barrier};
+use crate::flow::admission::Class;
 use crate::flow::pause::{Limit, Pause};
 
 /// Bytes that a request in flight takes in addition to its frame and identities, roughly.
@@ -29,7 +30,13 @@ impl Batch<'_> {
                 inner.throttled_since_ms.get_or_insert(self.now_ms());
                 return Some(Pause::Limit(Limit::Throttle));
             }
-            if inner.pending.is_full(flow) {
+            if inner.upload.is_answering() {
+                return Some(Pause::EarlierRequests);
+            }
+            let lacks_spare = || !self.shared.has_spare_input(1);
+            if inner.pending.is_full(flow)
+                || flow.free_bytes < inner.pending.waiting_bytes() && lacks_spare()
+            {
                 return Some(Pause::Limit(Limit::ConnectionQueue));
             }
             if limits.global_outstanding < outstanding {
@@ -53,7 +60,7 @@ impl Batch<'_> {
         if !self.turn.admits_more() {
             return Some(Pause::Turn);
         }
-        if let Some(delay) = self.delay(inner, frame, input) {
+        if let Some(delay) = self.delay(inner, frame.len(), input) {
             return Some(delay);
         }
         if !inner.pending.is_empty() && self.reads_system_path(inner, frame) {
@@ -95,23 +102,30 @@ impl Batch<'_> {
         }
     }
 
-    /// Reserves the bytes of a write or sync. Returns false if the connection must wait for them.
+    /// Gets the grant for a write or sync. Returns false if the connection must wait for it.
     fn reserve(&mut self, inner: &mut Inner, frame: &[u8]) -> bool {
+        let class;
+        (self.frame_bytes, class) = self.bytes_in_flight(inner, frame.len());
+        let bytes = inner.pending.bytes_to_grant(&self.shared.settings.flow, self.frame_bytes);
+        let Inner { pending, upload, request_place: place, .. } = inner;
+        pending.grant.absorb(std::mem::take(&mut upload.grant));
+        let (requests, connection) = (&self.shared.admission, &self.client.connection);
+        pending.grant.grow_or_queue(requests, (bytes, class), place, connection)
+    }
+
+    /// The bytes that a frame of `len` bytes counts while it is in flight, and the class that its
+    /// connection has with them.
+    pub(super) fn bytes_in_flight(&self, inner: &Inner, len: usize) -> (usize, Class) {
         // The identities travel to the leader with every request.
         let ids: usize = inner.ids.iter().map(|id| id.scheme.len() + id.id.len()).sum();
-        self.reservation = self.shared.admission.reserve(
-            &self.shared.settings.flow,
-            frame.len() + ids + REQUEST_OVERHEAD,
-            inner.pending.bytes(),
-            &mut inner.ticket,
-            &self.client.connection,
-        );
-        self.reservation.is_some()
+        let bytes = len + ids + REQUEST_OVERHEAD;
+        let light = self.shared.settings.flow.light_connection_bytes;
+        (bytes, Class::of(inner.pending.bytes() + bytes, light))
     }
 }
 
 /// Whether the request must wait until the earlier writes of its resumed session are applied.
-fn waits_for_barrier(inner: &Inner, frame: &[u8]) -> bool {
+pub(super) fn waits_for_barrier(inner: &Inner, frame: &[u8]) -> bool {
     inner.awaits_barrier
         && split_request(inner, frame).is_ok_and(|(_, op, _)| !barrier::is_exempt(op))
 }

@@ -13,6 +13,8 @@ const SMALL: FlowLimits = FlowLimits {
     light_connection_bytes: 500,
     light_server_bytes: 1_000,
     output_bytes: 10_000,
+    free_bytes: 100,
+    spare_bytes: 1 << 20,
     ..FlowLimits::DEFAULT
 };
 
@@ -68,6 +70,13 @@ impl Peer {
         self.input.drain(..progress.consumed);
         assert!(progress.pause.is_some() || self.input.is_empty());
         inputs.len()
+    }
+
+    /// Runs the task until it takes no more input. Returns how many requests went to the replica.
+    pub fn run_turns(&mut self, shared: &Shared) -> usize {
+        let before = self.input.len();
+        let requests = self.run(shared);
+        requests + if self.input.len() < before { self.run_turns(shared) } else { 0 }
     }
 
     pub fn complete(&self, shared: &Shared, xid: i32) {
@@ -209,7 +218,7 @@ fn a_connection_with_full_output_passes_its_turn_on() {
 #[test]
 fn large_reads_behind_a_write_are_answered_as_the_client_reads() {
     // Only the output limits the reads here, and not the end of a turn.
-    let flow = FlowLimits { turn_work: usize::MAX / 2, ..FlowLimits::DEFAULT };
+    let flow = FlowLimits { step_work: usize::MAX / 2, ..FlowLimits::DEFAULT };
     let (shared, _) = connected_to(ClientPortSettings { flow, ..Default::default() });
     let mut peer = Peer::new(&shared, 2);
     peer.send(1, OpCode::SetData, 0).send(900, OpCode::GetData, 0).run(&shared);
@@ -260,7 +269,7 @@ fn reads_before_a_write_are_all_answered_when_another_session_grows_their_znode(
     set_data(&shared, 10);
     let mut peer = Peer::new(&shared, 2);
     peer.send(1, OpCode::Sync, 0).send(300, OpCode::GetData, 0).send(1, OpCode::SetData, 0);
-    assert_eq!(peer.run(&shared), 2);
+    assert_eq!(peer.run_turns(&shared), 2);
     set_data(&shared, 500_000);
     peer.client.complete_sync(&shared, &shared.state.read(), 0);
     // This is the client's own write, which none of the reads may see.

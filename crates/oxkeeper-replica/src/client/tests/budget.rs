@@ -17,7 +17,7 @@ fn server() -> Shared {
     settings.limits.multi_read =
         MultiReadLimits { max_ops: 9, max_response_bytes: 3 * NODE as i64 };
     // No read is answered in steps.
-    settings.flow.turn_work = usize::MAX / 2;
+    settings.flow.step_work = usize::MAX / 2;
     connected_to(settings).0
 }
 
@@ -63,6 +63,27 @@ fn cve_2026_100302_a_large_reply_waits_until_a_writer_has_sent_what_it_took() {
 }
 
 #[test]
+fn large_replies_are_granted_in_the_order_of_arrival() {
+    let shared = server();
+    let [first, second] = exhaust(&shared);
+    let mut peers = Vec::from_iter((4..30).map(|id| Peer::new(&shared, id)));
+    for peer in &mut peers {
+        multi_read(multi_read(peer, 3), 3).run(&shared);
+    }
+    drop((first, second));
+    let mut order = Vec::new();
+    while let Some(next) = (0..26).map(|n| (order.len() + n) % 26).find(|n| peers[*n].woken()) {
+        let peer = &mut peers[next];
+        peer.run(&shared);
+        order.extend(peer.receive().iter().map(|_| next));
+        peer.client.output_written();
+        peer.run(&shared);
+        assert_eq!(peer.receive(), [], "the next read queues behind the others");
+    }
+    assert!(order.into_iter().eq((0..26).chain(0..26)));
+}
+
+#[test]
 fn only_large_replies_wait() {
     let shared = server();
     let _stuck = exhaust(&shared);
@@ -80,7 +101,7 @@ fn a_large_read_after_a_write_waits_too() {
     let mut peer = Peer::new(&shared, 4);
     multi_read(peer.send(1, OpCode::SetData, 0), 3).run(&shared);
     peer.client.complete(&shared, &shared.state.read(), 1, &Outcome::Deleted, 0);
-    assert_eq!(peer.receive().len(), 1);
+    assert_eq!((peer.receive().len(), peer.run(&shared), peer.woken()), (1, 0, false));
     first.client.disconnected(&shared);
     assert!(peer.woken());
     assert_eq!(peer.receive_all_after_run(&shared), [2]);
@@ -152,10 +173,11 @@ fn the_replica_builds_medium_replies_for_no_more_connections_than_the_budget_all
         peer.send(1, OpCode::Sync, 0).send(1, OpCode::GetData, 0).run(&shared);
     }
     peers.iter().for_each(|it| it.client.complete_sync(&shared, &shared.state.read(), 0));
-    assert_eq!(peers.iter().filter(|it| it.client.queued() == 0).count(), 4 * NODE / 50_000);
-    // Each task writes its reply at once, so it need not wait.
+    // The light pool has twice `jute.maxbuffer` here.
+    let built = peers.iter().filter(|it| it.client.queued() == 0).count();
+    assert_eq!(built, (4 * NODE + (2 << 20)) / 51_200 + 1);
     for peer in &mut peers {
-        assert_eq!(peer.receive_all_after_run(&shared), [1, 2]);
+        assert_eq!(peer.receive_all(&shared), [1, 2]);
     }
 }
 

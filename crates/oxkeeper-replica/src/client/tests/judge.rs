@@ -56,7 +56,8 @@ struct Link {
     is_last_output: bool,
     received: Vec<u8>,
     is_due: bool,
-    needs_full_turn: bool,
+    /// The bytes at the start of the input that the task has read from the socket.
+    arrived: usize,
     is_closed_by_server: bool,
     has_ended: bool,
 }
@@ -121,8 +122,15 @@ impl Run {
         let mut settings = ClientPortSettings::default();
         settings.limits.unsent_output_bytes = LIMIT;
         settings.limits.max_buffer = LIMIT / 4;
-        let turn_work = random.pick(&[1_000, 4_000, FlowLimits::DEFAULT.turn_work]);
-        settings.flow = FlowLimits { turn_work, output_bytes: LIMIT / 4, ..FlowLimits::DEFAULT };
+        let step_work = random.pick(&[1_000, 4_000, FlowLimits::DEFAULT.step_work]);
+        settings.flow = FlowLimits {
+            step_work,
+            output_bytes: LIMIT / 4,
+            spare_bytes: random.pick(&[0, LARGE, 16 * LIMIT]),
+            server_bytes: random.pick(&[1, 16 * LIMIT]),
+            light_server_bytes: random.pick(&[1, 16 * LIMIT]),
+            ..FlowLimits::DEFAULT
+        };
         let mut run = Run {
             shared: server(settings),
             random,
@@ -162,7 +170,7 @@ impl Run {
             is_last_output: false,
             received: Vec::new(),
             is_due: true,
-            needs_full_turn: false,
+            arrived: 0,
             is_closed_by_server: false,
             has_ended: false,
         });
@@ -209,14 +217,16 @@ impl Run {
         if link.taken.is_empty() || link.peer.client.awaits_admission() {
             let mut inputs = Vec::new();
             let Peer { client, input, .. } = &mut link.peer;
-            let is_brief = !link.needs_full_turn && self.random.one_in(2);
-            let on_input = if is_brief { Client::on_input_briefly } else { Client::on_input };
-            let progress = on_input(client, &self.shared, input, 0, &mut inputs);
+            let progress = client.on_input(&self.shared, &input[..link.arrived], 0, &mut inputs);
             assert_eq!(progress.close, None);
             input.drain(..progress.consumed);
+            link.arrived -= progress.consumed;
             self.in_flight.extend(inputs);
-            link.needs_full_turn = progress.needs_full_turn;
-            link.is_due = progress.needs_full_turn;
+            if progress.pause.is_none() && link.arrived < input.len() {
+                let more = self.random.pick(&[self.shared.settings.flow.free_bytes, LARGE]);
+                link.arrived = input.len().min(progress.granted.max(link.arrived) + more);
+                link.is_due = true;
+            }
         }
         if link.taken.is_empty() {
             link.is_last_output = link.peer.client.take_output(&mut link.taken);
@@ -258,9 +268,9 @@ impl Run {
     fn check_memory(&mut self) {
         let counted = self.shared.output_budget.charged();
         self.peak = self.peak.max(counted);
-        // Small reads before writes may overdraw by half, and outgrown replies by the whole limit.
-        // The last reply that is admitted may exceed that, and small replies never wait.
-        let overdraft = if self.grows { LIMIT } else { LIMIT / 2 };
+        // The light pool has half of the limit, and outgrown replies may overdraw by the whole limit.
+        // The last reply that each pool admits may exceed that.
+        let overdraft = LIMIT / 2 + if self.grows { LIMIT } else { 0 };
         if LIMIT + overdraft + LARGEST_REPLY + 2 * LARGE < counted {
             self.findings.insert("the replies exceed their budget");
         }
@@ -354,7 +364,7 @@ impl Run {
         }
         reads.sort_by_key(|(.., reply)| zxid_of(reply));
         let mut settings = ClientPortSettings::default();
-        settings.flow.turn_work = usize::MAX / 2;
+        settings.flow.step_work = usize::MAX / 2;
         let twin = server(settings);
         let mut peers = [false, true].map(|it| Link::connect(&twin, 1 + u64::from(it), it));
         let mut history = self.history.iter();
@@ -378,10 +388,10 @@ impl Run {
         (0..self.links.len()).for_each(|index| self.end(index));
         self.links.clear();
         let shared = &self.shared;
-        let bytes = [shared.output_budget.charged(), shared.admitted_bytes()];
+        let bytes = [shared.output_budget.charged(), shared.admitted_bytes(), shared.spare.bytes()];
         let pins = Vec::from_iter(std::iter::from_fn(|| shared.pins.take()));
         match (bytes, shared.outstanding(), pins.len()) {
-            ([0, 0], 0, 16) => Ok(()),
+            ([0, 0, 0], 0, 16) => Ok(()),
             _ => Err("an account does not return to zero"),
         }
     }

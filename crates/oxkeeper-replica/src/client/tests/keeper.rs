@@ -126,7 +126,8 @@ fn replies_and_notifications_have_64_bit_xids_after_such_a_handshake() {
             KeeperRead::new(OpCode::GetData, "/a").encode(out);
         });
     }
-    assert_eq!(consumed(&input), input.len());
+    let first_turn = consumed(&input);
+    assert_eq!(first_turn + consumed(&input[first_turn..]), input.len());
     client.notify(&shared, Zxid(1), EventKind::NodeDeleted, "/a");
     let mut output = Vec::new();
     client.take_output(&mut output);

@@ -80,7 +80,11 @@ fn cheap_reads_of_every_kind_stop_no_write() {
     let (shared, _) = connected();
     set_data(&shared, 10);
     for (id, op) in (2..).zip([OpCode::MultiRead, OpCode::GetAcl, OpCode::GetChildren]) {
-        assert_eq!(interleave(&mut Peer::new(&shared, id), 100, op).run(&shared), 100, "{op:?}");
+        assert_eq!(
+            interleave(&mut Peer::new(&shared, id), 100, op).run_turns(&shared),
+            100,
+            "{op:?}"
+        );
     }
 }
 
@@ -122,7 +126,7 @@ fn pinned_replies_take_no_memory_until_the_client_reads() {
 fn writes_wait_while_the_server_has_no_pin_left() {
     let shared = server(1000);
     let [mut first, mut second] = [2, 3].map(|id| Peer::new(&shared, id));
-    assert_eq!(interleave(&mut first, 17, OpCode::GetChildren).run(&shared), 17);
+    assert_eq!(interleave(&mut first, 17, OpCode::GetChildren).run_turns(&shared), 17);
     assert_eq!(interleave(&mut second, 3, OpCode::GetChildren).run(&shared), 1);
     assert_eq!(second.run(&shared), 0);
     let pauses = shared.metrics.connection_pauses.iter().filter(|(_, count)| *count > 0);
@@ -143,7 +147,7 @@ fn multi_reads_that_have_grown_since_their_estimate_are_all_answered() {
     let (shared, _) = connected();
     set_data(&shared, 10);
     let mut peer = Peer::new(&shared, 2);
-    assert_eq!(interleave(&mut peer, 270, OpCode::MultiRead).run(&shared), 270);
+    assert_eq!(interleave(&mut peer, 270, OpCode::MultiRead).run_turns(&shared), 270);
     set_data(&shared, 100_000);
     (1..540).step_by(2).for_each(|xid| peer.complete(&shared, xid));
     assert!(peer.client.memory() < 4 << 20, "{}", peer.client.memory());

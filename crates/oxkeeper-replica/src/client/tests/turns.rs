@@ -5,16 +5,16 @@ use oxkeeper_state::watch::Notifier;
 
 use super::back_pressure::Peer;
 use super::*;
-use crate::flow::budget::ReplyReservation;
+use crate::flow::admission::Grant;
+use crate::flow::budget::MAX_LONG_READS;
 use crate::flow::limits::FlowLimits;
-use crate::flow::long_reads::MAX_RUNNING;
 
-const TURN_WORK: usize = 400;
+const STEP_WORK: usize = 400;
 pub(super) const NOTIFICATION: i32 = -1;
 
 /// Creates a server on which `/a` has `children` child znodes.
 pub(super) fn server(children: usize) -> Shared {
-    let flow = FlowLimits { turn_work: TURN_WORK, ..FlowLimits::DEFAULT };
+    let flow = FlowLimits { step_work: STEP_WORK, ..FlowLimits::DEFAULT };
     let (shared, _) = connected_to(ClientPortSettings { flow, ..Default::default() });
     (0..children).for_each(|n| create(&shared, None, &format!("/a/{n:04}")));
     shared
@@ -87,7 +87,7 @@ fn a_pipeline_of_multis_waits_while_their_operations_exceed_a_turn() {
     let mut peer = Peer::new(&shared, 2);
     for xid in 1..=5 {
         request(&mut peer.input, xid, OpCode::Multi, |out| {
-            for _ in 0..TURN_WORK / work::REQUEST * 3 / 4 {
+            for _ in 0..STEP_WORK / work::REQUEST * 3 / 4 {
                 MultiHeader { kind: OpCode::Check.code(), done: false, err: -1 }.encode(out);
                 put_string(out, "/a");
                 0_i32.encode(out);
@@ -102,27 +102,14 @@ fn a_pipeline_of_multis_waits_while_their_operations_exceed_a_turn() {
 
 #[test]
 fn short_turns_add_up_until_the_task_must_yield() {
-    #[derive(Default)]
-    struct CountYields(AtomicUsize);
-    impl Connection for CountYields {
-        fn wake(&self) {}
-        fn end_turn(&self) {
-            self.0.fetch_add(1, Ordering::Relaxed);
-        }
-        fn write(&self, _: &dyn ClientOutput) -> Written {
-            Written::NotAll
-        }
-    }
-    let (shared, yields) = (server(0), Arc::new(CountYields::default()));
-    let client = Arc::new(Client::new(2, ([127, 0, 0, 1], 1).into(), 0, yields.clone()));
-    client.on_input(&shared, &connect(), 0, &mut Vec::new());
-    client.establish(&shared, 2, 10_000, false, 0);
+    let shared = server(0);
+    let client = Peer::new(&shared, 2).client;
     let mut ping = Vec::new();
     request(&mut ping, -2, OpCode::Ping, |_| {});
-    for _ in 0..10 * TURN_WORK / work::REQUEST {
-        assert_eq!(client.on_input(&shared, &ping, 0, &mut Vec::new()).pause, None);
-    }
-    assert_eq!(yields.0.load(Ordering::Relaxed), 10);
+    let turn = |_| client.on_input(&shared, &ping, 0, &mut Vec::new());
+    let turns = Vec::from_iter((0..10 * STEP_WORK / work::REQUEST).map(turn));
+    assert_eq!(turns.iter().filter(|it| it.yields).count(), 10);
+    assert!(turns.iter().all(|it| it.pause.is_none() && !it.is_used_up), "pings never queue");
 }
 
 #[test]
@@ -173,9 +160,10 @@ fn a_long_reply_shows_the_state_at_its_beginning_and_precedes_the_notification_o
 fn long_reads_wait_for_each_other_in_order_and_others_do_not() {
     let shared = server(2000);
     let mut peers: Vec<_> =
-        (0..MAX_RUNNING as u64 + 2).map(|n| Peer::new(&shared, 2 + n)).collect();
+        (0..MAX_LONG_READS as u64 + 2).map(|n| Peer::new(&shared, 2 + n)).collect();
     for peer in &mut peers {
         peer.send(1, OpCode::GetChildren, 0).run(&shared);
+        peer.run(&shared);
     }
     let [first, second, .., next, last] = &mut peers[..] else { unreachable!() };
     assert_eq!((turns(&shared, next).concat(), turns(&shared, last).concat()), (vec![], vec![]));
@@ -188,18 +176,21 @@ fn long_reads_wait_for_each_other_in_order_and_others_do_not() {
 }
 
 #[test]
-fn long_reads_that_wait_for_the_output_budget_let_a_small_reply_pass() {
+fn long_reads_that_wait_for_the_output_budget_let_a_light_connection_pass() {
     let shared = server(10_000);
-    let mut peers: Vec<_> = (0..MAX_RUNNING as u64).map(|n| Peer::new(&shared, 2 + n)).collect();
+    (0..100).for_each(|n| create(&shared, None, &format!("/a/0000/{n:040}")));
+    let mut peers: Vec<_> = (2..10).map(|id| Peer::new(&shared, id)).collect();
+    let mut unsent = Grant::default();
+    shared.output_budget.overdraw(&mut unsent, shared.output_budget.limit());
     for peer in &mut peers {
-        peer.send(1, OpCode::GetChildren, 0).run(&shared);
+        assert_eq!(xids(&turns(&shared, peer.send(1, OpCode::GetChildren, 0))), []);
     }
-    let mut unsent = ReplyReservation::default();
-    unsent.overdraw(&shared.output_budget, shared.output_budget.limit());
-    assert!(peers.iter_mut().all(|peer| xids(&turns(&shared, peer)).is_empty()));
-    let mut counter = Peer::new(&shared, 99);
-    request(&mut counter.input, 1, OpCode::GetAllChildrenNumber, |out| put_string(out, "/a"));
-    assert_eq!(xids(&turns(&shared, &mut counter)), [1]);
+    let mut lock = Peer::new(&shared, 99);
+    request(&mut lock.input, 1, OpCode::GetChildren, |out| {
+        put_string(out, "/a/0000");
+        out.push(0);
+    });
+    assert_eq!(turns(&shared, &mut lock).concat(), [(1, 4_420)]);
     drop(unsent);
     for peer in &mut peers {
         assert!(peer.woken());
@@ -236,7 +227,7 @@ fn set_watches_takes_turns_and_reports_missed_events_before_new_ones() {
     let mut peer = Peer::new(&shared, 2);
     set_watches(&mut peer, 500);
     peer.run(&shared);
-    assert!((1..=TURN_WORK / work::WATCH).contains(&shared.watches.lock().watch_count()));
+    assert!((1..=STEP_WORK / work::WATCH).contains(&shared.watches.lock().watch_count()));
     // The watch on `/w0000` is already set, and the one on `/w0400` is not.
     create(&shared, Some(&peer), "/w0000");
     create(&shared, Some(&peer), "/w0400");
@@ -255,7 +246,7 @@ fn the_watches_of_a_closed_connection_are_removed_in_turns() {
     turns(&shared, &mut peer);
     peer.client.disconnected_keeping_watches(&shared);
     let unfinished = (0..).take_while(|_| !remove_some_watches(&shared, 2)).count();
-    assert_eq!(unfinished + 1, 500_usize.div_ceil(TURN_WORK / work::WATCH));
+    assert_eq!(unfinished + 1, 500_usize.div_ceil(STEP_WORK / work::WATCH));
     assert!(shared.watches.lock().is_empty());
 }
 
@@ -268,9 +259,9 @@ fn a_pipeline_of_large_reads_rests_only_while_another_session_is_active() {
         let progress = heavy.client.on_input(&shared, &heavy.input, now_us, &mut Vec::new());
         (heavy.receive().len(), progress.rests)
     };
-    assert_eq!(turn(0), (2, false));
+    assert_eq!(turn(0), (1, false));
     quiet.send(1, OpCode::Exists, 0).run(&shared);
     assert_eq!(turn(0), (1, true));
     assert!(heavy.woken());
-    assert_eq!(turn(1_000_000), (2, false));
+    assert_eq!(turn(1_000_000), (1, false));
 }

@@ -15,7 +15,8 @@ use std::time::Duration;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
-use super::{CLOSE_GRACE, LONG_WRITE, READ_AT_ONCE, STALL_LIMIT, Task, end_of_input, poll_read};
+use super::input::{READ_AT_ONCE, end_of_input, poll_read};
+use super::{CLOSE_GRACE, LONG_WRITE, STALL_LIMIT, Task};
 use crate::client::close_reason::CloseReason;
 use crate::client::liveness;
 use crate::client::parked::Full;
@@ -28,6 +29,8 @@ const PARK_STEP: usize = 1 << 20;
 /// Requests are taken despite a full socket once this many bytes of them wait. An ordinary pipeline
 /// of reads is shorter, so its replies are still built only as fast as the client reads them.
 const MAX_WAITING_INPUT: usize = 1 << 20;
+/// Without spare memory, they are taken once this many bytes wait in the socket.
+const MAX_UNREAD_INPUT: usize = 32 << 10;
 
 /// The state of a task whose socket is full.
 struct Blocked {
@@ -39,6 +42,8 @@ struct Blocked {
     is_slow: bool,
     /// When the connection is dropped, once the server wants to close it.
     deadline: Option<Instant>,
+    /// The bytes of input in the socket at the last check.
+    unread: usize,
 }
 
 impl Task<'_> {
@@ -50,21 +55,22 @@ impl Task<'_> {
             true => *self.long_reply_since.get_or_insert(now),
             false => now,
         };
-        let mut blocked = Blocked { since, progressed: now, is_slow: false, deadline: None };
+        let mut blocked =
+            Blocked { since, progressed: now, is_slow: false, deadline: None, unread: 0 };
         loop {
             if blocked.deadline.is_none() && self.client.is_closing() {
                 blocked.deadline = Some(Instant::now() + CLOSE_GRACE);
             }
             let progressed = self.wait_for_socket(&mut blocked).await?;
-            if self.client.awaits_admission() {
-                self.take_input(self.port.clock.mono_us()).await?;
-            }
+            let yields = self.client.awaits_admission()
+                && self.take_input(self.port.clock.mono_us()).await?.yields;
             let (written, complete) = self.write()?;
             if progressed || written > 0 {
                 blocked.progressed = Instant::now();
+                self.note_movement();
                 self.keep_alive();
             }
-            if self.socket.take_turn_ended() || written > LONG_WRITE {
+            if yields || written > LONG_WRITE {
                 yield_now().await;
             }
             if complete {
@@ -77,25 +83,40 @@ impl Task<'_> {
                     // A pinned read keeps its reservation until its reply is built and parked.
                     if parking.is_ok() && self.client.awaits_pinned_read() {
                         self.take_input(self.port.clock.mono_us()).await?;
+                        yield_now().await;
                     }
                     parking
                 }
                 _ => Ok(0),
             };
             self.check_memory(&mut blocked, parking.is_err())?;
+            self.check_upload()?;
         }
     }
 
-    /// Whether so much input waits that the client could not send more, and no more can be
-    /// buffered.
-    fn must_take_input(&mut self) -> bool {
-        if !self.input_is_full() {
-            return false;
+    /// The bytes of input that may be read now.
+    fn read_limit(&self) -> usize {
+        match self.input.len() < MAX_WAITING_INPUT && self.port.shared.has_spare_input(2) {
+            true => READ_AT_ONCE,
+            false => self.allowed_input(),
         }
-        if self.more_input.is_none() {
-            self.more_input = self.port.parked.reserve_spare(MAX_WAITING_INPUT);
-        }
-        self.more_input.is_none() || MAX_WAITING_INPUT <= self.input.len()
+    }
+
+    /// The bytes of input that wait in the socket.
+    fn unread_input(&self) -> usize {
+        let writer = self.socket.writer.lock();
+        let unread = writer.half.as_ref().map(|half| rustix::io::ioctl_fionread(half.socket()));
+        unread.and_then(Result::ok).unwrap_or(0) as usize
+    }
+
+    /// Whether a request with a grant has arrived, or so much input waits that the client may be
+    /// unable to send more.
+    fn must_take_input(&self) -> bool {
+        let has_arrived = self.upload.is_some() && (1..=self.input.len()).contains(&self.granted);
+        has_arrived
+            || self.read_limit() == 0
+                && (MAX_WAITING_INPUT <= self.input.len()
+                    || MAX_UNREAD_INPUT <= self.unread_input())
     }
 
     /// Whether the output must be parked for the sake of other clients. A reply that is sent in
@@ -146,7 +167,7 @@ impl Task<'_> {
         Ok(Ok(parked))
     }
 
-    /// Fails if other clients need the memory of this one's output or request, and it has stopped
+    /// Fails if other clients need the memory of this one's output, and it has stopped
     /// reading or has been reading the same output for a whole session timeout.
     fn check_memory(&self, blocked: &mut Blocked, cannot_park: bool) -> Result<(), CloseReason> {
         let budget = &self.port.shared.output_budget;
@@ -157,12 +178,6 @@ impl Task<'_> {
             || self.socket.writer.lock().displaces_others(&self.port.parked)
         {
             CloseReason::UnreadReplies
-        } else if self.client.delays_long_requests() {
-            CloseReason::Refused(
-                "the client reads too slowly, and other clients wait for the memory of its long \
-                 multiRead"
-                    .to_owned(),
-            )
         } else {
             return Ok(());
         };
@@ -178,14 +193,23 @@ impl Task<'_> {
         self.socket.writer.lock().probe(&**self.client).map_err(CloseReason::Io)
     }
 
+    /// Notes that input has arrived from a client that does not read.
+    fn note_sender(&mut self, blocked: &Blocked) {
+        let unread_for = blocked.progressed.elapsed();
+        if self.input_end.is_none() && liveness::input_counts(self.client, unread_for) {
+            self.note_movement();
+            self.keep_alive();
+        }
+    }
+
     /// Waits until the socket is writable, input arrives, the task is woken or a check is due.
     /// Returns whether the client is known to have read.
     async fn wait_for_socket(&mut self, blocked: &mut Blocked) -> Result<bool, CloseReason> {
-        let reads = blocked.is_slow && self.input_end.is_none() && !self.must_take_input();
+        let limit = if blocked.is_slow && self.input_end.is_none() { self.read_limit() } else { 0 };
         let Task { read_half, input, .. } = self;
         let socket = poll_fn(|context| match read_half.poll_writable(context) {
-            writable if writable.is_ready() || !reads => writable.map_ok(|()| None),
-            _ => poll_read(read_half, input, READ_AT_ONCE, context).map(|read| Ok(Some(read))),
+            writable if writable.is_ready() || limit == 0 => writable.map_ok(|()| None),
+            _ => poll_read(read_half, input, limit, context).map(|read| Ok(Some(read))),
         });
         let (deadline, slow_at) = (blocked.deadline, blocked.progressed + PARK_AFTER);
         tokio::select! {
@@ -196,13 +220,17 @@ impl Task<'_> {
             ready = socket => {
                 let Some(read) = ready? else { return Ok(true) };
                 self.input_end = end_of_input(read);
-                let unread_for = blocked.progressed.elapsed();
-                if self.input_end.is_none() && liveness::input_counts(self.client, unread_for) {
-                    self.keep_alive();
-                }
+                self.client.hold_input(&self.port.shared, self.input.len());
+                self.note_sender(blocked);
             }
             () = sleep_until(slow_at), if !blocked.is_slow => blocked.is_slow = true,
-            () = self.checks.due(self.client) => return self.probe(),
+            () = self.checks.due(self.client) => {
+                let before = std::mem::replace(&mut blocked.unread, self.unread_input());
+                if before < blocked.unread {
+                    self.note_sender(blocked);
+                }
+                return self.probe();
+            }
             () = self.socket.notify.notified() => {}
         }
         Ok(false)

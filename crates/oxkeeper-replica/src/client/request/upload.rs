@@ -1,0 +1,121 @@
+//! Grants the memory for a large request while most of it is still in its socket.
+//!
+//! The request arrives in spare memory if there is much of that. Otherwise it queues for its grant
+//! first, and keeps it until it is answered, so it never waits for that memory again.
+
+use super::limits::waits_for_barrier;
+use super::{Batch, split_request};
+use crate::client::{Client, Inner, Progress};
+use crate::flow::admission::{Class, Grant};
+use crate::flow::pause::{Limit, Pause};
+use crate::shared::Shared;
+
+/// The memory of a connection's requests that are not in flight.
+#[derive(Debug, Default)]
+pub(in crate::client) struct Upload {
+    /// The grant of a large request, from before it arrives until it is answered or in flight.
+    pub grant: Grant,
+    /// The length of the first frame of the input with its prefix, once that may arrive, or 0.
+    len: usize,
+    /// The bytes of input that the driver holds.
+    held: usize,
+    /// Covers the input and the queued reads, as far as they are neither free nor granted.
+    spare: Grant,
+}
+
+impl Upload {
+    /// Notes that a frame has been consumed. It keeps its grant if it `is_queued`.
+    pub(super) fn note_taken(&mut self, is_queued: bool) {
+        self.len = 0;
+        if !is_queued {
+            self.grant = Grant::default();
+        }
+    }
+
+    /// Whether the grant belongs to a request that has arrived.
+    pub(super) fn is_answering(&self) -> bool {
+        self.len == 0 && 0 < self.grant.bytes()
+    }
+
+    /// Lets the first `len` bytes of the input arrive.
+    pub(super) fn allow(&mut self, len: usize) {
+        self.len = len;
+    }
+}
+
+impl Inner {
+    /// Notes at the end of a turn that `left` bytes of the input are not consumed.
+    pub(super) fn note_input(&mut self, shared: &Shared, left: usize, progress: &mut Progress) {
+        self.upload.held = left;
+        self.count_input(shared);
+        progress.granted = self.upload.len;
+        progress.holds_grant = 0 < self.upload.grant.bytes();
+    }
+
+    /// Releases the grant of a read that has been answered, and counts the remaining requests.
+    pub(in crate::client) fn count_input(&mut self, shared: &Shared) {
+        if self.upload.is_answering() && self.pending.is_empty() {
+            self.upload.note_taken(false);
+        }
+        let (bytes, free) = (self.spare_bytes(self.upload.len), shared.settings.flow.free_bytes);
+        // Rounding keeps most requests away from the counter, which all threads share.
+        let bytes = bytes - bytes % free.max(1);
+        self.upload.spare.overdraw(&shared.spare, bytes, Class::Heavy);
+        self.upload.spare.shrink_to(bytes, Class::Heavy);
+    }
+
+    /// The bytes that have no grant once the input has at least `len` bytes.
+    fn spare_bytes(&self, len: usize) -> usize {
+        let bytes = self.upload.held.max(len) + self.pending.waiting_bytes();
+        bytes.saturating_sub(self.upload.grant.bytes())
+    }
+}
+
+impl Client {
+    /// Counts `bytes` of input, which the driver has read without calling [`Self::on_input`].
+    pub fn hold_input(&self, shared: &Shared, bytes: usize) {
+        let mut inner = self.inner.lock();
+        inner.upload.held = bytes;
+        inner.count_input(shared);
+    }
+
+    /// Whether other connections wait for memory that a large request of this one holds.
+    pub fn delays_requests(&self) -> bool {
+        self.inner.lock().upload.grant.delays_others()
+    }
+}
+
+impl Batch<'_> {
+    /// Lets the rest of the incomplete frame at the end of `buf` arrive, or pauses the connection.
+    pub(super) fn admit_upload(&self, inner: &mut Inner, buf: &[u8], progress: &mut Progress) {
+        let (input, shared) = (&buf[progress.consumed..], self.shared);
+        let Some((prefix, head)) = input.split_first_chunk() else { return };
+        let len = u32::from_be_bytes(*prefix) as usize;
+        if input.len() < shared.settings.flow.free_bytes
+            || 0 < inner.upload.len
+            || self.max_frame(inner) < len
+            || split_request(inner, head).is_err()
+        {
+            return;
+        }
+        inner.upload.held = input.len();
+        let spare = (inner.spare_bytes(4 + len), Class::Heavy);
+        let half = shared.spare.limit(Class::Heavy) / 2;
+        if inner.request_place.is_none()
+            && shared.has_spare_input(2)
+            && inner.upload.spare.grow_below(&shared.spare, spare, half)
+        {
+            return inner.upload.allow(4 + len);
+        }
+        progress.pause = waits_for_barrier(inner, head).then_some(Pause::Barrier);
+        progress.pause = progress.pause.or_else(|| self.delay(inner, len, input));
+        if progress.pause.is_none() {
+            let (bytes, place) = (self.bytes_in_flight(inner, len), &mut inner.request_place);
+            let connection = &self.client.connection;
+            match inner.upload.grant.grow_or_queue(&shared.admission, bytes, place, connection) {
+                true => inner.upload.allow(4 + len),
+                false => progress.pause = Some(Pause::Limit(Limit::ServerQueue)),
+            }
+        }
+    }
+}

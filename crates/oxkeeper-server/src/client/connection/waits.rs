@@ -1,0 +1,111 @@
+//! Makes a connection wait for the server. Its session stays alive meanwhile.
+//!
+//! The runtime runs its tasks in order. If thousands of connections each took one turn after
+//! another, the replica, the links to other members and every ping would wait seconds for each of
+//! their steps. So a connection that has used up a turn queues for its next one.
+
+use std::pin::pin;
+
+use oxkeeper_host::tcp;
+use oxkeeper_replica::flow::pause::Pause;
+use tokio::task::yield_now;
+use tokio::time::{sleep_until, timeout};
+
+use super::{LONG_WRITE, Task};
+use crate::client::close_reason::CloseReason;
+use crate::client::liveness;
+
+/// The number of queued connections that take a turn before all other tasks run.
+pub const TURNS_AT_ONCE: usize = 32;
+/// A connection queues for at most its session timeout divided by this, because client libraries
+/// give up a silent connection.
+const WAITS_PER_TIMEOUT: u32 = 4;
+/// The bytes of a backlog that are sent in one turn.
+const BACKLOG_TURN_BYTES: usize = 64 << 10;
+
+impl Task<'_> {
+    /// Waits for `event`. The session counts as active meanwhile if the input holds a request, or
+    /// if a request `is_taken` and not answered yet.
+    pub(super) async fn wait_for_server(&mut self, event: impl Future, is_taken: bool) {
+        let mut event = pin!(event);
+        while self.wait_for_check(&mut event, is_taken).await {}
+    }
+
+    /// Like [`Self::wait_for_server`], but returns true after a check of the client.
+    async fn wait_for_check(&mut self, event: impl Future, is_taken: bool) -> bool {
+        // This time does not count against the client.
+        self.upload = None;
+        tokio::select! {
+            biased;
+            // The check comes first, or a connection that is woken often would never have one.
+            () = self.checks.due(self.client) => {}
+            _ = event => return false,
+        }
+        self.read_allowed_input().await;
+        let waits = is_taken || !self.input.is_empty();
+        if waits && self.input_end.is_none() && !self.has_hung_up() {
+            self.keep_alive();
+        }
+        true
+    }
+
+    fn has_hung_up(&self) -> bool {
+        self.socket.writer.lock().half.as_ref().is_some_and(|half| tcp::has_hung_up(half.socket()))
+    }
+
+    /// Waits for the end of `pause`. A delay also ends at each check, so that pings are seen.
+    pub(super) async fn wait_for_wake_up(&mut self, pause: Pause) {
+        let (woken, clock) = (self.socket.notify.notified(), &self.port.clock);
+        let Some(until_us) = pause.until_us() else {
+            return self.wait_for_server(woken, pause == Pause::Replies).await;
+        };
+        let due = sleep_until(clock.instant(until_us.div_ceil(1000)).into());
+        let event = async {
+            tokio::select! {
+                () = woken => {}
+                () = due => {}
+            }
+        };
+        self.wait_for_check(event, false).await;
+    }
+
+    /// Whether the connection has queued for memory, and therefore runs to the end of its request.
+    pub(super) fn is_admitted(&self) -> bool {
+        self.client.awaits_admission() || self.client.awaits_pinned_read()
+    }
+
+    /// Waits for the connection's next turn, in the order of arrival.
+    pub(super) async fn queue_for_turn(&mut self) {
+        let (turns, limit) = (&self.port.turns, liveness::timeout(self.client) / WAITS_PER_TIMEOUT);
+        let turn = async {
+            let _permit = match turns.try_acquire() {
+                Ok(permit) => Some(permit),
+                Err(_) => timeout(limit, turns.acquire()).await.ok().and_then(Result::ok),
+            };
+            // The runtime polls the sockets and the timers before it resumes a task that yields.
+            yield_now().await;
+        };
+        self.wait_for_server(turn, true).await;
+    }
+
+    /// Sends the next parts of output that is taken in parts, such as the notifications of a large
+    /// transaction. A connection that is far behind does not queue: the writes that cause its
+    /// notifications then slow down instead.
+    pub(super) async fn send_backlog(&mut self) -> Result<(), CloseReason> {
+        let limit = if self.client.is_far_behind() || self.is_admitted() {
+            self.wait_for_server(yield_now(), true).await;
+            LONG_WRITE
+        } else {
+            self.queue_for_turn().await;
+            BACKLOG_TURN_BYTES
+        };
+        let mut sent = 0;
+        while sent < limit
+            && let (written @ 1.., true) = self.write()?
+        {
+            sent += written;
+        }
+        self.read_allowed_input().await;
+        Ok(())
+    }
+}
