@@ -3,6 +3,7 @@
 import contextlib
 import os
 import resource
+import select
 import socket
 import ssl
 import time
@@ -47,12 +48,12 @@ def follower(kind, tmp_path, authority):
 def connect(request, follower, authority):
     tls = request.param == "tls" and authority.context(authority.issue("ann"))
 
-    def connect(timeout_ms=120_000):
+    def connect(timeout_ms=120_000, **resumed):
         client = wire.Client(("127.0.0.1", follower.settings["secureClientPort"] if tls else follower.client_port))
         client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
         if tls:
             client.sock = tls.wrap_socket(client.sock, server_hostname="localhost")
-        client.handshake(timeout_ms=timeout_ms)
+        client.handshake(timeout_ms=timeout_ms, **resumed)
         stack.callback(client.drop)
         return client
 
@@ -102,6 +103,18 @@ def test_stalled_clients_stay_connected_while_a_healthy_one_is_served(connect):
     for client, xid, frame in writers:
         client.send_raw(frame[-1:])
         client.reply(xid, WAIT_S).ok()
+
+
+def test_a_stalled_sender_whose_memory_others_need_is_closed_and_keeps_its_session(connect):
+    healthy, stalled = connect(), [connect() for _ in range(16)]
+    for client in stalled:
+        client.send_raw(client.encode(*wire.set_data("/", bytes(900_000)))[1][:50_000])
+    time.sleep(0.5)
+    create(healthy, "/a", 900_000)
+    closed = select.select([client.sock for client in stalled], [], [], WAIT_S)[0]
+    assert 0 < len(closed) <= 6, "only those with a grant are closed"
+    for client in (client for client in stalled if client.sock in closed):
+        connect(session=client.session, passwd=client.passwd).call(*wire.exists("/a")).ok()
 
 
 def test_a_client_that_only_pings_for_several_timeouts_keeps_its_session(connect):

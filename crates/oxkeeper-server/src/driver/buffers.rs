@@ -77,7 +77,7 @@ impl BufferLimits {
             flow: FlowLimits {
                 server_bytes: queue / 16,
                 light_server_bytes: queue / 32,
-                spare_bytes: queue / 8,
+                spare_bytes: (queue / 4).min(FlowLimits::DEFAULT.spare_bytes),
                 unread_bytes: queue / 2,
                 ..FlowLimits::DEFAULT
             },
