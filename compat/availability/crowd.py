@@ -39,6 +39,8 @@ class Member:
     unsent: int = 0
     sent: int = 0
     received: int = 0
+    #: The replies before all sessions were under way, which show nothing about shares.
+    early_replies: int = 0
     heard: float = 0
     longest_wait_s: float = 0
     is_closed: bool = False
@@ -98,11 +100,19 @@ def drive(members: list[Member], seconds: float) -> None:
     for member in members:
         with contextlib.suppress(ConnectionError):
             member.send(member.group.depth)
+    settling = members
     with select.epoll() as poller:
         while (now := time.monotonic()) < began + seconds:
+            if began + seconds / 4 <= now:
+                for member in settling:
+                    member.early_replies = member.replies
+                settling = []
             while stalled and began + stalled[-1].group.stall_s <= now:
-                stalled[-1].heard = now
-                poller.register(stalled.pop().link, select.EPOLLIN)
+                member = stalled.pop()
+                member.heard = now
+                if member.group.stall_s:
+                    member.link.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 * STALLED_BUFFER)
+                poller.register(member.link, select.EPOLLIN)
             for descriptor, _ in poller.poll(0.1, 200):
                 member = by_descriptor[descriptor]
                 try:

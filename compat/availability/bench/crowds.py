@@ -105,7 +105,8 @@ def judge_shares(members: list[Member], quiet_s: float, verdict: Verdict) -> Non
     shares, rounds_s = [], []
     for group in dict.fromkeys(member.group for member in served):
         own = [member for member in served if member.group == group]
-        least, most = min(it.replies for it in own), max(it.replies for it in own)
+        replies = [it.replies - it.early_replies for it in own]
+        least, most = min(replies), max(replies)
         shares.append(f"{least} to {most}")
         if 2 * least < most and MIN_REPLIES <= most and not group.stall_s:
             verdict.faults.append(f"the sessions of one group got {least} to {most} replies")

@@ -93,8 +93,8 @@ pub struct Progress {
     pub rests: bool,
     /// Whether the task must let all other tasks run before its next call.
     pub yields: bool,
-    /// Whether the call has done a whole turn's work, so that the task queues for its next turn.
-    pub is_used_up: bool,
+    /// The work of the call, in whole turns. Unless it is 0, the task queues for its next turn.
+    pub turns: usize,
     /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,
     /// Whether the reason for `close` is a session's request above `jute.maxbuffer`. That request
@@ -166,6 +166,8 @@ struct Inner {
     throttled_since_ms: Option<u64>,
     /// The limit that holds the next request back, which has been counted.
     limited_by: Option<Limit>,
+    /// A copy of [`Shared::held_back`] while `globalOutstandingLimit` holds a request back.
+    held_back: Option<Arc<()>>,
     wake: Wake,
     read_only_byte: Option<bool>,
     /// The features of ClickHouse Keeper offered to this connection. The set changes only while no
@@ -245,6 +247,7 @@ impl Client {
                 login: None,
                 throttled_since_ms: None,
                 limited_by: None,
+                held_back: None,
                 wake: Wake::default(),
                 read_only_byte: None,
                 features: Features::NONE,
@@ -397,9 +400,9 @@ impl Client {
         }
         // Add up the work of all calls. Otherwise a task with endless small inputs never yields.
         inner.worked += turn.spent();
-        progress.is_used_up = turn.is_used_up();
+        progress.turns = turn.used();
         progress.yields = turn.is_interrupted()
-            || turn.is_used_up()
+            || 0 < progress.turns
             || shared.settings.flow.step_work <= inner.worked;
         if progress.yields {
             inner.worked = 0;
@@ -499,6 +502,7 @@ impl Client {
         inner.unfinished = None;
         let long_request = inner.long_request.take();
         (inner.request_place, inner.reply_place, inner.upload) = Default::default();
+        inner.held_back = None;
         inner.pending.abandon(shared);
         inner.out = Outgoing::default();
         drop(inner);

@@ -250,6 +250,8 @@ pub struct Shared {
     shutting_down: AtomicBool,
     /// Requests taken from clients and not answered yet.
     outstanding: AtomicI64,
+    /// Counts the connections that share `globalOutstandingLimit`, because it holds them back.
+    pub(crate) held_back: Arc<()>,
     /// Bounds the bytes of the writes and syncs in flight, and of the large requests that arrive.
     pub(crate) admission: Arc<Admission>,
     /// Bounds the bytes of the requests above `jute.maxbuffer`, which are Keeper's multiReads.
@@ -318,6 +320,7 @@ impl Shared {
             has_role: AtomicBool::new(false),
             shutting_down: AtomicBool::new(false),
             outstanding: AtomicI64::new(0),
+            held_back: Arc::default(),
             fairness: Fairness::default(),
             pins: Pins::default(),
             leader_serves_keeper_writes: AtomicBool::new(false),

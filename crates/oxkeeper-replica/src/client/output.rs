@@ -24,7 +24,7 @@ const MAX_UNPACED_BYTES: usize = 64 << 20;
 pub(super) const REPLY_HEAD: usize = 20;
 
 /// Maximum capacity that an empty output buffer reserves in advance.
-const MAX_RESERVED_BYTES: usize = FlowLimits::DEFAULT.free_bytes;
+const MAX_RESERVED_BYTES: usize = 16 << 10;
 
 /// Encoded frames that the connection's writer has not taken yet.
 #[derive(Debug, Default)]
@@ -363,9 +363,14 @@ impl Outgoing {
     /// Returns the buffer, to which the caller must append only whole frames.
     pub fn frames(&mut self) -> &mut Vec<u8> {
         if self.bytes.is_empty() {
-            self.bytes.reserve(self.typical_bytes);
+            self.bytes.reserve(self.typical_bytes.min(FlowLimits::DEFAULT.free_bytes));
         }
         &mut self.bytes
+    }
+
+    /// Reserves the usual capacity for a pipeline's replies, which the task writes at once.
+    pub fn expect_replies(&mut self) {
+        self.bytes.reserve(self.typical_bytes.saturating_sub(self.bytes.len()));
     }
 
     /// Counts the newly appended frames in the budget and the statistics, and returns the unused

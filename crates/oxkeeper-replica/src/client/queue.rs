@@ -233,10 +233,10 @@ impl RequestQueue {
         }
     }
 
-    /// Frees most of the capacity that a burst of requests has left.
+    /// Like [`Self::shrink`], but keeps a small capacity.
     pub fn shrink_after_burst(&mut self) {
-        if KEPT_REQUESTS.max(8 * self.len()) < self.requests.capacity() {
-            self.requests.shrink_to(KEPT_REQUESTS.max(self.len()));
+        if KEPT_REQUESTS < self.requests.capacity() {
+            self.shrink();
         }
     }
 

@@ -303,6 +303,9 @@ impl Batch<'_> {
         let is_next = inner.pending.is_empty();
         let (client, shared, state) = (&**self.client, self.shared, self.state);
         let long_body = inner.take_long_body();
+        if is_next && self.reads == 1 {
+            inner.out.expect_replies();
+        }
         if is_next
             && long_body.is_none()
             && inner.try_read(ReadRequest { client, shared, state, header, body }, self.turn)

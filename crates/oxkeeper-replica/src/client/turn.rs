@@ -38,8 +38,9 @@ impl Turn {
         Turn { length, limit: length, spent: 0, is_task, awaits_memory, interrupted }
     }
 
-    pub fn is_used_up(&self) -> bool {
-        self.length <= self.spent
+    /// The work so far, in whole turns. One costly read can do the work of several.
+    pub fn used(&self) -> usize {
+        self.spent / self.length
     }
 
     /// The most work that one read may do. Work already spent is not deducted, so that a read
@@ -67,7 +68,7 @@ impl Turn {
 
     /// Whether one more request may be handled in this turn. If not, the turn is interrupted.
     pub fn admits_more(&mut self) -> bool {
-        self.interrupted |= self.is_used_up();
+        self.interrupted |= self.length <= self.spent;
         !self.interrupted
     }
 }

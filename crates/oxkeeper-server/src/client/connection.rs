@@ -27,7 +27,7 @@ use crate::driver::task::Event;
 use crate::net::stream::{ReadHalf, WriteHalf};
 use crate::net::transport;
 use input::Upload;
-pub(super) use waits::TURNS_AT_ONCE;
+pub(super) use waits::TurnQueue;
 
 /// After writing more bytes than this at once, a task with more to do lets other tasks run.
 const LONG_WRITE: usize = 256 << 10;
@@ -112,7 +112,19 @@ impl<'a> Task<'a> {
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
         let since_us = self.port.clock.mono_us();
-        let progress = self.take_input(since_us).await?;
+        let mut progress = self.take_input(since_us).await?;
+        while progress.pause == Some(Pause::Turn)
+            && !progress.rests
+            && (1..self.port.turns.share()).contains(&progress.turns)
+        {
+            let next = self.take_input(since_us).await?;
+            let (turns, reads) = (progress.turns + next.turns, progress.reads + next.reads);
+            let is_short = next.turns == 0;
+            progress = Progress { turns, reads, ..next };
+            if is_short {
+                break;
+            }
+        }
         let (written, complete) = self.write()?;
         if progress.reads > 0 {
             let took_us = self.port.clock.mono_us() - since_us;
@@ -132,7 +144,7 @@ impl<'a> Task<'a> {
         if progress.rests {
             Box::pin(sleep(REST)).await;
         }
-        let is_busy = std::mem::take(&mut self.has_more_input) && !is_paused || progress.is_used_up;
+        let is_busy = std::mem::take(&mut self.has_more_input) && !is_paused || 0 < progress.turns;
         if is_busy && !progress.holds_grant && !self.is_admitted() {
             Box::pin(self.queue_for_turn()).await;
         } else if progress.yields || is_paused && written > LONG_WRITE {

@@ -26,7 +26,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::close_reason::CloseReason;
-use super::connection::{TURNS_AT_ONCE, Task};
+use super::connection::{Task, TurnQueue};
 use super::handshakes::Handshakes;
 use super::large_buffers;
 use super::parked::Pool;
@@ -121,8 +121,7 @@ pub struct ClientPort {
     connections: Mutex<Registry>,
     /// Limits the connections that stay open after the answer to a four-letter command.
     pub(super) lingering: Semaphore,
-    /// The queue of the connections that have used up a turn.
-    pub(super) turns: Semaphore,
+    pub(super) turns: TurnQueue,
     /// The monotonic time in ms from which the next refusal is logged as a warning.
     refusals_told_ms: AtomicU64,
     /// This port, for the diagnostic queries that hand it to other threads.
@@ -161,7 +160,7 @@ impl ClientPort {
             next_id: AtomicU64::new(1),
             connections: Mutex::default(),
             lingering: Semaphore::new(MAX_LINGERING),
-            turns: Semaphore::new(TURNS_AT_ONCE),
+            turns: TurnQueue::new(),
             refusals_told_ms: AtomicU64::new(0),
             me: me.clone(),
         })

@@ -1,5 +1,7 @@
 //! Decides whether a connection may take its next request, or why it must [pause](Pause).
 
+use std::sync::Arc;
+
 use oxkeeper_proto::OpCode;
 
 use super::{Batch, count, split_request};
@@ -39,7 +41,9 @@ impl Batch<'_> {
             {
                 return Some(Pause::Limit(Limit::ConnectionQueue));
             }
-            if limits.global_outstanding < outstanding {
+            // Without equal shares, the connection that is answered first would take all places.
+            let sharers = Arc::strong_count(&self.shared.held_back) - 1;
+            if limits.global_outstanding < outstanding.max((sharers * inner.pending.len()) as i64) {
                 return Some(Pause::Limit(Limit::Outstanding));
             }
         }
@@ -87,6 +91,11 @@ impl Batch<'_> {
     pub(super) fn count_pause(&self, inner: &mut Inner, progress: &Progress, buf: &[u8]) {
         let has_input = progress.consumed < buf.len();
         let limit = if has_input { progress.pause.and_then(Pause::limit) } else { None };
+        if limit == Some(Limit::Outstanding) {
+            inner.held_back.get_or_insert_with(|| self.shared.held_back.clone());
+        } else if progress.pause.is_none() {
+            inner.held_back = None;
+        }
         let before = std::mem::replace(&mut inner.limited_by, limit);
         if let Some(limit) = limit
             && (progress.consumed > 0 || before != Some(limit))

@@ -72,10 +72,11 @@ impl Inner {
 }
 
 impl Client {
-    /// Counts `bytes` of input, which the driver has read without calling [`Self::on_input`].
+    /// Notes that the socket is full, so that the driver holds `bytes` of input without calling
+    /// [`Self::on_input`].
     pub fn hold_input(&self, shared: &Shared, bytes: usize) {
         let mut inner = self.inner.lock();
-        inner.upload.held = bytes;
+        (inner.upload.held, inner.held_back) = (bytes, None);
         inner.count_input(shared);
     }
 

@@ -167,6 +167,20 @@ fn heavy_connections_take_turns_and_a_light_one_does_not_wait() {
 }
 
 #[test]
+fn pipelines_that_the_outstanding_limit_holds_back_get_equal_shares_of_it() {
+    let mut settings = ClientPortSettings::default();
+    settings.limits.global_outstanding = 40;
+    let (shared, _) = connected_to(settings);
+    let mut peers = [2, 3, 4, 5].map(|id| Peer::new(&shared, id));
+    let first = peers.each_mut().map(|peer| peer.send(200, OpCode::SetData, 0).run(&shared));
+    assert_eq!(first, [41, 1, 1, 1]);
+    for (peer, writes) in peers.iter().zip(first) {
+        (1..=writes).for_each(|xid| peer.complete(&shared, xid as i32));
+    }
+    assert_eq!(peers.each_mut().map(|peer| peer.run(&shared)), [11, 11, 11, 8]);
+}
+
+#[test]
 fn light_connections_are_bounded_together() {
     let shared = small_server();
     let mut peers: Vec<_> = (2..200).map(|id| Peer::new(&shared, id)).collect();

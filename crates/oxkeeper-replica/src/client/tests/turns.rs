@@ -109,7 +109,7 @@ fn short_turns_add_up_until_the_task_must_yield() {
     let turn = |_| client.on_input(&shared, &ping, 0, &mut Vec::new());
     let turns = Vec::from_iter((0..10 * STEP_WORK / work::REQUEST).map(turn));
     assert_eq!(turns.iter().filter(|it| it.yields).count(), 10);
-    assert!(turns.iter().all(|it| it.pause.is_none() && !it.is_used_up), "pings never queue");
+    assert!(turns.iter().all(|it| it.pause.is_none() && it.turns == 0), "pings never queue");
 }
 
 #[test]

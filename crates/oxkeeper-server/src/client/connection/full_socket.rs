@@ -223,7 +223,10 @@ impl Task<'_> {
                 self.client.hold_input(&self.port.shared, self.input.len());
                 self.note_sender(blocked);
             }
-            () = sleep_until(slow_at), if !blocked.is_slow => blocked.is_slow = true,
+            () = sleep_until(slow_at), if !blocked.is_slow => {
+                blocked.is_slow = true;
+                self.client.hold_input(&self.port.shared, self.input.len());
+            }
             () = self.checks.due(self.client) => {
                 let before = std::mem::replace(&mut blocked.unread, self.unread_input());
                 if before < blocked.unread {

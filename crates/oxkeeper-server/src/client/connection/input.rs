@@ -95,6 +95,8 @@ impl Task<'_> {
         let read = poll_fn(|context| Poll::Ready(poll_read(read_half, input, limit, context)));
         if let Poll::Ready(read) = read.await {
             self.input_end = end_of_input(read);
+            // The task may be about to wait for input, and must take this first.
+            self.socket.notify.notify_one();
         }
     }
 
@@ -103,12 +105,16 @@ impl Task<'_> {
         if let Some(reason) = self.input_end.take() {
             return Err(reason);
         }
-        let least = self.granted.saturating_sub(self.input.len()) + self.free_bytes();
+        let least = match (self.granted + self.free_bytes()).saturating_sub(self.input.len()) {
+            // The head of a request above `jute.maxbuffer` is read without a turn.
+            0 => self.free_bytes(),
+            least => least,
+        };
         // Reading far beyond a large request would make its buffer double.
         let is_large = READ_AT_ONCE < self.granted;
         let Task { read_half, input, port, has_more_input, .. } = self;
         let read = poll_fn(|context| {
-            let is_busy = port.turns.available_permits() == 0;
+            let is_busy = port.turns.share() == 1;
             let is_limited = is_large || is_busy || !port.shared.has_spare_input(1);
             let limit = if is_limited { least } else { READ_AT_ONCE };
             let read = ready!(poll_read(read_half, input, limit, context));

@@ -2,12 +2,17 @@
 //!
 //! The runtime runs its tasks in order. If thousands of connections each took one turn after
 //! another, the replica, the links to other members and every ping would wait seconds for each of
-//! their steps. So a connection that has used up a turn queues for its next one.
+//! their steps. So a connection that has used up a turn queues for its next one. While
+//! that queue is short, it takes several turns in a row, which saves system calls.
 
 use std::pin::pin;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use oxkeeper_host::tcp;
 use oxkeeper_replica::flow::pause::Pause;
+use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tokio::time::{sleep_until, timeout};
 
@@ -15,13 +20,46 @@ use super::{LONG_WRITE, Task};
 use crate::client::close_reason::CloseReason;
 use crate::client::liveness;
 
-/// The number of queued connections that take a turn before all other tasks run.
-pub const TURNS_AT_ONCE: usize = 32;
+/// The number of queued connections that run before all other tasks do.
+const AT_ONCE: usize = 32;
+/// The queued connections share this many turns in one round, but each gets at least one.
+const TURNS_PER_ROUND: usize = 1024;
+/// Maximum number of turns that a connection takes in a row.
+const MAX_TURNS_IN_A_ROW: usize = 8;
 /// A connection queues for at most its session timeout divided by this, because client libraries
 /// give up a silent connection.
 const WAITS_PER_TIMEOUT: u32 = 4;
 /// The bytes of a backlog that are sent in one turn.
 const BACKLOG_TURN_BYTES: usize = 64 << 10;
+
+/// The queue of the connections that have used up a turn.
+pub struct TurnQueue {
+    places: Semaphore,
+    len: AtomicUsize,
+}
+
+impl TurnQueue {
+    pub fn new() -> TurnQueue {
+        TurnQueue { places: Semaphore::new(AT_ONCE), len: AtomicUsize::new(0) }
+    }
+
+    /// The number of turns that a connection may take in a row now.
+    pub(super) fn share(&self) -> usize {
+        (TURNS_PER_ROUND / self.len.load(Relaxed).max(1)).clamp(1, MAX_TURNS_IN_A_ROW)
+    }
+
+    /// Waits in the order of arrival, for at most `limit`.
+    async fn wait(&self, limit: Duration) {
+        self.len.fetch_add(1, Relaxed);
+        let _place = match self.places.try_acquire() {
+            Ok(place) => Some(place),
+            Err(_) => timeout(limit, self.places.acquire()).await.ok().and_then(Result::ok),
+        };
+        // The runtime polls the sockets and the timers before it resumes a task that yields.
+        yield_now().await;
+        self.len.fetch_sub(1, Relaxed);
+    }
+}
 
 impl Task<'_> {
     /// Waits for `event`. The session counts as active meanwhile if the input holds a request, or
@@ -76,16 +114,8 @@ impl Task<'_> {
 
     /// Waits for the connection's next turn, in the order of arrival.
     pub(super) async fn queue_for_turn(&mut self) {
-        let (turns, limit) = (&self.port.turns, liveness::timeout(self.client) / WAITS_PER_TIMEOUT);
-        let turn = async {
-            let _permit = match turns.try_acquire() {
-                Ok(permit) => Some(permit),
-                Err(_) => timeout(limit, turns.acquire()).await.ok().and_then(Result::ok),
-            };
-            // The runtime polls the sockets and the timers before it resumes a task that yields.
-            yield_now().await;
-        };
-        self.wait_for_server(turn, true).await;
+        let limit = liveness::timeout(self.client) / WAITS_PER_TIMEOUT;
+        self.wait_for_server(self.port.turns.wait(limit), true).await;
     }
 
     /// Sends the next parts of output that is taken in parts, such as the notifications of a large
