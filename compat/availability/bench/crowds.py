@@ -66,15 +66,18 @@ class Verdict:
     cells: dict[str, str] = field(default_factory=dict)
 
 
-def socket_mebibytes(server: harness.Server) -> int:
+def socket_mebibytes(server: harness.Server, after_s: float) -> int:
     """The bytes in the queues of the server's client sockets, which cgroup v2 charges to its limit."""
+    time.sleep(after_s)
     tables = (Path("/proc/net", name).read_text() for name in ("tcp", "tcp6") if Path("/proc/net", name).exists())
     rows = (line.split() for table in tables for line in table.splitlines()[1:])
     own = (row[4] for row in rows if row[1].endswith(f":{server.client_port:04X}"))
     return sum(int(size, 16) for queues in own for size in queues.split(":")) >> 20
 
 
-def longest_wait(server: harness.Server, requests: list[bulk.Request], timeout_s: int, goes_on: Callable[[], bool]) -> float:
+def longest_wait(
+    server: harness.Server, requests: list[bulk.Request], timeout_s: int, goes_on: Callable[[], bool]
+) -> float:
     """Repeats a burst of `requests` while the load lasts. Returns the longest time without a reply."""
     longest = 0.0
     with connect(server, timeout_ms=timeout_s * 1000, retry=False) as client:
@@ -114,7 +117,10 @@ def judge_shares(members: list[Member], quiet_s: float, verdict: Verdict) -> Non
     round_s, longest_s = statistics.median(rounds_s or [0]), max([quiet_s, *rounds_s])
     if 2 * round_s + SLACK_S < longest_s:
         verdict.faults.append(f"a request waited for {longest_s:.1f} s, and a round took {round_s:.1f} s")
-    verdict.cells |= {"replies per session": "; ".join(shares), "round, longest wait": f"{round_s:.1f} s, {longest_s:.1f} s"}
+    verdict.cells |= {
+        "replies per session": "; ".join(shares),
+        "round, longest wait": f"{round_s:.1f} s, {longest_s:.1f} s",
+    }
 
 
 def run_load(server: harness.Server, load: Load, seconds: float) -> Verdict:
@@ -129,7 +135,7 @@ def run_load(server: harness.Server, load: Load, seconds: float) -> Verdict:
 
         holder = pool.submit(longest_wait, server, [ops.exists("/small")] * 50, HOLDER_TIMEOUT_S, goes_on)
         quiet = pool.submit(longest_wait, server, [load[-1].request], CROWD_TIMEOUT_S, goes_on)
-        sockets = pool.submit(lambda: time.sleep(seconds / 4) or socket_mebibytes(server))
+        sockets = pool.submit(socket_mebibytes, server, seconds / 4)
         crowd.drive(members, seconds)
         if not server.alive():
             return Verdict(["the server was killed"])
@@ -175,6 +181,9 @@ def run(args: argparse.Namespace, directory: Path) -> None:
             verdicts[name] = judge(kind, directory / f"{kind}-{name}", loads[name], args.memory, args.seconds)
             report.progress(f"{name}: {verdicts[name]}")
         columns = dict.fromkeys(column for verdict in verdicts.values() for column in verdict.cells)
-        rows = [[name, *(it.cells.get(column, "") for column in columns), "; ".join(it.faults)] for name, it in verdicts.items()]
+        rows = [
+            [name, *(it.cells.get(column, "") for column in columns), "; ".join(it.faults)]
+            for name, it in verdicts.items()
+        ]
         report.table(f"{report.title(kind)} with {args.memory} MiB.", ["load", *columns, "faults"], rows)
         assert kind != "oxkeeper" or not any(it.faults for it in verdicts.values()), "a load has failed"

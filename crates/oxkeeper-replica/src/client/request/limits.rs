@@ -93,7 +93,7 @@ impl Batch<'_> {
         let limit = if has_input { progress.pause.and_then(Pause::limit) } else { None };
         if limit == Some(Limit::Outstanding) {
             inner.held_back.get_or_insert_with(|| self.shared.held_back.clone());
-        } else if progress.pause.is_none() {
+        } else if progress.pause != Some(Pause::Turn) {
             inner.held_back = None;
         }
         let before = std::mem::replace(&mut inner.limited_by, limit);
