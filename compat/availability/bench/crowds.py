@@ -145,8 +145,8 @@ def run_load(server: harness.Server, load: Load, seconds: float) -> Verdict:
         links.close()
     try:
         silent_s, quiet_s = holder.result(), quiet.result()
-    except AssertionError, Closed, OSError:
-        verdict.faults.append("the holder or the quiet client was disconnected")
+    except (AssertionError, Closed, OSError) as error:
+        verdict.faults.append(f"the {'holder' if holder.exception() else 'quiet client'} has failed: {error}")
         return verdict
     verdict.cells["holder's longest wait"] = f"{silent_s:.2f} s"
     if HOLDER_TIMEOUT_S / 3 < silent_s:

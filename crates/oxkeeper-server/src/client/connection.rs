@@ -52,8 +52,10 @@ pub(super) struct Task<'a> {
     granted: usize,
     /// Present while the task waits for a client whose large request holds a grant.
     upload: Option<Upload>,
-    /// Whether the last read has left input in the socket, because the server is busy.
-    has_more_input: bool,
+    /// Whether a busy server has left a part of a pipeline in the socket.
+    has_long_pipeline: bool,
+    /// Whether the task has queued since its last turn.
+    has_queued: bool,
     /// Requests to the replica; empty between batches, kept for its memory.
     inputs: Vec<Input>,
     login: Exchange,
@@ -83,7 +85,8 @@ impl<'a> Task<'a> {
             input: Vec::new(),
             granted: 0,
             upload: None,
-            has_more_input: false,
+            has_long_pipeline: false,
+            has_queued: false,
             inputs: Vec::new(),
             login: Exchange::default(),
             greeted: false,
@@ -111,6 +114,10 @@ impl<'a> Task<'a> {
 
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
+        if std::mem::take(&mut self.has_long_pipeline) && !self.has_queued {
+            Box::pin(self.queue_for_turn()).await;
+        }
+        self.has_queued = false;
         let since_us = self.port.clock.mono_us();
         let mut progress = self.take_input(since_us).await?;
         while progress.pause == Some(Pause::Turn)
@@ -144,8 +151,7 @@ impl<'a> Task<'a> {
         if progress.rests {
             Box::pin(sleep(REST)).await;
         }
-        let is_busy = std::mem::take(&mut self.has_more_input) && !is_paused || 0 < progress.turns;
-        if is_busy && !progress.holds_grant && !self.is_admitted() {
+        if 0 < progress.turns && !progress.holds_grant && !self.is_admitted() {
             Box::pin(self.queue_for_turn()).await;
         } else if progress.yields || is_paused && written > LONG_WRITE {
             // A client that reads as fast as its replies are built never makes this task wait.

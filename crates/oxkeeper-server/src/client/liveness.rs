@@ -64,6 +64,6 @@ pub(super) fn begins_long_request(input: &[u8]) -> bool {
         && op().is_some_and(|op| op != OpCode::Auth.code() && op != OpCode::Sasl.code())
 }
 
-fn next_frame_len(input: &[u8]) -> usize {
+pub(super) fn next_frame_len(input: &[u8]) -> usize {
     input.first_chunk().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize)
 }

@@ -129,6 +129,11 @@ impl Writer {
         self.output.is_empty() && self.parked.is_none()
     }
 
+    /// Whether the next output is parked.
+    pub fn has_parked(&self) -> bool {
+        self.parked.is_some()
+    }
+
     /// Parks the client's output, until none is left or `step` bytes have moved. Returns how many
     /// bytes have moved.
     pub fn park(

@@ -39,6 +39,9 @@ impl Resources {
         let workers = workers.map_or_else(|| default_workers(processors), NonZeroUsize::get);
         let runtime = Builder::new_multi_thread()
             .worker_threads(workers)
+            // With thousands of runnable tasks, most wait in the global queue. By default it is
+            // served so rarely that they would wait for seconds while newer ones run.
+            .global_queue_interval(2)
             .enable_all()
             .thread_name("net")
             .build()?;

@@ -62,6 +62,11 @@ impl Task<'_> {
                 blocked.deadline = Some(Instant::now() + CLOSE_GRACE);
             }
             let progressed = self.wait_for_socket(&mut blocked).await?;
+            // Parked output has no grant, and thousands of sockets may take some at once.
+            let is_parked = self.socket.writer.lock().has_parked();
+            if progressed && is_parked && self.upload.is_none() && !self.is_admitted() {
+                self.queue_for_turn().await;
+            }
             let yields = self.client.awaits_admission()
                 && self.take_input(self.port.clock.mono_us()).await?.yields;
             let (written, complete) = self.write()?;

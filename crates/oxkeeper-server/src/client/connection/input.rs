@@ -112,13 +112,15 @@ impl Task<'_> {
         };
         // Reading far beyond a large request would make its buffer double.
         let is_large = READ_AT_ONCE < self.granted;
-        let Task { read_half, input, port, has_more_input, .. } = self;
+        let Task { read_half, input, port, has_long_pipeline, .. } = self;
         let read = poll_fn(|context| {
-            let is_busy = port.turns.share() == 1;
-            let is_limited = is_large || is_busy || !port.shared.has_spare_input(1);
-            let limit = if is_limited { least } else { READ_AT_ONCE };
+            let share = port.turns.input_share();
+            let has_spare = !is_large && port.shared.has_spare_input(1);
+            let limit = if has_spare { share.unwrap_or(READ_AT_ONCE).max(least) } else { least };
             let read = ready!(poll_read(read_half, input, limit, context));
-            *has_more_input = is_busy && read.as_ref().is_ok_and(|bytes| *bytes == limit);
+            *has_long_pipeline = share.is_some()
+                && read.as_ref().is_ok_and(|bytes| *bytes == limit)
+                && 2 * liveness::next_frame_len(input) < input.len();
             Poll::Ready(read)
         });
         let read = tokio::select! {

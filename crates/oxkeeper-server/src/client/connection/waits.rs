@@ -14,7 +14,7 @@ use oxkeeper_host::tcp;
 use oxkeeper_replica::flow::pause::Pause;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
-use tokio::time::{sleep_until, timeout};
+use tokio::time::{sleep, sleep_until};
 
 use super::{LONG_WRITE, Task};
 use crate::client::close_reason::CloseReason;
@@ -23,11 +23,13 @@ use crate::client::liveness;
 /// The number of queued connections that run before all other tasks do.
 const AT_ONCE: usize = 32;
 /// The queued connections share this many turns in one round, but each gets at least one.
-const TURNS_PER_ROUND: usize = 1024;
+const TURNS_PER_ROUND: usize = 2048;
 /// Maximum number of turns that a connection takes in a row.
 const MAX_TURNS_IN_A_ROW: usize = 8;
-/// A connection queues for at most its session timeout divided by this, because client libraries
-/// give up a silent connection.
+/// The bytes of plain reads that one turn answers, roughly.
+const TURN_INPUT_BYTES: usize = 4 << 10;
+/// A connection is overdue after its session timeout divided by this. Client libraries give up a
+/// silent connection.
 const WAITS_PER_TIMEOUT: u32 = 4;
 /// The bytes of a backlog that are sent in one turn.
 const BACKLOG_TURN_BYTES: usize = 64 << 10;
@@ -35,12 +37,15 @@ const BACKLOG_TURN_BYTES: usize = 64 << 10;
 /// The queue of the connections that have used up a turn.
 pub struct TurnQueue {
     places: Semaphore,
+    /// Further places for the connections that have waited for too long.
+    overdue: Semaphore,
     len: AtomicUsize,
 }
 
 impl TurnQueue {
     pub fn new() -> TurnQueue {
-        TurnQueue { places: Semaphore::new(AT_ONCE), len: AtomicUsize::new(0) }
+        let [places, overdue] = [AT_ONCE; 2].map(Semaphore::new);
+        TurnQueue { places, overdue, len: AtomicUsize::new(0) }
     }
 
     /// The number of turns that a connection may take in a row now.
@@ -48,12 +53,23 @@ impl TurnQueue {
         (TURNS_PER_ROUND / self.len.load(Relaxed).max(1)).clamp(1, MAX_TURNS_IN_A_ROW)
     }
 
-    /// Waits in the order of arrival, for at most `limit`.
+    /// The input that a connection needs for its share, unless the queue is short. `Some(0)` means
+    /// that it gets no spare memory.
+    pub(super) fn input_share(&self) -> Option<usize> {
+        match self.share() {
+            1 => Some(0),
+            MAX_TURNS_IN_A_ROW => None,
+            turns => Some(turns * TURN_INPUT_BYTES),
+        }
+    }
+
+    /// Waits in the order of arrival. After `limit`, it passes those that are not overdue.
     async fn wait(&self, limit: Duration) {
         self.len.fetch_add(1, Relaxed);
-        let _place = match self.places.try_acquire() {
-            Ok(place) => Some(place),
-            Err(_) => timeout(limit, self.places.acquire()).await.ok().and_then(Result::ok),
+        let _place = tokio::select! {
+            biased;
+            place = self.places.acquire() => place,
+            place = async { sleep(limit).await; self.overdue.acquire().await } => place,
         };
         // The runtime polls the sockets and the timers before it resumes a task that yields.
         yield_now().await;
@@ -116,6 +132,7 @@ impl Task<'_> {
     pub(super) async fn queue_for_turn(&mut self) {
         let limit = liveness::timeout(self.client) / WAITS_PER_TIMEOUT;
         self.wait_for_server(self.port.turns.wait(limit), true).await;
+        self.has_queued = true;
     }
 
     /// Sends the next parts of output that is taken in parts, such as the notifications of a large
