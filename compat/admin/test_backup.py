@@ -91,7 +91,9 @@ def test_damaged_snapshots_change_nothing(kind, tmp_path):
 
 
 def test_only_who_has_all_rights_on_the_root_may(kind, tmp_path):
-    server = single(kind, tmp_path)
+    server = open_ports(harness.standalone(kind, tmp_path))
+    server.settings["admin.snapshot.enabled"] = "true"
+    server.start().wait_serving()
     root = KazooClient(hosts=server.address, auth_data=[("digest", SUPER["Authorization"].split()[1])])
     root.start()
     root.set_acls("/", [make_digest_acl("ben", "pw", all=True), make_digest_acl("eve", "pw", read=True, write=True)])

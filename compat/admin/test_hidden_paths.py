@@ -99,3 +99,14 @@ def test_metrics_have_no_top_level_names_below_a_protected_root(server, app):
         top = "top --once -o json"
         assert "3 paths are hidden" in str(tool(server, top, has_admin).ok().json["problems"])
         assert tool(server, top, has_admin, SUPER).ok().json["problems"] == []
+
+
+def test_a_client_that_adds_itself_to_the_open_root_gains_nothing(server, app):
+    entries = [wire.ACL(wire.ALL, "ip", "127.0.0.1"), wire.ACL(wire.ALL, "digest", wire.digest_id(b"eve:pw"))]
+    connect(server).call(*wire.set_acl("/", [*wire.OPEN_ACL, *entries])).ok()
+    commands = {"snapshot": None, "record?seconds=0": None, "guard": None, "restore": b"x", "shed_connections": b"{}"}
+    for proof in ("ip", "digest eve:pw"):
+        assert "secret" not in answer(server, "dump", Authorization=proof)
+        for command, body in commands.items():
+            assert ask(server, f"/commands/{command}", body, Authorization=proof)[0] == 403, command
+        assert "super user, or set admin.snapshot.enabled=true" in answer(server, "snapshot", Authorization=proof)

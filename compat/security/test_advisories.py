@@ -192,5 +192,6 @@ def test_skip_acl_does_not_open_the_admin_server(kind, tmp_path):
         for command in ("snapshot", "restore", "shed_connections", "transfer_leader"):
             for proof in ("ip", f"digest {EVE.decode()}"):
                 assert status(command, proof) == 403, (command, proof)
-    assert status("snapshot", f"digest {BEN.decode()}") == 200
+    assert status("snapshot", f"digest {BEN.decode()}") == 403
+    assert status("snapshot", f"digest {wire.SUPER_PASSWORD.decode()}") == 200
     assert status("record?seconds=0", "ip") == 200, "a command that is enabled by name follows the client port"

@@ -52,7 +52,8 @@ AdminServer and no credentials, but as much memory as the server. It also works 
 ZooKeeper.
 
 Otherwise the command downloads the snapshot from the AdminServer of a serving member. This needs \
---auth for the super user, or for a user with all permissions on /. In a pod, the default is the \
+--auth for the super user. On Apache ZooKeeper, or with admin.snapshot.enabled=true, all \
+permissions on / are enough. In a pod, the default is the \
 super user with ZK_SUPER_PASSWORD. Apache ZooKeeper 3.9 gives an exact snapshot in this way only \
 while no client writes, and the command refuses any other.
 

@@ -30,8 +30,7 @@ pub struct PrometheusConfig {
 pub enum Enabled {
     /// The command is disabled.
     Off,
-    /// The setting is absent. The caller needs permissions of its own: an ACL of `/` that is open
-    /// to everyone is not enough.
+    /// The setting is absent. The caller must be the super user.
     Guarded,
     /// The command is explicitly enabled, for every caller that the ACL of `/` permits.
     Asked,

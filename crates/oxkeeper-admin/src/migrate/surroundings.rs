@@ -10,7 +10,7 @@ use crate::Finding;
 
 /// The changes, each with what to do. `docs/migrate.md` has the same list.
 const CHANGES: [&str; 6] = [
-    "Snapshot downloads: /commands/snapshot refuses a caller that only an open ACL admits. Use the \
+    "Snapshot downloads: /commands/snapshot ignores the ACL of / by default. Use the \
      super user, or set admin.snapshot.enabled=true. Run curl with --fail",
     "The audit file: no appender writes it. Set oxkeeper.audit.file",
     "Log rotation: the log goes to standard output. Use journald, or rotate the .out file with \

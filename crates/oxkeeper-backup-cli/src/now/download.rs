@@ -207,8 +207,9 @@ fn refusal(admin: &Admin, error: &AdminError) -> Failure {
     };
     let advice = match (status, error) {
         (401 | 403, _) => {
-            "Give --auth digest:USER:PASSWORD or --auth-file for the super user, or for a user whom \
-             the ACL of / grants all permissions. A wrong password is refused in the same way."
+            "Give --auth digest:USER:PASSWORD or --auth-file for the super user. On Apache \
+             ZooKeeper, or with admin.snapshot.enabled=true, all permissions on / are enough. A \
+             wrong password is refused in the same way."
         }
         (429, _) => {
             "The server took another snapshot too recently (admin.rateLimiterIntervalInMS). Try \

@@ -67,8 +67,8 @@ pub async fn record(
         }
         return Err(Failure::new(format!("cannot record at {admin}: {error}")).hint(
             "Recording needs an Oxkeeper server with admin.enableServer=true; give its port with \
-             --admin. It also needs --auth for the super user or for a user whom the ACL of / \
-             grants all permissions, unless the server has admin.record.enabled=true.",
+             --admin. It also needs --auth for the super user, unless the server has \
+             admin.record.enabled=true.",
         ));
     }
     Ok(())

@@ -34,18 +34,18 @@ section! {
          `ssl.quorum.trustStore.location` trusts. If false, a certificate is optional.";
     "admin.snapshot.enabled" Property Switch "" "" Used
         "Controls the AdminServer command `snapshot`, which downloads all data. By default the \
-         caller must be the super user or have all permissions on `/` through an entry other than \
-         `world:anyone`. If true, an open ACL or `skipACL` is enough, as in Apache ZooKeeper. If \
-         false, the command is off.";
+         caller must be the super user. If true, all permissions on `/` are enough, as in Apache \
+         ZooKeeper, and an open ACL or `skipACL` gives them to everybody. If false, the command \
+         is off.";
     "admin.restore.enabled" Property Switch "" "" Used
         "Controls the AdminServer command `restore`, which replaces all data. By default the \
-         caller must be the super user or have all permissions on `/` through an entry other than \
-         `world:anyone`. If true, an open ACL or `skipACL` is enough, as in Apache ZooKeeper. If \
-         false, the command is off.";
+         caller must be the super user. If true, all permissions on `/` are enough, as in Apache \
+         ZooKeeper, and an open ACL or `skipACL` gives them to everybody. If false, the command \
+         is off.";
     "admin.record.enabled" Property Switch "" "" Used
         "Controls the AdminServer command `record`, which records client requests. By default the \
-         caller must be the super user or have all permissions on `/` through an entry other than \
-         `world:anyone`. If true, an open ACL or `skipACL` is enough. If false, the command is \
+         caller must be the super user. If true, all permissions on `/` are enough, and an open \
+         ACL or `skipACL` gives them to everybody. If false, the command is \
          off. Apache ZooKeeper does not have this command.";
     "admin.rateLimiterIntervalInMS" Property Number "300000" "ms" Used
         "Sets the minimum number of milliseconds between two `restore` commands of the \

@@ -1,8 +1,8 @@
 //! The AdminServer: HTTP commands for operators, with the same answers as in Apache ZooKeeper.
 //!
 //! An answer has the command's own fields, followed by `command` and `error`. Commands that expose
-//! or change data need authentication, such as `Authorization: digest user:password`, by a user
-//! with all permissions on the znode `/`.
+//! or change data need authentication, such as `Authorization: digest user:password`, by default
+//! as the super user.
 //! Source: `docs/spec/operations.md` 3.
 
 mod access;
@@ -92,10 +92,10 @@ enum Work {
     Rows(fn(&dyn ServerView, &Query) -> Render),
     /// With GET, by an asynchronous function.
     Ask(Ask),
-    /// With GET, for a caller with all permissions on `/`.
+    /// With GET, for an authorized caller.
     Snapshot,
     Record,
-    /// With POST, for a caller with all permissions on `/`.
+    /// With POST, for an authorized caller.
     Restore,
     ShedConnections,
     /// With POST, for a caller that may change the members.
@@ -391,18 +391,18 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
     };
     let answer = match command.work {
         Look(_) | List(_) | Rows(_) => {
-            let is_authorized = access::may_see_private(&running, &request);
+            let is_authorized = access::check_super_user(&running, &request).is_ok();
             look(http, running, command, request.query, is_authorized).await
         }
         Work::Ask(ask) => {
             if ask.access == Access::Private
-                && let Err(refusal) = access::check_private(&running, &request)
+                && let Err(refusal) = access::check_super_user(&running, &request)
             {
                 return refusal.named(command.names[0]);
             }
             let is_authorized = match ask.access {
                 Access::Open => false,
-                Access::Graded => access::may_see_private(&running, &request),
+                Access::Graded => access::check_super_user(&running, &request).is_ok(),
                 Access::Private => true,
             };
             let Running { port, inspector, .. } = running;

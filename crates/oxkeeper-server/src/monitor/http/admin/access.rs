@@ -2,11 +2,8 @@
 //!
 //! Source: `docs/spec/operations.md` 3.4.
 
-use std::time::Duration;
-
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, StatusCode};
-use oxkeeper_proto::Acl;
 use oxkeeper_proto::client::{Id, perms};
 use oxkeeper_replica::Input;
 use oxkeeper_state::acl::permits_node;
@@ -18,69 +15,46 @@ use super::{Answer, Caller, Http, Request, Running};
 use crate::config::Enabled;
 use crate::driver::task::Event;
 
-/// Checks that the caller has all permissions on `/`. The error is the answer to send.
+/// Checks that the caller is the super user, or has all permissions on `/` if the setting
+/// `admin.<command>.enabled` is explicitly true. The error is the answer to send.
 ///
-/// A `world` ACL and `skipACL` count only if the command was explicitly enabled, because this port
-/// may have been opened just for health checks.
-pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> Result<(), Answer> {
+/// The ACL of `/` proves nothing by default, because any client can add itself while it is open.
+pub(super) fn check(
+    running: &Running,
+    request: &Request,
+    command: &str,
+    enabled: Enabled,
+) -> Result<(), Answer> {
     let ids = identities(running, request)?;
+    if ids.iter().any(Id::is_super) {
+        return Ok(());
+    }
+    if enabled != Enabled::Asked {
+        let error = format!(
+            "Not authorized: authenticate as the super user, or set admin.{command}.enabled=true \
+             to admit every caller with all permissions on /"
+        );
+        return Err(Answer::error(StatusCode::FORBIDDEN, &error));
+    }
     let shared = &running.port.shared;
     let state = shared.state.read();
     let acl = state.acls.get(state.tree.acl(Tree::ROOT));
-    let is_open = |entry: &Acl| entry.id.scheme == "world";
-    let open = acl.is_none_or(|acl| acl.is_empty() || acl.iter().any(is_open));
-    let asked = enabled == Enabled::Asked;
-    let auth = if asked { shared.settings.auth.clone() } else { with_acl_checks(running) };
-    let guarded = !asked && open;
-    let own = guarded.then(|| {
-        let own = acl.unwrap_or_default().iter().filter(|entry| !is_open(entry)).cloned();
-        // An empty list would be open to all again.
-        own.chain([Acl { perms: perms::ALL, id: Id::new("world", "nobody") }]).collect::<Vec<_>>()
-    });
-    let acl = own.as_deref().or(acl);
     // Check each permission separately, because they may come from different entries of the ACL.
-    let rights = (0..5).map(|bit| 1 << bit).filter(|right| perms::ALL & right != 0);
-    let may = |right| permits_node(&auth, acl, right, &ids);
-    match rights.into_iter().all(may) {
+    let mut rights = (0..5).map(|bit| 1 << bit).filter(|right| perms::ALL & right != 0);
+    match rights.all(|right| permits_node(&shared.settings.auth, acl, right, &ids)) {
         true => Ok(()),
-        false if guarded => Err(Answer::error(
-            StatusCode::FORBIDDEN,
-            "Not authorized: a world:anyone ACL on / does not grant this command. Authenticate as \
-             the super user, or give your user all permissions on /. To let the open ACL count, \
-             set admin.snapshot.enabled=true, or the same for restore or record",
-        )),
         false => Err(Answer::error(StatusCode::FORBIDDEN, "Not authorized")),
     }
 }
 
-/// Checks that the caller may see znode paths, client addresses and identities. That takes the
-/// super user, or all permissions on `/`. Neither an open ACL nor `skipACL` grants them.
-pub(super) fn check_private(running: &Running, request: &Request) -> Result<(), Answer> {
-    // The super user is accepted without the state's lock, which a stalled server may hold.
-    if identities(running, request)?.iter().any(Id::is_super) {
-        return Ok(());
+/// Checks that the caller is the super user, who alone may see protected paths, client addresses
+/// and identities. It does not take the state's lock, which a stalled server may hold.
+pub(super) fn check_super_user(running: &Running, request: &Request) -> Result<(), Answer> {
+    let error = "Not authorized: authenticate as the super user";
+    match identities(running, request)?.iter().any(Id::is_super) {
+        true => Ok(()),
+        false => Err(Answer::error(StatusCode::FORBIDDEN, error)),
     }
-    check(running, request, Enabled::Guarded).map_err(|refusal| {
-        Answer::error(
-            refusal.status,
-            "Not authorized: authenticate as the super user, or give your user all permissions on \
-             /. A world:anyone ACL does not grant this command",
-        )
-    })
-}
-
-/// Like [`check_private`], for an open command that must answer while the state is locked for long.
-pub(super) fn may_see_private(running: &Running, request: &Request) -> bool {
-    const LOCK_LIMIT: Duration = Duration::from_millis(100);
-    let Ok(ids) = identities(running, request) else { return false };
-    let is_readable = || running.port.shared.state.try_read_for(LOCK_LIMIT).is_some();
-    ids.iter().any(Id::is_super) || is_readable() && check_private(running, request).is_ok()
-}
-
-/// The server's settings without `skipACL`. Operators set that for the client port, which they may
-/// protect by other means, and it must not open this port to everybody.
-fn with_acl_checks(running: &Running) -> AuthSettings {
-    AuthSettings { skip_acl: false, ..running.port.shared.settings.auth.clone() }
 }
 
 /// Authenticates the caller by the header `Authorization: <scheme>[ <credentials>]`.
@@ -143,7 +117,9 @@ pub(super) async fn transfer_leader(
         Err(answer) => return Some(answer),
     };
     let shared = &running.port.shared;
-    if !may_change_members(&shared.state.read(), &with_acl_checks(running), &ids) {
+    // `skipACL` is for the client port, which may be protected by other means than this port.
+    let settings = AuthSettings { skip_acl: false, ..shared.settings.auth.clone() };
+    if !may_change_members(&shared.state.read(), &settings, &ids) {
         let error = "Not authorized: this command needs WRITE permission on /zookeeper/config";
         return Some(Answer::error(StatusCode::FORBIDDEN, error));
     }

@@ -53,9 +53,9 @@ pub(super) async fn snapshot(http: &Http, running: &Running, request: Request) -
         }
         Some(answer)
     };
-    if let Err(answer) = access::check(running, &request, admin.snapshot) {
-        let reason = "the caller must be the super user, or have all permissions on /. An open ACL \
-                      counts only with admin.snapshot.enabled=true";
+    if let Err(answer) = access::check(running, &request, "snapshot", admin.snapshot) {
+        let reason = "the caller must be the super user. All permissions on / are enough only with \
+                      admin.snapshot.enabled=true";
         return refused(answer, reason);
     }
     if admin.snapshot == Enabled::Off {
@@ -182,7 +182,7 @@ impl hyper::body::Body for Pieces {
 /// as they arrive.
 pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
     let admin = running.inspector.config().admin.as_ref()?;
-    if let Err(answer) = access::check(running, &request, admin.record) {
+    if let Err(answer) = access::check(running, &request, "record", admin.record) {
         return Some(answer);
     }
     if admin.record == Enabled::Off {
@@ -239,7 +239,7 @@ pub(super) async fn shed_connections(
     running: &Running,
     request: Request,
 ) -> Option<Answer> {
-    if let Err(answer) = access::check(running, &request, Enabled::Guarded) {
+    if let Err(answer) = access::check_super_user(running, &request) {
         return Some(answer);
     }
     let bad = |error: &str| Some(Answer::error(StatusCode::BAD_REQUEST, error));

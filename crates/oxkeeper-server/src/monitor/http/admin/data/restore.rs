@@ -47,7 +47,7 @@ pub(in crate::monitor::http::admin) async fn restore(
 ) -> Option<Answer> {
     let config = running.inspector.config();
     let admin = config.admin.as_ref()?;
-    if let Err(answer) = access::check(running, &request, admin.restore) {
+    if let Err(answer) = access::check(running, &request, "restore", admin.restore) {
         return Some(answer);
     }
     let stats = &http.shown.stats;
