@@ -207,19 +207,30 @@ pub fn keys(config: &ServerConfig, outgoing: &Outgoing) -> Option<Finding> {
     Some(Finding::problem("keys", error.to_string(), remedy))
 }
 
-/// Reports when the first certificate expires. Returns `None` without TLS, and if a store cannot
-/// be loaded, which [`keys`] reports.
+/// Reports a CA without a revocation list, or else when the first certificate expires. Returns
+/// `None` without TLS, and if a store cannot be loaded, which [`keys`] reports.
 fn certificates(config: &ServerConfig, outgoing: &Outgoing) -> Option<Finding> {
     let security = &config.security;
     let admin = security.admin.as_ref().map(|admin| &admin.settings);
     let ports =
         [security.clients.as_ref(), security.peers.as_ref(), security.metrics.as_ref(), admin];
-    let mut ends_s: Vec<i64> = Vec::new();
+    let (mut ends_s, mut unlisted) = (Vec::new(), Vec::new());
     for settings in ports.into_iter().flatten() {
-        ends_s.extend(ServerTls::load(settings).ok()?.expires_s());
+        let tls = ServerTls::load(settings).ok()?;
+        ends_s.extend(tls.expires_s());
+        unlisted.extend(tls.cas_without_list());
     }
     if let Some(settings) = &outgoing.peers {
-        ends_s.extend(ClientTls::load(settings).ok()?.expires_s());
+        let tls = ClientTls::load(settings).ok()?;
+        ends_s.extend(tls.expires_s());
+        unlisted.extend(tls.cas_without_list());
+    }
+    if let Some(ca) = unlisted.first() {
+        let what = format!(
+            "no file has a revocation list of the trusted CA {ca}, so its certificates are refused \
+             unless they name a distribution point"
+        );
+        return Some(Finding::warning("keys", what, "append the list of that CA to crl.pem"));
     }
     let left_s = ends_s.into_iter().min()? - UNIX_EPOCH.elapsed().ok()?.as_secs() as i64;
     let remedy = "replace it in the key store or trust store";

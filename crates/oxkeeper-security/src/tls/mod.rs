@@ -244,6 +244,12 @@ impl<C> Tls<C> {
         self.current.load().expires_s
     }
 
+    /// Returns the quoted subjects of the trusted CAs for which the configured files have no
+    /// revocation list. It is empty if there are no such files, or if revocation is not checked.
+    pub fn cas_without_list(&self) -> Vec<String> {
+        self.current.load().trust.cas_without_list()
+    }
+
     /// Reads all files again. On an error everything stays as it is.
     pub fn reload(&self) -> Result<Reload, TlsError> {
         let _replacing = self.replacing.lock().expect("nobody panics with it");

@@ -33,6 +33,8 @@ pub type CrlWaiter = Box<dyn Fn(&dyn Fn()) + Send + Sync>;
 /// One parsed list.
 pub(super) struct List {
     crl: Crl,
+    /// The name of its issuer in DER.
+    pub(super) issuer: Vec<u8>,
     this_update_s: i64,
     next_update_s: Option<i64>,
 }
@@ -54,6 +56,7 @@ impl List {
         let (_, list) = CertificateRevocationList::from_der(der).map_err(|e| e.to_string())?;
         Ok(List {
             crl: Crl::parse(der).ok_or("it is malformed")?,
+            issuer: list.issuer().as_raw().to_vec(),
             this_update_s: list.last_update().timestamp(),
             next_update_s: list.next_update().map(|time| time.timestamp()),
         })

@@ -63,6 +63,16 @@ impl Trust {
         self.trusted.iter().filter_map(name).collect()
     }
 
+    /// The subjects of the trusted CAs that have no list, if lists are read from files.
+    pub(super) fn cas_without_list(&self) -> Vec<String> {
+        let lists = self.revocation.as_ref().map_or(&[][..], |it| &it.configured);
+        let trusted = self.trusted.iter().filter_map(|der| Certificate::read(der).ok());
+        let lacks_list = |ca: &Certificate<'_>| {
+            !lists.is_empty() && lists.iter().all(|list| list.issuer != ca.raw_subject())
+        };
+        trusted.filter(|it| it.is_ca() && lacks_list(it)).map(|ca| ca.quoted_subject()).collect()
+    }
+
     /// Checks the certificate `own`. The peer has sent `others` to link it to a trusted issuer.
     pub(super) fn check(
         &self,
