@@ -18,12 +18,15 @@ use rcgen::{
     PKCS_ECDSA_P256_SHA256, RevokedCertParams, date_time_ymd,
 };
 
+use super::issued;
 use super::revocation::LIST;
 
 /// The file of the CA's certificate.
 pub const ANCHOR: &str = "ca.pem";
 /// The file of the CA's private key.
 pub(super) const KEY: &str = "ca.key";
+/// The files of the earlier CA's certificate and key, while the CA is being changed.
+pub(super) const OLD_FILES: [&str; 2] = ["old-ca.pem", "old-ca.key"];
 /// The start of a CA's common name. A random number follows, because TLS libraries look up issuers
 /// by name, and error messages show only names.
 const NAME_PREFIX: &str = "Oxkeeper CA ";
@@ -93,6 +96,11 @@ pub fn make(folder: &Path, days: u32, overwrite: bool) -> Result<Made, Failure> 
 impl Authority {
     /// The one in a folder. Its `ca.pem` may hold others behind the first, who are trusted as well.
     pub fn open(folder: &Path) -> Result<Authority, Failure> {
+        Authority::read(folder, [ANCHOR, KEY])
+    }
+
+    /// Opens the CA whose certificate and key are in these files of `folder`.
+    pub(super) fn read(folder: &Path, files: [&str; 2]) -> Result<Authority, Failure> {
         let read = |name: &str| {
             let path = folder.join(name);
             fs::read_to_string(&path).map_err(|error| {
@@ -106,9 +114,9 @@ impl Authority {
                 }
             })
         };
-        let (certificate, key) = (read(ANCHOR)?, read(KEY)?);
+        let (certificate, key) = (read(files[0])?, read(files[1])?);
         let unusable = |why: &dyn std::fmt::Display| {
-            let (anchor, key) = (folder.join(ANCHOR), folder.join(KEY));
+            let [anchor, key] = files.map(|name| folder.join(name));
             Failure::new(format!(
                 "{} and {} are not a usable CA: {why}",
                 anchor.display(),
@@ -141,12 +149,15 @@ impl Authority {
         if !overwrite {
             refuse_existing(&path)?;
         }
+        // Earlier releases kept no copy of the certificate that is about to be overwritten.
+        issued::keep(&self.folder, &fs::read_to_string(&path).unwrap_or_default())?;
         let (text, ends) = self.sign(holder, days)?;
         put(&path, &text, Reader::Owner, overwrite)?;
         Ok(Made { path, ends })
     }
 
     /// Returns a new private key and its certificate as PEM text, and the date on which it expires.
+    /// The CA keeps a copy of the certificate, so that it can be revoked by its name.
     pub fn sign(&self, holder: &Holder<'_>, days: u32) -> Result<(String, String), Failure> {
         let names = match holder {
             Holder::Server(names) => names.to_vec(),
@@ -165,6 +176,7 @@ impl Authority {
         let ends = limit(&mut params, self.ends_s.min(now_s() + u64::from(days) * DAY_S));
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(cannot_make)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(cannot_make)?;
+        issued::keep(&self.folder, &certificate.pem())?;
         Ok((format!("{}{}", key.serialize_pem(), certificate.pem()), ends))
     }
 
@@ -235,7 +247,7 @@ pub fn file_name(holder: &str) -> Result<String, Failure> {
     let name: String = holder.chars().map(plain).collect();
     match name.trim_start_matches('.') {
         "" => Err(Failure::usage("the name of a certificate must not be empty or consist of dots")),
-        name @ ("ca" | "crl") => {
+        name @ ("ca" | "crl" | "old-ca") => {
             Err(Failure::usage(format!("the name '{name}' is reserved for the CA's own files"))
                 .hint("Choose another name."))
         }

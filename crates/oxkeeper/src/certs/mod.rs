@@ -1,6 +1,7 @@
 //! `oxkeeper certs`: creates a private CA, and certificates that are ready for zoo.cfg.
 
 pub mod authority;
+mod issued;
 pub mod revocation;
 #[cfg(test)]
 mod tests;
@@ -9,7 +10,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli_common::{Failure, OutputArgs, output};
+use oxkeeper_cli_common::{Failure, OutputArgs, errln, output};
 use oxkeeper_host::units::plain_count;
 use serde_json::json;
 
@@ -28,7 +29,7 @@ Examples:
   oxkeeper certs ca                                 # writes ca.pem, ca.key and crl.pem
   oxkeeper certs server zk-1.example.com 10.0.0.7   # writes zk-1.example.com.pem
   oxkeeper certs client ann                         # writes ann.pem, for the ACL id x509:CN=ann
-  oxkeeper certs revoke ann                         # adds ann.pem to crl.pem";
+  oxkeeper certs revoke ann                         # adds all certificates of ann to crl.pem";
 
 /// Create a private CA, and issue or revoke TLS certificates
 #[derive(Args, Debug)]
@@ -59,9 +60,12 @@ enum Command {
     /// Copy the list to every server afterward. Servers with ssl.crl=true and ssl.quorum.crl=true
     /// then close the connections of these certificates, and refuse new ones.
     Revoke {
-        /// The PEM file of a certificate, or the name that it was issued for
+        /// A name, for all certificates that were issued for it, or the PEM file of one certificate
         #[arg(required = true, value_name = "CERTIFICATE")]
         certificates: Vec<String>,
+        /// Leave out the certificate in this file when revoking by name, such as the replacement
+        #[arg(long, value_name = "FILE")]
+        except: Option<PathBuf>,
     },
 }
 
@@ -123,15 +127,25 @@ pub const DAYS: u32 = 365;
 pub fn run(args: &CertsArgs) -> Result<(), Failure> {
     match &args.command {
         Command::Create(what) => create(args, what),
-        Command::Revoke { certificates } => {
-            let revoked = revocation::revoke(&Authority::open(&args.dir)?, certificates)?;
+        Command::Revoke { certificates, except } => {
+            let revoked = revocation::revoke(&args.dir, certificates, except.as_deref())?;
+            for file in &revoked.remaining {
+                errln!("warning: {} has the same name, and was not revoked", file.display());
+            }
+            if revoked.is_new_list {
+                errln!(
+                    "warning: {} did not exist. If the servers have a list already, do not replace \
+                     it with this one. Copy theirs to that file, and repeat this command.",
+                    revoked.list.display()
+                );
+            }
             output::print(&of_revoked(&revoked, args.output.is_json()));
             Ok(())
         }
     }
 }
 
-fn of_revoked(Revoked { list, certificates, total }: &Revoked, is_json: bool) -> String {
+fn of_revoked(Revoked { list, certificates, total, .. }: &Revoked, is_json: bool) -> String {
     let files = Vec::from_iter(certificates.iter().map(|file| absolute(file)));
     if is_json {
         return output::json(&json!({ "revoked": files, "list": absolute(list), "total": total }));

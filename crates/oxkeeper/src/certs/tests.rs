@@ -106,7 +106,7 @@ fn nothing_is_replaced_without_being_told() {
     assert_eq!((read(ANCHOR), read("ca.key"), read("ann.pem")), before);
     run(&CertsArgs { force: true, ..args(dir.path(), client("ann")) }).unwrap();
     assert_ne!(read("ann.pem"), before.2);
-    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 4, "nothing else is left behind");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 5, "nothing else is left behind");
 }
 
 #[test]
@@ -150,7 +150,10 @@ fn a_client_certificate_fits_no_host() {
 }
 
 fn revoke(dir: &Path, certificate: &str) -> Result<(), Failure> {
-    run(&with_command(dir, Command::Revoke { certificates: vec![certificate.to_owned()] }))
+    run(&with_command(
+        dir,
+        Command::Revoke { certificates: vec![certificate.to_owned()], except: None },
+    ))
 }
 
 #[test]
@@ -188,7 +191,7 @@ fn a_refused_revocation_changes_nothing() {
     };
     refused(other.path().join("ann.pem"), "was not issued by the CA");
     refused(own.path().join(ANCHOR), "certificate of a CA");
-    refused("nobody".into(), "nobody.pem");
+    refused("nobody".into(), "no certificate of its CA for 'nobody'");
     fs::write(&list, "damaged").unwrap();
     refused("ann".into(), "cannot read the revocation list");
 }

@@ -4,6 +4,7 @@
 //! init.json                    the options and the super user's digest, for `--add`
 //! super.auth, admin.env        the super user's password, and the variables for the tools
 //! ca.pem, ca.key, admin.pem    with TLS: the CA, and the operator's certificate
+//! ca.issued/                   with TLS: a copy of each certificate, without its key
 //! crl.pem, HOST/crl.pem        with TLS: the revocation list
 //! jaas.conf, HOST/jaas.conf    without TLS: the members' password
 //! HOST/zoo.cfg, HOST/myid      the files of one member

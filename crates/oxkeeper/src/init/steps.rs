@@ -7,6 +7,7 @@ use oxkeeper_config::BackupLocation;
 
 use super::plan::{
     AUTH_FILE, ENVIRONMENT_FILE, Member, PACKAGE_CONFIG_DIR, PACKAGE_DATA_DIR, Plan,
+    SERVER_CERTIFICATE,
 };
 use crate::certs::DAYS;
 
@@ -49,6 +50,15 @@ pub fn for_rebuilt_member(plan: &Plan, member: &Member, text: String) -> String 
         [steps.load_environment(), "oxkeeper status".to_owned()],
     );
     steps.start_servers(std::slice::from_ref(member));
+    if plan.has_revocation_list {
+        let new = shell_path(plan.dir.join(&member.host).join(SERVER_CERTIFICATE));
+        let (host, dir) = (quote(&member.host), shell_path(&plan.dir));
+        steps.add(
+            "Revoke the lost host's certificates, and give the new list to every server.\n   \
+             If your own CA has issued them, use its tools instead of this command:",
+            [format!("oxkeeper certs revoke {host} --except {new} --dir {dir}")],
+        );
+    }
     steps.compare_settings();
     steps.text
 }
