@@ -1,9 +1,9 @@
 //! Writes given znodes with one request each, so that a refused znode does not stop the others.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode};
-use oxkeeper_proto::lockdown::is_declared_top;
+use oxkeeper_proto::lockdown::{has_marker, is_declared_top, is_open};
 
 use super::{Bulk, Failed, note};
 use crate::acl::is_alike;
@@ -56,8 +56,8 @@ pub struct Found {
     pub locked: usize,
     /// The first of those.
     pub first_locked: Option<String>,
-    /// The first znode of the file, if it would inherit another ACL than the marked one that it
-    /// has there. It may be a lock-down of its own, or an outdated copy.
+    /// The first znode that would inherit another ACL than its marked one in the file, which does
+    /// not show its origin. It may be a lock-down of its own, or an outdated copy.
     pub doubtful: Option<String>,
 }
 
@@ -77,15 +77,12 @@ pub async fn compare(
     options: Options,
 ) -> Result<Found, Failed> {
     let mut found = Found::default();
-    let Some((top, first)) = placed.first() else { return Ok(found) };
+    let Some((top, _)) = placed.first() else { return Ok(found) };
     let target = bulk.inherited_at(top).await?;
-    // The file does not say what was above its first znode, so a marked one may be a copy.
-    let mut source = Inherited::default();
-    if !is_declared_top(&first.acl) {
-        source = source.below(&first.acl);
-    }
-    let is_doubtful = source.acl().is_some() && !target.is(&first.acl);
-    let (top, outside) = (top.clone(), Above { source, target });
+    let (top, outside) = (top.clone(), Above { source: Inherited::default(), target });
+    // The file does not say what was above its first znode, so it does not show what the children
+    // of these znodes have inherited.
+    let mut unknown = HashSet::new();
     let mut parents = HashMap::<String, Above>::new();
     let ask = |(path, _): &Placed| request::read(bulk.client, path, false);
     let take = |(path, mut znode): Placed, answer: Result<Content, Error>| {
@@ -95,7 +92,17 @@ pub async fn compare(
             answer => answer.ok(),
         };
         let above = if path == top { Some(&outside) } else { parents.get(parent(&path)) };
-        let above = above.cloned().unwrap_or_default();
+        let mut above = above.cloned().unwrap_or_default();
+        let mut is_doubtful = false;
+        if (path == top || unknown.contains(parent(&path))) && !is_open(&znode.acl) {
+            if !has_marker(&znode.acl) {
+                unknown.insert(path.clone());
+            } else if !is_declared_top(&znode.acl) {
+                // The ACL may be a copy.
+                above.source = above.source.below(&znode.acl);
+                is_doubtful = !above.target.is(&znode.acl);
+            }
+        }
         let live_acl = live.as_ref().map(|live| live.acl.as_slice());
         let choice = above.choose(&znode.acl, live_acl);
         let wanted = match (&choice, live_acl) {
@@ -118,8 +125,8 @@ pub async fn compare(
             found.first_locked.get_or_insert_with(|| path.clone());
         }
         match choice {
-            Choice::Inherited(_) if is_doubtful && is_written && path == top => {
-                found.doubtful = Some(path.clone());
+            Choice::Inherited(_) if is_doubtful && is_written => {
+                found.doubtful.get_or_insert_with(|| path.clone());
             }
             Choice::Source => {}
             Choice::Live => znode.acl.clear(),
