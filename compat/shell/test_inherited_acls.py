@@ -2,6 +2,8 @@
 
 import itertools
 import json
+import signal
+import subprocess
 import threading
 
 import pytest
@@ -9,9 +11,10 @@ from kazoo.exceptions import NoAuthError, NoNodeError
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl, make_digest_acl
 
 from compat.support import harness
-from compat.support.commands import oxkeeper
+from compat.support.commands import environment, oxkeeper
 from compat.support.rawclient import ops
 from compat.support.servers import start_led_by_last
+from compat.zkcli import shells
 
 APP = make_digest_acl("app", "secret", all=True)
 MARKER = make_acl("ip", "0.0.0.3")
@@ -232,7 +235,9 @@ def test_one_entry_is_added_and_removed_and_the_acls_are_listed(server, app, top
 
     before = listed()
     assert [row[:2] for row in before] == [([top], 1), ([f"{top}/own"], 1), ([f"{top}/plain"], 1)]
-    assert "2 znodes below" in shell(server, "setAcl", "--add", "-R", top, "ip:10.0.0.1:rw").ok().text
+    assert "1 kept" in shell(server, "setAcl", "--add", "-R", top, "ip:10.0.0.1:rw").ok().text
+    assert acl(app, f"{top}/own") == own
+    shell(server, "setAcl", "--add", f"{top}/own", "ip:10.0.0.1:rw").ok()
     assert [row[2] for row in listed()] == ["ip:10.0.0.1:rw"] * 3
     shell(server, "setAcl", "--remove", f"{top}/own", "ip:10.0.0.1:w").ok()
     assert acl(app, f"{top}/own") == [*own, make_acl("ip", "10.0.0.1", read=True)]
@@ -266,10 +271,68 @@ def test_sessions_that_would_be_shut_out_are_named_first(tmp_path, clients):
     assert not oxkeeper(*words, f"digest:{APP.id.id}:cdrwa").ok().warnings
 
 
-def test_a_caller_that_locks_itself_out_learns_what_was_changed(server, app, top):
+@pytest.mark.parametrize("typed, lost", [("ip:10.0.0.1:cdrwa", "READ"), ("auth::cdrw", "ADMIN")])
+def test_a_caller_that_would_lock_itself_out_must_consent(server, app, top, typed, lost):
     app.create(f"{top}/child")
-    done = shell(server, "setAcl", "--inherit", "-R", top, "ip:10.0.0.1:cdrwa")
-    assert done.code != 0 and f"{top} has the new ACL" in done.errors, done
+    refused = protect(server, top, typed)
+    assert refused.code == 1 and f"lose the permission {lost}" in refused.errors, refused
+    assert acl(app, top) == OPEN_ACL_UNSAFE
+    assert (f"{top} has the new ACL" in protect(server, top, typed, "-y").errors) == (lost == "READ")
+
+
+def test_a_lock_down_without_recursion_names_its_open_children(server, app, top):
+    app.create(f"{top}/child")
+    assert f"such as {top}/child" in shell(server, "setAcl", "--inherit", top, "auth::cdrwa").ok().errors
+    protect(server, top).ok()
+    assert not shell(server, "setAcl", "--inherit", top, "auth::cdrwa").ok().warnings
+
+
+@pytest.mark.parametrize("flags", [["--inherit"], []])
+def test_an_interrupted_change_says_how_to_finish_it(server, app, top, flags):
+    for first in range(0, 20_000, 1000):
+        batch = app.transaction()
+        for number in range(first, first + 1000):
+            batch.create(f"{top}/{number}")
+        batch.commit()
+    words = [harness.binary(), "shell", "-c", server.address, *AS_APP, "setAcl", *flags, "-R", top, "auth::cdrwa"]
+    with subprocess.Popen(words, stderr=subprocess.PIPE, text=True, env=environment()) as process:
+        while acl(app, f"{top}/0") == OPEN_ACL_UNSAFE:
+            assert process.poll() is None
+        process.send_signal(signal.SIGINT)
+        errors = process.communicate(timeout=30)[1]
+    assert process.returncode == 130 and "Run the command again" in errors, errors
+
+
+def test_a_repeated_change_names_an_interrupted_run_as_the_cause(server, app, top):
+    app.create(f"{top}/child")
+    protect(server, top, "auth::cdrwa,ip:10.0.0.1:r").ok()
+    app.set_acls(top, LOCKED)
+    assert "an interrupted run" in " ".join(protect(server, top).errors.split())
+
+
+@pytest.mark.parametrize("nested", [LOCKED, INHERITED])
+def test_zkcli_leaves_out_nested_lock_downs(server, app, top, nested):
+    app.create(f"{top}/plain")
+    app.create(f"{top}/keys", acl=nested)
+    app.create(f"{top}/keys/one")
+    script = f"addauth digest app:secret\nsetAcl -R {top} world:anyone:ra\nquit\n"
+    said = shells.ours(server.address, script=script)
+    assert acl(app, f"{top}/plain") == [make_acl("world", "anyone", read=True, admin=True)], said
+    assert (acl(app, f"{top}/keys"), acl(app, f"{top}/keys/one")) == (nested, INHERITED)
+
+
+def test_an_import_brings_back_no_outdated_copy_below_an_own_acl(server, app, top, tmp_path):
+    protect(server, top, "auth::cdrwa,ip:10.0.0.1:r").ok()
+    app.create(f"{top}/own", acl=[APP])
+    app.create(f"{top}/own/child/leaf", makepath=True)
+    shell(server, "export", f"{top}/own", tmp_path / "own").ok()
+    shell(server, "setAcl", "--remove", "-R", top, "ip:10.0.0.1").ok()
+    app.delete(f"{top}/own/child/leaf")
+    shell(server, "import", "-x", "overwrite", tmp_path / "own").ok()
+    assert acl(app, f"{top}/own/child") == acl(app, f"{top}/own/child/leaf") == INHERITED
+    app.delete(f"{top}/own", recursive=True)
+    refused = shell(server, "import", tmp_path / "own")
+    assert refused.code == 1 and f"{top}/own/child the inheritance marker" in refused.errors, refused
 
 
 def test_existing_quotas_can_be_protected(server, app, top):

@@ -152,10 +152,11 @@ commands! {
         [STAT, value("v", "version", "Fail unless the znode has this ACL version"), RECURSIVE,
          ours(flag("-inherit", "Lock the subtree down, so that this ACL replaces the open one in \
             it. With -R, change only the descendants that are open or have the marker")),
-         ours(flag("-add", "Grant the permissions of one entry, and keep the other entries")),
+         ours(flag("-add", "Grant the permissions of one entry, and keep the other entries. In a \
+            lock-down, -R leaves out the znodes with an ACL of their own")),
          ours(flag("-remove", "Take away the permissions of one entry, or all those of scheme:id")),
-         ours(flag("y", "Consent to shutting sessions out, and to replacing other marked ACLs \
-            (also --yes)"))]
+         ours(flag("y", "Consent to shutting sessions out, including this one, and to replacing \
+            other marked ACLs (also --yes)"))]
         ["setAcl /hello ip:127.0.0.1:cdrwa,world:anyone:r", "setAcl --inherit -R /app sasl:app:cdrwa",
          "setAcl --add -R /app sasl:bob:r", "setAcl --remove -R /app sasl:bob"]
         Some("[-s] [-v version] [-R] path acl");

@@ -3,26 +3,50 @@
 mod consent;
 mod get;
 
-use std::collections::HashSet;
-
 use oxkeeper_client::{ANY_VERSION, Acl, Error, ErrorCode, perms};
 use oxkeeper_host::units::plain_count;
 use oxkeeper_live_tree::acl::{
     Edit, Removal, granted_to, hides_digest, is_alike, or_open, parse_typed,
 };
 use oxkeeper_live_tree::bulk::{Change, Protected};
+use oxkeeper_live_tree::lockdown::Inherited;
 use oxkeeper_live_tree::path::join;
 use oxkeeper_proto::lockdown::{self, exactly, has_marker, is_declared_top, is_open};
 use serde_json::json;
 
 use super::Run;
-use crate::answer::Answer;
+use crate::answer::{Answer, Presenter};
 use crate::fail::{Done, Fail, unless};
 use crate::format::{check_path, parse_acl};
 use crate::{Dialect, Settings, servers};
 
 const ACL_HINT: &str = "Write each entry as scheme:id:permissions, such as world:anyone:cdrwa. If \
                         this argument is part of the data, put the data in quotes.";
+
+/// Warns that a subtree is changed only in part, if it is dropped early by an error or by Ctrl-C.
+struct Unfinished<'a> {
+    show: &'a dyn Presenter,
+    /// The znode that has been changed, or `None` if no warning is due.
+    top: Option<&'a str>,
+}
+
+impl Unfinished<'_> {
+    fn finish(mut self) {
+        self.top = None;
+    }
+}
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        if let Some(top) = self.top {
+            self.show.end_progress();
+            self.show.note(&format!(
+                "warning: {top} has the new ACL, but the znodes below it may not. Run the command \
+                 again as the super user."
+            ));
+        }
+    }
+}
 
 impl Run<'_> {
     pub async fn set_acl(&self, settings: &Settings, assumes_yes: bool) -> Done {
@@ -35,7 +59,7 @@ impl Run<'_> {
             return Err(empty_acl());
         }
         if self.dialect == Dialect::ZkCli {
-            return self.replace_acls(&edit.applied_to(&[]), version, &[]).await;
+            return self.replace_acls(&edit.applied_to(&[]), version).await;
         }
         let is_replacement = matches!(edit, Edit::Replace(_));
         let (old, stat) = match self.wait(path, self.client.get_acl(path)).await {
@@ -58,16 +82,16 @@ impl Run<'_> {
         if new.iter().any(hides_digest) {
             return Err(Fail::Refused(Error::Refused(ErrorCode::NoAuth), path.to_owned()));
         }
-        let mut change = Change { edit, keeps_own: inherits, old: old.clone() };
-        let mut nested = Vec::new();
+        let keeps_own = inherits || (matches!(edit, Edit::Add(_)) && has_marker(&old));
+        let mut change = Change { edit, keeps_own, old: old.clone() };
+        let mut unchanged = Vec::new();
         if is_recursive || has_marker(&old) || has_marker(&new) {
             let survey = self.survey(&old, &new, &change).await?;
             self.ask_for_consent(&survey, settings, assumes_yes).await?;
-            nested = survey.nested;
+            unchanged = survey.unchanged_children;
         }
         if is_replacement && !inherits {
-            let shown = self.replace_acls(&new, version, &nested).await;
-            self.note_nested(&nested);
+            let shown = self.replace_acls(&new, version).await;
             return shown.and(self.report_stored(&new).await);
         }
         let is_changed = is_replacement || !is_alike(&new, &or_open(old));
@@ -81,6 +105,13 @@ impl Run<'_> {
         if !is_recursive {
             if !is_changed {
                 self.show.note(&format!("warning: this changes nothing in the ACL of {path}"));
+            }
+            if let Some(first) = unchanged.first().filter(|_| inherits) {
+                self.show.note(&format!(
+                    "warning: without -R, existing znodes stay open or keep the earlier ACL. That \
+                     concerns {} directly below {path}, such as {first}.",
+                    plain_count(unchanged.len(), "znode")
+                ));
             }
             return shown;
         }
@@ -131,9 +162,25 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Gives `acl` to the named znode, and with `-R` to its descendants outside the `nested` tops.
-    async fn replace_acls(&self, acl: &[Acl], version: i32, nested: &[String]) -> Done {
-        let nested = HashSet::<_>::from_iter(nested);
+    /// Gives `acl` to the named znode, and with `-R` to its descendants outside nested lock-downs.
+    async fn replace_acls(&self, acl: &[Acl], version: i32) -> Done {
+        let (top, is_recursive) = (self.p.path(), self.p.has("R"));
+        let is_plain = self.dialect == Dialect::Plain;
+        let read = async |path: &str| match self.wait(path, self.client.get_acl(path)).await {
+            // The write fails in the same way.
+            Err(Fail::Refused(Error::Refused(_), _)) => Ok(Vec::new()),
+            read => read.map(|(acl, _)| acl),
+        };
+        let (mut old, mut stack) = (Vec::new(), Vec::new());
+        if is_recursive {
+            old = read(top).await?;
+            stack.push((top.to_owned(), self.bulk().inherited_at(top).await?.below(&old)));
+        }
+        // The plain shell has asked for consent to the doubtful tops, which `zkCli.sh` cannot do.
+        let is_nested = |own: &[Acl], above: &Inherited| match is_plain {
+            true => is_declared_top(own) && !is_alike(own, &old),
+            false => above.is_top(own),
+        };
         // A closed output pipe must not leave the subtree with two different ACLs.
         let mut shown = Ok(());
         let mut set = async |path: &str| {
@@ -143,21 +190,30 @@ impl Run<'_> {
             }
             Ok::<_, Fail>(())
         };
-        set(self.p.path()).await?;
-        let mut stack = vec![self.p.path().to_owned()];
+        set(top).await?;
+        let unfinished =
+            Unfinished { show: self.show.as_ref(), top: (is_recursive && is_plain).then_some(top) };
+        let mut nested = Vec::new();
         // A znode gets its ACL before it is asked for its children, which it may have hidden so far.
-        while let Some(path) = stack.pop().filter(|_| self.p.has("R")) {
+        while let Some((path, above)) = stack.pop() {
             let children = unless(ErrorCode::NoNode, self.children_of(&path, false).await)?;
             let (names, _) = children.unwrap_or_default();
-            let mut below: Vec<_> = names.iter().map(|name| join(&path, name)).collect();
-            below.retain(|path| self.dialect == Dialect::ZkCli || !self.is_system(path));
-            below.retain(|path| !nested.contains(path));
-            for path in &below {
+            let paths = names.iter().map(|name| join(&path, name));
+            let mut below = Vec::new();
+            for path in paths.filter(|path| !is_plain || !self.is_system(path)) {
+                let own = read(&path).await?;
+                if is_nested(&own, &above) {
+                    nested.push(path);
+                    continue;
+                }
                 self.show.progress(&format!("Setting the ACL of {path}"));
-                set(path).await?;
+                set(&path).await?;
+                below.push((path, above.below(&own)));
             }
             stack.extend(below.into_iter().rev());
         }
+        unfinished.finish();
+        self.note_nested(&nested);
         shown
     }
 
@@ -200,7 +256,7 @@ impl Run<'_> {
     fn note_nested(&self, nested: &[String]) {
         if let Some(first) = nested.first() {
             self.show.note(&format!(
-                "Not changed: {}, such as {first}. `getAcl -R` lists them.",
+                "Not changed: {}, such as {first}. `oxkeeper shell getAcl -R` lists them.",
                 plain_count(nested.len(), "nested lock-down")
             ));
         }
@@ -227,14 +283,10 @@ impl Run<'_> {
 
     /// Applies `change` below `top`, and reports the result.
     async fn protect(&self, top: &str, change: &Change) -> Done {
-        let result = self.bulk().protect(top, change).await;
+        let unfinished = Unfinished { show: self.show.as_ref(), top: Some(top) };
+        let result = self.bulk().protect(top, change).await?;
+        unfinished.finish();
         self.show.end_progress();
-        let result = result.inspect_err(|_| {
-            self.show.note(&format!(
-                "warning: {top} has the new ACL, but the znodes below it may not. Run the command \
-                 again as the super user."
-            ));
-        })?;
         let Protected { changed, kept, nested, unlisted, mut refused, recreated, is_settled } =
             result;
         let mut text = format!("{} below {top} changed", plain_count(changed, "znode"));

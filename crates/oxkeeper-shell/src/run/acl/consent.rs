@@ -6,7 +6,7 @@ use std::sync::Arc;
 use oxkeeper_admin::sessions::{Session, host};
 use oxkeeper_client::{Acl, Error, ErrorCode, perms};
 use oxkeeper_host::units::plain_count;
-use oxkeeper_live_tree::acl::{Edit, admits, is_alike, of_anyone};
+use oxkeeper_live_tree::acl::{Edit, admits, is_alike, of_anyone, or_open};
 use oxkeeper_live_tree::bulk::Change;
 use oxkeeper_live_tree::path::parent;
 use oxkeeper_proto::SessionId;
@@ -25,8 +25,12 @@ type Sides = Arc<(Vec<Acl>, Vec<Acl>)>;
 /// What a command would find below its znode.
 #[derive(Default)]
 pub(super) struct Survey {
-    /// The tops of nested lock-downs, which the command leaves out.
-    pub(super) nested: Vec<String>,
+    /// The children that the command would change if it had `-R`.
+    pub(super) unchanged_children: Vec<String>,
+    /// Whether the named znode has the new ACL already, as after an interrupted command.
+    is_repeated: bool,
+    /// The permission that this session needs for `-R`, and would lose with the first write.
+    lost_permission: Option<&'static str>,
     /// The znodes whose marked ACL is neither the old nor the new one, and would be changed. They
     /// may be lock-downs, or copies that are outdated or have the top entry.
     doubtful: Vec<String>,
@@ -43,21 +47,25 @@ impl Run<'_> {
         change: &Change,
     ) -> Result<Survey, Fail> {
         let (top, is_recursive, bulk) = (self.p.path(), self.p.has("R"), self.bulk());
-        let mut survey = Survey::default();
+        let own = self.own_entries(new).await;
+        let expanded = |acl: Vec<Acl>| expand(acl, &own);
+        let stored = expanded(new.to_vec());
+        let mut survey = Survey { is_repeated: is_alike(old, &stored), ..Survey::default() };
+        if is_recursive {
+            survey.lost_permission = self.lost_permission(old, &stored).await;
+        }
         let mut descendants =
             match bulk.descendants(top, if is_recursive { usize::MAX } else { 1 }, change).await {
                 // The command may be the one that lets this session read the znode.
                 Err((_, Error::Refused(ErrorCode::NoAuth))) => return Ok(survey),
                 descendants => descendants?,
             };
-        let own = self.own_entries(new).await;
-        let expanded = |acl: Vec<Acl>| expand(acl, &own);
-        let copies = [copy_of(old), copy_of(&expanded(new.to_vec()))];
+        let copies = [copy_of(old), copy_of(&stored)];
         // A removal widens nothing, and the leader does not store a plain open ACL in a lock-down.
         let may_widen =
             !matches!(change.edit, Edit::Remove(_)) && (change.keeps_own || !is_open(new));
         let locks = has_marker(old) || has_marker(new);
-        let mut line = vec![(top.to_owned(), Sides::new((old.to_vec(), expanded(new.to_vec()))))];
+        let mut line = vec![(top.to_owned(), Sides::new((old.to_vec(), stored)))];
         while let Some(piece) = descendants.next_piece().await? {
             for (path, acl, stat) in piece {
                 // The parent is missing if this session may not read its ACL.
@@ -74,6 +82,10 @@ impl Run<'_> {
                     }
                 }
                 if !is_recursive {
+                    let due = change.of_descendant(&acl).map(expanded);
+                    if due.is_some_and(|due| !is_alike(&due, &or_open(acl))) {
+                        survey.unchanged_children.push(path);
+                    }
                     continue;
                 }
                 if may_widen && has_marker(&acl) && !copies.iter().any(|it| is_alike(it, &acl)) {
@@ -86,8 +98,22 @@ impl Run<'_> {
             }
         }
         self.show.end_progress();
-        survey.nested = if is_recursive { descendants.nested } else { Vec::new() };
         Ok(survey)
+    }
+
+    /// Names a permission that `-R` needs, if this session has it by `old` but not by `new`.
+    async fn lost_permission(&self, old: &[Acl], new: &[Acl]) -> Option<&'static str> {
+        let ids = self.wait("", self.client.who_am_i()).await.ok()?;
+        let names = Vec::from_iter(ids.iter().map(|id| format!("{}:{}", id.scheme, id.id)));
+        let may = |acl, wanted| admits(acl, wanted, &names, "");
+        // Without ADMIN, the first write fails and changes nothing.
+        if old.is_empty() || !may(old, perms::ADMIN) {
+            None
+        } else if !may(new, perms::READ) {
+            Some("READ")
+        } else {
+            (self.p.has("-inherit") && !may(new, perms::ADMIN)).then_some("ADMIN")
+        }
     }
 
     /// The entries for which `auth` stands in this session, without permissions or password hashes.
@@ -112,6 +138,14 @@ impl Run<'_> {
         assumes_yes: bool,
     ) -> Done {
         let mut hints = Vec::new();
+        if let Some(permission) = survey.lost_permission {
+            self.show.note(&format!(
+                "warning: this session would lose the permission {permission} on {}, so the znodes \
+                 below it may stay as they are",
+                self.p.path()
+            ));
+            hints.push("Check the names in the ACL, or run the command as the super user.");
+        }
         if let Some(first) = survey.doubtful.first() {
             self.show.note(&format!(
                 "warning: this changes {}, such as {first}, which may be the top of another lock-down \
@@ -119,6 +153,12 @@ impl Run<'_> {
                 plain_count(survey.doubtful.len(), "znode"),
                 self.p.path()
             ));
+            if survey.is_repeated {
+                hints.push(
+                    "The named znode has this ACL already, so the likely cause is an interrupted \
+                     run, which this command would finish.",
+                );
+            }
             hints.push(
                 "To keep such a lock-down, first run `setAcl --inherit` on it, with an ACL that \
                  differs from the one above. -R then leaves it out.",
