@@ -128,3 +128,17 @@ def test_the_connected_and_disconnected_sessions_of_an_identity_are_closed_and_n
     assert "no such session" in run(members, *close).errors
     for words in ("--identity digest:app", "--close 0x1 --identity digest:app", "--close --identity digest:app:pw"):
         assert run(members, "sessions", *words.split()).code == 2, words
+
+
+def test_a_session_that_has_reconnected_without_its_identity_is_closed(tmp_path):
+    members = start_three(tmp_path)
+    doomed = []
+    for member, stays in [(members[0], False), (members[0], True), (members[1], False), (members[1], True)]:
+        first = connect(members[0], b"app:pw", timeout_ms=60000)
+        first.drop()
+        run(members, "sessions", "--close", hex(first.session), "--dry-run").ok()
+        doomed.append(connect(member, session=first.session, passwd=first.passwd, timeout_ms=60000, sync=True))
+        if not stays:
+            doomed[-1].drop()
+    rows = run(members, "sessions", "--close", "--identity", "digest:app", "--force", "-o", "json").ok().json
+    assert {row["id"]: row["state"] for row in rows} == {hex(it.session): "closed" for it in doomed}

@@ -3,7 +3,7 @@
 use oxkeeper_proto::client::Id;
 
 /// Maximum number of identities that are named. A connection may have hundreds.
-const MAX_NAMES: usize = 8;
+pub(crate) const MAX_NAMES: usize = 8;
 /// Maximum length of a name in bytes. A longer one is cut, and ends with `...`.
 const MAX_NAME_BYTES: usize = 256;
 

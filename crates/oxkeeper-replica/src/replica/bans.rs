@@ -2,6 +2,8 @@
 //!
 //! [`crate::control::Closing`] decides on the order of these steps.
 
+use std::collections::BTreeSet;
+
 use oxkeeper_proto::SessionId;
 
 use super::work::{Resume, Work};
@@ -20,10 +22,10 @@ pub(super) type Bans = Map<SessionId, (Banned, u64)>;
 impl Replica {
     pub(super) fn find_sessions(&self, now: Now, wanted: Sessions) -> Vec<Found> {
         let (connected, departed) = (self.connections.sessions(), self.departed_connections());
-        let sessions: Vec<SessionId> = match wanted {
+        let sessions: BTreeSet<SessionId> = match wanted {
             Sessions::One(session) => return self.find_session(now, session).into_iter().collect(),
             Sessions::From(ip, port) => (connected.map(|(id, client)| (id, client.peer)))
-                .chain(departed.map(|(id, last)| (id, last.address)))
+                .chain(departed.filter_map(|(id, _)| Some((id, self.departed(now, id)?.address))))
                 .filter(|(_, from)| from.ip().to_canonical() == ip.to_canonical())
                 .filter(|(_, from)| port.is_none_or(|port| port == from.port()))
                 .map(|(id, _)| id)
@@ -34,8 +36,7 @@ impl Replica {
                 .chain(departed.filter(|(_, last)| last.identities.contains(&name)).map(|it| it.0))
                 .collect(),
         };
-        let found = sessions.into_iter().filter_map(|session| self.find_session(now, session));
-        found.filter(|found| found.address.is_some()).collect()
+        sessions.into_iter().filter_map(|session| self.find_session(now, session)).collect()
     }
 
     fn find_session(&self, now: Now, session: SessionId) -> Option<Found> {

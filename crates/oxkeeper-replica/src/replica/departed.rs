@@ -1,11 +1,12 @@
 //! Remembers the last connection of each live session whose client has left this server, so that
-//! the session's expiry can be explained.
+//! the session's expiry can be explained, and an operator can find the session by its identities.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use oxkeeper_proto::SessionId;
 
 use crate::observe::ended::LastConnection;
+use crate::observe::identities::MAX_NAMES;
 
 /// Maximum memory for the remembered connections, in bytes. It holds tens of thousands.
 const MAX_BYTES: usize = 8 << 20;
@@ -26,6 +27,8 @@ struct Entry {
     /// When the connection ended, in monotonic ms.
     at_ms: u64,
     connection: LastConnection,
+    /// Whether the session has a newer connection. Only the identities still count then.
+    is_replaced: bool,
 }
 
 impl Entry {
@@ -44,18 +47,24 @@ impl Entry {
 }
 
 impl Departed {
-    /// Remembers a connection that has just ended.
+    /// Remembers a connection that has just ended, with the identities of the session's earlier
+    /// ones, because a removed user reconnects without its identity.
     ///
     /// Without room, the new connection is left out. Dropping the oldest instead would lose each
     /// connection just before its session expires, for as long as the overload lasts.
     pub fn insert(
         &mut self,
         session: SessionId,
-        connection: LastConnection,
+        mut connection: LastConnection,
         now_ms: u64,
         serving_since_ms: u64,
     ) {
-        self.remove(session);
+        if let Some(Entry { connection: earlier, .. }) = self.remove(session) {
+            let names = &mut connection.identities;
+            names.retain(|name| !earlier.identities.contains(name));
+            names.splice(..0, earlier.identities);
+            names.truncate(MAX_NAMES);
+        }
         // Removing two for each one that is added bounds the work, and still frees the memory.
         for _ in 0..2 {
             if let Some(&(_, oldest)) = self.by_time.first()
@@ -64,7 +73,7 @@ impl Departed {
                 self.remove(oldest);
             }
         }
-        let entry = Entry { at_ms: now_ms, connection };
+        let entry = Entry { at_ms: now_ms, connection, is_replaced: false };
         if self.bytes + entry.bytes() <= MAX_BYTES {
             self.bytes += entry.bytes();
             self.by_time.insert((now_ms, session));
@@ -79,24 +88,27 @@ impl Departed {
         now_ms: u64,
         serving_since_ms: u64,
     ) -> Option<LastConnection> {
-        let entry = self.remove(session)?;
+        let entry = self.remove(session).filter(|it| !it.is_replaced)?;
         (!entry.is_outdated(now_ms, serving_since_ms)).then_some(entry.connection)
     }
 
     /// Like [`Self::take`], but keeps the connection.
     pub fn get(&self, session: SessionId, now_ms: u64, since_ms: u64) -> Option<&LastConnection> {
-        let entry = self.sessions.get(&session)?;
+        let entry = self.sessions.get(&session).filter(|it| !it.is_replaced)?;
         (!entry.is_outdated(now_ms, since_ms)).then_some(&entry.connection)
     }
 
-    /// Lists all remembered connections, including outdated ones.
+    /// Lists all remembered connections, including outdated and replaced ones.
     pub fn iter(&self) -> impl Iterator<Item = (SessionId, &LastConnection)> {
         self.sessions.iter().map(|(session, entry)| (*session, &entry.connection))
     }
 
-    /// Forgets the connection of a session that has a newer one.
+    /// Forgets the connection of a session that has a newer one, except for its identities.
     pub fn forget(&mut self, session: SessionId) {
-        self.remove(session);
+        match self.sessions.get_mut(&session) {
+            Some(entry) if !entry.connection.identities.is_empty() => entry.is_replaced = true,
+            _ => drop(self.remove(session)),
+        }
     }
 
     fn remove(&mut self, session: SessionId) -> Option<Entry> {
