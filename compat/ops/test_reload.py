@@ -147,6 +147,19 @@ def test_the_connections_of_a_removed_user_are_closed_and_keep_their_sessions(st
     assert bob.resume().session == bob.session
 
 
+def test_a_removed_section_is_reported_to_stay_in_effect(start, tmp_path):
+    jaas = tmp_path / "jaas.conf"
+    jaas.write_text(section("Server", 'user_bob="pw"'))
+    server = start({**SASL, JAAS: jaas})
+    jaas.write_text(section("Other", 'user_bob="pw"'))
+    said = reload(server).output
+    assert "can log in until a restart" in said and "cannot authenticate" not in said, said
+    bob = log_in(server, "bob")
+    jaas.write_text(section("Server", ""))
+    assert reload(server).ok().json["closed_connections"] == 1
+    assert bob.until_closed() == []
+
+
 def test_the_connections_of_a_former_super_user_are_closed(start, tmp_path):
     jaas = tmp_path / "jaas.conf"
     jaas.write_text(section("Server", 'user_ann="pw"'))

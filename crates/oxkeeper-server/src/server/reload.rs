@@ -209,6 +209,15 @@ fn copy_logins(new: &SecurityConfig, config: &mut SecurityConfig, outcome: &mut 
     if config.logins.is_some() != new.logins.is_some() {
         outcome.needs_restart.insert(JAAS_FILE.to_owned());
     }
+    if config.logins.is_some() && new.logins.is_none() {
+        // That warning describes the server after its next start.
+        outcome.warnings.retain(|text| !text.contains("clients cannot authenticate"));
+        outcome.warnings.push(
+            "The JAAS section for clients is gone, but its users can log in until a restart. To \
+             end their access now, keep the section and remove the users from it"
+                .to_owned(),
+        );
+    }
     let (peers, new_peers) = (&mut config.peer_logins, &new.peer_logins);
     let clients = config.logins.as_mut().map(Arc::make_mut).zip(new.logins.as_deref());
     let accepts = peers.accepts.as_mut().zip(new_peers.accepts.as_ref());
