@@ -52,7 +52,7 @@ pub(super) struct Task<'a> {
     granted: usize,
     /// Present while the task waits for a client whose large request holds a grant.
     upload: Option<Upload>,
-    /// Whether a busy server has left a part of a pipeline in the socket.
+    /// Whether the last read has found several requests, and more than needs no grant.
     has_long_pipeline: bool,
     /// Whether the task has queued since its last turn.
     has_queued: bool,
@@ -114,7 +114,8 @@ impl<'a> Task<'a> {
 
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
-        if std::mem::take(&mut self.has_long_pipeline) && !self.has_queued {
+        let is_crowded = || self.port.turns.input_share().is_some();
+        if self.has_long_pipeline && !self.has_queued && is_crowded() && !self.is_admitted() {
             Box::pin(self.queue_for_turn()).await;
         }
         self.has_queued = false;
@@ -155,7 +156,7 @@ impl<'a> Task<'a> {
             Box::pin(self.queue_for_turn()).await;
         } else if progress.yields || is_paused && written > LONG_WRITE {
             // A client that reads as fast as its replies are built never makes this task wait.
-            Box::pin(self.wait_for_server(yield_now(), is_paused)).await;
+            Box::pin(self.wait_for_server(waits::let_others_run(), is_paused)).await;
         }
         if !complete {
             return Ok(());

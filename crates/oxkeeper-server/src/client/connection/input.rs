@@ -112,22 +112,21 @@ impl Task<'_> {
         };
         // Reading far beyond a large request would make its buffer double.
         let is_large = READ_AT_ONCE < self.granted;
-        let Task { read_half, input, port, has_long_pipeline, .. } = self;
+        let Task { read_half, input, port, .. } = self;
         let read = poll_fn(|context| {
             let share = port.turns.input_share();
             let has_spare = !is_large && port.shared.has_spare_input(1);
             let limit = if has_spare { share.unwrap_or(READ_AT_ONCE).max(least) } else { least };
-            let read = ready!(poll_read(read_half, input, limit, context));
-            *has_long_pipeline = share.is_some()
-                && read.as_ref().is_ok_and(|bytes| *bytes == limit)
-                && 2 * liveness::next_frame_len(input) < input.len();
-            Poll::Ready(read)
+            poll_read(read_half, input, limit, context)
         });
         let read = tokio::select! {
             biased;
             () = self.socket.notify.notified() => return Ok(()),
             read = read => read,
         };
+        let len = self.input.len();
+        self.has_long_pipeline =
+            self.free_bytes() <= len && 2 * liveness::next_frame_len(&self.input) < len;
         self.note_movement();
         if liveness::begins_long_request(&self.input) {
             self.keep_alive();

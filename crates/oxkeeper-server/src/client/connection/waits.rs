@@ -11,7 +11,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use oxkeeper_host::tcp;
-use oxkeeper_replica::flow::pause::Pause;
+use oxkeeper_replica::flow::pause::{Limit, Pause};
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tokio::time::{sleep, sleep_until};
@@ -33,6 +34,27 @@ const TURN_INPUT_BYTES: usize = 4 << 10;
 const WAITS_PER_TIMEOUT: u32 = 4;
 /// The bytes of a backlog that are sent in one turn.
 const BACKLOG_TURN_BYTES: usize = 64 << 10;
+
+/// Maximum number of times that a task yields to the runtime's global queue. Each lets about 50
+/// tasks run, and thousands of light clients must not starve the heavy ones.
+const MAX_YIELDS: usize = 16;
+
+/// Lets the tasks in the runtime's global queue run. A task that was woken or has yielded is put
+/// into the local queue, and would pass them.
+async fn let_waiting_tasks_run() {
+    for _ in 0..MAX_YIELDS {
+        if Handle::current().metrics().global_queue_depth() < AT_ONCE {
+            return;
+        }
+        yield_now().await;
+    }
+}
+
+/// Lets other tasks run, after the runtime has polled the sockets and the timers.
+pub(super) async fn let_others_run() {
+    yield_now().await;
+    let_waiting_tasks_run().await;
+}
 
 /// The queue of the connections that have used up a turn.
 pub struct TurnQueue {
@@ -71,8 +93,7 @@ impl TurnQueue {
             place = self.places.acquire() => place,
             place = async { sleep(limit).await; self.overdue.acquire().await } => place,
         };
-        // The runtime polls the sockets and the timers before it resumes a task that yields.
-        yield_now().await;
+        let_others_run().await;
         self.len.fetch_sub(1, Relaxed);
     }
 }
@@ -111,7 +132,16 @@ impl Task<'_> {
     pub(super) async fn wait_for_wake_up(&mut self, pause: Pause) {
         let (woken, clock) = (self.socket.notify.notified(), &self.port.clock);
         let Some(until_us) = pause.until_us() else {
-            return self.wait_for_server(woken, pause == Pause::Replies).await;
+            self.wait_for_server(woken, pause == Pause::Replies).await;
+            match pause {
+                Pause::Replies => self.wait_for_server(let_waiting_tasks_run(), true).await,
+                // The order in which the runtime wakes thousands of tasks is far from fair.
+                Pause::Limit(Limit::Outstanding) if self.has_long_pipeline => {
+                    self.queue_for_turn().await;
+                }
+                _ => {}
+            }
+            return;
         };
         let due = sleep_until(clock.instant(until_us.div_ceil(1000)).into());
         let event = async {
@@ -140,7 +170,7 @@ impl Task<'_> {
     /// notifications then slow down instead.
     pub(super) async fn send_backlog(&mut self) -> Result<(), CloseReason> {
         let limit = if self.client.is_far_behind() || self.is_admitted() {
-            self.wait_for_server(yield_now(), true).await;
+            self.wait_for_server(let_others_run(), true).await;
             LONG_WRITE
         } else {
             self.queue_for_turn().await;
