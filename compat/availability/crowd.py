@@ -14,7 +14,7 @@ from compat.support.sessions import address_of
 #: Fewer sessions than the listen backlog connect at once.
 AT_ONCE = 40
 #: The receive buffer of a stalled reader. Its kernel would otherwise take the replies.
-STALLED_BUFFER = 4096
+STALLED_BUFFER = 16 << 10
 
 
 @dataclass(frozen=True)
@@ -111,7 +111,7 @@ def drive(members: list[Member], seconds: float) -> None:
                 member = stalled.pop()
                 member.heard = now
                 if member.group.stall_s:
-                    member.link.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 * STALLED_BUFFER)
+                    member.link.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 * STALLED_BUFFER)
                 poller.register(member.link, select.EPOLLIN)
             for descriptor, _ in poller.poll(0.1, 200):
                 member = by_descriptor[descriptor]

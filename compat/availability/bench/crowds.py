@@ -113,8 +113,10 @@ def judge_shares(members: list[Member], quiet_s: float, verdict: Verdict) -> Non
         shares.append(f"{least} to {most}")
         if 2 * least < most and MIN_REPLIES <= most and not group.stall_s:
             verdict.faults.append(f"the sessions of one group got {least} to {most} replies")
-        rounds_s += [it.longest_wait_s for it in own]
-    round_s, longest_s = statistics.median(rounds_s or [0]), max([quiet_s, *rounds_s])
+        # A few sessions that all wait for too long must not define the round.
+        if len(members) <= 10 * len(own):
+            rounds_s.append(statistics.median(it.longest_wait_s for it in own))
+    round_s, longest_s = max(rounds_s, default=0), max([quiet_s, *(it.longest_wait_s for it in served)])
     if 2 * round_s + SLACK_S < longest_s:
         verdict.faults.append(f"a request waited for {longest_s:.1f} s, and a round took {round_s:.1f} s")
     verdict.cells |= {

@@ -115,24 +115,12 @@ impl<'a> Task<'a> {
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
         let is_crowded = || self.port.turns.input_share().is_some();
-        if self.has_long_pipeline && !self.has_queued && is_crowded() && !self.is_admitted() {
+        if self.has_long_pipeline && !self.input.is_empty() && is_crowded() && self.must_queue() {
             Box::pin(self.queue_for_turn()).await;
         }
         self.has_queued = false;
         let since_us = self.port.clock.mono_us();
-        let mut progress = self.take_input(since_us).await?;
-        while progress.pause == Some(Pause::Turn)
-            && !progress.rests
-            && (1..self.port.turns.share()).contains(&progress.turns)
-        {
-            let next = self.take_input(since_us).await?;
-            let (turns, reads) = (progress.turns + next.turns, progress.reads + next.reads);
-            let is_short = next.turns == 0;
-            progress = Progress { turns, reads, ..next };
-            if is_short {
-                break;
-            }
-        }
+        let progress = self.take_turns(since_us).await?;
         let (written, complete) = self.write()?;
         if progress.reads > 0 {
             let took_us = self.port.clock.mono_us() - since_us;
@@ -152,7 +140,7 @@ impl<'a> Task<'a> {
         if progress.rests {
             Box::pin(sleep(REST)).await;
         }
-        if 0 < progress.turns && !progress.holds_grant && !self.is_admitted() {
+        if 0 < progress.turns && !progress.holds_grant && self.must_queue() {
             Box::pin(self.queue_for_turn()).await;
         } else if progress.yields || is_paused && written > LONG_WRITE {
             // A client that reads as fast as its replies are built never makes this task wait.
@@ -177,6 +165,19 @@ impl<'a> Task<'a> {
             }
             None if progress.holds_grant => Box::pin(self.wait_for_upload()).await,
             None => self.wait_for_input().await,
+        }
+    }
+
+    /// Takes as many turns as the connection's share allows, while it has work for them.
+    async fn take_turns(&mut self, now_us: u64) -> Result<Progress, CloseReason> {
+        let (mut turns, mut reads) = (0, 0);
+        loop {
+            let last = self.take_input(now_us).await?;
+            (turns, reads) = (turns + last.turns, reads + last.reads);
+            let has_more = last.pause == Some(Pause::Turn) && 0 < last.turns && !last.rests;
+            if !has_more || self.port.turns.share() <= turns {
+                return Ok(Progress { turns, reads, ..last });
+            }
         }
     }
 

@@ -158,6 +158,11 @@ impl Task<'_> {
         self.client.awaits_admission() || self.client.awaits_pinned_read()
     }
 
+    /// Whether a busy connection has yet to wait for its next turn.
+    pub(super) fn must_queue(&self) -> bool {
+        !self.has_queued && !self.is_admitted()
+    }
+
     /// Waits for the connection's next turn, in the order of arrival.
     pub(super) async fn queue_for_turn(&mut self) {
         let limit = liveness::timeout(self.client) / WAITS_PER_TIMEOUT;
