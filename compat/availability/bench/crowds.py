@@ -3,13 +3,14 @@
 Beside each load, a lock holder with a timeout of 4 s sends bursts of small reads, and a quiet client sends single
 requests of the load's last kind. A load fails if the server is killed, a session expires, a client that reads is
 disconnected, the holder hears nothing for a third of its timeout, a request waits for more than two rounds of the
-others, or a session gets less than half the replies of another one in its group.
+others, or a pipeline gets less than half the replies of another one in its group.
 """
 
 import argparse
 import contextlib
 import random
 import shutil
+import signal
 import statistics
 import time
 from collections.abc import Callable
@@ -29,6 +30,7 @@ CROWD_TIMEOUT_S = 15
 SLACK_S = 1
 #: Fewer replies than this show nothing about a session's share.
 MIN_REPLIES = 8
+KILLED = "the server was killed"
 CHILDREN = 30_000
 SIZES = {"/small": 100, "/medium": 10_000, "/wide": 60_000, "/large": 1_000_000}
 WRITE = ops.set_data("/small", bytes(SIZES["/small"]))
@@ -111,7 +113,7 @@ def judge_shares(members: list[Member], quiet_s: float, verdict: Verdict) -> Non
         replies = [it.replies - it.early_replies for it in own]
         least, most = min(replies), max(replies)
         shares.append(f"{least} to {most}")
-        if 2 * least < most and MIN_REPLIES <= most and not group.stall_s:
+        if 2 * least < most and MIN_REPLIES <= most and 1 < group.depth and not group.stall_s:
             verdict.faults.append(f"the sessions of one group got {least} to {most} replies")
         # A few sessions that all wait for too long must not define the round.
         if len(members) <= 10 * len(own):
@@ -140,7 +142,7 @@ def run_load(server: harness.Server, load: Load, seconds: float) -> Verdict:
         sockets = pool.submit(socket_mebibytes, server, seconds / 4)
         crowd.drive(members, seconds)
         if not server.alive():
-            return Verdict(["the server was killed"])
+            return Verdict([KILLED])
         verdict.cells = {"peak MiB": str(memory_limit.peak_mebibytes(server)), "MiB in sockets": str(sockets.result())}
         if expired := int(server.metrics()["zk_stale_sessions_expired"]):
             verdict.faults.append(f"{expired} sessions expired")
@@ -162,7 +164,13 @@ def judge(kind: str, directory: Path, load: Load, mebibytes: int, seconds: float
     group, parent = production(kind, directory, members=1), memory_limit.own_cgroup()
     assert parent, memory_limit.NEEDS_CGROUP
     with memory_limit.limited(group, parent, mebibytes):
-        verdict = run_load(group.start()[0], load, seconds)
+        try:
+            verdict = run_load(group.start()[0], load, seconds)
+        except OSError, KeyError, IndexError:
+            # A server that is being killed has no metrics and no memory.
+            if group[0].wait_exit(5) != -signal.SIGKILL:
+                raise
+            verdict = Verdict([KILLED])
     shutil.rmtree(group[0].data)
     return verdict
 

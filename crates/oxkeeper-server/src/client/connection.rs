@@ -114,8 +114,8 @@ impl<'a> Task<'a> {
 
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
-        let is_crowded = || self.port.turns.input_share().is_some();
-        if self.has_long_pipeline && !self.input.is_empty() && is_crowded() && self.must_queue() {
+        let is_limited = || waits::input_share(self.port).is_some();
+        if self.has_long_pipeline && !self.input.is_empty() && is_limited() && self.must_queue() {
             Box::pin(self.queue_for_turn()).await;
         }
         self.has_queued = false;

@@ -59,7 +59,7 @@ impl Inner {
         }
         let (bytes, free) = (self.spare_bytes(self.upload.len), shared.settings.flow.free_bytes);
         // Rounding keeps most requests away from the counter, which all threads share.
-        let bytes = bytes - bytes % free.max(1);
+        let bytes = bytes.saturating_sub(free).next_multiple_of(free.max(1));
         self.upload.spare.overdraw(&shared.spare, bytes, Class::Heavy);
         self.upload.spare.shrink_to(bytes, Class::Heavy);
     }

@@ -72,7 +72,7 @@ fn reads_behind_a_write_stay_in_the_socket_without_spare_memory() {
     for (spare_bytes, queued) in [(1 << 20, 101..102), (FREE, 2..30)] {
         let shared = server(spare_bytes);
         let other = Peer::new(&shared, 3);
-        other.client.hold_input(&shared, FREE);
+        other.client.hold_input(&shared, 2 * FREE);
         let mut peer = Peer::new(&shared, 2);
         peer.send(1, OpCode::SetData, 0).send(100, OpCode::Exists, 0).run(&shared);
         assert!(queued.contains(&peer.client.queued()), "{}", peer.client.queued());

@@ -10,7 +10,7 @@ use oxkeeper_replica::Progress;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, timeout};
 
-use super::{STALL_LIMIT, Task};
+use super::{STALL_LIMIT, Task, waits};
 use crate::client::close_reason::CloseReason;
 use crate::client::liveness;
 use crate::net::stream::ReadHalf;
@@ -114,9 +114,8 @@ impl Task<'_> {
         let is_large = READ_AT_ONCE < self.granted;
         let Task { read_half, input, port, .. } = self;
         let read = poll_fn(|context| {
-            let share = port.turns.input_share();
-            let has_spare = !is_large && port.shared.has_spare_input(1);
-            let limit = if has_spare { share.unwrap_or(READ_AT_ONCE).max(least) } else { least };
+            let share = if is_large { Some(0) } else { waits::input_share(port) };
+            let limit = share.unwrap_or(READ_AT_ONCE).max(least);
             poll_read(read_half, input, limit, context)
         });
         let read = tokio::select! {

@@ -15,14 +15,20 @@ use oxkeeper_replica::flow::pause::{Limit, Pause};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
-use tokio::time::{sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{LONG_WRITE, Task};
 use crate::client::close_reason::CloseReason;
 use crate::client::liveness;
+use crate::client::port::ClientPort;
 
-/// The number of queued connections that run before all other tasks do.
+/// The number of queued connections that run before all other tasks do, at least.
 const AT_ONCE: usize = 32;
+/// A queued connection waits for at most about this many rounds of the other tasks. Thousands of
+/// light clients make each round long, and would otherwise starve a long queue.
+const MAX_ROUNDS: usize = 32;
+/// The permits of a queue, which those that run at once divide among themselves.
+const PERMITS: usize = 1 << 20;
 /// The queued connections share this many turns in one round, but each gets at least one.
 const TURNS_PER_ROUND: usize = 2048;
 /// Maximum number of turns that a connection takes in a row.
@@ -35,18 +41,18 @@ const WAITS_PER_TIMEOUT: u32 = 4;
 /// The bytes of a backlog that are sent in one turn.
 const BACKLOG_TURN_BYTES: usize = 64 << 10;
 
-/// Maximum number of times that a task yields to the runtime's global queue. Each lets about 50
-/// tasks run, and thousands of light clients must not starve the heavy ones.
-const MAX_YIELDS: usize = 16;
+/// A task yields to the runtime's global queue for at most about this long.
+const MAX_YIELD: Duration = Duration::from_millis(10);
 
 /// Lets the tasks in the runtime's global queue run. A task that was woken or has yielded is put
 /// into the local queue, and would pass them.
 async fn let_waiting_tasks_run() {
-    for _ in 0..MAX_YIELDS {
-        if Handle::current().metrics().global_queue_depth() < AT_ONCE {
-            return;
+    let has_waiting = || AT_ONCE <= Handle::current().metrics().global_queue_depth();
+    if has_waiting() {
+        let began = Instant::now();
+        while has_waiting() && began.elapsed() < MAX_YIELD {
+            yield_now().await;
         }
-        yield_now().await;
     }
 }
 
@@ -66,7 +72,7 @@ pub struct TurnQueue {
 
 impl TurnQueue {
     pub fn new() -> TurnQueue {
-        let [places, overdue] = [AT_ONCE; 2].map(Semaphore::new);
+        let [places, overdue] = [PERMITS, AT_ONCE].map(Semaphore::new);
         TurnQueue { places, overdue, len: AtomicUsize::new(0) }
     }
 
@@ -75,26 +81,26 @@ impl TurnQueue {
         (TURNS_PER_ROUND / self.len.load(Relaxed).max(1)).clamp(1, MAX_TURNS_IN_A_ROW)
     }
 
-    /// The input that a connection needs for its share, unless the queue is short. `Some(0)` means
-    /// that it gets no spare memory.
-    pub(super) fn input_share(&self) -> Option<usize> {
-        match self.share() {
-            1 => Some(0),
-            MAX_TURNS_IN_A_ROW => None,
-            turns => Some(turns * TURN_INPUT_BYTES),
-        }
-    }
-
     /// Waits in the order of arrival. After `limit`, it passes those that are not overdue.
     async fn wait(&self, limit: Duration) {
-        self.len.fetch_add(1, Relaxed);
+        let at_once = AT_ONCE.max(self.len.fetch_add(1, Relaxed) / MAX_ROUNDS);
         let _place = tokio::select! {
             biased;
-            place = self.places.acquire() => place,
+            place = self.places.acquire_many((PERMITS / at_once) as u32) => place,
             place = async { sleep(limit).await; self.overdue.acquire().await } => place,
         };
         let_others_run().await;
         self.len.fetch_sub(1, Relaxed);
+    }
+}
+
+/// The spare memory that each connection may use for its input, unless there is plenty of it.
+pub(super) fn input_share(port: &ClientPort) -> Option<usize> {
+    match port.turns.share() {
+        _ if !port.shared.has_spare_input(1) => Some(0),
+        1 => Some(0),
+        MAX_TURNS_IN_A_ROW => None,
+        turns => Some(turns * TURN_INPUT_BYTES),
     }
 }
 
