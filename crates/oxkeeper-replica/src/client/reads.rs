@@ -30,6 +30,9 @@ use crate::observe::activity::{CountReads, Tally};
 use crate::observe::denials::DeniedRequest;
 use crate::shared::Shared;
 
+/// Bytes of a request before its body: the length prefix, xid and operation.
+const REQUEST_HEAD: usize = 12;
+
 /// A read of a connection, and the server that answers it.
 #[derive(Clone, Copy)]
 pub(super) struct ReadRequest<'a> {
@@ -192,14 +195,18 @@ impl Inner {
         false
     }
 
-    /// Queues a read that was refused `asked` bytes. If the connection has other output, the read
-    /// is tried again once that is written, and may then need no grant.
+    /// Queues a read that was refused `asked` bytes, for its reply and those of the rest of a turn.
+    /// If the connection has other output, the read is tried again once that is written, and may
+    /// then need no grant.
     #[cold]
     fn queue_for_reply(&mut self, request: ReadRequest<'_>, asked: usize, turn: &mut Turn) {
         let ReadRequest { client, shared, state, header, body } = request;
         if self.out.queued() == 0 {
             let estimate = estimate::of_read(state, header.op, body, 0, 0);
             let bytes = asked.max(estimate.map_or(0, |read| read.bytes));
+            // With one reply for each grant, pipelines would keep the queue long for ever.
+            let reads = 1 + self.pending.len() + self.upload.held() / (REQUEST_HEAD + body.len());
+            let bytes = bytes.max(bytes.saturating_mul(reads).min(turn.bytes()));
             let replies = &shared.output_budget.admission;
             let place = Place::join(replies, bytes, class_of(bytes), &client.connection);
             (self.reply_place, turn.awaits_memory) = (Some(place), true);

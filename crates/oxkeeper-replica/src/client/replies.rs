@@ -143,10 +143,12 @@ impl Inner {
     pub(super) fn drain(&mut self, client: &Client, shared: &Shared, state: &State, now_us: u64) {
         let turn = &mut Turn::of_replica(&shared.settings.flow);
         self.drain_in_turn(client, shared, state, now_us, turn);
+        self.out.measure(shared);
     }
 
     /// Answers queued requests up to the first write or sync in flight. If the output is full or
     /// `turn` is used up, the rest is deferred. Stops after a reply that closes the connection.
+    /// The caller must measure the output at the end of the turn.
     pub(super) fn drain_in_turn(
         &mut self,
         client: &Client,
@@ -191,7 +193,6 @@ impl Inner {
         group.flush(shared, now_us);
         self.read.flush_reads();
         self.meter.flush(shared);
-        self.out.measure(shared);
         self.pending.shrink_after_burst();
         self.count_input(shared);
     }

@@ -7,6 +7,8 @@
 //! The replica task also answers reads, if they were queued behind a write. It serves many
 //! connections under the write lock, so it leaves costly reads and waits to the connection's task.
 
+use oxkeeper_state::serve::work;
+
 use crate::flow::limits::FlowLimits;
 
 /// A turn's work is [`FlowLimits::step_work`] divided by this: about 200 plain reads, or 256 KiB.
@@ -36,6 +38,11 @@ impl Turn {
         let length = (limits.step_work / TURNS_PER_STEP).max(1);
         let (is_task, awaits_memory, interrupted) = (false, false, false);
         Turn { length, limit: length, spent: 0, is_task, awaits_memory, interrupted }
+    }
+
+    /// The bytes of replies that one turn copies.
+    pub fn bytes(&self) -> usize {
+        work::copyable(self.length)
     }
 
     /// The work so far, in whole turns. One costly read can do the work of several.

@@ -24,6 +24,11 @@ pub(in crate::client) struct Upload {
 }
 
 impl Upload {
+    /// The bytes of input that were left after the last turn.
+    pub fn held(&self) -> usize {
+        self.held
+    }
+
     /// Notes that a frame has been consumed. It keeps its grant if it `is_queued`.
     pub(super) fn note_taken(&mut self, is_queued: bool) {
         self.len = 0;

@@ -84,6 +84,22 @@ fn large_replies_are_granted_in_the_order_of_arrival() {
 }
 
 #[test]
+fn a_pipeline_queues_for_the_replies_of_a_whole_turn() {
+    let (shared, _) = connected();
+    set_data(&shared, 10_000);
+    shared.output_budget.admission.set_limits(0, 0);
+    let [mut first, mut second] = [2, 3].map(|id| Peer::new(&shared, id));
+    for peer in [&mut first, &mut second] {
+        peer.send(1, OpCode::Ping, 0).send(100, OpCode::GetData, 0).run(&shared);
+        assert_eq!((peer.receive().len(), peer.run(&shared), peer.receive().len()), (1, 0, 0));
+    }
+    shared.output_budget.admission.set_limits(0, 1);
+    assert!(first.woken() && !second.woken());
+    first.run(&shared);
+    assert!((20..=26).contains(&first.receive().len()));
+}
+
+#[test]
 fn only_large_replies_wait() {
     let shared = server();
     let _stuck = exhaust(&shared);
