@@ -44,8 +44,8 @@ pub enum Reply {
 pub struct Dns {
     dir: tempfile::TempDir,
     pub port: u16,
-    /// Keeps other tests from getting the same port.
-    _reserved: (std::net::UdpSocket, std::net::TcpListener),
+    /// Keeps other tests from getting the same port while any of its servers runs.
+    reserved: Arc<(std::net::UdpSocket, std::net::TcpListener)>,
 }
 
 /// The names for which a server was asked for IPv4 addresses.
@@ -67,7 +67,7 @@ impl Dns {
         };
         let reserved = (0..100).find_map(reserve).unwrap();
         let port = reserved.0.local_addr().unwrap().port();
-        let dns = Dns { dir: tempfile::tempdir().unwrap(), port, _reserved: reserved };
+        let dns = Dns { dir: tempfile::tempdir().unwrap(), port, reserved: Arc::new(reserved) };
         std::fs::write(dns.dir.path().join("hosts"), hosts).unwrap();
         std::fs::write(dns.resolv_conf(), resolv_conf).unwrap();
         dns
@@ -95,7 +95,12 @@ impl Dns {
         let socket = std::net::UdpSocket::bind(address).unwrap();
         socket.set_nonblocking(true).unwrap();
         let log = Log::default();
-        tokio::spawn(serve_udp(UdpSocket::from_std(socket).unwrap(), reply, log.clone()));
+        let server = serve_udp(UdpSocket::from_std(socket).unwrap(), reply, log.clone());
+        let reserved = self.reserved.clone();
+        tokio::spawn(async move {
+            server.await;
+            drop(reserved);
+        });
         if let Reply::OverTcp(names) = reply {
             let listener = std::net::TcpListener::bind(address).unwrap();
             listener.set_nonblocking(true).unwrap();

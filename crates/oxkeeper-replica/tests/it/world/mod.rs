@@ -13,6 +13,7 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::identity::EnsembleId;
 use oxkeeper_proto::quorum::{Notification, Packet, PacketKind};
 use oxkeeper_proto::{Epochs, ServerId, SessionId, Zxid};
+use oxkeeper_replica::flow::pause::Pause;
 use oxkeeper_replica::{
     Client, ClientPortSettings, EnsembleRules, Input, NewSessions, Now, Output, Replica,
     ReplicaConfig, Service, Shared,
@@ -675,6 +676,8 @@ impl World {
         }
         if let Some(open) = open {
             self.disconnected(open);
+        } else if progress.pause == Some(Pause::Turn) {
+            self.task(name);
         }
     }
 
