@@ -12,7 +12,7 @@ import pytest
 
 from compat.support import memory_limit
 from compat.support import rawclient as wire
-from compat.support.harness import Ensemble, free_port
+from compat.support.harness import Ensemble, free_port, until
 from compat.support.measure import memory_mib
 
 WAIT_S = 60
@@ -106,15 +106,37 @@ def test_stalled_clients_stay_connected_while_a_healthy_one_is_served(connect):
 
 
 def test_a_stalled_sender_whose_memory_others_need_is_closed_and_keeps_its_session(connect):
-    healthy, stalled = connect(), [connect() for _ in range(16)]
+    healthy, stalled = connect(), [connect() for _ in range(22)]
     for client in stalled:
         client.send_raw(client.encode(*wire.set_data("/", bytes(900_000)))[1][:50_000])
     time.sleep(0.5)
     create(healthy, "/a", 900_000)
     closed = select.select([client.sock for client in stalled], [], [], WAIT_S)[0]
-    assert 0 < len(closed) <= 6, "only those with a grant are closed"
+    assert 0 < len(closed) < len(stalled), "only those with a grant are closed"
     for client in (client for client in stalled if client.sock in closed):
         connect(session=client.session, passwd=client.passwd).call(*wire.exists("/a")).ok()
+
+
+def test_clients_that_vanish_in_the_middle_of_queued_requests_expire_in_time(connect):
+    healthy, vanished = connect(), [connect(timeout_ms=3000) for _ in range(120)]
+    for client in vanished:
+        client.call(*wire.create("/dead-", flags=3)).ok()
+    for client in vanished:
+        client.send_raw(client.encode(*wire.set_data("/", bytes(900_000)))[1][:50_000])
+    began = time.monotonic()
+    create(healthy, "/a", 100_000)
+    assert time.monotonic() < began + 2, "a shorter write passes them"
+    until(lambda: len(healthy.call(*wire.get_children("/")).ok()) == 2, 8, "all sessions have expired")
+
+
+def test_a_sender_that_does_not_read_is_served_while_stalled_readers_hold_the_spare_input(connect):
+    client = connect()
+    data = create(client, "/a", 900_000)
+    for reader in [connect() for _ in range(120)]:
+        reader.send_all([wire.get_data("/a")] * 3300)
+    time.sleep(1)
+    xids = send(client, [wire.get_data("/a"), wire.exists("/" + "a" * 3000), wire.set_data("/a", data)] * 30)
+    assert [client.reply(xid, WAIT_S).err for xid in xids] == [wire.OK, wire.NO_NODE, wire.OK] * 30
 
 
 def test_a_client_that_only_pings_for_several_timeouts_keeps_its_session(connect):

@@ -27,9 +27,6 @@ use crate::observe::large_lists::{self, LargeLists};
 use crate::observe::metrics::Metrics;
 use crate::observe::usage::Usage;
 
-/// The size of each of the two pools for requests above `jute.maxbuffer`, in bytes.
-const LONG_REQUEST_BYTES: usize = 64 << 20;
-
 /// Settings of the client port.
 #[derive(Clone, Debug)]
 pub struct ClientPortSettings {
@@ -252,10 +249,12 @@ pub struct Shared {
     outstanding: AtomicI64,
     /// Counts the connections that share `globalOutstandingLimit`, because it holds them back.
     pub(crate) held_back: Arc<()>,
-    /// Bounds the bytes of the writes and syncs in flight, and of the large requests that arrive.
+    /// Bounds the bytes of the writes and syncs in flight.
     pub(crate) admission: Arc<Admission>,
-    /// Bounds the bytes of the requests above `jute.maxbuffer`, which are Keeper's multiReads.
-    pub(crate) long_requests: Arc<Admission>,
+    /// Bounds the bytes of large writes until they are in flight.
+    pub(crate) uploads: Arc<Admission>,
+    /// Bounds the bytes of large reads until they are answered.
+    pub(crate) large_reads: Arc<Admission>,
     /// See [`FlowLimits::spare_bytes`].
     pub(crate) spare: Arc<Admission>,
     /// Shortens the pipelines of heavy connections while quiet clients are active.
@@ -301,7 +300,8 @@ impl Shared {
                 settings.limits.max_buffer.saturating_mul(4),
             ),
             admission: Admission::new(settings.flow.light_server_bytes, settings.flow.server_bytes),
-            long_requests: Admission::new(LONG_REQUEST_BYTES, LONG_REQUEST_BYTES),
+            uploads: Admission::new(settings.flow.upload_bytes / 2, settings.flow.upload_bytes),
+            large_reads: Admission::new(settings.flow.upload_bytes / 2, settings.flow.upload_bytes),
             spare: Admission::new(0, settings.flow.spare_bytes),
             activity: Activity::new(settings.activity),
             usage: Usage::new(seed),

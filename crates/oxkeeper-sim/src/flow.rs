@@ -15,4 +15,5 @@ pub fn lower_limits(seed: u64, limits: &mut FlowLimits) {
     limits.fair_work = rng.pick(&[1, 2, 10]);
     limits.free_bytes = rng.pick(&[0, 150, 1_000]);
     limits.spare_bytes = rng.pick(&[0, 0, 3_000]);
+    limits.upload_bytes = rng.pick(&[1, 3_000]);
 }

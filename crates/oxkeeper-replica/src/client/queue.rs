@@ -266,6 +266,11 @@ impl RequestQueue {
         self.requests.push_back(Waiting { since_us, request });
     }
 
+    /// Whether the newest request is a read.
+    pub fn ends_with_read(&self) -> bool {
+        matches!(self.requests.back(), Some(Waiting { request: Pending::Read { .. }, .. }))
+    }
+
     pub fn front(&self) -> Option<&Waiting> {
         self.requests.front()
     }

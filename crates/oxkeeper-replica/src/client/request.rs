@@ -88,7 +88,7 @@ impl Batch<'_> {
                     progress.close = self.frame(inner, frame).err();
                     self.turn.spend(work::REQUEST);
                     inner.request_place = None;
-                    inner.upload.note_taken(!inner.pending.is_empty());
+                    inner.upload.note_taken(inner.pending.ends_with_read());
                     if progress.consumed < buf.len()
                         && fairness.must_rest(session, read_bytes(inner), self.now_ms())
                     {

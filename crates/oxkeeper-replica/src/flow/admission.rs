@@ -1,5 +1,5 @@
-//! The queue in which connections wait for memory. A server has one for requests and one for
-//! replies, so that no request holds the memory that its reply waits for.
+//! The queue in which connections wait for memory. Requests and replies have separate ones, so that
+//! no request holds the memory that its reply waits for.
 //!
 //! Memory is granted whenever its pool is below the limit, so even a request that is larger than
 //! the pool makes progress. There are two pools, and each is served in the order of arrival:
@@ -178,6 +178,10 @@ impl Place {
         Place { admission: admission.clone(), class, ticket }
     }
 
+    pub fn is_in(&self, admission: &Arc<Admission>) -> bool {
+        Arc::ptr_eq(&self.admission, admission)
+    }
+
     /// Ends `place` and returns its bytes, if they have been granted.
     pub fn redeem(place: &mut Option<Place>) -> Option<Grant> {
         let Place { admission, ticket, .. } = place.as_ref()?;
@@ -303,9 +307,12 @@ impl Grant {
         self.admission = self.admission.take().or_else(|| other.admission.take());
     }
 
-    /// Whether any connection waits for the kind of memory that this grant holds.
+    /// Whether any connection waits that could use memory which this grant holds.
     pub fn delays_others(&self) -> bool {
-        0 < self.bytes() && self.admission.as_ref().is_some_and(|it| it.is_contended())
+        let Some(admission) = &self.admission else { return false };
+        let [light, main] = self.bytes;
+        0 < light && admission.pool(Class::Light).is_contended.load(SeqCst)
+            || 0 < main && admission.is_contended()
     }
 }
 

@@ -84,7 +84,9 @@ pub struct FlowLimits {
     pub output_bytes: usize,
     /// A connection holds about this many bytes of requests, and of replies, without a grant.
     pub free_bytes: usize,
-    /// The memory for input that is not admitted yet. It saves system calls, and nobody waits for
+    /// The memory in which large writes arrive, and again that for large reads.
+    pub upload_bytes: usize,
+    /// The memory for pipelined input that is not admitted yet. It saves system calls, and nobody waits for
     /// it: while it is used up, the input stays in the sockets.
     pub spare_bytes: usize,
     /// The slowest clients are closed before the unread notifications of all take this much memory.
@@ -110,6 +112,7 @@ impl FlowLimits {
         light_server_bytes: 16 << 20,
         output_bytes: 1 << 20,
         free_bytes: 2 << 10,
+        upload_bytes: 64 << 20,
         spare_bytes: 64 << 20,
         unread_bytes: 256 << 20,
         notification_part_bytes: 60 << 10,

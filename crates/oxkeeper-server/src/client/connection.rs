@@ -12,6 +12,7 @@ use oxkeeper_replica::ended::Disconnect;
 use oxkeeper_replica::flow::pause::Pause;
 use oxkeeper_replica::{Client, Input, Login, Progress};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -50,6 +51,8 @@ pub(super) struct Task<'a> {
     input: Vec<u8>,
     /// See [`Progress::granted`].
     granted: usize,
+    /// The bytes of input in the socket at the last check.
+    unread: usize,
     /// Present while the task waits for a client whose large request holds a grant.
     upload: Option<Upload>,
     /// Whether the last read has found several requests, and more than needs no grant.
@@ -84,6 +87,7 @@ impl<'a> Task<'a> {
             read_half,
             input: Vec::new(),
             granted: 0,
+            unread: 0,
             upload: None,
             has_long_pipeline: false,
             has_queued: false,
@@ -265,6 +269,11 @@ impl<'a> Task<'a> {
             return Err(CloseReason::ClosedByServer);
         }
         Ok((written, writer.is_empty()))
+    }
+
+    /// Asks the kernel about the socket.
+    fn ask_socket<T: Default>(&self, ask: impl FnOnce(&TcpStream) -> T) -> T {
+        self.socket.writer.lock().half.as_ref().map(|half| ask(half.socket())).unwrap_or_default()
     }
 
     fn keep_alive(&self) {

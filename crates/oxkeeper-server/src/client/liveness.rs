@@ -5,7 +5,7 @@
 //!
 //! | the task waits for | the client counts as alive if |
 //! |---|---|
-//! | the server | a request waits, and the client has not closed its socket |
+//! | the server | a request has arrived or is still arriving, and the socket is open |
 //! | the socket | the socket has taken bytes, or bytes have arrived |
 //!
 //! So the timeout of a dead client starts when the server has taken its last request. A client

@@ -77,7 +77,8 @@ impl BufferLimits {
             flow: FlowLimits {
                 server_bytes: queue / 16,
                 light_server_bytes: queue / 32,
-                spare_bytes: (queue / 4).min(FlowLimits::DEFAULT.spare_bytes),
+                upload_bytes: (queue / 4).min(FlowLimits::DEFAULT.upload_bytes),
+                spare_bytes: queue / 8,
                 unread_bytes: queue / 2,
                 ..FlowLimits::DEFAULT
             },

@@ -113,23 +113,17 @@ impl Batch<'_> {
 
     /// Gets the grant for a write or sync. Returns false if the connection must wait for it.
     fn reserve(&mut self, inner: &mut Inner, frame: &[u8]) -> bool {
-        let class;
-        (self.frame_bytes, class) = self.bytes_in_flight(inner, frame.len());
-        let bytes = inner.pending.bytes_to_grant(&self.shared.settings.flow, self.frame_bytes);
-        let Inner { pending, upload, request_place: place, .. } = inner;
-        pending.grant.absorb(std::mem::take(&mut upload.grant));
-        let (requests, connection) = (&self.shared.admission, &self.client.connection);
-        pending.grant.grow_or_queue(requests, (bytes, class), place, connection)
-    }
-
-    /// The bytes that a frame of `len` bytes counts while it is in flight, and the class that its
-    /// connection has with them.
-    pub(super) fn bytes_in_flight(&self, inner: &Inner, len: usize) -> (usize, Class) {
         // The identities travel to the leader with every request.
         let ids: usize = inner.ids.iter().map(|id| id.scheme.len() + id.id.len()).sum();
-        let bytes = len + ids + REQUEST_OVERHEAD;
-        let light = self.shared.settings.flow.light_connection_bytes;
-        (bytes, Class::of(inner.pending.bytes() + bytes, light))
+        self.frame_bytes = frame.len() + ids + REQUEST_OVERHEAD;
+        let (flow, Inner { pending, request_place: place, .. }) =
+            (&self.shared.settings.flow, inner);
+        let bytes = pending.bytes_to_grant(flow, self.frame_bytes);
+        let class = Class::of(pending.bytes() + self.frame_bytes, flow.light_connection_bytes);
+        let (requests, connection) = (&self.shared.admission, &self.client.connection);
+        // A place that the frame had before it was complete is in another queue.
+        place.take_if(|place| !place.is_in(requests));
+        pending.grant.grow_or_queue(requests, (bytes, class), place, connection)
     }
 }
 
@@ -140,7 +134,7 @@ pub(super) fn waits_for_barrier(inner: &Inner, frame: &[u8]) -> bool {
 }
 
 /// Whether `frame` is a write or a sync.
-fn goes_to_replica(inner: &Inner, frame: &[u8]) -> bool {
+pub(super) fn goes_to_replica(inner: &Inner, frame: &[u8]) -> bool {
     let op = split_request(inner, frame).ok().and_then(|(_, op, _)| OpCode::from_code(op));
     inner.phase == ConnectionPhase::Established
         && op.is_some_and(|op| op.needs_quorum() || op == OpCode::CloseSession)

@@ -59,7 +59,7 @@ impl Batch<'_> {
             progress.pause = Some(Pause::EarlierRequests);
             return;
         }
-        let (requests, place) = (&self.shared.long_requests, &mut inner.request_place);
+        let (requests, place) = (&self.shared.large_reads, &mut inner.request_place);
         let bytes = (len, Class::of(len, LIGHT_BYTES));
         if !inner.upload.grant.grow_or_queue(requests, bytes, place, &self.client.connection) {
             progress.pause = Some(Pause::Limit(Limit::ServerQueue));
@@ -99,7 +99,7 @@ impl Batch<'_> {
             inner.stats.received += 1;
             progress.close = self.request(inner, header, &[]).err();
             inner.long_request = None;
-            inner.upload.note_taken(!inner.pending.is_empty());
+            inner.upload.note_taken(inner.pending.ends_with_read());
             progress.pause = Some(Pause::Turn);
             self.turn.interrupt();
         }

@@ -1,14 +1,17 @@
 //! Grants the memory for a large request while most of it is still in its socket.
 //!
-//! The request arrives in spare memory if there is much of that. Otherwise it queues for its grant
-//! first, and keeps it until it is answered, so it never waits for that memory again.
+//! That memory is apart from the memory of the writes in flight, and reads have their own. A slow
+//! sender thus never keeps the log idle, and a slow log never delays a client's setWatches.
 
-use super::limits::waits_for_barrier;
+use super::limits::{goes_to_replica, waits_for_barrier};
 use super::{Batch, split_request};
 use crate::client::{Client, Inner, Progress};
 use crate::flow::admission::{Class, Grant};
 use crate::flow::pause::{Limit, Pause};
 use crate::shared::Shared;
+
+/// A shorter request is light. Its socket can hold all of it, so it arrives quickly.
+const LIGHT_BYTES: usize = 256 << 10;
 
 /// The memory of a connection's requests that are not in flight.
 #[derive(Debug, Default)]
@@ -29,10 +32,10 @@ impl Upload {
         self.held
     }
 
-    /// Notes that a frame has been consumed. It keeps its grant if it `is_queued`.
-    pub(super) fn note_taken(&mut self, is_queued: bool) {
+    /// Notes that a frame has been consumed. It keeps its grant if it `is_queued_read`.
+    pub(super) fn note_taken(&mut self, is_queued_read: bool) {
         self.len = 0;
-        if !is_queued {
+        if !is_queued_read {
             self.grant = Grant::default();
         }
     }
@@ -62,17 +65,13 @@ impl Inner {
         if self.upload.is_answering() && self.pending.is_empty() {
             self.upload.note_taken(false);
         }
-        let (bytes, free) = (self.spare_bytes(self.upload.len), shared.settings.flow.free_bytes);
+        let bytes = self.upload.held + self.pending.waiting_bytes();
+        let bytes = bytes.saturating_sub(self.upload.grant.bytes());
+        let free = shared.settings.flow.free_bytes;
         // Rounding keeps most requests away from the counter, which all threads share.
         let bytes = bytes.saturating_sub(free).next_multiple_of(free.max(1));
         self.upload.spare.overdraw(&shared.spare, bytes, Class::Heavy);
         self.upload.spare.shrink_to(bytes, Class::Heavy);
-    }
-
-    /// The bytes that have no grant once the input has at least `len` bytes.
-    fn spare_bytes(&self, len: usize) -> usize {
-        let bytes = self.upload.held.max(len) + self.pending.waiting_bytes();
-        bytes.saturating_sub(self.upload.grant.bytes())
     }
 }
 
@@ -104,21 +103,14 @@ impl Batch<'_> {
         {
             return;
         }
-        inner.upload.held = input.len();
-        let spare = (inner.spare_bytes(4 + len), Class::Heavy);
-        let half = shared.spare.limit(Class::Heavy) / 2;
-        if inner.request_place.is_none()
-            && shared.has_spare_input(2)
-            && inner.upload.spare.grow_below(&shared.spare, spare, half)
-        {
-            return inner.upload.allow(4 + len);
-        }
         progress.pause = waits_for_barrier(inner, head).then_some(Pause::Barrier);
         progress.pause = progress.pause.or_else(|| self.delay(inner, len, input));
         if progress.pause.is_none() {
-            let (bytes, place) = (self.bytes_in_flight(inner, len), &mut inner.request_place);
+            let queue =
+                if goes_to_replica(inner, head) { &shared.uploads } else { &shared.large_reads };
+            let (bytes, place) = ((len, Class::of(len, LIGHT_BYTES)), &mut inner.request_place);
             let connection = &self.client.connection;
-            match inner.upload.grant.grow_or_queue(&shared.admission, bytes, place, connection) {
+            match inner.upload.grant.grow_or_queue(queue, bytes, place, connection) {
                 true => inner.upload.allow(4 + len),
                 false => progress.pause = Some(Pause::Limit(Limit::ServerQueue)),
             }

@@ -127,6 +127,7 @@ impl Run {
             step_work,
             output_bytes: LIMIT / 4,
             spare_bytes: random.pick(&[0, LARGE, 16 * LIMIT]),
+            upload_bytes: random.pick(&[1, 16 * LIMIT]),
             server_bytes: random.pick(&[1, 16 * LIMIT]),
             light_server_bytes: random.pick(&[1, 16 * LIMIT]),
             ..FlowLimits::DEFAULT
@@ -388,10 +389,11 @@ impl Run {
         (0..self.links.len()).for_each(|index| self.end(index));
         self.links.clear();
         let shared = &self.shared;
-        let bytes = [shared.output_budget.charged(), shared.admitted_bytes(), shared.spare.bytes()];
+        let inputs = [&shared.admission, &shared.uploads, &shared.large_reads, &shared.spare];
+        let bytes = [shared.output_budget.charged(), inputs.map(|it| it.bytes()).iter().sum()];
         let pins = Vec::from_iter(std::iter::from_fn(|| shared.pins.take()));
         match (bytes, shared.outstanding(), pins.len()) {
-            ([0, 0, 0], 0, 16) => Ok(()),
+            ([0, 0], 0, 16) => Ok(()),
             _ => Err("an account does not return to zero"),
         }
     }

@@ -5,11 +5,11 @@ use super::*;
 use crate::flow::limits::FlowLimits;
 
 const FREE: usize = FlowLimits::DEFAULT.free_bytes;
-const LARGE: usize = 100_000;
+const LARGE: usize = 300_000;
 
 /// A server that admits one large request at a time.
 fn server(spare_bytes: usize) -> Shared {
-    let flow = FlowLimits { server_bytes: LARGE, spare_bytes, ..FlowLimits::DEFAULT };
+    let flow = FlowLimits { upload_bytes: LARGE, spare_bytes, ..FlowLimits::DEFAULT };
     connected_to(ClientPortSettings { flow, ..Default::default() }).0
 }
 
@@ -25,7 +25,7 @@ fn sender(shared: &Shared, id: u64, op: OpCode) -> Peer {
 }
 
 #[test]
-fn large_requests_wait_in_their_sockets_in_order_and_only_once() {
+fn large_requests_wait_in_their_sockets_in_order() {
     let shared = server(0);
     let [mut first, second, third] = [2, 3, 4].map(|id| sender(&shared, id, OpCode::SetData));
     assert_eq!(begin(&shared, &first).granted, first.input.len());
@@ -35,9 +35,7 @@ fn large_requests_wait_in_their_sockets_in_order_and_only_once() {
         assert_eq!((progress.granted, progress.pause), (0, Some(Pause::Limit(Limit::ServerQueue))));
     }
     assert!(first.client.delays_requests());
-    assert_eq!(Peer::new(&shared, 5).send(1, OpCode::SetData, 3 * FREE).run(&shared), 1);
-    assert_eq!(first.run(&shared), 1, "the request has its memory");
-    first.complete(&shared, 1);
+    assert_eq!(first.run(&shared), 1);
     assert!(second.woken() && !third.woken());
     assert!(begin(&shared, &second).holds_grant);
     second.client.disconnected(&shared);
@@ -45,14 +43,18 @@ fn large_requests_wait_in_their_sockets_in_order_and_only_once() {
 }
 
 #[test]
-fn a_slow_sender_delays_nobody_while_there_is_spare_memory() {
-    let shared = server(3 * LARGE);
-    let peers = [2, 3, 4].map(|id| sender(&shared, id, OpCode::SetData));
-    let begun = peers.each_ref().map(|peer| begin(&shared, peer));
-    assert!(begun.iter().all(|progress| LARGE < progress.granted));
-    assert_eq!(begun.map(|progress| progress.holds_grant), [false, false, true]);
-    peers.iter().for_each(|peer| peer.client.disconnected(&shared));
-    assert_eq!((shared.spare.bytes(), shared.admitted_bytes()), (0, 0));
+fn slow_senders_of_large_writes_delay_no_read_and_no_shorter_write() {
+    let shared = server(0);
+    let slow = [2, 3].map(|id| sender(&shared, id, OpCode::SetData));
+    assert_eq!(slow.each_ref().map(|peer| begin(&shared, peer).holds_grant), [true, false]);
+    let (reader, mut writer) = (sender(&shared, 4, OpCode::SetWatches), Peer::new(&shared, 5));
+    writer.send(1, OpCode::SetData, 100_000);
+    for peer in [&reader, &writer] {
+        assert!(begin(&shared, peer).holds_grant && !peer.client.delays_requests());
+    }
+    assert_eq!(writer.run(&shared), 1);
+    slow.iter().chain([&reader]).for_each(|peer| peer.client.disconnected(&shared));
+    assert_eq!((shared.uploads.bytes(), shared.large_reads.bytes()), (0, 0));
 }
 
 #[test]
@@ -62,9 +64,16 @@ fn a_large_read_keeps_its_grant_until_it_is_answered() {
     assert_eq!(peer.send(1, OpCode::SetData, 0).run(&shared), 1);
     assert!(begin(&shared, peer.send(1, OpCode::Exists, LARGE)).holds_grant);
     assert_eq!(peer.send(1, OpCode::SetData, 0).run(&shared), 0);
-    assert!(LARGE < shared.admitted_bytes());
+    assert!(LARGE < shared.large_reads.bytes());
     peer.complete(&shared, 1);
-    assert_eq!((peer.run(&shared), peer.receive().len(), shared.admitted_bytes()), (1, 2, 0));
+    assert_eq!(
+        (
+            peer.run_turns(&shared) + peer.run(&shared),
+            peer.receive().len(),
+            shared.large_reads.bytes()
+        ),
+        (1, 2, 0)
+    );
 }
 
 #[test]

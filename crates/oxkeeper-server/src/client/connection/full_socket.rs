@@ -12,6 +12,7 @@
 use std::future::poll_fn;
 use std::time::Duration;
 
+use oxkeeper_host::tcp;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
@@ -29,8 +30,6 @@ const PARK_STEP: usize = 1 << 20;
 /// Requests are taken despite a full socket once this many bytes of them wait. An ordinary pipeline
 /// of reads is shorter, so its replies are still built only as fast as the client reads them.
 const MAX_WAITING_INPUT: usize = 1 << 20;
-/// Without spare memory, they are taken once this many bytes wait in the socket.
-const MAX_UNREAD_INPUT: usize = 32 << 10;
 
 /// The state of a task whose socket is full.
 struct Blocked {
@@ -42,8 +41,6 @@ struct Blocked {
     is_slow: bool,
     /// When the connection is dropped, once the server wants to close it.
     deadline: Option<Instant>,
-    /// The bytes of input in the socket at the last check.
-    unread: usize,
 }
 
 impl Task<'_> {
@@ -55,8 +52,7 @@ impl Task<'_> {
             true => *self.long_reply_since.get_or_insert(now),
             false => now,
         };
-        let mut blocked =
-            Blocked { since, progressed: now, is_slow: false, deadline: None, unread: 0 };
+        let mut blocked = Blocked { since, progressed: now, is_slow: false, deadline: None };
         loop {
             if blocked.deadline.is_none() && self.client.is_closing() {
                 blocked.deadline = Some(Instant::now() + CLOSE_GRACE);
@@ -107,21 +103,13 @@ impl Task<'_> {
         }
     }
 
-    /// The bytes of input that wait in the socket.
-    fn unread_input(&self) -> usize {
-        let writer = self.socket.writer.lock();
-        let unread = writer.half.as_ref().map(|half| rustix::io::ioctl_fionread(half.socket()));
-        unread.and_then(Result::ok).unwrap_or(0) as usize
-    }
-
-    /// Whether a request with a grant has arrived, or so much input waits that the client may be
-    /// unable to send more.
+    /// Whether a request has arrived whose grant others wait for, or so much input waits that the
+    /// client may be unable to send more.
     fn must_take_input(&self) -> bool {
-        let has_arrived = self.upload.is_some() && (1..=self.input.len()).contains(&self.granted);
-        has_arrived
-            || self.read_limit() == 0
-                && (MAX_WAITING_INPUT <= self.input.len()
-                    || MAX_UNREAD_INPUT <= self.unread_input())
+        let has_arrived = (1..=self.input.len()).contains(&self.granted);
+        has_arrived && self.client.delays_requests()
+            || MAX_WAITING_INPUT.max(self.granted) <= self.input.len()
+            || self.read_limit() == 0 && self.ask_socket(tcp::may_block_sender)
     }
 
     /// Whether the output must be parked for the sake of other clients. A reply that is sent in
@@ -233,8 +221,7 @@ impl Task<'_> {
                 self.client.hold_input(&self.port.shared, self.input.len());
             }
             () = self.checks.due(self.client) => {
-                let before = std::mem::replace(&mut blocked.unread, self.unread_input());
-                if before < blocked.unread {
+                if self.has_socket_filled() {
                     self.note_sender(blocked);
                 }
                 return self.probe();

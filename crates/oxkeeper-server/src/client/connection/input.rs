@@ -3,9 +3,10 @@
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
+use oxkeeper_host::tcp;
 use oxkeeper_replica::Progress;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::time::{Instant, timeout};
@@ -102,8 +103,10 @@ impl Task<'_> {
 
     /// Waits for input or a wake-up.
     pub(super) async fn wait_for_input(&mut self) -> Result<(), CloseReason> {
-        if let Some(reason) = self.input_end.take() {
-            return Err(reason);
+        if self.input_end.is_some() {
+            // A wake-up may be due for input that was read just before the end.
+            let is_woken = pin!(self.socket.notify.notified()).enable();
+            return self.input_end.take_if(|_| !is_woken).map_or(Ok(()), Err);
         }
         let least = match (self.granted + self.free_bytes()).saturating_sub(self.input.len()) {
             // The head of a request above `jute.maxbuffer` is read without a turn.
@@ -137,6 +140,22 @@ impl Task<'_> {
     pub(super) async fn wait_for_upload(&mut self) -> Result<(), CloseReason> {
         timeout(STALL_LIMIT / 4, self.wait_for_input()).await.unwrap_or(Ok(()))?;
         self.check_upload()
+    }
+
+    /// Whether input has arrived in the socket since the last call.
+    pub(super) fn has_socket_filled(&mut self) -> bool {
+        let unread = self.ask_socket(tcp::unread_bytes);
+        std::mem::replace(&mut self.unread, unread) < unread
+    }
+
+    /// Whether a request waits for the server alone. A client that has stopped in the middle of a
+    /// request, although it could send more, may be dead.
+    pub(super) fn has_waiting_request(&mut self) -> bool {
+        let missing = (4 + liveness::next_frame_len(&self.input)).saturating_sub(self.input.len());
+        missing == 0
+            || self.has_socket_filled()
+            || missing <= self.unread
+            || self.ask_socket(tcp::may_block_sender)
     }
 
     /// Notes that the client has sent or read something.

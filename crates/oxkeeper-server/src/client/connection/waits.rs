@@ -123,15 +123,11 @@ impl Task<'_> {
             _ = event => return false,
         }
         self.read_allowed_input().await;
-        let waits = is_taken || !self.input.is_empty();
-        if waits && self.input_end.is_none() && !self.has_hung_up() {
+        let waits = is_taken || self.has_waiting_request();
+        if waits && self.input_end.is_none() && !self.ask_socket(tcp::has_hung_up) {
             self.keep_alive();
         }
         true
-    }
-
-    fn has_hung_up(&self) -> bool {
-        self.socket.writer.lock().half.as_ref().is_some_and(|half| tcp::has_hung_up(half.socket()))
     }
 
     /// Waits for the end of `pause`. A delay also ends at each check, so that pings are seen.
