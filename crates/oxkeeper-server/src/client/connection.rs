@@ -57,7 +57,9 @@ pub(super) struct Task<'a> {
     upload: Option<Upload>,
     /// Whether the last read has found several requests, and more than needs no grant.
     has_long_pipeline: bool,
-    /// Whether the task has queued since its last turn.
+    /// Whether the connection has used up its last turn.
+    was_busy: bool,
+    /// Whether the task has queued since its last turn, and has not waited for input since.
     has_queued: bool,
     /// Requests to the replica; empty between batches, kept for its memory.
     inputs: Vec<Input>,
@@ -90,6 +92,7 @@ impl<'a> Task<'a> {
             unread: 0,
             upload: None,
             has_long_pipeline: false,
+            was_busy: false,
             has_queued: false,
             inputs: Vec::new(),
             login: Exchange::default(),
@@ -118,13 +121,15 @@ impl<'a> Task<'a> {
 
     /// Takes input, writes output, and waits until there is more to do.
     async fn turn(&mut self) -> Result<(), CloseReason> {
-        let is_limited = || waits::input_share(self.port).is_some();
-        if self.has_long_pipeline && !self.input.is_empty() && is_limited() && self.must_queue() {
+        if self.must_queue_first() {
             Box::pin(self.queue_for_turn()).await;
         }
         self.has_queued = false;
         let since_us = self.port.clock.mono_us();
         let progress = self.take_turns(since_us).await?;
+        if 0 < progress.consumed || 0 < progress.turns {
+            self.was_busy = 0 < progress.turns;
+        }
         let (written, complete) = self.write()?;
         if progress.reads > 0 {
             let took_us = self.port.clock.mono_us() - since_us;

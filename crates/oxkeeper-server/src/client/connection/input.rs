@@ -115,11 +115,13 @@ impl Task<'_> {
         };
         // Reading far beyond a large request would make its buffer double.
         let is_large = READ_AT_ONCE < self.granted;
-        let Task { read_half, input, port, .. } = self;
+        let Task { read_half, input, port, has_queued, .. } = self;
         let read = poll_fn(|context| {
             let share = if is_large { Some(0) } else { waits::input_share(port) };
             let limit = share.unwrap_or(READ_AT_ONCE).max(least);
-            poll_read(read_half, input, limit, context)
+            let read = poll_read(read_half, input, limit, context);
+            *has_queued &= read.is_ready();
+            read
         });
         let read = tokio::select! {
             biased;

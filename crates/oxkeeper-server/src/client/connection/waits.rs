@@ -38,19 +38,25 @@ const TURN_INPUT_BYTES: usize = 4 << 10;
 /// A connection is overdue after its session timeout divided by this. Client libraries give up a
 /// silent connection.
 const WAITS_PER_TIMEOUT: u32 = 4;
+/// The length of a ping with its prefix and a 64-bit xid.
+const PING_BYTES: usize = 16;
 /// The bytes of a backlog that are sent in one turn.
 const BACKLOG_TURN_BYTES: usize = 64 << 10;
 
 /// A task yields to the runtime's global queue for at most about this long.
 const MAX_YIELD: Duration = Duration::from_millis(10);
 
+/// Whether so many tasks can run that the runtime has moved some to its global queue.
+fn are_tasks_waiting() -> bool {
+    AT_ONCE <= Handle::current().metrics().global_queue_depth()
+}
+
 /// Lets the tasks in the runtime's global queue run. A task that was woken or has yielded is put
 /// into the local queue, and would pass them.
 async fn let_waiting_tasks_run() {
-    let has_waiting = || AT_ONCE <= Handle::current().metrics().global_queue_depth();
-    if has_waiting() {
+    if are_tasks_waiting() {
         let began = Instant::now();
-        while has_waiting() && began.elapsed() < MAX_YIELD {
+        while are_tasks_waiting() && began.elapsed() < MAX_YIELD {
             yield_now().await;
         }
     }
@@ -163,6 +169,15 @@ impl Task<'_> {
     /// Whether a busy connection has yet to wait for its next turn.
     pub(super) fn must_queue(&self) -> bool {
         !self.has_queued && !self.is_admitted()
+    }
+
+    /// Whether the connection queues before it takes its new input. Thousands of busy clients may
+    /// send their next requests at the same time.
+    pub(super) fn must_queue_first(&self) -> bool {
+        (self.has_long_pipeline || self.was_busy)
+            && PING_BYTES < self.input.len()
+            && (input_share(self.port).is_some() || are_tasks_waiting())
+            && self.must_queue()
     }
 
     /// Waits for the connection's next turn, in the order of arrival.
