@@ -316,6 +316,10 @@ impl Run {
             }
             is_busy |= !self.in_flight.is_empty();
             (0..self.in_flight.len()).for_each(|_| self.complete());
+            // The replica would now drop the ended clients, and their grants with them.
+            for link in self.links.iter().filter(|link| link.has_ended) {
+                link.peer.client.inner.lock().pending = RequestQueue::default();
+            }
             // A disconnection may have woken a task that has already had its turn.
             self.links.iter_mut().for_each(|link| link.is_due |= link.peer.woken());
             is_busy |= self.links.iter().any(|link| link.is_due && !link.has_ended);
