@@ -255,8 +255,8 @@ impl Grant {
         has_bytes
     }
 
-    /// Grows to at least `bytes` if the pool of `class` has granted less than `limit`, whoever
-    /// waits. Returns whether it has that many.
+    /// Grows to at least `bytes` if the pool of `class` has granted less than `limit`, even
+    /// if other connections wait. Returns whether it has that many.
     #[must_use]
     pub fn grow_below(
         &mut self,

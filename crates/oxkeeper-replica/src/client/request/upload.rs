@@ -1,7 +1,7 @@
 //! Grants the memory for a large request while most of it is still in its socket.
 //!
-//! That memory is apart from the memory of the writes in flight, and reads have their own. A slow
-//! sender thus never keeps the log idle, and a slow log never delays a client's setWatches.
+//! Large writes that arrive, large reads, and writes in flight each have a separate limit. A slow
+//! sender thus takes no capacity from the log, and a slow log does not delay a setWatches.
 
 use super::limits::{goes_to_replica, waits_for_barrier};
 use super::{Batch, split_request};
@@ -77,7 +77,7 @@ impl Inner {
 
 impl Client {
     /// Notes that the socket is full, so that the driver holds `bytes` of input without calling
-    /// [`Self::on_input`].
+    /// [`Self::on_input`]. The connection also gives up its share of `globalOutstandingLimit`.
     pub fn hold_input(&self, shared: &Shared, bytes: usize) {
         let mut inner = self.inner.lock();
         (inner.upload.held, inner.held_back) = (bytes, None);

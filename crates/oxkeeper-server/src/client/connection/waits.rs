@@ -1,9 +1,9 @@
 //! Makes a connection wait for the server. Its session stays alive meanwhile.
 //!
-//! The runtime runs its tasks in order. If thousands of connections each took one turn after
-//! another, the replica, the links to other members and every ping would wait seconds for each of
-//! their steps. So a connection that has used up a turn queues for its next one. While
-//! that queue is short, it takes several turns in a row, which saves system calls.
+//! If thousands of connections each took one turn after another, the replica, the links to other
+//! members and every ping would wait seconds for each of their steps. So a connection that has used
+//! up a turn queues for its next one. While that queue is short, it takes several turns in a row,
+//! which saves system calls.
 
 use std::pin::pin;
 use std::sync::atomic::AtomicUsize;
@@ -100,7 +100,8 @@ impl TurnQueue {
     }
 }
 
-/// The spare memory that each connection may use for its input, unless there is plenty of it.
+/// The bytes of spare memory that a connection may use for its input. `None` means that the server
+/// is quiet, and sets no such limit.
 pub(super) fn input_share(port: &ClientPort) -> Option<usize> {
     match port.turns.share() {
         _ if !port.shared.has_spare_input(1) => Some(0),
