@@ -19,6 +19,8 @@ const CURRENT_TMP: &str = "currentEpoch.tmp";
 /// Temporary name under which a new currentEpoch is written. [`CURRENT_TMP`] cannot be reused for
 /// this, because a restart needs its contents until the new currentEpoch is durable.
 const CURRENT_NEW: &str = "currentEpoch.new";
+/// The contents of currentEpoch while a damaged directory is being replaced.
+const BEING_REPLACED: &[u8] = b"being replaced";
 /// Maximum number of bytes read from an epoch file. No valid epoch is longer.
 const LIMIT: usize = 64;
 
@@ -30,11 +32,7 @@ fn text(epoch: Epoch) -> Vec<u8> {
 /// acceptedEpoch. [`EpochFiles::load`] reports the last two cases as errors.
 pub(crate) fn current_epoch<D: Disk>(disk: &D) -> Result<Option<Epoch>, StorageError> {
     let files = EpochFiles::new(disk.clone());
-    let read = |name| match files.read(name) {
-        Err(StorageError::Epoch { .. }) => Ok(None),
-        read => read,
-    };
-    let (current, accepted) = (read(CURRENT)?, read(ACCEPTED)?);
+    let (current, accepted) = (files.read_number(CURRENT)?, files.accepted()?);
     Ok(current.filter(|current| accepted.is_none_or(|accepted| *current <= accepted)))
 }
 
@@ -52,32 +50,46 @@ impl<D: Disk> EpochFiles<D> {
 
     /// See [`ClosedDirectory::load_epochs`](crate::ClosedDirectory::load_epochs).
     pub fn load(&self, last: Zxid) -> Result<Epochs, StorageError> {
+        let epochs = self.check(last)?;
+        if self.read(CURRENT)? != Some(epochs.current) {
+            self.write_current(epochs.current)?;
+        }
+        if self.read(ACCEPTED)?.is_none() {
+            self.save_accepted(epochs.accepted)?;
+        }
+        Ok(epochs)
+    }
+
+    /// Returns the result of [`Self::load`], and changes no file.
+    pub fn check(&self, last: Zxid) -> Result<Epochs, StorageError> {
         // A server that no leader has synchronized has zxid -1, which counts as epoch 0.
         let of_history = last.max(Zxid::ZERO).epoch();
         let current = match self.read(CURRENT)? {
-            None => {
-                self.write_current(of_history)?;
-                of_history
-            }
-            Some(current) if current < of_history => self.take_over_temporary(current, last)?,
+            None => of_history,
+            Some(current) if current < of_history => self.announced_current(current, last)?,
             Some(current) => current,
         };
-        let accepted = match self.read(ACCEPTED)? {
-            None => {
-                // A server has always accepted its current epoch, so use at least that. Apache
-                // ZooKeeper uses only the history's epoch, and fails if currentEpoch is higher.
-                let accepted = of_history.max(current);
-                self.save_accepted(accepted)?;
-                accepted
-            }
-            Some(accepted) => accepted,
-        };
+        // A server has always accepted its current epoch, so use at least that. Apache ZooKeeper
+        // uses only the history's epoch, and fails if currentEpoch is higher.
+        let accepted = self.read(ACCEPTED)?.unwrap_or(of_history.max(current));
         if accepted < current {
             return Err(
                 self.problem(ACCEPTED, EpochProblem::AcceptedBehindCurrent { accepted, current })
             );
         }
         Ok(Epochs { accepted, current })
+    }
+
+    /// Reads acceptedEpoch. Returns `None` if the file is missing or holds no number.
+    pub fn accepted(&self) -> Result<Option<Epoch>, StorageError> {
+        self.read_number(ACCEPTED)
+    }
+
+    /// Durably makes currentEpoch unreadable until the next [`Self::write`]. No server, of any
+    /// release or of Apache ZooKeeper, then starts with the history in this directory.
+    pub fn invalidate_current(&self) -> Result<(), StorageError> {
+        replace_file(&self.disk, Dir::Snapshots, CURRENT_NEW, CURRENT, BEING_REPLACED)?;
+        Ok(self.disk.sync_dir(Dir::Snapshots)?)
     }
 
     /// Saves acceptedEpoch.
@@ -135,30 +147,31 @@ impl<D: Disk> EpochFiles<D> {
     /// which has no epoch files.
     pub fn cover(&self, epoch: Epoch) -> Result<(), StorageError> {
         let Some(current) = current_epoch(&self.disk)? else { return Ok(()) };
-        let announced = match self.read(CURRENT_TMP) {
-            Err(StorageError::Epoch { .. }) => None,
-            read => read?,
-        };
-        if announced.unwrap_or(0).max(current) < epoch {
+        if self.read_number(CURRENT_TMP)?.unwrap_or(0).max(current) < epoch {
             self.announce_current(epoch)?;
         }
         Ok(())
     }
 
-    fn take_over_temporary(&self, current: Epoch, last: Zxid) -> Result<Epoch, StorageError> {
-        match self.read(CURRENT_TMP) {
-            Err(error @ StorageError::Disk(_)) => Err(error),
+    /// Returns currentEpoch for a history that is ahead of the file's value `current`.
+    fn announced_current(&self, current: Epoch, last: Zxid) -> Result<Epoch, StorageError> {
+        match self.read_number(CURRENT_TMP)? {
             // Use the epoch of the last zxid. The announced epoch may be higher, and would let this
             // server win an election against a server that really has reached that epoch. The last
             // zxid's epoch is safe: a log with a record of an epoch also has all earlier records.
             //
             // currentEpoch 0 stays, because it tells peers that no leader has synced this server.
-            Ok(Some(epoch)) if last.epoch() <= epoch && current == 0 => Ok(0),
-            Ok(Some(epoch)) if last.epoch() <= epoch => {
-                self.write_current(last.epoch())?;
-                Ok(last.epoch())
-            }
+            Some(epoch) if last.epoch() <= epoch && current == 0 => Ok(0),
+            Some(epoch) if last.epoch() <= epoch => Ok(last.epoch()),
             _ => Err(self.problem(CURRENT, EpochProblem::BehindHistory { current, last })),
+        }
+    }
+
+    /// As [`Self::read`], but a file without a number counts as missing.
+    fn read_number(&self, name: &str) -> Result<Option<Epoch>, StorageError> {
+        match self.read(name) {
+            Err(StorageError::Epoch { .. }) => Ok(None),
+            read => read,
         }
     }
 

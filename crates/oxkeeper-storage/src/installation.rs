@@ -83,17 +83,12 @@ impl Installation {
     }
 
     /// Returns the installation that a crash interrupted, if its snapshot was published and nothing
-    /// has been written since. Otherwise removes any marker file and returns `None`.
+    /// has been written since. Changes no file.
     pub fn interrupted<D: Disk>(disk: &D) -> Result<Option<Self>, StorageError> {
-        let installation = match text_file::read(disk, Dir::Snapshots, ADOPTING, TITLE)? {
-            Content::Missing => return Ok(None),
-            Content::Damaged => None,
-            Content::Lines(lines) => Self::confirmed(disk, &lines)?,
-        };
-        if installation.is_none() {
-            remove_marker(disk)?;
+        match text_file::read(disk, Dir::Snapshots, ADOPTING, TITLE)? {
+            Content::Missing | Content::Damaged => Ok(None),
+            Content::Lines(lines) => Self::confirmed(disk, &lines),
         }
-        Ok(installation)
     }
 
     fn confirmed<D: Disk>(disk: &D, lines: &[String]) -> Result<Option<Self>, StorageError> {
@@ -118,7 +113,7 @@ impl Installation {
 }
 
 /// Durably removes the marker file `adopting`.
-pub(crate) fn remove_marker<D: Disk>(disk: &D) -> Result<(), DiskError> {
+fn remove_marker<D: Disk>(disk: &D) -> Result<(), DiskError> {
     ignore_missing(disk.remove(Dir::Snapshots, ADOPTING))?;
     disk.sync_dir(Dir::Snapshots)
 }

@@ -23,6 +23,7 @@
 //! | [`load`](mod@load), `replay` | start-up: newest valid snapshot, then the log | 7 |
 //! | [`verdict`] | whether a history is complete | 7.1 |
 //! | [`lost_tail`], `tail` | what a start does about missing transactions | 7.1 |
+//! | [`damage`] | files that stop a load, and their replacement by a leader's snapshot | 7.3 |
 //! | [`purge`](mod@purge), [`pinned_logs`] | removing old files | 11, 10.11 |
 //! | [`ballast`] | space that is held back for a full disk | 11 |
 //! | [`backup_timeline`] | remembering where the backup is | 10.12 |
@@ -46,6 +47,7 @@ pub mod ballast;
 mod closed_directory;
 pub mod container;
 pub mod continuity;
+pub mod damage;
 mod decoded_ahead;
 mod direct_file;
 pub mod disk;
@@ -84,10 +86,11 @@ pub mod verdict;
 pub use acknowledged::WatermarkSync;
 pub use closed_directory::ClosedDirectory;
 pub use container::Compression;
+pub use damage::Damage;
 pub use disk::{Dir, Disk, DiskError, DiskFile, Space, is_disk_full};
 pub use epochs::EpochPreparer;
 pub use error::StorageError;
-pub use load::{Database, LoadOptions, Loaded, LoggedTxn, OnLostTail, load, load_until};
+pub use load::{Database, LoadOptions, Loaded, LoggedTxn, OnDamage, OnLostTail, load, load_until};
 pub use log_range::{LogSpan, diff_limit, read_range};
 pub use log_reader::{LogReader, LogRecord};
 pub use log_writer::{FileState, Inventory, LogOptions, Synced, TxnLog};

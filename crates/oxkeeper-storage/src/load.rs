@@ -1,15 +1,16 @@
 //! Loads the newest valid snapshot and replays the log. Source: `docs/spec/storage-formats.md` 7.
 
 use bytes::Bytes;
+use oxkeeper_proto::Zxid;
 pub use oxkeeper_proto::snapshot::Database;
-use oxkeeper_proto::{Epoch, Zxid};
 
 use crate::acknowledged::{self, Found, WatermarkWriter};
 use crate::continuity::{PreviousZxids, SEAMS};
+use crate::damage::Damage;
 use crate::disk::{Dir, Disk, DiskFile, ignore_missing, remove_durably, sync_both};
-use crate::epochs::current_epoch;
+use crate::epochs::{EpochFiles, current_epoch};
 use crate::error::{SnapshotProblem, StorageError};
-use crate::installation::{self, Installation};
+use crate::installation::{ADOPTING, Installation};
 use crate::log_file::DEFAULT_RECORD_LIMIT;
 use crate::log_reader::LogReader;
 use crate::lost_tail::EndOfHistory;
@@ -44,6 +45,17 @@ pub enum OnLostTail {
     Accept,
 }
 
+/// How startup reacts to [damage](crate::damage).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnDamage {
+    /// Fails with the error that describes the damage.
+    #[default]
+    Refuse,
+    /// Checks the epoch files too, and sets [`Loaded::damage`] instead of failing. For a member
+    /// whose peers can form a quorum without it.
+    Report,
+}
+
 /// The settings of [`load`].
 #[derive(Clone, Copy, Debug)]
 pub struct LoadOptions {
@@ -59,6 +71,8 @@ pub struct LoadOptions {
     pub recent: usize,
     /// What to do when acknowledged transactions are gone.
     pub on_lost_tail: OnLostTail,
+    /// What to do when the files cannot be loaded.
+    pub on_damage: OnDamage,
 }
 
 impl Default for LoadOptions {
@@ -70,6 +84,7 @@ impl Default for LoadOptions {
             record_limit: DEFAULT_RECORD_LIMIT,
             recent: 500,
             on_lost_tail: OnLostTail::Refuse,
+            on_damage: OnDamage::Refuse,
         }
     }
 }
@@ -92,8 +107,11 @@ pub struct Loaded<T> {
     /// [`read_range`](crate::read_range).
     pub contiguous_from: Zxid,
     /// The highest zxid that was written but is now missing. If set, this member must not vote
-    /// until a leader has synchronized it. Always `None` except under [`OnLostTail::Report`].
+    /// until a leader has synchronized it. It needs [`OnLostTail::Report`], or `damage`.
     pub lost_tail: Option<Zxid>,
+    /// Set if the files are damaged. The database is then empty, and the whole history counts as
+    /// lost. No file may change until [`damage::replace`](crate::damage::replace) has succeeded.
+    pub damage: Option<Damage>,
     /// Number of transactions replayed.
     pub replayed: u64,
     /// The total size of the replayed transactions.
@@ -110,25 +128,57 @@ pub struct Loaded<T> {
 /// it. Temporary files, an unfinished snapshot installation and an empty or torn newest log are
 /// cleaned up. Ensemble members read their [epochs](crate::ClosedDirectory::load_epochs) next.
 ///
-/// A gap in the middle of the history is an error. A detectable loss at its end is handled
-/// according to [`LoadOptions::on_lost_tail`].
+/// Damage, such as a gap in the middle of the history, is handled according to
+/// [`LoadOptions::on_damage`], and nothing is cleaned up then. A detectable loss at the end of the
+/// history is handled according to [`LoadOptions::on_lost_tail`].
 pub fn load<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
     mut make: impl FnMut() -> T,
 ) -> Result<Loaded<T>, StorageError> {
+    let error = match load_intact(disk, options, &mut make) {
+        Err(error) if options.on_damage == OnDamage::Report => error,
+        result => return result,
+    };
+    let damage = Damage::of(disk, &error)?.ok_or(error)?;
+    Ok(Loaded {
+        database: empty_database(disk, Zxid::ZERO, make())?,
+        snapshot: None,
+        last_zxid: Zxid::ZERO,
+        needs_snapshot: false,
+        recent: Vec::new(),
+        contiguous_from: Zxid::ZERO,
+        lost_tail: Some(Zxid::new(damage.epochs.current, Zxid::COUNTER_END)),
+        damage: Some(damage),
+        replayed: 0,
+        replayed_bytes: 0,
+        log_tail: None,
+        warnings: Vec::new(),
+    })
+}
+
+/// As [`load`], but damage is always an error.
+fn load_intact<D: Disk, T: Database>(
+    disk: &D,
+    options: &LoadOptions,
+    make: &mut impl FnMut() -> T,
+) -> Result<Loaded<T>, StorageError> {
     check_directories(disk)?;
-    let initialize = disk.take_initialize()?;
-    remove_temporary(disk)?;
     // The previous process may have renamed a file without syncing the directory. This process
     // relies on the new file, so a power loss must not bring the old one back.
     sync_both(disk)?;
+    let check_epochs = |last| match options.on_damage {
+        OnDamage::Report => EpochFiles::new(disk.clone()).check(last).map(drop),
+        OnDamage::Refuse => Ok(()),
+    };
+    check_epochs(Zxid::ZERO)?;
     let mut warnings = Vec::new();
-    let epoch = current_epoch(disk)?.unwrap_or(0);
-    let mut base = find_base(disk, options, epoch, initialize, &mut make, &mut warnings)?;
+    let mut base = find_base(disk, options, make, &mut warnings)?;
     let mut unbounded = Until::new(Zxid(i64::MAX));
     let evidence = Evidence::read(disk, options.record_limit)?;
     let (mut replay, end) = base.replay(disk, options, evidence, &mut unbounded, &mut warnings)?;
+    check_epochs(replay.last)?;
+    remove_leftovers(disk, &evidence)?;
     let lost_tail = match end.recover(&mut warnings)? {
         Verdict::Lost { to, .. } if options.on_lost_tail == OnLostTail::Report => Some(to),
         _ => None,
@@ -141,6 +191,7 @@ pub fn load<D: Disk, T: Database>(
         recent: replay.take_recent(),
         contiguous_from: replay.contiguous_from,
         lost_tail,
+        damage: None,
         replayed: replay.replayed,
         replayed_bytes: replay.replayed_bytes,
         log_tail: end.reader.newest_end().cloned(),
@@ -174,8 +225,8 @@ pub fn load_until(
     if replay.stopped { Ok(()) } else { end.check() }
 }
 
-/// Reads the file `seams`. Removes it and `acknowledged` if another program used the directory
-/// after Oxkeeper: it may have legitimately truncated the log or reused a log's name.
+/// Reads the file `seams`. Ignores it if another program used the directory after Oxkeeper: it may
+/// have legitimately truncated the log or reused a log's name.
 fn read_previous_zxids<D: Disk>(
     disk: &D,
     evidence: &Evidence,
@@ -200,14 +251,22 @@ fn read_previous_zxids<D: Disk>(
             disk.path(Dir::Logs, SEAMS)
         ));
     }
-    let previous_zxids = previous_zxids.filter(|_| is_valid);
-    if previous_zxids.is_none() {
+    Ok(previous_zxids.filter(|_| is_valid).unwrap_or_default())
+}
+
+/// Removes the files that a successful load has used up or ignored.
+fn remove_leftovers<D: Disk>(disk: &D, evidence: &Evidence) -> Result<(), StorageError> {
+    disk.take_initialize()?;
+    remove_temporary(disk)?;
+    remove_durably(disk, Dir::Snapshots, ADOPTING)?;
+    let is_valid = evidence.valid_watermark().is_some();
+    if !is_valid || PreviousZxids::read(disk)?.is_none() {
         remove_durably(disk, Dir::Logs, SEAMS)?;
     }
     if !is_valid && evidence.watermark != Found::Missing {
         remove_durably(disk, Dir::Logs, acknowledged::ACKNOWLEDGED)?;
     }
-    Ok(previous_zxids.unwrap_or_default())
+    Ok(())
 }
 
 /// Fails if a log is in the snapshot directory or vice versa, as after a change of the settings.
@@ -232,7 +291,8 @@ fn check_directories<D: Disk>(disk: &D) -> Result<(), StorageError> {
     misplaced(Dir::Snapshots, "log.", "dataLogDir")
 }
 
-fn remove_temporary<D: Disk>(disk: &D) -> Result<(), StorageError> {
+/// Removes the unfinished files of an earlier process.
+pub(crate) fn remove_temporary<D: Disk>(disk: &D) -> Result<(), StorageError> {
     for dir in [Dir::Snapshots, Dir::Logs] {
         for name in disk.list(dir)? {
             if name.starts_with(names::TEMPORARY) {
@@ -322,12 +382,10 @@ impl<T: Database> Base<T> {
 fn find_base<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
-    epoch: Epoch,
-    initialize: bool,
     make: &mut impl FnMut() -> T,
     warnings: &mut Vec<String>,
 ) -> Result<Base<T>, StorageError> {
-    if let Some(base) = finish_installation(disk, options, epoch, make, warnings)? {
+    if let Some(base) = finish_installation(disk, options, make, warnings)? {
         return Ok(base);
     }
     let mut skipped = Vec::new();
@@ -342,27 +400,36 @@ fn find_base<D: Disk, T: Database>(
         let directory = disk.path(Dir::Snapshots, "");
         return Err(StorageError::AllSnapshotsBad { directory, problems });
     }
-    let zxid = start_without_snapshot(disk, options, initialize)?;
-    let mut database = make();
-    database.snapshot_loaded(zxid, None).map_err(|reason| StorageError::Directory {
-        path: disk.path(Dir::Snapshots, ""),
-        reason,
-    })?;
+    let zxid = start_without_snapshot(disk, options)?;
+    let database = empty_database(disk, zxid, make())?;
     let needs_snapshot = Zxid::ZERO <= zxid;
     Ok(Base { database, snapshot: None, zxid, needs_snapshot, skipped })
+}
+
+/// Completes a new `database` that has no snapshot.
+fn empty_database<D: Disk, T: Database>(
+    disk: &D,
+    zxid: Zxid,
+    mut database: T,
+) -> Result<T, StorageError> {
+    let path = disk.path(Dir::Snapshots, "");
+    database
+        .snapshot_loaded(zxid, None)
+        .map_err(|reason| StorageError::Directory { path, reason })?;
+    Ok(database)
 }
 
 /// Finishes a snapshot installation that a crash interrupted, and returns the loaded snapshot.
 fn finish_installation<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
-    epoch: Epoch,
     make: &mut impl FnMut() -> T,
     warnings: &mut Vec<String>,
 ) -> Result<Option<Base<T>>, StorageError> {
     let Some(installation) = Installation::interrupted(disk)? else { return Ok(None) };
     match try_snapshot(disk, options, &installation.snapshot, make()) {
         Ok(loaded) => {
+            let epoch = current_epoch(disk)?.unwrap_or(0);
             WatermarkWriter::open(disk, installation.zxid, epoch)?.set(installation.zxid, epoch)?;
             installation.finish(disk)?;
             let path = disk.path(Dir::Snapshots, &installation.snapshot);
@@ -372,10 +439,7 @@ fn finish_installation<D: Disk, T: Database>(
             ));
             Ok(Some(loaded))
         }
-        Err(error) if is_damage(&error) => {
-            installation::remove_marker(disk)?;
-            Ok(None)
-        }
+        Err(error) if is_damage(&error) => Ok(None),
         Err(error) => Err(error),
     }
 }
@@ -437,11 +501,7 @@ fn try_snapshot<D: Disk, T: Database>(
 }
 
 /// The zxid at which a history without a snapshot starts.
-fn start_without_snapshot<D: Disk>(
-    disk: &D,
-    options: &LoadOptions,
-    initialize: bool,
-) -> Result<Zxid, StorageError> {
+fn start_without_snapshot<D: Disk>(disk: &D, options: &LoadOptions) -> Result<Zxid, StorageError> {
     let mut reader = LogReader::new(disk.clone(), Zxid::ZERO, options.record_limit)?;
     match reader.next_record()? {
         Some(_) if options.trust_empty => Ok(Zxid::ZERO),
@@ -449,7 +509,7 @@ fn start_without_snapshot<D: Disk>(
             directory: disk.path(Dir::Snapshots, ""),
             log: record.file.to_owned(),
         }),
-        None if initialize || options.autocreate => Ok(Zxid::ZERO),
+        None if options.autocreate || disk.take_initialize()? => Ok(Zxid::ZERO),
         None => Ok(Zxid(-1)),
     }
 }

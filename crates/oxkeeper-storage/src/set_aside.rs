@@ -12,8 +12,10 @@
 //! before any live file is changed. No server, purge or tool mistakes these files for logs or
 //! snapshots. [`extract`] turns an entry into a data directory.
 //!
-//! The uncommitted tail of a member of the same ensemble is copied instead; see `tail`.
+//! The uncommitted tail of a member of the same ensemble is copied instead; see `tail`. The entry
+//! of a damaged directory also has its small files; see `damaged`.
 
+pub(crate) mod damaged;
 mod evidence;
 mod note;
 mod tail;
@@ -159,8 +161,12 @@ pub fn remove<D: Disk>(disk: &D, number: u64) -> Result<(), StorageError> {
     let (note, incomplete) = (name_of(number, NOTE), name_of(number, INCOMPLETE));
     ignore_missing(disk.rename(Dir::Snapshots, &note, &incomplete))?;
     disk.sync_dir(Dir::Snapshots)?;
-    for name in Names::read(disk)?.data_files(number) {
+    let names = Names::read(disk)?;
+    for name in names.data_files(number) {
         ignore_missing(disk.remove(dir_of(&name), &name_of(number, &name)))?;
+    }
+    for (dir, name) in damaged::SMALL_FILES.into_iter().filter(|(_, it)| names.has(number, it)) {
+        ignore_missing(disk.remove(dir, &name_of(number, name)))?;
     }
     sync_both(disk)?;
     ignore_missing(disk.remove(Dir::Snapshots, &incomplete))?;
@@ -207,21 +213,38 @@ pub(crate) fn keep<D: Disk>(
     let files = files_to_keep(disk, evidence.is_some())?;
     let time_ms = disk.now_ms();
     let note = Note { cause, zxid, relation, evidence, last, fingerprint, time_ms, files };
-    let number = next_number(disk)?;
-    let incomplete = name_of(number, INCOMPLETE);
-    note.write(disk, &incomplete)?;
-    disk.sync_dir(Dir::Snapshots)?;
-    for (name, _) in &note.files {
-        disk.link(dir_of(name), name, &name_of(number, name))?;
-    }
-    sync_both(disk)?;
-    disk.rename(Dir::Snapshots, &incomplete, &name_of(number, NOTE))?;
-    disk.sync_dir(Dir::Snapshots)?;
+    Unfinished::link(disk, note)?.complete(disk).map(Some)
+}
 
-    let entry = note.entry(number, note_path(disk, number));
-    log_new(disk, &entry);
-    prune(disk, &[entries, vec![entry.clone()]].concat())?;
-    Ok(Some(entry))
+/// An entry that is not listed yet, and that a start would remove.
+struct Unfinished {
+    number: u64,
+    note: Note,
+}
+
+impl Unfinished {
+    /// Begins the next entry, and links the files of `note` into it.
+    fn link<D: Disk>(disk: &D, note: Note) -> Result<Unfinished, StorageError> {
+        let number = next_number(disk)?;
+        note.write(disk, &name_of(number, INCOMPLETE))?;
+        disk.sync_dir(Dir::Snapshots)?;
+        for (name, _) in &note.files {
+            disk.link(dir_of(name), name, &name_of(number, name))?;
+        }
+        Ok(Unfinished { number, note })
+    }
+
+    /// Makes the entry durable, and removes the entries that then exceed the limits.
+    fn complete<D: Disk>(self, disk: &D) -> Result<Entry, StorageError> {
+        let Unfinished { number, note } = self;
+        sync_both(disk)?;
+        disk.rename(Dir::Snapshots, &name_of(number, INCOMPLETE), &name_of(number, NOTE))?;
+        disk.sync_dir(Dir::Snapshots)?;
+        let entry = note.entry(number, note_path(disk, number));
+        log_new(disk, &entry);
+        prune(disk, &list(disk)?)?;
+        Ok(entry)
+    }
 }
 
 fn next_number<D: Disk>(disk: &D) -> Result<u64, DiskError> {
@@ -259,6 +282,13 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
             "The leader does not have this server's transactions after {replaced_by}, up to {last}. \
              They are removed from the log and set aside as entry {number} ({path}): {}",
             entry.reason()
+        );
+    }
+    if entry.evidence == Some(Evidence::Damaged) {
+        return tracing::warn!(
+            "This server's damaged files are set aside as entry {number} ({path}), and the \
+             leader's data replaces them. Check the disk. See \"A member has damaged files\" in \
+             the manual"
         );
     }
     let kept = format!(

@@ -5,6 +5,7 @@
 //!
 //! | row | log directory | watermark | records after a damaged part | verdict |
 //! |---|---|---|---|---|
+//! | 0 | [damaged](crate::damage) | any | any | lost, with the whole history |
 //! | 1 | older, and lacks the later records | any | any | lost, up to an unknown zxid |
 //! | 2 | unmarked, without a record | any | any | lost, up to an unknown zxid |
 //! | 3 | current, without a record | none | any | lost, up to an unknown zxid |
@@ -14,8 +15,8 @@
 //! | 7 | any | any | any | new, if there is no snapshot and no transaction |
 //! | 8 | any | any | any | complete |
 //!
-//! A gap in the middle of a history is found by the replay, with the
-//! [continuity](crate::continuity) rule. Source: `docs/spec/storage-formats.md` 7.1.
+//! The load itself decides row 0, because damage ends it before `last` is known. That includes a
+//! gap, which it finds with the [continuity](crate::continuity) rule. Source: `docs/spec/storage-formats.md` 7.1.
 
 use oxkeeper_proto::{Epoch, Zxid};
 

@@ -8,7 +8,7 @@ use oxkeeper_config::ServerConfig;
 use oxkeeper_data_files::directory::History;
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, OwnerRules};
-use oxkeeper_storage::{LoadOptions, OnLostTail, ReadOnlyDisk, StorageError, names};
+use oxkeeper_storage::{LoadOptions, OnDamage, OnLostTail, ReadOnlyDisk, StorageError, names};
 
 use crate::Error;
 
@@ -55,6 +55,7 @@ pub fn load(
         // The server may get a higher `jute.maxbuffer` from flags that this command cannot see.
         record_limit: config.max_record().max(oxkeeper_data_files::MAX_RECORD_BYTES),
         recent: 0,
+        on_damage: OnDamage::Refuse,
         on_lost_tail: match config.storage.accept_lost_tail {
             true => OnLostTail::Accept,
             false => OnLostTail::Refuse,

@@ -41,6 +41,8 @@ pub enum Evidence {
     CommittedTail,
     /// The znodes of the leader's snapshot cannot have grown out of the old history.
     UnrelatedTree,
+    /// The files could not be loaded, so they could not be compared with the new history.
+    Damaged,
     /// The entry's note is missing, damaged or in a newer format, so lost writes are assumed.
     UnreadableNote,
 }
@@ -53,6 +55,7 @@ impl Evidence {
             Evidence::Recovered => "recovered",
             Evidence::CommittedTail => "committed-tail",
             Evidence::UnrelatedTree => "unrelated-tree",
+            Evidence::Damaged => "damaged",
             Evidence::UnreadableNote => "unreadable-note",
         }
     }
@@ -63,6 +66,7 @@ impl Evidence {
             Evidence::Recovered => "the ensemble was recovered from another member's data",
             Evidence::CommittedTail => "the leader lacks transactions that appear to be committed",
             Evidence::UnrelatedTree => "the leader's znodes come from a different history",
+            Evidence::Damaged => "its files were damaged, and a leader's data replaced them",
             Evidence::UnreadableNote => "its note cannot be read, so its contents are unknown",
         }
     }
@@ -123,8 +127,8 @@ impl Note {
         let evidence = match value("evidence")? {
             "none" => None,
             word => {
-                use Evidence::{CommittedTail, Foreign, Recovered, UnrelatedTree};
-                let known = [Foreign, Recovered, CommittedTail, UnrelatedTree];
+                use Evidence::{CommittedTail, Damaged, Foreign, Recovered, UnrelatedTree};
+                let known = [Foreign, Recovered, CommittedTail, UnrelatedTree, Damaged];
                 Some(known.into_iter().find(|known| known.as_str() == word)?)
             }
         };

@@ -8,6 +8,7 @@ mod common;
 mod continuity;
 mod corruption;
 mod crash;
+mod damage;
 mod golden;
 mod installation;
 mod large;

@@ -78,6 +78,7 @@ pub fn load_with(
         replayed: loaded.replayed,
         contiguous_from: loaded.contiguous_from,
         lost_tail: loaded.lost_tail,
+        damage: loaded.damage,
         warnings: loaded.warnings,
     };
     Ok((loaded.database.into_state(), rest))
