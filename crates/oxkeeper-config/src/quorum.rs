@@ -8,7 +8,7 @@ use oxkeeper_zab::{Failover, Membership, Voted};
 
 use super::settings::Settings;
 use super::{LoadError, ServerConfig, Warning, membership, parse_duration, properties};
-use crate::voters;
+use crate::voters::{self, VotersError};
 
 /// An ensemble and this server's place in it.
 #[derive(Clone, Debug)]
@@ -113,7 +113,7 @@ pub(super) fn read(
     let init_limit = limit("initLimit", None)?;
     let sync_limit = limit("syncLimit", None)?;
     let me = own_id(settings, me, config, &membership.ensemble)?;
-    let voted = voted(settings, config, assumed_id.is_none())?;
+    let voted = voted(settings, config, &membership.ensemble, assumed_id.is_none())?;
     let handshake_ms = settings.integer::<i64>("quorumCnxnTimeoutMs");
     config.quorum = Some(QuorumConfig {
         me,
@@ -199,15 +199,27 @@ fn members(
 
 /// Reads which servers are known to have had a vote. The vote of such a server no longer counts
 /// once it has lost its data. The file `voters` is read only if `is_local`.
-fn voted(settings: &Settings, config: &ServerConfig, is_local: bool) -> Result<Voted, LoadError> {
-    let ids = if is_local { voters::read(&config.data.data_dir) } else { Ok(Default::default()) };
-    let ids = ids.map_err(|error| {
-        let (path, message) = (voters::path(&config.data.data_dir), error.to_string());
-        let hint = "Remove the file if it is damaged, or make it readable. Without it, this server \
-             treats a member that has lost its data as a new member until it has served clients \
-             again";
-        LoadError::of_file(&path.display().to_string(), message, hint)
-    })?;
+fn voted(
+    settings: &Settings,
+    config: &ServerConfig,
+    ensemble: &EnsembleConfig,
+    is_local: bool,
+) -> Result<Voted, LoadError> {
+    let path = voters::path(&config.data.data_dir).display().to_string();
+    let ids = match is_local.then(|| voters::read(&config.data.data_dir)) {
+        None => Default::default(),
+        Some(Ok(ids)) => ids,
+        Some(Err(VotersError::Damaged)) => {
+            settings.warn(Warning::warn(format!(
+                "{path} is damaged. The server assumes that all present voters have had a vote, \
+                 and writes the file again"
+            )));
+            ensemble.voters().collect()
+        }
+        Some(Err(error)) => {
+            return Err(LoadError::of_file(&path, error.to_string(), "Make the file readable"));
+        }
+    };
     let lenient = settings.rescue(
         "oxkeeper.acceptEmptyVoters",
         "the votes of members that have lost their data count, so writes that were stored only on \

@@ -16,9 +16,9 @@ pub enum VotersError {
     /// The file exists and cannot be read.
     #[error("cannot read the file: {0}")]
     Unreadable(io::Error),
-    /// This line is not a number.
-    #[error("{0:?} is not a server id")]
-    NotAnId(String),
+    /// The file has something other than one number on each line.
+    #[error("the file is damaged")]
+    Damaged,
 }
 
 /// Returns the path of the file in `data_dir`.
@@ -28,8 +28,8 @@ pub fn path(data_dir: &Path) -> PathBuf {
 
 /// Returns the ids in the file, or an empty set if there is no file.
 pub fn read(data_dir: &Path) -> Result<BTreeSet<ServerId>, VotersError> {
-    let text = match bounded::read_to_string(path(data_dir)) {
-        Ok(text) => text,
+    let bytes = match bounded::read(path(data_dir)) {
+        Ok(bytes) => bytes,
         Err(error)
             if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
         {
@@ -37,8 +37,8 @@ pub fn read(data_dir: &Path) -> Result<BTreeSet<ServerId>, VotersError> {
         }
         Err(error) => return Err(VotersError::Unreadable(error)),
     };
-    let lines = text.lines().map(str::trim);
-    lines.map(|line| line.parse().map_err(|_| VotersError::NotAnId(line.to_owned()))).collect()
+    let text = String::from_utf8_lossy(&bytes);
+    text.lines().map(|line| line.trim().parse().map_err(|_| VotersError::Damaged)).collect()
 }
 
 /// Refuses a standalone server on the data directory of an ensemble member, unless

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use oxkeeper_config::voters::path;
+use oxkeeper_config::voters::{VotersError, path, read};
 use oxkeeper_proto::ServerId;
 use oxkeeper_zab::Membership;
 
@@ -20,6 +20,13 @@ impl VotersFile {
     /// Creates the writer. `written` are the ids that the file has now.
     pub fn new(data_dir: &Path, written: BTreeSet<ServerId>) -> VotersFile {
         VotersFile { path: path(data_dir), written }
+    }
+
+    /// Replaces a damaged file by the ids that the start has assumed for `members`.
+    pub fn repair(data_dir: &Path, members: &Membership) {
+        if matches!(read(data_dir), Err(VotersError::Damaged)) {
+            VotersFile::new(data_dir, BTreeSet::new()).changed(members);
+        }
     }
 
     /// Rewrites the file if the ids have changed. The log thread calls this in the order of its
@@ -44,7 +51,6 @@ impl VotersFile {
 
 #[cfg(test)]
 mod tests {
-    use oxkeeper_config::voters::read;
     use oxkeeper_proto::ensemble::EnsembleConfig;
     use oxkeeper_zab::Voted;
 
@@ -59,6 +65,8 @@ mod tests {
         VotersFile::new(directory.path(), BTreeSet::new()).changed(&members);
         assert_eq!(&read(directory.path()).unwrap(), members.voted.ids());
         std::fs::write(directory.path().join("voters"), "1\ntwo\n").unwrap();
-        assert!(read(directory.path()).unwrap_err().to_string().contains("two"));
+        assert!(matches!(read(directory.path()), Err(VotersError::Damaged)));
+        VotersFile::repair(directory.path(), &members);
+        assert_eq!(&read(directory.path()).unwrap(), members.voted.ids());
     }
 }
